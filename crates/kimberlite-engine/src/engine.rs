@@ -1,8 +1,7 @@
 //! Opening an engine, calling it, and closing it.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,16 +13,17 @@ use kimberlite_wire::{Error, ErrorCode, Request, Role};
 use crate::audit::AuditRecorder;
 use crate::caller::Caller;
 use crate::clock::CommitClock;
-use crate::commit::{self, CommitQueue, Committer, WriteOperation};
-use crate::engine_inner::{EngineInner, OperationResult, refused};
+use crate::commit::{Committer, WritePath, checks};
 use crate::options::{EngineOptions, Storage};
-use crate::query::{self, QueryPool, log_panic};
-use crate::read::{self, BlockLoader, Damage};
-use crate::response::{BoxFuture, EngineResponse};
-use crate::sql::{QueryMemory, TemporarySpace};
+use crate::panics::log_panic;
+use crate::pool::QueryPool;
+use crate::query::{self, QueryPath};
+use crate::queue::{CommitQueue, Deadline, WriteOperation};
+use crate::read::{self, BlockLoader, Damage, ReadPath};
+use crate::response::{BoxFuture, EngineResponse, ready};
 use crate::state::{AppliedState, EngineStateMachine};
 use crate::stats::{CommitStats, Load};
-use crate::sync::thread::{Builder, JoinHandle, current};
+use crate::sync::thread::{JoinHandle, current};
 use crate::sync::{Mutex, lock};
 use crate::wait::block_on;
 
@@ -34,30 +34,36 @@ const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 1 << 16..=2 << 30;
 /// response does not keep it open.
 #[derive(Clone, Debug)]
 pub struct Engine {
-    owner: Arc<EngineOwner>,
+    inner: Arc<EngineInner>,
 }
 
 /// Closes the engine when the last clone is dropped.
 #[derive(Debug)]
-struct EngineOwner {
-    inner: Arc<EngineInner>,
+struct EngineInner {
+    log_id: [u8; 16],
+    is_new: bool,
+    writes: Arc<WritePath>,
+    reads: Arc<ReadPath>,
+    queries: Arc<QueryPath>,
+    stats: Arc<CommitStats>,
+    clock: Arc<CommitClock>,
     commit_thread: Mutex<Option<JoinHandle<()>>>,
 }
 
-impl Drop for EngineOwner {
+impl Drop for EngineInner {
     fn drop(&mut self) {
         self.close();
     }
 }
 
-impl EngineOwner {
+impl EngineInner {
     fn close(&self) {
         // Held throughout, so that a second call of `close` also returns when the engine is closed.
         let mut commit_thread = lock(&self.commit_thread);
-        self.inner.queue.close();
-        self.inner.applied.close();
-        self.inner.pool.close();
-        self.inner.statements.clear();
+        self.writes.queue.close();
+        self.reads.applied.close();
+        self.reads.pool.close();
+        self.queries.statements.clear();
         if let Some(thread) = commit_thread.take()
             && thread.thread().id() != current().id()
         {
@@ -86,78 +92,68 @@ impl Engine {
         let stats = Arc::new(CommitStats::new());
         let (log_id, is_new, applied) = (writer.log_id(), writer.is_new(), machine.applied.clone());
         let committer = Committer::new(machine, writer, &queue, &audit, &clock, &stats);
-        let inner = Arc::new(EngineInner {
-            log_id,
-            is_new,
-            applied,
-            queue,
-            audit,
-            loader: BlockLoader::new(log),
-            pool: QueryPool::new(options.query_threads, options.query_slow_threads),
-            query_memory: QueryMemory::new(
-                options.query_total_memory_bytes,
-                options.query_tenant_memory_bytes,
-            ),
-            temporary: temporary_space(&options),
-            statements: Arc::default(),
-            stats,
-            clock,
-            options,
-            committer: Mutex::new(Some(committer)),
-            close_error: OnceLock::new(),
-        });
-        let commit_thread = Mutex::new(Some(start_commit_thread(&inner)?));
-        Ok(Engine { owner: Arc::new(EngineOwner { inner, commit_thread }) })
+        let has_disk = !matches!(options.storage, Storage::Memory);
+        let (writes, commit_thread) = WritePath::start(committer, has_disk)?;
+        let commit_thread = Mutex::new(Some(commit_thread));
+        let pool = QueryPool::new(options.query_threads, options.query_slow_threads);
+        let reads = Arc::new(ReadPath { applied, audit, loader: BlockLoader::new(log), pool });
+        let queries = Arc::new(QueryPath::new(&options, &reads, &writes, &clock));
+        let inner =
+            EngineInner { log_id, is_new, writes, reads, queries, stats, clock, commit_thread };
+        Ok(Engine { inner: Arc::new(inner) })
     }
 
     /// The identity of the database.
     pub fn log_id(&self) -> [u8; 16] {
-        self.owner.inner.log_id
+        self.inner.log_id
     }
 
     /// The newest applied position.
     pub fn position(&self) -> u64 {
-        self.owner.inner.applied.position()
+        self.inner.reads.applied.position()
     }
 
     /// What was counted about commits since the database was opened.
     pub fn commit_stats(&self) -> &CommitStats {
-        &self.owner.inner.stats
+        &self.inner.stats
     }
 
     /// The damage that requests have found since the database was opened.
     pub fn damage(&self) -> &Damage {
-        self.owner.inner.loader.damage()
+        self.inner.reads.loader.damage()
     }
 
     /// Whether opening it created a new, empty database. If one was expected to exist, its disk may
     /// not be mounted.
     pub fn is_new(&self) -> bool {
-        self.owner.inner.is_new
+        self.inner.is_new
     }
 
     /// What runs and waits at the moment.
     pub fn load(&self) -> Load {
-        let engine = &self.owner.inner;
-        let (queries_running, queries_waiting, queries_aside) = engine.pool.load();
+        let (queries_running, queries_waiting, queries_aside) = self.inner.reads.pool.load();
         Load {
             queries_running,
             queries_waiting,
             queries_aside,
-            query_bytes: engine.query_memory.total.used(),
-            queued_bytes: engine.queue.bytes(),
+            query_bytes: self.inner.queries.memory.total.used(),
+            queued_bytes: self.inner.writes.queue.bytes(),
         }
     }
 
     /// Waits until the commit thread has processed a job, for health checks. CLOSED or PANIC if the
     /// thread has ended, OVERLOADED while too much waits for it.
     pub fn probe(&self) -> BoxFuture<'static, Result<(), Error>> {
-        Box::pin(commit::probe(self.owner.inner.clone()))
+        let writes = self.inner.writes.clone();
+        // The job passes the queue like every write, but only expires producers that are due. Any
+        // result, even an error, shows that the thread works, so a full disk does not fail the check.
+        let operation = WriteOperation::ExpireProducers;
+        Box::pin(async move { writes.run_on_commit_thread(operation, None).await.map(drop) })
     }
 
     /// Whether it takes calls: not after it was closed, or has ended because of a defect.
     pub fn is_open(&self) -> bool {
-        !self.owner.inner.applied.is_closed()
+        !self.inner.reads.applied.is_closed()
     }
 
     /// A caller whom the backend has authenticated. Whether the tenant exists is checked by each
@@ -180,20 +176,19 @@ impl Engine {
         if self.tenant_exists(tenant_id) {
             return Ok(());
         }
-        commit::check_tenant_id(tenant_id)?;
-        let engine = &self.owner.inner;
+        checks::check_tenant_id(tenant_id)?;
         let create = WriteOperation::CreateTenant { caller: None, tenant_id };
-        block_on(commit::submit(engine, Ok(create), &engine.deadline(None), false)).map(drop)
+        block_on(self.inner.writes.submit(create, None, false)).map(drop)
     }
 
     /// Whether the tenant exists.
     pub fn tenant_exists(&self, tenant_id: u64) -> bool {
-        self.owner.inner.applied.catalogue().tenant(tenant_id).is_some()
+        self.inner.reads.applied.catalogue().tenant(tenant_id).is_some()
     }
 
     /// Whether the tenant was deleted, which leaves only its audit trail.
     pub fn tenant_was_deleted(&self, tenant_id: u64) -> bool {
-        let catalogue = self.owner.inner.applied.catalogue();
+        let catalogue = self.inner.reads.applied.catalogue();
         catalogue.tenant(tenant_id).is_none() && catalogue.audit(tenant_id).is_ok()
     }
 
@@ -201,7 +196,7 @@ impl Engine {
     /// INTERNAL after the clock has jumped more than an hour ahead while the engine was open; this
     /// is how an operator confirms that the new time is right.
     pub fn confirm_clock(&self) {
-        self.owner.inner.clock.confirm();
+        self.inner.clock.confirm();
     }
 
     /// Runs the operation that the request asks for; `payload` holds the events of an append.
@@ -225,39 +220,42 @@ impl Engine {
         timeout: Option<Duration>,
         may_block: bool,
     ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
-        let engine = &self.owner.inner;
-        let deadline = engine.deadline(timeout);
+        let EngineInner { writes, reads, queries, .. } = &*self.inner;
+        let applied = &reads.applied;
+        let deadline = Deadline::after(timeout, &writes.queue);
+        let write = |checked| match checked {
+            Ok(operation) => writes.submit(operation, deadline.at(), may_block),
+            Err(error) => ready(Err(error)),
+        };
         match request {
-            Request::Append(append) => {
-                commit::append(engine, caller, &append, payload, &deadline, may_block)
-            }
+            Request::Append(request) => write(checks::append(applied, caller, &request, payload)),
             Request::CreateStream(request) => {
-                commit::create_stream(engine, caller, request, &deadline)
+                write(checks::create_stream(applied, caller, request))
             }
-            Request::OpenProducer(_) => commit::open_producer(engine, caller, &deadline),
+            Request::OpenProducer(_) => write(checks::open_producer(applied, caller)),
             Request::CreateTenant(request) => {
-                commit::create_tenant(engine, caller, &request, &deadline)
+                write(checks::create_tenant(applied, caller, request.tenant_id))
             }
             Request::DeleteTenant(request) => {
-                commit::delete_tenant(engine, caller, &request, &deadline)
+                write(checks::delete_tenant(applied, caller, request.tenant_id))
             }
             Request::Read(request) => {
-                Box::pin(read::read_events(engine.clone(), caller.clone(), request, deadline))
+                Box::pin(read::read_events(reads.clone(), caller.clone(), request, deadline))
             }
             Request::Subscribe(request) => {
-                Box::pin(read::subscribe(engine.clone(), caller.clone(), request, deadline))
+                Box::pin(read::subscribe(reads.clone(), caller.clone(), request, deadline))
             }
             Request::Verify(request) => {
-                Box::pin(read::verify(engine.clone(), caller.clone(), request, deadline))
+                Box::pin(read::verify(reads.clone(), caller.clone(), request, deadline))
             }
             Request::Query(request) => {
-                Box::pin(query::run_query(engine.clone(), caller.clone(), request, deadline))
+                Box::pin(query::run_query(queries.clone(), caller.clone(), request, deadline))
             }
-            Request::ListStreams(request) => ready(read::list_streams(engine, caller, &request)),
-            Request::StreamInfo(request) => ready(read::stream_info(engine, caller, &request)),
-            Request::ListTenants(_) => ready(read::list_tenants(engine, caller)),
+            Request::ListStreams(request) => ready(read::list_streams(reads, caller, &request)),
+            Request::StreamInfo(request) => ready(read::stream_info(reads, caller, &request)),
+            Request::ListTenants(_) => ready(read::list_tenants(reads, caller)),
             Request::Hello(_) => {
-                refused(Error::protocol("hello opens a connection; it is not an operation here"))
+                ready(Err(Error::protocol("hello opens a connection; it is not an operation here")))
             }
         }
     }
@@ -267,18 +265,14 @@ impl Engine {
     /// threads have ended; a query that SQLite cannot interrupt is left behind after two seconds
     /// and ends by itself.
     pub fn close(&self) {
-        self.owner.close();
+        self.inner.close();
     }
 
     /// Why the log was not closed cleanly, after the engine was closed; `None` if it was, or is
     /// still open. What was acknowledged is durable in any case.
     pub fn close_error(&self) -> Option<Error> {
-        self.owner.inner.close_error.get().cloned()
+        self.inner.writes.close_error.get().cloned()
     }
-}
-
-fn ready(result: OperationResult) -> BoxFuture<'static, OperationResult> {
-    Box::pin(std::future::ready(result))
 }
 
 /// What the log needs from the engine besides its commits.
@@ -311,16 +305,6 @@ pub fn check_folder(folder: &Path, create: bool) -> Result<(), Error> {
     kimberlite_log::check_folder(&FsDisk::new(folder), &options)
 }
 
-/// Where queries sort what does not fit into their memory: in the database's folder, if it has one.
-fn temporary_space(options: &EngineOptions) -> Option<Arc<TemporarySpace>> {
-    match &options.storage {
-        Storage::Folder(folder) if options.query_temporary_bytes > 0 => {
-            Some(TemporarySpace::new(folder, options.query_temporary_bytes))
-        }
-        _ => None,
-    }
-}
-
 /// Opens the log and applies it: what follows its newest checkpoint, or all of it.
 fn recover(options: &EngineOptions) -> Result<(EngineStateMachine, LogWriter, LogReader), Error> {
     let disk: Arc<dyn Disk> = match &options.storage {
@@ -340,25 +324,4 @@ fn recover(options: &EngineOptions) -> Result<(EngineStateMachine, LogWriter, Lo
     machine.streams_per_tenant = options.streams_per_tenant;
     machine.publish(writer.next_index().saturating_sub(1));
     Ok((machine, writer, log))
-}
-
-fn start_commit_thread(engine: &Arc<EngineInner>) -> Result<JoinHandle<()>, Error> {
-    let engine = engine.clone();
-    let run = move || {
-        let run = || Committer::run(&engine.committer, &engine.queue);
-        let ended = catch_unwind(AssertUnwindSafe(run));
-        if let Ok(Err(error)) = &ended {
-            engine.close_error.get_or_init(|| error.clone());
-        }
-        if ended.is_err() {
-            // After a panic the committer's work is half done, and nobody may continue with it.
-            drop(lock(&engine.committer).take());
-        }
-        // However the thread ended, nobody may wait for it any longer.
-        engine.end(ended.err().as_deref());
-    };
-    Builder::new().name("kimberlite-commit".to_string()).spawn(run).map_err(|error| {
-        let detail = format!("the commit thread could not be started: {error}");
-        Error::new(ErrorCode::Internal, detail)
-    })
 }

@@ -3,6 +3,9 @@
 //! Operations that write go through one queue to the thread `kimberlite-commit`, which decides on
 //! them, writes them to the log in groups, applies them and responds once they are durable. Reads
 //! look at the applied state alone and take no part in that.
+//!
+//! Each folder uses only those after it: `query`, `read`, `pool`, `commit`, `audit`, `queue`, `sql`,
+//! `state`. `engine.rs` stands above them all.
 #![deny(unsafe_code)]
 
 mod audit;
@@ -10,15 +13,17 @@ mod caller;
 mod clock;
 mod commit;
 mod engine;
-mod engine_inner;
 #[cfg(all(test, shuttle))]
 mod engine_schedules;
 mod errors;
 #[allow(unsafe_code)]
 mod heap;
 mod options;
+mod panics;
 mod permissions;
+mod pool;
 mod query;
+mod queue;
 mod read;
 mod response;
 #[cfg(all(test, shuttle))]

@@ -10,6 +10,9 @@ use kimberlite_wire::{Error, Response};
 /// A boxed future that any executor can run.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
+/// What an operation returns.
+pub(crate) type OperationResult = Result<EngineResponse, Error>;
+
 /// The response to one request.
 pub struct EngineResponse {
     /// The body, which is sent first.
@@ -37,6 +40,11 @@ impl std::fmt::Debug for EngineResponse {
             .field("payload", &self.payload.is_some())
             .finish()
     }
+}
+
+/// A result that needs no waiting.
+pub(crate) fn ready(result: OperationResult) -> BoxFuture<'static, OperationResult> {
+    Box::pin(std::future::ready(result))
 }
 
 /// The payload of a response, produced at the pace of its reader. Dropping it stops the work behind

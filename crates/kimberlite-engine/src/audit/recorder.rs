@@ -20,7 +20,7 @@ use super::windows::{
     AuditWindow, AuditWindows, JoinedWindow, StartRecord, WindowKey, WindowSubject,
 };
 use crate::caller::Caller;
-use crate::commit::{CommitJob, CommitQueue, ReplyTo, WriteOperation};
+use crate::queue::{CommitJob, CommitQueue, ReplyTo, WriteOperation};
 use crate::sync::{Mutex, lock};
 
 /// Writes the audit records of reads and queries.

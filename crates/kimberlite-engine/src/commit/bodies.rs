@@ -3,7 +3,7 @@
 use kimberlite_wire::block::{BLOCK_BODY_BYTES, content_hash};
 use kimberlite_wire::{EventBatch, limit};
 
-use super::job::{AppendEvents, BlockBody};
+use crate::queue::{AppendEvents, BlockBody};
 
 /// Batches of up to this many bytes may share a block with others.
 const SMALL_BATCH_BYTES: usize = 16 << 10;

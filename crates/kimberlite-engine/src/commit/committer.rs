@@ -14,12 +14,11 @@ use kimberlite_log::{
 use kimberlite_wire::{Error, ErrorCode, Response};
 
 use super::failures::CommitFailures;
-use super::job::{CommitJob, CommitResult, WriteOperation};
-use super::queue::{CommitQueue, Wakeup};
 use super::sequencer::{CommitGroup, NextEntry};
 use crate::audit::AuditRecorder;
 use crate::clock::CommitClock;
 use crate::errors;
+use crate::queue::{CommitJob, CommitQueue, CommitResult, Wakeup, WriteOperation};
 use crate::state::{EngineStateMachine, EntryToApply};
 use crate::stats::CommitStats;
 use crate::sync::{Mutex, lock, thread};
@@ -38,7 +37,7 @@ const MAX_YIELDS: usize = 8;
 const MAX_SPARE_BUFFER_BYTES: usize = 32 << 20;
 
 /// Holds the committer while nobody commits; empty once it has ended.
-pub(crate) type CommitterSlot = Mutex<Option<Committer>>;
+pub(super) type CommitterSlot = Mutex<Option<Committer>>;
 
 /// A job with the result that it gets once its group is durable.
 type DecidedJob = (CommitJob, CommitResult);
@@ -46,9 +45,9 @@ type DecidedJob = (CommitJob, CommitResult);
 /// Writes to the log and the state. One thread uses it at a time.
 #[derive(Debug)]
 pub(crate) struct Committer {
-    machine: EngineStateMachine,
+    pub(super) machine: EngineStateMachine,
     writer: LogWriter,
-    queue: Arc<CommitQueue>,
+    pub(super) queue: Arc<CommitQueue>,
     audit: Arc<AuditRecorder>,
     clock: Arc<CommitClock>,
     stats: Arc<CommitStats>,
@@ -95,7 +94,7 @@ impl Committer {
 
     /// The work of the commit thread: commits until the queue is closed and empty, then closes the
     /// log. STORAGE if that failed; the defect if a caller's thread met one.
-    pub(crate) fn run(slot: &CommitterSlot, queue: &CommitQueue) -> Result<(), Error> {
+    pub(super) fn run(slot: &CommitterSlot, queue: &CommitQueue) -> Result<(), Error> {
         let mut waiting = VecDeque::new();
         loop {
             let mut wakeup = Wakeup::Idle;
@@ -147,16 +146,12 @@ impl Committer {
         self.audit.next_end().into_iter().chain([self.next_expiry]).min()
     }
 
-    /// Whether these jobs fit into the current segment. Starting the next one is left to the commit
-    /// thread.
-    pub(super) fn has_room(&self, jobs: &VecDeque<CommitJob>) -> bool {
+    /// Whether a caller may commit these jobs on its own thread: they must not start a segment, and
+    /// with a disk the caller must be likely to be alone and done soon.
+    pub(super) fn allows_inline(&self, jobs: &VecDeque<CommitJob>, has_disk: bool) -> bool {
         let bytes: usize = jobs.iter().map(CommitJob::bytes).sum();
-        bytes as u64 * 2 < self.writer.free_segment_bytes()
-    }
-
-    /// Whether a caller that commits now is likely to be alone and done soon.
-    pub(super) fn is_fast(&self) -> bool {
-        self.last_group <= 1 && self.last_commit < FAST_COMMIT
+        let is_fast = self.last_group <= 1 && self.last_commit < FAST_COMMIT;
+        bytes as u64 * 2 < self.writer.free_segment_bytes() && (is_fast || !has_disk)
     }
 
     /// After a large group, the callers that got their replies are just sending their next
@@ -327,21 +322,21 @@ impl Committer {
         };
         self.last_commit = started.elapsed();
         self.count_group(&drafts, written.as_deref().unwrap_or(&[]));
-        let result = match written {
+        let (durable, locations) = match &written {
             Ok(locations) => {
                 (self.epoch, self.ordinal) = (next_entry.epoch, next_entry.ordinal);
-                self.apply(&drafts, &locations)?;
-                Ok(())
+                (&drafts[..], &locations[..])
             }
-            Err(error) => {
+            Err(_) => {
                 // Entries after a refusal belong to a new epoch: if refused ones turn up in the log
                 // after all, they must be void.
                 self.epoch = None;
-                let durable = self.writer.durable_prefix().to_vec();
-                self.apply(&drafts[..durable.len()], &durable)?;
-                Err(error)
+                let locations = self.writer.durable_prefix();
+                (&drafts[..locations.len()], locations)
             }
         };
+        apply_entries(&mut self.machine, durable, locations)
+            .inspect_err(|error| self.broken = Some(error.clone()))?;
         // Memory that was written before is much faster to write, so the next group reuses the
         // largest buffer.
         let buffers = drafts.iter_mut().map(|draft| std::mem::take(&mut draft.blocks));
@@ -351,7 +346,7 @@ impl Committer {
             largest.clear();
             self.spare_buffer = largest;
         }
-        result
+        written.map(drop)
     }
 
     /// Counts jobs whose group is durable, and replies to them.
@@ -386,11 +381,6 @@ impl Committer {
         self.stats.commit.observe_duration(self.last_commit);
         self.stats.sync.observe_duration(self.writer.last_sync());
         self.stats.segment.store(last.segment, Ordering::Relaxed);
-    }
-
-    fn apply(&mut self, drafts: &[EntryDraft], locations: &[EntryLocation]) -> Result<(), Error> {
-        let applied = apply_entries(&mut self.machine, drafts, locations);
-        applied.inspect_err(|error| self.broken = Some(error.clone()))
     }
 }
 

@@ -6,10 +6,10 @@
 use kimberlite_log::RequestRow;
 use kimberlite_wire::{Error, ErrorCode, OpenProducerResponse, Response, limit};
 
-use super::job::AppendOperation;
 use super::sequencer::CommitGroup;
 use crate::caller::Caller;
 use crate::errors::overloaded;
+use crate::queue::AppendOperation;
 use crate::state::{AppendOutcome, Command};
 
 /// How many producers one command forgets to make room for a new one of the same tenant.

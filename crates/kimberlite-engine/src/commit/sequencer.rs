@@ -10,8 +10,8 @@ use kimberlite_log::{EntryDraft, EntryKind, RequestRow};
 use kimberlite_wire::constant::ANY_OFFSET;
 use kimberlite_wire::{AppendResponse, Error, ErrorCode, EventBatch, Response};
 
-use super::job::{AppendEvents, AppendOperation, CommitResult, WriteOperation};
 use super::staged::{BlockSink, StagedChanges, StagedStream, StagedTenant};
+use crate::queue::{AppendEvents, AppendOperation, CommitResult, WriteOperation};
 use crate::state::{
     AppendOutcome, Catalogue, Command, EngineStateMachine, Producers, stream_not_found,
     tenant_not_found,

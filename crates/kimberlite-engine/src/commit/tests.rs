@@ -8,9 +8,9 @@ use kimberlite_wire::{DataClass, ErrorCode, EventBatch, Response, Role, limit};
 
 use super::committer::apply_entries;
 use super::deduplication::OUTCOMES_FORGOTTEN;
-use super::job::{AppendEvents, AppendOperation, CommitResult, WriteOperation};
 use super::sequencer::{CommitGroup, NextEntry};
 use crate::caller::Caller;
+use crate::queue::{AppendEvents, AppendOperation, CommitResult, WriteOperation};
 use crate::state::{AppliedState, EngineStateMachine, IDLE_EXPIRY, SETTLING_TIME};
 
 /// A state machine whose log stores every group at once.

@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use kimberlite_wire::{AtKind, Error, QueryRequest};
 
+use super::query_path::QueryPath;
 use crate::clock::format_utc;
-use crate::commit::{WriteOperation, run_on_commit_thread};
-use crate::engine_inner::EngineInner;
-use crate::state::AsOf;
-use crate::wait::Deadline;
+use crate::queue::{Deadline, WriteOperation};
+use crate::read::AsOf;
 
 /// How far a requested time may lie ahead of the database's clock: the clocks of two machines
 /// differ a little, and a time that was truncated to milliseconds includes all of its last one.
@@ -31,11 +30,11 @@ pub(super) fn requested(request: &QueryRequest) -> Result<AsOf, Error> {
 
 /// The position that the query reads. It is applied when this returns.
 pub(super) async fn resolve(
-    engine: &EngineInner,
+    queries: &QueryPath,
     as_of: AsOf,
     deadline: &mut Deadline,
 ) -> Result<u64, Error> {
-    let applied = engine.applied.position();
+    let applied = queries.reads.applied.position();
     match as_of {
         AsOf::Now => Ok(applied),
         AsOf::Position(position) if position <= applied => Ok(position),
@@ -46,34 +45,34 @@ pub(super) async fn resolve(
             );
             Err(Error::invalid(detail).with_value(applied))
         }
-        AsOf::Time(timestamp_ns) => position_at(engine, timestamp_ns, deadline).await,
+        AsOf::Time(timestamp_ns) => position_at(queries, timestamp_ns, deadline).await,
     }
 }
 
 /// The last position whose timestamp is at most this one. If a later entry could still get such a
 /// timestamp, the log passes the time first, so that the position stays the last.
 async fn position_at(
-    engine: &EngineInner,
+    queries: &QueryPath,
     timestamp_ns: u64,
     deadline: &mut Deadline,
 ) -> Result<u64, Error> {
-    let last_ns = engine.applied.last_timestamp_ns();
-    let now_ns = engine.clock.now_ns(last_ns);
+    let last_ns = queries.reads.applied.last_timestamp_ns();
+    let now_ns = queries.clock.now_ns(last_ns);
     if timestamp_ns > now_ns {
-        wait_for_clock(engine, timestamp_ns, now_ns, deadline).await?;
+        wait_for_clock(queries, timestamp_ns, now_ns, deadline).await?;
     }
     if last_ns <= timestamp_ns {
         let pass = WriteOperation::PassTime { timestamp_ns };
-        let passed = run_on_commit_thread(engine, pass, deadline.at());
+        let passed = queries.writes.run_on_commit_thread(pass, deadline.at());
         let passed = async { passed.await?.map(drop) };
         deadline.bound("passing the time of the query", passed).await?;
     }
-    engine.applied.position_at(engine.loader.index(), timestamp_ns)
+    queries.reads.applied.position_at(queries.reads.loader.index(), timestamp_ns)
 }
 
 /// Waits until the database's clock has reached a time that lies a little ahead.
 async fn wait_for_clock(
-    engine: &EngineInner,
+    queries: &QueryPath,
     timestamp_ns: u64,
     now_ns: u64,
     deadline: &Deadline,
@@ -87,6 +86,6 @@ async fn wait_for_clock(
         );
         return Err(Error::invalid(detail).with_value(now_ns));
     }
-    Deadline::after(Some(lead), &engine.queue).passed().await;
+    Deadline::after(Some(lead), &queries.writes.queue).passed().await;
     Ok(())
 }

@@ -1,13 +1,11 @@
-//! Running SQL statements: on a pool of threads or, where they are short, on the caller's.
+//! Running SQL statements: on the pool or, where they are short, on the caller's thread.
 //!
-//! [`run_query`] answers a request; verifications of streams use the pool, too. Invariant: the slow
-//! readers and endless statements of one tenant hold no thread that another's queries need.
+//! [`run_query`] answers a request. Invariant: a statement reads one snapshot, and only after its
+//! caller's rights were checked and, for health data, its audit record is durable.
 
 mod as_of;
-mod pipe;
-mod pool;
+mod query_path;
 mod run;
 
-pub(crate) use self::pipe::{Pipe, PipeReader};
-pub(crate) use self::pool::{QueryPool, guarded, log_panic, panic_text};
+pub(crate) use self::query_path::QueryPath;
 pub(crate) use self::run::run_query;

@@ -12,32 +12,33 @@ use kimberlite_wire::{
 use tokio::sync::oneshot;
 
 use super::as_of;
-use super::pipe::{Pipe, PipeReader, SendOutcome};
-use super::pool::guarded;
+use super::query_path::QueryPath;
 use crate::caller::Caller;
-use crate::engine_inner::{EngineInner, OperationResult};
+use crate::panics::guarded;
 use crate::permissions;
-use crate::response::{EngineResponse, PayloadStream};
-use crate::sql::{PreparedStatement, QueryLimits, Snapshot, TableRead};
-use crate::state::{AsOf, TenantSnapshot};
-use crate::wait::{Deadline, block_on};
+use crate::pool::{Pipe, PipeReader, SendOutcome};
+use crate::queue::Deadline;
+use crate::read::{AsOf, TenantSnapshot};
+use crate::response::{EngineResponse, OperationResult, PayloadStream};
+use crate::sql::{PreparedStatement, Snapshot, TableRead};
+use crate::wait::block_on;
 
 /// How long a query waits for its reader before it is parked.
 const READER_PATIENCE: Duration = Duration::from_millis(20);
 
 pub(crate) async fn run_query(
-    engine: Arc<EngineInner>,
+    queries: Arc<QueryPath>,
     caller: Arc<Caller>,
     request: QueryRequest,
     mut deadline: Deadline,
 ) -> OperationResult {
-    engine.check(&caller, Operation::Query)?;
+    queries.reads.check(&caller, Operation::Query)?;
     check_request(&request)?;
-    engine.wait_for_position(request.min_position, &mut deadline).await?;
+    queries.reads.wait_for_position(request.min_position, &mut deadline).await?;
     let as_of = as_of::requested(&request)?;
-    let position = as_of::resolve(&engine, as_of, &mut deadline).await?;
-    let snapshot = Arc::new(TenantSnapshot::new(&engine, &caller, position, as_of));
-    let mut query = Query { engine, caller, request, snapshot, is_recorded: false };
+    let position = as_of::resolve(&queries, as_of, &mut deadline).await?;
+    let snapshot = Arc::new(TenantSnapshot::new(&queries.reads, &caller, position, as_of));
+    let mut query = Query { queries, caller, request, snapshot, is_recorded: false };
     if let Some(response) = query.run_inline(&mut deadline).await? {
         return Ok(response);
     }
@@ -58,7 +59,7 @@ fn check_request(request: &QueryRequest) -> Result<(), Error> {
 
 /// A query whose snapshot is known.
 struct Query {
-    engine: Arc<EngineInner>,
+    queries: Arc<QueryPath>,
     caller: Arc<Caller>,
     request: QueryRequest,
     snapshot: Arc<TenantSnapshot>,
@@ -73,10 +74,11 @@ impl Query {
         &mut self,
         deadline: &mut Deadline,
     ) -> Result<Option<EngineResponse>, Error> {
-        let limits = self.limits(deadline.remaining(self.timeout()));
+        let timeout = deadline.remaining(self.queries.timeout());
+        let limits = self.queries.limits(self.caller.tenant_id(), timeout);
         let snapshot: Arc<dyn Snapshot> = self.snapshot.clone();
         let QueryRequest { sql, params, .. } = &self.request;
-        let prepared = self.engine.statements.prepare_short(&snapshot, sql, params, &limits);
+        let prepared = self.queries.statements.prepare_short(&snapshot, sql, params, &limits);
         let Some(prepared) = prepared else { return Ok(None) };
         self.check_tables(&prepared)?;
         if reads_phi(prepared.tables()) {
@@ -94,40 +96,24 @@ impl Query {
 
     /// Runs the statement on a thread of the pool, and responds once its columns are known.
     async fn run_on_pool(self, deadline: &mut Deadline) -> OperationResult {
-        let timeout = deadline.remaining(self.timeout());
+        let timeout = deadline.remaining(self.queries.timeout());
         let started = Instant::now();
         let pipe = Arc::new(Pipe::new(self.caller.tenant_id(), started.checked_add(timeout)));
         // From here on, dropping the response or this future cancels the query.
         let reader = PipeReader(pipe.clone());
         let (sender, columns) = oneshot::channel();
-        let engine = self.engine.clone();
+        let reads = self.queries.reads.clone();
         let position = self.snapshot.position;
         let running = RunningQuery { query: self, started, timeout, pipe: pipe.clone() };
-        engine.pool.submit(&pipe, Box::new(move || running.run(sender)))?;
-        let columns = async { columns.await.unwrap_or_else(|_| Err(engine.applied.end_error())) };
+        reads.pool.submit(&pipe, Box::new(move || running.run(sender)))?;
+        let columns = async { columns.await.unwrap_or_else(|_| Err(reads.applied.end_error())) };
         let columns = deadline.bound("the query", columns).await?;
         let body = Response::Query(QueryResponse { columns, position });
         Ok(EngineResponse::streaming(body, Box::new(reader)))
     }
 
-    fn timeout(&self) -> Duration {
-        Duration::from_millis(self.engine.options.query_timeout_ms)
-    }
-
-    /// What the query may use within this time.
-    fn limits(&self, timeout: Duration) -> QueryLimits {
-        let engine = &self.engine;
-        QueryLimits {
-            timeout_ms: (timeout.as_millis() as u64).max(1),
-            memory_bytes: engine.options.query_memory_bytes,
-            rows: engine.options.query_rows,
-            shared: Some(engine.query_memory.of(self.caller.tenant_id())),
-            temporary: engine.temporary.clone(),
-        }
-    }
-
     fn check_tables(&self, prepared: &PreparedStatement) -> Result<(), Error> {
-        let catalogue = self.engine.applied.catalogue();
+        let catalogue = self.queries.reads.applied.catalogue();
         permissions::check_tables(&catalogue, &self.caller, prepared.tables())
     }
 
@@ -138,7 +124,7 @@ impl Query {
         let statement = (self.request.sql.as_str(), self.request.params.as_slice());
         let TenantSnapshot { position, as_of, .. } = *self.snapshot;
         let is_past = as_of != AsOf::Now;
-        let audit = &self.engine.audit;
+        let audit = &self.queries.reads.audit;
         audit.statement(&self.caller, statement, &streams, position, is_past).await.map(drop)
     }
 }
@@ -194,8 +180,8 @@ impl RunningQuery {
         let query = &self.query;
         let QueryRequest { sql, params, .. } = &query.request;
         let snapshot = query.snapshot.clone();
-        let statements = &query.engine.statements;
-        let prepared = statements.prepare(snapshot, sql, params, &query.limits(left))?;
+        let limits = query.queries.limits(query.caller.tenant_id(), left);
+        let prepared = query.queries.statements.prepare(snapshot, sql, params, &limits)?;
         query.check_tables(&prepared)?;
         if !query.is_recorded && reads_phi(prepared.tables()) {
             block_on(query.record(prepared.tables()))?;
@@ -218,7 +204,7 @@ impl RunningQuery {
         if let Err(error) = &result {
             self.note_damage(&tables, error);
         }
-        let applied = &self.query.engine.applied;
+        let applied = &self.query.queries.reads.applied;
         match sent {
             Err(error) => Err(error),
             Ok(SendOutcome::TimedOut) => Err(self.timed_out()),
@@ -239,7 +225,7 @@ impl RunningQuery {
             SendOutcome::TimedOut if soon < deadline => {}
             sent => return Ok(sent),
         }
-        let pool = &self.query.engine.pool;
+        let pool = &self.query.queries.reads.pool;
         pool.park(&self.pipe)?;
         let sent = self.pipe.send(batch, deadline);
         pool.unpark(&self.pipe);
@@ -251,15 +237,15 @@ impl RunningQuery {
         if error.code != ErrorCode::Corruption {
             return;
         }
-        let engine = &self.query.engine;
+        let reads = &self.query.queries.reads;
         let streams: Vec<_> = {
-            let catalogue = engine.applied.catalogue();
+            let catalogue = reads.applied.catalogue();
             let Some(tenant) = catalogue.tenant(self.query.caller.tenant_id()) else { return };
             let names = tables.iter().map(|table| &table.name);
             names.filter_map(|name| tenant.by_name(name).cloned()).collect()
         };
-        if !streams.iter().any(|stream| engine.loader.find_damage(stream, error.value)) {
-            engine.loader.damage().note_error(error);
+        if !streams.iter().any(|stream| reads.loader.find_damage(stream, error.value)) {
+            reads.loader.damage().note_error(error);
         }
     }
 

@@ -7,47 +7,48 @@ use kimberlite_wire::{
     StreamInfoRequest, StreamInfoResponse, limit,
 };
 
+use super::read_path::ReadPath;
+use super::snapshot::{AsOf, TenantSnapshot};
 use crate::caller::Caller;
-use crate::engine_inner::{EngineInner, OperationResult};
 use crate::permissions;
-use crate::response::EngineResponse;
-use crate::state::{AsOf, Catalogue, Stream, TenantSnapshot, name_not_found, stream_names};
+use crate::response::{EngineResponse, OperationResult};
+use crate::state::{Catalogue, Stream, name_not_found, stream_names};
 
 pub(crate) fn list_streams(
-    engine: &EngineInner,
+    reads: &ReadPath,
     caller: &Caller,
     request: &ListStreamsRequest,
 ) -> OperationResult {
-    engine.check(caller, Operation::ListStreams)?;
-    let position = engine.applied.position();
+    reads.check(caller, Operation::ListStreams)?;
+    let position = reads.applied.position();
     let count = match request.max_streams {
         0 => limit::LIST_STREAMS as usize,
         count => (count as usize).min(limit::LIST_STREAMS as usize),
     };
     let mut visible: Vec<Arc<Stream>> = {
-        let catalogue = engine.applied.catalogue();
+        let catalogue = reads.applied.catalogue();
         let tenant = catalogue.live(caller.tenant_id())?;
         let rest = tenant.streams_after(request.after_stream_id);
         rest.filter(|s| s.identity.created_at <= position).take(count + 1).cloned().collect()
     };
     let more = visible.len() > count;
     visible.truncate(count);
-    let snapshot = TenantSnapshot::new(engine, caller, position, AsOf::Now);
+    let snapshot = TenantSnapshot::new(reads, caller, position, AsOf::Now);
     let streams = visible.iter().map(|stream| snapshot.info(stream)).collect::<Result<_, _>>()?;
     let body = ListStreamsResponse { streams, more, position };
     Ok(EngineResponse::new(Response::ListStreams(body)))
 }
 
 pub(crate) fn stream_info(
-    engine: &EngineInner,
+    reads: &ReadPath,
     caller: &Caller,
     request: &StreamInfoRequest,
 ) -> OperationResult {
-    engine.check(caller, Operation::StreamInfo)?;
-    let position = engine.applied.position();
+    reads.check(caller, Operation::StreamInfo)?;
+    let position = reads.applied.position();
     let tenant_id = caller.tenant_id();
     let stream = {
-        let catalogue = engine.applied.catalogue();
+        let catalogue = reads.applied.catalogue();
         match (request.stream_id, request.name.as_str()) {
             (0, "") => return Err(Error::invalid("stream_id is 0 and name is empty; give one")),
             (0, name) if stream_names::is_audit(name) => {
@@ -63,7 +64,7 @@ pub(crate) fn stream_info(
             (id, _) => visible_stream(&catalogue, caller, id, Operation::StreamInfo)?,
         }
     };
-    let snapshot = TenantSnapshot::new(engine, caller, position, AsOf::Now);
+    let snapshot = TenantSnapshot::new(reads, caller, position, AsOf::Now);
     let stream = snapshot.info(&stream)?;
     Ok(EngineResponse::new(Response::StreamInfo(StreamInfoResponse { stream, position })))
 }
@@ -85,10 +86,10 @@ pub(super) fn visible_stream(
     catalogue.client_stream(caller.tenant_id(), stream_id).cloned()
 }
 
-pub(crate) fn list_tenants(engine: &EngineInner, caller: &Caller) -> OperationResult {
-    engine.applied.check_open()?;
-    let position = engine.applied.position();
-    let tenant_ids = permissions::administered(&engine.applied.catalogue(), caller)?;
+pub(crate) fn list_tenants(reads: &ReadPath, caller: &Caller) -> OperationResult {
+    reads.applied.check_open()?;
+    let position = reads.applied.position();
+    let tenant_ids = permissions::administered(&reads.applied.catalogue(), caller)?;
     let body = ListTenantsResponse { tenant_ids, position };
     Ok(EngineResponse::new(Response::ListTenants(body)))
 }

@@ -10,12 +10,12 @@ use kimberlite_wire::{
 
 use super::block_cursor::BlockCursor;
 use super::loader::BlockLoader;
+use super::read_path::ReadPath;
 use crate::audit::StreamAccess;
 use crate::caller::Caller;
-use crate::engine_inner::{EngineInner, OperationResult};
-use crate::response::{EngineResponse, PayloadStream};
+use crate::queue::Deadline;
+use crate::response::{EngineResponse, OperationResult, PayloadStream};
 use crate::state::{AppliedState, Stream};
-use crate::wait::Deadline;
 
 /// The offsets that one read returns.
 #[derive(Debug, PartialEq, Eq)]
@@ -30,31 +30,31 @@ struct ReadRange {
 }
 
 pub(crate) async fn read_events(
-    engine: Arc<EngineInner>,
+    reads: Arc<ReadPath>,
     caller: Arc<Caller>,
     request: ReadRequest,
     mut deadline: Deadline,
 ) -> OperationResult {
-    engine.check(&caller, Operation::Read)?;
-    engine.wait_for_position(request.min_position, &mut deadline).await?;
+    reads.check(&caller, Operation::Read)?;
+    reads.wait_for_position(request.min_position, &mut deadline).await?;
     if request.max_events == 0 {
         return Err(Error::invalid("max_events is 0; ask for at least 1"));
     }
-    let stream = engine.stream(&caller, request.stream_id)?;
+    let stream = reads.stream(&caller, request.stream_id)?;
     // The position first: the blocks are at least as new.
-    let position = engine.applied.position();
-    let range = read_range(&stream, &engine.loader, position, &request)?;
+    let position = reads.applied.position();
+    let range = read_range(&stream, &reads.loader, position, &request)?;
     let is_empty = range.end_offset <= request.from_offset;
     if stream.identity.data_class == DataClass::Phi && !is_empty {
         // Whoever gets a block sees all of its events.
         let access = stream_access(&stream, "read", range.first_offset, Some(range.end_offset));
-        let ticket = engine.audit.access(&caller, &access);
+        let ticket = reads.audit.access(&caller, &access);
         let ticket = deadline.bound("the audit record of a read", ticket).await?;
         ticket.add(range.first_offset, range.end_offset);
     }
     let body = Response::Read(ReadResponse { next_offset: range.next_offset, position });
-    let cursor = BlockCursor::new(stream, engine.loader.clone(), request.from_offset);
-    let applied = engine.applied.clone();
+    let cursor = BlockCursor::new(stream, reads.loader.clone(), request.from_offset);
+    let applied = reads.applied.clone();
     let payload = ReadPayload { cursor, end: range.end_offset, applied, has_sent: false };
     Ok(EngineResponse::streaming(body, Box::new(payload)))
 }

@@ -1,6 +1,6 @@
 //! Reading without SQL: events by offset, subscriptions, verification, and lists of streams.
 //!
-//! The engine calls one function for each operation; queries load blocks here, too. Invariant:
+//! The engine calls one function for each operation; queries get their snapshots here. Invariant:
 //! reads see applied entries only, take no part in commits, and return blocks as they are stored.
 
 mod block_cursor;
@@ -9,6 +9,8 @@ mod catalogue;
 pub(crate) mod damage;
 mod events;
 mod loader;
+mod read_path;
+mod snapshot;
 mod subscription;
 mod verification;
 
@@ -16,5 +18,7 @@ pub(crate) use self::catalogue::{list_streams, list_tenants, stream_info};
 pub(crate) use self::damage::Damage;
 pub(crate) use self::events::read_events;
 pub(crate) use self::loader::BlockLoader;
+pub(crate) use self::read_path::ReadPath;
+pub(crate) use self::snapshot::{AsOf, TenantSnapshot};
 pub(crate) use self::subscription::subscribe;
 pub(crate) use self::verification::verify;

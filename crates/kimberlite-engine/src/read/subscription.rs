@@ -14,37 +14,37 @@ use kimberlite_wire::{
 use super::block_cursor::{BlockChunk, BlockCursor};
 use super::events::{check_offset, stream_access};
 use super::loader::BlockLoader;
+use super::read_path::ReadPath;
 use crate::audit::AuditTicket;
 use crate::caller::Caller;
-use crate::engine_inner::{EngineInner, OperationResult};
-use crate::response::{EngineResponse, PayloadStream};
+use crate::queue::Deadline;
+use crate::response::{EngineResponse, OperationResult, PayloadStream};
 use crate::state::Stream;
-use crate::wait::Deadline;
 use crate::waiters::WaiterId;
 
 pub(crate) async fn subscribe(
-    engine: Arc<EngineInner>,
+    reads: Arc<ReadPath>,
     caller: Arc<Caller>,
     request: SubscribeRequest,
     mut deadline: Deadline,
 ) -> OperationResult {
-    engine.check(&caller, Operation::Subscribe)?;
-    let stream = engine.stream(&caller, request.stream_id)?;
-    let position = engine.applied.position();
-    let next_offset = stream.end_at(engine.loader.index(), position)?;
+    reads.check(&caller, Operation::Subscribe)?;
+    let stream = reads.stream(&caller, request.stream_id)?;
+    let position = reads.applied.position();
+    let next_offset = stream.end_at(reads.loader.index(), position)?;
     check_offset(&stream, request.from_offset, next_offset)?;
     // Blocks are sent whole: the subscriber sees every event of the first one.
-    let from_offset = block_start(&stream, &engine.loader, request.from_offset)?;
+    let from_offset = block_start(&stream, &reads.loader, request.from_offset)?;
     let mut audit = AuditStatus::NotNeeded;
     if stream.identity.data_class == DataClass::Phi {
-        let ticket = request_ticket(engine.clone(), caller.clone(), stream.clone(), from_offset);
+        let ticket = request_ticket(reads.clone(), caller.clone(), stream.clone(), from_offset);
         let ticket = deadline.bound("the audit record of a subscription", ticket).await?;
         audit = AuditStatus::JustRecorded(ticket);
     }
     let body = Response::Subscribe(SubscribeResponse { next_offset, position });
-    let cursor = BlockCursor::new(stream, engine.loader.clone(), request.from_offset);
+    let cursor = BlockCursor::new(stream, reads.loader.clone(), request.from_offset);
     let waiter = WaiterId::default();
-    let payload = Subscription { engine, caller, cursor, from_offset, audit, waiter, ended: false };
+    let payload = Subscription { reads, caller, cursor, from_offset, audit, waiter, ended: false };
     Ok(EngineResponse::streaming(body, Box::new(payload)))
 }
 
@@ -86,7 +86,7 @@ impl AuditStatus {
 }
 
 struct Subscription {
-    engine: Arc<EngineInner>,
+    reads: Arc<ReadPath>,
     caller: Arc<Caller>,
     cursor: BlockCursor,
     /// The first offset that was not sent yet.
@@ -124,15 +124,15 @@ impl Subscription {
 
     /// Whether there are blocks that were not sent. An error if there will be none.
     fn has_more(&self) -> Result<bool, Error> {
-        self.engine.applied.check_open()?;
+        self.reads.applied.check_open()?;
         self.cursor.stream().check_alive()?;
         Ok(self.cursor.is_before(self.end()?))
     }
 
     /// The offset after the last visible event.
     fn end(&self) -> Result<u64, Error> {
-        let position = self.engine.applied.position();
-        self.cursor.stream().end_at(self.engine.loader.index(), position)
+        let position = self.reads.applied.position();
+        self.cursor.stream().end_at(self.reads.loader.index(), position)
     }
 
     /// Ready once the audit has a record of what is sent next.
@@ -144,9 +144,9 @@ impl Subscription {
                 }
                 AuditStatus::Recorded(ticket) if ticket.is_valid() => return Poll::Ready(Ok(())),
                 AuditStatus::Recorded(_) => {
-                    let (engine, caller) = (self.engine.clone(), self.caller.clone());
+                    let (reads, caller) = (self.reads.clone(), self.caller.clone());
                     let stream = self.cursor.stream().clone();
-                    let ticket = request_ticket(engine, caller, stream, self.from_offset);
+                    let ticket = request_ticket(reads, caller, stream, self.from_offset);
                     self.audit = AuditStatus::Recording(Box::pin(ticket));
                 }
                 AuditStatus::Recording(ticket) => match ticket.as_mut().poll(cx) {
@@ -159,12 +159,12 @@ impl Subscription {
 }
 
 async fn request_ticket(
-    engine: Arc<EngineInner>,
+    reads: Arc<ReadPath>,
     caller: Arc<Caller>,
     stream: Arc<Stream>,
     from_offset: u64,
 ) -> Result<AuditTicket, Error> {
-    engine.audit.access(&caller, &stream_access(&stream, "subscribe", from_offset, None)).await
+    reads.audit.access(&caller, &stream_access(&stream, "subscribe", from_offset, None)).await
 }
 
 impl PayloadStream for Subscription {

@@ -13,33 +13,34 @@ use tokio::sync::oneshot;
 use super::catalogue::visible_stream;
 use super::events::stream_access;
 use super::loader::BlockLoader;
+use super::read_path::ReadPath;
 use crate::caller::Caller;
-use crate::engine_inner::{EngineInner, OperationResult};
 use crate::errors;
-use crate::query::{Pipe, PipeReader, guarded};
-use crate::response::EngineResponse;
+use crate::panics::guarded;
+use crate::pool::{Pipe, PipeReader};
+use crate::queue::Deadline;
+use crate::response::{EngineResponse, OperationResult};
 use crate::state::Stream;
-use crate::wait::Deadline;
 
 /// How many bytes are read at a time.
 const CHUNK_BYTES: usize = 256 << 10;
 
 pub(crate) async fn verify(
-    engine: Arc<EngineInner>,
+    reads: Arc<ReadPath>,
     caller: Arc<Caller>,
     request: VerifyRequest,
     mut deadline: Deadline,
 ) -> OperationResult {
-    engine.check(&caller, Operation::Verify)?;
+    reads.check(&caller, Operation::Verify)?;
     let stream = {
-        let catalogue = engine.applied.catalogue();
+        let catalogue = reads.applied.catalogue();
         visible_stream(&catalogue, &caller, request.stream_id, Operation::Verify)?
     };
-    let position = engine.applied.position();
-    let end_offset = stream.end_at(engine.loader.index(), position)?;
+    let position = reads.applied.position();
+    let end_offset = stream.end_at(reads.loader.index(), position)?;
     if stream.identity.data_class == DataClass::Phi {
         let access = stream_access(&stream, "verify", 0, Some(end_offset));
-        let ticket = engine.audit.access(&caller, &access);
+        let ticket = reads.audit.access(&caller, &access);
         let ticket = deadline.bound("the audit record of a verification", ticket).await?;
         ticket.add(0, end_offset);
     }
@@ -47,14 +48,14 @@ pub(crate) async fn verify(
     // Dropping this future cancels the work.
     let guard = PipeReader(pipe.clone());
     let (sender, response) = oneshot::channel();
-    let (loader, work) = (engine.loader.clone(), pipe.clone());
+    let (loader, work) = (reads.loader.clone(), pipe.clone());
     let run = move || {
         let checked = guarded(|| check_chain(&stream, &loader, end_offset, &work));
         let _ = sender.send(checked.map(|checked| Response::Verify(checked.response(position))));
     };
-    engine.pool.submit(&pipe, Box::new(run))?;
+    reads.pool.submit(&pipe, Box::new(run))?;
     // The pool drops waiting work when it closes.
-    let response = async { response.await.unwrap_or_else(|_| Err(engine.applied.end_error())) };
+    let response = async { response.await.unwrap_or_else(|_| Err(reads.applied.end_error())) };
     let body = deadline.bound("the verification", response).await?;
     drop(guard);
     Ok(EngineResponse::new(body))

@@ -54,7 +54,7 @@ impl Stream {
 
     /// The first offset before `end` whose timestamp is at or after this one; `end` if there is
     /// none.
-    pub(super) fn first_at_or_after(
+    pub(crate) fn first_at_or_after(
         &self,
         index: &LogIndex,
         timestamp_ns: u64,

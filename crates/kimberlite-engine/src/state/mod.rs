@@ -13,8 +13,8 @@ mod machine;
 mod producers;
 mod recent_blocks;
 mod recent_times;
-mod snapshot;
 mod stream;
+mod stream_info;
 pub(crate) mod stream_names;
 
 pub(crate) use self::applied::AppliedState;
@@ -27,5 +27,4 @@ pub(crate) use self::machine::{EngineStateMachine, EntryToApply};
 pub(crate) use self::producers::{AppendOutcome, Producers};
 #[cfg(test)]
 pub(crate) use self::producers::{IDLE_EXPIRY, SETTLING_TIME};
-pub(crate) use self::snapshot::{AsOf, TenantSnapshot};
 pub(crate) use self::stream::{Stream, StreamIdentity};

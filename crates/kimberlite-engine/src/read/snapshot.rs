@@ -7,15 +7,13 @@ use kimberlite_log::BlockLocation;
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
 use kimberlite_wire::{DataClass, Error, ErrorCode, Role, StreamInfo};
 
-use super::applied::AppliedState;
-use super::block_lookup::CachedPage;
-use super::stream::Stream;
+use super::loader::BlockLoader;
+use super::read_path::ReadPath;
 use crate::caller::Caller;
 use crate::clock::format_utc;
-use crate::engine_inner::EngineInner;
 use crate::permissions;
-use crate::read::BlockLoader;
 use crate::sql::{EventTable, Snapshot};
+use crate::state::{AppliedState, CachedPage, Stream};
 use crate::sync::{Mutex, lock};
 
 /// What a snapshot was requested as of.
@@ -42,14 +40,14 @@ impl TenantSnapshot {
     /// A snapshot at an applied position. What lies beyond the applied position is only visible in
     /// part: a caller that saw some of it could find less with its next call.
     pub(crate) fn new(
-        engine: &EngineInner,
+        reads: &ReadPath,
         caller: &Caller,
         position: u64,
         as_of: AsOf,
     ) -> TenantSnapshot {
         TenantSnapshot {
-            applied: engine.applied.clone(),
-            loader: engine.loader.clone(),
+            applied: reads.applied.clone(),
+            loader: reads.loader.clone(),
             tenant_id: caller.tenant_id(),
             position,
             as_of,

@@ -42,7 +42,7 @@ struct PipeState {
 
 /// What became of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum SendOutcome {
+pub(crate) enum SendOutcome {
     Sent,
     /// The work was cancelled.
     Cancelled,
@@ -70,7 +70,7 @@ impl Pipe {
     }
 
     /// True once the work was cancelled.
-    pub(super) fn cancelled(&self) -> &AtomicBool {
+    pub(crate) fn cancelled(&self) -> &AtomicBool {
         &self.cancelled
     }
 
@@ -89,7 +89,7 @@ impl Pipe {
     }
 
     /// Sends a batch. Sleeps while the reader is far behind, at most until `deadline`.
-    pub(super) fn send(&self, batch: Bytes, deadline: Instant) -> SendOutcome {
+    pub(crate) fn send(&self, batch: Bytes, deadline: Instant) -> SendOutcome {
         let mut state = lock(&self.state);
         while state.bytes >= MAX_AHEAD_BYTES && !self.is_cancelled() {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -109,7 +109,7 @@ impl Pipe {
     }
 
     /// Ends the rows. Only the first end counts.
-    pub(super) fn finish(&self, end: Result<(), Error>) {
+    pub(crate) fn finish(&self, end: Result<(), Error>) {
         let mut state = lock(&self.state);
         state.end.get_or_insert(end);
         wake_reader(state);

@@ -1,6 +1,5 @@
 //! The threads that run queries and verifications: a few, started on demand.
 
-use std::any::Any;
 use std::collections::VecDeque;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -12,6 +11,7 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use super::pipe::Pipe;
 use crate::errors;
+use crate::panics::log_panic;
 use crate::sync::{Condvar, Mutex, lock};
 
 /// How many tasks may wait for a thread before new ones are refused.
@@ -238,7 +238,7 @@ impl QueryPool {
     /// Parks the pipe's running task while it waits for its reader, so that another one may run.
     /// OVERLOADED if too many are parked: the task should then end, because it would take a place
     /// for nothing.
-    pub(super) fn park(&self, pipe: &Arc<Pipe>) -> Result<(), Error> {
+    pub(crate) fn park(&self, pipe: &Arc<Pipe>) -> Result<(), Error> {
         {
             let mut state = lock(&self.shared.state);
             state.check_parked(pipe.tenant_id())?;
@@ -253,7 +253,7 @@ impl QueryPool {
 
     /// Resumes a parked task. It goes on at once, even if as many others are active by now as may
     /// be: it can do little before it waits for its reader again.
-    pub(super) fn unpark(&self, pipe: &Arc<Pipe>) {
+    pub(crate) fn unpark(&self, pipe: &Arc<Pipe>) {
         lock(&self.shared.state).set_parked(pipe, false);
         // A thread that is no longer needed may end.
         self.shared.changed.notify_one();
@@ -289,13 +289,6 @@ impl QueryPool {
 
 fn is_this(thread: &JoinHandle<()>) -> bool {
     thread.thread().id() == std::thread::current().id()
-}
-
-/// Logs it if a thread ended with a panic.
-pub(crate) fn log_panic(ended: std::thread::Result<()>) {
-    if ended.is_err() {
-        tracing::error!("a thread of the database panicked");
-    }
 }
 
 impl PoolShared {
@@ -373,24 +366,12 @@ impl PoolShared {
     }
 }
 
-/// Runs something that may have a defect; PANIC if it panics.
-pub(crate) fn guarded<T>(run: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
-    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
-        let detail = format!("the panic was: {}", panic_text(&*panic));
-        Err(Error::new(ErrorCode::Panic, detail))
-    })
-}
-
-/// The message of a panic if it is a literal: a formatted one may hold a user's data.
-pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> &'static str {
-    panic.downcast_ref::<&'static str>().copied().unwrap_or("one with values, not repeated here")
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc;
 
     use super::*;
+    use crate::panics::guarded;
 
     /// Threads start on demand up to the bound, survive a panicking task, and end on close.
     #[test]

@@ -42,7 +42,7 @@ struct QueueState {
 }
 
 /// Why the commit thread woke.
-pub(super) enum Wakeup {
+pub(crate) enum Wakeup {
     /// Jobs are waiting.
     Jobs(VecDeque<CommitJob>),
     /// The time has come at which it asked to be woken.
@@ -114,7 +114,7 @@ impl CommitQueue {
     /// Ends a commit on the caller's thread; `undone` goes back to the queue. If the caller would
     /// go on (`may_continue`) and all that came meanwhile is quick, it gets those jobs and is not
     /// done yet. Otherwise the commit thread takes them.
-    pub(super) fn end_inline(
+    pub(crate) fn end_inline(
         &self,
         may_continue: bool,
         undone: VecDeque<CommitJob>,
@@ -140,7 +140,7 @@ impl CommitQueue {
 
     /// Takes every job that waits; sleeps until there is one, or until `wake_at`. Wakes the tasks
     /// whose deadlines have passed. Only the commit thread calls this.
-    pub(super) fn take(&self, wake_at: Option<Instant>) -> Wakeup {
+    pub(crate) fn take(&self, wake_at: Option<Instant>) -> Wakeup {
         let mut state = lock(&self.state);
         loop {
             state = self.wake_expired(state);
@@ -169,7 +169,7 @@ impl CommitQueue {
     }
 
     /// Takes the jobs that wait now, without sleeping.
-    pub(super) fn take_more(&self, jobs: &mut VecDeque<CommitJob>) {
+    pub(crate) fn take_more(&self, jobs: &mut VecDeque<CommitJob>) {
         let mut state = self.wake_expired(lock(&self.state));
         state.bytes = 0;
         jobs.append(&mut state.jobs);
@@ -222,7 +222,7 @@ impl CommitQueue {
     }
 
     /// Wakes a task at a given time. The id cancels that or, passed again, replaces it.
-    pub(crate) fn wake_at(&self, at: Instant, id: &mut Option<u64>, waker: &Waker) {
+    pub(super) fn wake_at(&self, at: Instant, id: &mut Option<u64>, waker: &Waker) {
         let mut state = lock(&self.state);
         let id = *id.get_or_insert_with(|| {
             state.next_deadline_id += 1;
@@ -239,7 +239,7 @@ impl CommitQueue {
     }
 
     /// Cancels a [`CommitQueue::wake_at`].
-    pub(crate) fn cancel_wake(&self, at: Instant, id: u64) {
+    pub(super) fn cancel_wake(&self, at: Instant, id: u64) {
         lock(&self.state).deadlines.remove(&(at, id));
     }
 }

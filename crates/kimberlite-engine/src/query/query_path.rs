@@ -1,0 +1,74 @@
+//! What all queries share: compiled statements, memory and temporary space.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::clock::CommitClock;
+use crate::commit::WritePath;
+use crate::options::{EngineOptions, Storage};
+use crate::read::ReadPath;
+use crate::sql::{QueryLimits, QueryMemory, StatementCache, TemporarySpace};
+
+/// What all queries share.
+#[derive(Debug)]
+pub(crate) struct QueryPath {
+    pub(super) reads: Arc<ReadPath>,
+    /// A query as of a time has the log pass that time first.
+    pub(super) writes: Arc<WritePath>,
+    pub(super) clock: Arc<CommitClock>,
+    pub(crate) statements: Arc<StatementCache>,
+    pub(crate) memory: QueryMemory,
+    /// What one query may use at most.
+    limits: QueryLimits,
+}
+
+impl QueryPath {
+    pub(crate) fn new(
+        options: &EngineOptions,
+        reads: &Arc<ReadPath>,
+        writes: &Arc<WritePath>,
+        clock: &Arc<CommitClock>,
+    ) -> QueryPath {
+        QueryPath {
+            reads: reads.clone(),
+            writes: writes.clone(),
+            clock: clock.clone(),
+            statements: Arc::default(),
+            memory: QueryMemory::new(
+                options.query_total_memory_bytes,
+                options.query_tenant_memory_bytes,
+            ),
+            limits: QueryLimits {
+                timeout_ms: options.query_timeout_ms,
+                memory_bytes: options.query_memory_bytes,
+                rows: options.query_rows,
+                shared: None,
+                temporary: temporary_space(options),
+            },
+        }
+    }
+
+    /// The longest time that a query may take.
+    pub(super) fn timeout(&self) -> Duration {
+        Duration::from_millis(self.limits.timeout_ms)
+    }
+
+    /// What a query of this tenant may use within this time.
+    pub(super) fn limits(&self, tenant_id: u64, timeout: Duration) -> QueryLimits {
+        QueryLimits {
+            timeout_ms: (timeout.as_millis() as u64).max(1),
+            shared: Some(self.memory.of(tenant_id)),
+            ..self.limits.clone()
+        }
+    }
+}
+
+/// Where queries sort what does not fit into their memory: in the database's folder, if it has one.
+fn temporary_space(options: &EngineOptions) -> Option<Arc<TemporarySpace>> {
+    match &options.storage {
+        Storage::Folder(folder) if options.query_temporary_bytes > 0 => {
+            Some(TemporarySpace::new(folder, options.query_temporary_bytes))
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,15 @@
+//! What waits for the committer: jobs, the replies to them, and the deadlines of calls.
+//!
+//! Writes and the audit push jobs into [`CommitQueue`]; only `commit` takes them out. Invariant:
+//! jobs leave in the order in which they came, and the bytes that wait are bounded.
+
+mod commit_queue;
+mod deadline;
+mod job;
+pub(crate) mod reply;
+
+pub(crate) use self::commit_queue::{CommitQueue, Wakeup};
+pub(crate) use self::deadline::Deadline;
+pub(crate) use self::job::{
+    AppendEvents, AppendOperation, BlockBody, CommitJob, CommitResult, ReplyTo, WriteOperation,
+};

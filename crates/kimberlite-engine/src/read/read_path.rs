@@ -1,0 +1,50 @@
+//! What all reads share, and the checks that they begin with.
+
+use std::sync::Arc;
+
+use kimberlite_wire::{Error, Operation};
+
+use super::loader::BlockLoader;
+use crate::audit::AuditRecorder;
+use crate::caller::Caller;
+use crate::permissions;
+use crate::pool::QueryPool;
+use crate::queue::Deadline;
+use crate::state::{AppliedState, Stream};
+use crate::wait::PositionReached;
+
+/// What all reads share.
+#[derive(Debug)]
+pub(crate) struct ReadPath {
+    pub(crate) applied: Arc<AppliedState>,
+    pub(crate) audit: Arc<AuditRecorder>,
+    pub(crate) loader: BlockLoader,
+    pub(crate) pool: QueryPool,
+}
+
+impl ReadPath {
+    /// Whether the engine is open and the caller may run this operation on its own tenant.
+    pub(crate) fn check(&self, caller: &Caller, operation: Operation) -> Result<(), Error> {
+        self.applied.check_open()?;
+        permissions::check(&self.applied.catalogue(), caller, operation)
+    }
+
+    /// The stream with this id, if it belongs to the caller's tenant.
+    pub(crate) fn stream(&self, caller: &Caller, stream_id: u64) -> Result<Arc<Stream>, Error> {
+        let catalogue = self.applied.catalogue();
+        catalogue.client_stream(caller.tenant_id(), stream_id).cloned()
+    }
+
+    /// Waits until the applied state has reached a position.
+    pub(crate) async fn wait_for_position(
+        &self,
+        position: u64,
+        deadline: &mut Deadline,
+    ) -> Result<(), Error> {
+        if self.applied.position() >= position {
+            return Ok(());
+        }
+        let what = format!("waiting for position {position}");
+        deadline.bound(&what, PositionReached::new(&self.applied, position)).await
+    }
+}
