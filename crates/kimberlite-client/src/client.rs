@@ -86,22 +86,7 @@ impl Client {
         events: EventBatch,
         options: &CallOptions,
     ) -> Result<Appended, Error> {
-        self.send_append(None, None, stream, expected, events, options).await
-    }
-
-    /// [`Client::append`], or with a key [`Client::append_with_key`], which `stop` can cancel.
-    /// Unlike after dropping the future, the error then says whether the append was sent, and
-    /// carries the key that settles it.
-    pub async fn append_until(
-        &self,
-        stop: &Stop,
-        key: Option<AppendKey>,
-        stream: StreamId,
-        expected: ExpectedOffset,
-        events: EventBatch,
-        options: &CallOptions,
-    ) -> Result<Appended, Error> {
-        self.send_append(Some(stop), key, stream, expected, events, options).await
+        self.append_until(&Stop::default(), None, stream, expected, events, options).await
     }
 
     /// Settles an append whose outcome is unknown: the same events with its key are appended unless
@@ -115,12 +100,15 @@ impl Client {
         events: EventBatch,
         options: &CallOptions,
     ) -> Result<Appended, Error> {
-        self.send_append(None, Some(key), stream, expected, events, options).await
+        self.append_until(&Stop::default(), Some(key), stream, expected, events, options).await
     }
 
-    async fn send_append(
+    /// [`Client::append`], or with a key [`Client::append_with_key`], which `stop` can cancel.
+    /// Unlike after dropping the future, the error then says whether the append was sent, and
+    /// carries the key that settles it.
+    pub async fn append_until(
         &self,
-        stop: Option<&Stop>,
+        stop: &Stop,
         key: Option<AppendKey>,
         stream: StreamId,
         expected: ExpectedOffset,
@@ -148,7 +136,8 @@ impl Client {
             count: events.count(),
             payload_crc: events.crc(),
         });
-        match self.backend.call(request, events.payload().clone(), options, stop).await?.body {
+        match self.backend.call(request, events.payload().clone(), options, Some(stop)).await?.body
+        {
             Response::Append(AppendResponse { first_offset, count, timestamp_ns, position }) => {
                 Ok(Appended { first_offset, count, timestamp_ns, position })
             }
