@@ -87,8 +87,8 @@ fn an_error_is_never_ok() {
     assert_eq!((error.code, error.number), (ErrorCode::Internal, ErrorCode::Internal.number()));
 }
 
-/// Shows that an answer that ends before a field that it has had from the start is none: an empty
-/// one would claim numbers that no peer sent.
+/// A response that ends before a required field is refused: defaults would claim numbers that no
+/// peer sent.
 #[test]
 fn an_answer_is_whole() {
     let mut body = Vec::new();

@@ -20,8 +20,8 @@ const MAX_WAITING: usize = 4_096;
 const MAX_WAITING_OF_TENANT: usize = MAX_WAITING / 2;
 /// How many tasks may be parked before new ones are refused.
 const MAX_PARKED: usize = 96;
-/// A tenant may park one in so many of the tasks that the other tenants leave room for: 48 if it is
-/// alone, the next one 24, and so on. Eight tenants that use their whole shares can park them all.
+/// The room that other tenants leave, divided by this, is what a tenant may park: 48 tasks if it is
+/// alone, the next tenant 24, and so on. Eight tenants that use their whole shares fill all of it.
 const PARKED_SHARE_OF_TENANT: usize = 2;
 /// A task that runs for longer than this is slow: it may not make others wait.
 const SLOW_AFTER: Duration = Duration::from_secs(1);

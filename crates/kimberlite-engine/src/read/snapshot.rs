@@ -160,12 +160,12 @@ impl EventTable for StreamSnapshot {
             return Err(Error::new(ErrorCode::Internal, detail));
         }
         let (stream, mut cached_page) = (&self.stream, lock(&self.cached_page).clone());
-        let places = if backwards {
+        let locations = if backwards {
             self.loader.find_blocks_back(stream, &mut cached_page, id, max_bytes)?
         } else {
             self.loader.find_blocks(stream, &mut cached_page, id..self.count, max_bytes)?
         };
         *lock(&self.cached_page) = cached_page;
-        Ok((self.loader.load(&places)?, places.len()))
+        Ok((self.loader.load(&locations)?, locations.len()))
     }
 }

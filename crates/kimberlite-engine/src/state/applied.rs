@@ -18,7 +18,7 @@ use crate::waiters::Waiters;
 pub(crate) struct AppliedState {
     pub(super) catalogue: RwLock<Catalogue>,
     pub(super) times: RwLock<RecentTimes>,
-    /// By segment: the streams that keep the places of their blocks in it in memory.
+    /// By segment: the streams that keep the locations of their blocks in it in memory.
     pub(super) streams_by_segment: Mutex<BTreeMap<u64, Vec<Arc<Stream>>>>,
     position: AtomicU64,
     /// Woken when the position has grown, and when the engine closes.
@@ -74,7 +74,7 @@ impl AppliedState {
         self.times.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Drops the places and times of segments up to this one, which the log's index now has.
+    /// Drops the locations and times of segments up to this one, which the log's index now has.
     pub(crate) fn forget_segments(&self, last_segment: u64) {
         let streams = {
             let mut by_segment = lock(&self.streams_by_segment);

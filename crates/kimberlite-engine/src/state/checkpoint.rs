@@ -1,7 +1,7 @@
 //! Checkpoints: the state machine as bytes, so that a start need not apply the whole log.
 //!
 //! A checkpoint holds a version, the members of a cluster (none yet), the sequencer's epoch and
-//! ordinal, the times and block places that the log's index does not cover, the catalogue with
+//! ordinal, the times and block locations that the log's index does not cover, the catalogue with
 //! every stream's end and hash, and the producers with the outcomes of their appends. Audit windows
 //! are not part of it: they end when the database closes, and a crash loses only their totals.
 //!
@@ -45,7 +45,7 @@ impl StateMachine for EngineStateMachine {
         Ok(())
     }
 
-    fn apply(&mut self, entry: &EntryView<'_>, place: EntryLocation) -> Result<(), Error> {
+    fn apply(&mut self, entry: &EntryView<'_>, location: EntryLocation) -> Result<(), Error> {
         let header = entry.header();
         EngineStateMachine::apply(
             self,
@@ -58,8 +58,8 @@ impl StateMachine for EngineStateMachine {
                 rows: entry.rows(),
                 command: entry.command(),
                 blocks: entry.blocks(),
-                segment: place.segment,
-                blocks_start: place.position + entry.blocks_position() as u64,
+                segment: location.segment,
+                blocks_start: location.position + entry.blocks_position() as u64,
             },
         )?;
         self.forget_changed();
@@ -109,7 +109,7 @@ fn put_count(count: usize, out: &mut Vec<u8>) {
     (count as u64).put(out);
 }
 
-/// Reads a count, and calls `take` so many times.
+/// Reads a count, and calls `take` that many times.
 fn take_each(
     reader: &mut Reader<'_>,
     mut take: impl FnMut(&mut Reader<'_>) -> Result<(), DecodeError>,
@@ -203,10 +203,10 @@ fn encode_stream(stream: &Stream, first_segment: u64, out: &mut Vec<u8>) {
     words.into_iter().for_each(|word| word.put(out));
     blocks.head.put(out);
     put_count(blocks.recent.segments_from(first_segment).count(), out);
-    for (segment, places) in blocks.recent.segments_from(first_segment) {
+    for (segment, locations) in blocks.recent.segments_from(first_segment) {
         segment.put(out);
         let mut bytes = Vec::new();
-        encode_block_locations(places.iter_from(0), &mut bytes);
+        encode_block_locations(locations.iter_from(0), &mut bytes);
         put_bytes(&bytes, out);
     }
 }
@@ -266,11 +266,11 @@ fn decode_stream(reader: &mut Reader<'_>) -> Result<Stream, DecodeError> {
     };
     take_each(reader, |reader| {
         let segment = u32::take(reader)?;
-        let places: Option<Vec<BlockLocation>> =
+        let locations: Option<Vec<BlockLocation>> =
             decode_block_locations(segment, reader.take_bytes()?);
-        let places = places.ok_or(DecodeError::new("has invalid places of blocks"))?;
-        for place in places {
-            blocks.recent.push(place);
+        let locations = locations.ok_or(DecodeError::new("has invalid locations of blocks"))?;
+        for location in locations {
+            blocks.recent.push(location);
         }
         Ok(())
     })?;

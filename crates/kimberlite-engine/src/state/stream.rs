@@ -130,7 +130,7 @@ impl Stream {
         Ok(is_first)
     }
 
-    /// Drops the places of blocks in segments up to this one, which the log's index now has.
+    /// Drops the locations of blocks in segments up to this one, which the log's index now has.
     pub(super) fn forget_segments(&self, last_segment: u64) {
         // The lock is released before the memory is freed.
         let forgotten = self.blocks_mut().recent.forget(last_segment);

@@ -33,28 +33,28 @@ class Error : public std::exception {
   Error(ErrorCode code, std::string_view detail) : Error(code, detail, {}) {}
 
   /// The error's number, the same in every language.
-  ErrorCode code() const noexcept { return facts_->code; }
+  ErrorCode code() const noexcept { return state_->code; }
   /// The error's name, such as STREAM_NOT_FOUND, the same in every language.
   const char *name() const noexcept { return kmb_error_name(static_cast<KmbError>(code())); }
   /// What to do about it.
   const char *remedy() const noexcept { return kmb_error_remedy(static_cast<KmbError>(code())); }
   /// The name, the number, what it means, and the detail.
-  const char *what() const noexcept override { return facts_->text.c_str(); }
+  const char *what() const noexcept override { return state_->text.c_str(); }
   /// Which field or limit was wrong, and how. It never contains a token, event data or a
   /// parameter's value.
   std::string_view detail() const noexcept {
-    return std::string_view(facts_->text).substr(facts_->detail_at);
+    return std::string_view(state_->text).substr(state_->detail_at);
   }
   /// Whether a new call may succeed later, without the risk of doing anything twice.
-  bool retryable() const noexcept { return facts_->more.retryable; }
+  bool retryable() const noexcept { return state_->more.retryable; }
   /// How long to wait before trying again; 0 if there is no recommendation.
-  std::chrono::milliseconds retry_after() const noexcept { return facts_->more.retry_after; }
+  std::chrono::milliseconds retry_after() const noexcept { return state_->more.retry_after; }
   /// Depending on the code, the actual next offset, the byte offset in the statement, or the limit;
   /// otherwise 0.
-  std::uint64_t value() const noexcept { return facts_->more.value; }
+  std::uint64_t value() const noexcept { return state_->more.value; }
   /// If an append was sent and its outcome is unknown, the key that settles it; otherwise nothing.
   /// Pass it to `append_with_key` with the same events.
-  const std::optional<AppendKey> &append_key() const noexcept { return facts_->more.append_key; }
+  const std::optional<AppendKey> &append_key() const noexcept { return state_->more.append_key; }
 
   /// Creates an error from a code and a detail of the library, and frees the detail.
   static Error take(KmbError error, KmbDetail *detail) {
@@ -80,7 +80,7 @@ class Error : public std::exception {
     std::optional<AppendKey> append_key{};
   };
 
-  struct Facts {
+  struct State {
     ErrorCode code;
     std::string text;
     std::size_t detail_at;
@@ -93,7 +93,7 @@ class Error : public std::exception {
     text += " (" + std::to_string(number) + "): " + kmb_error_message(number) + " ";
     const std::size_t detail_at = text.size();
     text += detail;
-    facts_ = std::make_shared<const Facts>(Facts{code, std::move(text), detail_at, more});
+    state_ = std::make_shared<const State>(State{code, std::move(text), detail_at, more});
   }
 
   static Error of(KmbError error, const KmbDetail *detail) {
@@ -109,7 +109,7 @@ class Error : public std::exception {
     return {code, std::string_view(detail->message, detail->message_len), more};
   }
 
-  std::shared_ptr<const Facts> facts_;
+  std::shared_ptr<const State> state_;
 };
 
 }  // namespace KIMBERLITE_MODE
@@ -189,7 +189,7 @@ class [[nodiscard]] Result<void> {
   Result(Error error) noexcept : error_(std::move(error)) {}
 
   /// Whether it succeeded.
-  bool has_value() const noexcept { return error_.facts_ == nullptr; }
+  bool has_value() const noexcept { return error_.state_ == nullptr; }
   /// Whether it succeeded.
   explicit operator bool() const noexcept { return has_value(); }
   /// The error.

@@ -66,7 +66,7 @@ class RawResult:
         _free(self._address)
 
 
-def cut(
+def as_of(
     position: int | None, timestamp: datetime.datetime | None, timestamp_ns: int | None
 ) -> tuple[int, int]:
     """Returns the moment that a query sees, from the one argument that specifies it."""

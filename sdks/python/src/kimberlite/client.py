@@ -474,7 +474,7 @@ class Client(AnyClient):
         time zone, or by ``timestamp_ns``, in nanoseconds since the Unix epoch. The result's
         ``position`` is the one that was used.
         """
-        at = queries.cut(position, timestamp, timestamp_ns)
+        at = queries.as_of(position, timestamp, timestamp_ns)
         query = queries.query(self._handle, sql, params, timeout_ms, at=at)
         return rows_as(run(query), row_type)
 
