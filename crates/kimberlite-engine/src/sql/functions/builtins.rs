@@ -10,7 +10,7 @@ use rusqlite::ffi;
 
 use super::call::{FunctionCall, FunctionResult};
 use crate::sql::UTF8;
-use crate::sql::statement::VALUE_BYTES;
+use crate::sql::resources::limits::VALUE_BYTES;
 
 /// The name under which a query's connection holds the second one.
 const NAME: &CStr = c"kimberlite-builtins";

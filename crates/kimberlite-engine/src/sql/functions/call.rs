@@ -9,7 +9,7 @@ use kimberlite_wire::{Error, ErrorCode};
 use rusqlite::ffi;
 
 use crate::sql::UTF8;
-use crate::sql::statement::QueryState;
+use crate::sql::running::QueryState;
 
 /// A function of SQL.
 #[derive(Clone, Copy)]

@@ -10,7 +10,7 @@ use std::str::FromStr;
 use rusqlite::ffi;
 
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
-use super::times::{ParsedTime, TimeForm};
+use crate::sql::values::{ParsedTime, TimeForm, number_of};
 
 /// The functions that rewritten comparisons call.
 pub(super) const FUNCTIONS: [FunctionDefinition; 3] = [
@@ -19,21 +19,11 @@ pub(super) const FUNCTIONS: [FunctionDefinition; 3] = [
     function(c"kimberlite_number", 1, number),
 ];
 
-/// The number that a text reads as, with or without blanks around it.
-pub(crate) fn number_of(text: &[u8]) -> Option<f64> {
-    let text = text.trim_ascii();
-    let is_plain = |byte: &u8| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E');
-    if text.is_empty() || !text.iter().all(is_plain) {
-        return None;
-    }
-    std::str::from_utf8(text).ok()?.parse().ok()
-}
-
 fn integer_of<T: FromStr>(text: &[u8]) -> Option<T> {
     std::str::from_utf8(text).ok()?.parse().ok()
 }
 
-/// A value in a comparison. NULL is none.
+/// A value in a comparison, other than NULL.
 #[derive(Clone, Copy)]
 enum ComparedValue<'a> {
     Integer(i64),
@@ -70,7 +60,7 @@ impl<'a> ComparedValue<'a> {
         }
     }
 
-    /// A time with hours in nanoseconds since 1970; of a number, in the unit that its size tells.
+    /// A time with hours in nanoseconds since 1970; of a number, in the unit that its size implies.
     fn nanos(self) -> Option<i128> {
         match self {
             ComparedValue::Text(text) => {

@@ -10,7 +10,7 @@ use rusqlite::ffi;
 
 use super::builtins::{BuiltinArgument, call_builtin};
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
-use crate::sql::json::malformed;
+use super::json::malformed;
 
 /// The largest product of the number of keys in a patch and the bytes of both documents: some
 /// tenths of a second.

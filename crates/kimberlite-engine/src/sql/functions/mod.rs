@@ -1,7 +1,8 @@
-//! The functions of SQL that replace SQLite's own: bounded in time, and strict about types.
+//! The SQL functions that replace SQLite's own: bounded in time, and strict about types.
 //!
-//! A connection registers them all with [`register`]. Invariant: no function runs for long within
-//! one step of SQLite without checking whether the query may continue, and none panics into SQLite.
+//! A connection calls [`register`], and tables call [`return_path_column`]. Invariant: no function
+//! runs for long within one step of SQLite without checking whether the query may continue, none
+//! panics into SQLite, and none takes bytes for SQLite's binary JSON.
 
 #[allow(unsafe_code)]
 mod builtins;
@@ -11,7 +12,11 @@ mod characters;
 #[allow(unsafe_code)]
 mod compare;
 #[allow(unsafe_code)]
+mod json;
+#[allow(unsafe_code)]
 mod json_patch;
+#[allow(unsafe_code)]
+mod json_result;
 #[allow(unsafe_code)]
 mod registry;
 #[allow(unsafe_code)]
@@ -21,8 +26,5 @@ mod text_search;
 mod times;
 mod wildcards;
 
-pub(crate) use self::builtins::{BuiltinArgument, JSON_SUBTYPE, call_builtin};
-pub(crate) use self::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
-pub(crate) use self::compare::number_of;
+pub(crate) use self::json_result::return_path_column;
 pub(crate) use self::registry::register;
-pub(crate) use self::times::{ParsedTime, TimeForm, is_time_of_day};

@@ -5,11 +5,10 @@ use std::ptr;
 
 use rusqlite::ffi;
 
-use super::{compare, json_patch, text, times};
-use crate::sql::json;
-use crate::sql::statement::QueryState;
+use super::{compare, json, json_patch, text, times};
+use crate::sql::running::QueryState;
 
-/// Registers every function of ours in place of SQLite's.
+/// Registers all our functions in place of SQLite's.
 ///
 /// # Safety
 /// The connection is open, this thread alone uses it, and the state outlives it.

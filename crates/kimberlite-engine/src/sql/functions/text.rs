@@ -9,7 +9,8 @@ use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
 use super::characters::{character_set, unhex_to};
 use super::text_search::{Replacement, SET_BYTES, TrimSet, byte_position, character_position};
 use super::wildcards::Wildcards;
-use crate::sql::statement::{PATTERN_BYTES, may_continue};
+use crate::sql::resources::limits::PATTERN_BYTES;
+use crate::sql::running::may_continue;
 
 pub(super) const FUNCTIONS: [FunctionDefinition; 12] = [
     function(c"like", 2, |call| matches(call, Wildcards::LIKE)),

@@ -2,14 +2,13 @@
 
 use std::ops::Range;
 
-use super::functions::is_real;
-use super::scan;
+use super::scan::{self, is_real};
 
 /// The fewest digits of such an integer.
 const DIGITS: usize = 19;
 
 /// Whether a text has as many digits in a row. Among so many, one stands at every nineteenth byte.
-pub(super) fn may_have_some(text: &[u8]) -> bool {
+pub(crate) fn may_have_some(text: &[u8]) -> bool {
     let is_digit = |byte: &&u8| byte.is_ascii_digit();
     (DIGITS - 1..text.len()).step_by(DIGITS).filter(|at| text[*at].is_ascii_digit()).any(|at| {
         let before = text[..at].iter().rev().take(DIGITS).take_while(is_digit).count();
@@ -19,13 +18,13 @@ pub(super) fn may_have_some(text: &[u8]) -> bool {
 }
 
 /// The most bytes that a text of this length has once such integers are quoted.
-pub(super) fn quoted_bytes(length: usize) -> usize {
+pub(crate) fn quoted_bytes(length: usize) -> usize {
     length + 2 * (length / DIGITS)
 }
 
 /// Writes strict JSON with such integers as strings, and returns its length. Changes only the part
 /// in the range, and there only what is nested at most so deeply.
-pub(super) fn quote(
+pub(crate) fn quote(
     text: &[u8],
     range: Range<usize>,
     max_depth: usize,

@@ -1,21 +1,19 @@
-//! JSON in events: the functions of SQL, and the columns that statements read by a constant path.
+//! Reads JSON in events without building a document, and without calling SQLite.
 //!
-//! Invariant: bytes are always the text of an event and never SQLite's binary JSON, and every
-//! result is the one that SQLite has for that text, except that integers beyond 64 bits keep their
-//! digits.
+//! SQL functions use [`scan`], [`mod@path`] and [`long_integers`]; tables use [`PathColumn`] and
+//! [`JsonScalar`]. Invariant: every result is the one that SQLite gives for the same text, except
+//! that integers beyond 64 bits keep their digits. Text that is not strict JSON is left to SQLite.
 
-#[allow(unsafe_code)]
 mod column;
-#[allow(unsafe_code)]
-mod functions;
-mod long_integers;
+pub(super) mod long_integers;
 #[allow(unsafe_code)]
 mod member_finder;
-mod path;
+pub(super) mod path;
 mod scalar;
-mod scan;
+pub(super) mod scan;
+mod strict_blocks;
 
-pub(crate) use self::column::{PathColumn, is_strict_block, note_strict_block};
-pub(crate) use self::functions::{FUNCTIONS, malformed};
+pub(crate) use self::column::PathColumn;
 pub(crate) use self::scalar::JsonScalar;
 pub(crate) use self::scan::FoundValue;
+pub(crate) use self::strict_blocks::{is_strict_block, note_strict_block};

@@ -2,8 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::functions::is_real;
-use super::scan;
+use super::scan::{self, is_real};
 
 /// A value of strict JSON as `->>` returns it, in SQLite's order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

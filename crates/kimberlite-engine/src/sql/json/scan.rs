@@ -17,8 +17,13 @@ const HIGHS: u64 = 0x8080_8080_8080_8080;
 /// The bytes of the value at a path; `None` if there is none.
 pub(crate) type FoundValue = Option<Range<usize>>;
 
+/// Whether a JSON number has a fraction or an exponent.
+pub(crate) fn is_real(number: &[u8]) -> bool {
+    number.iter().any(|byte| matches!(byte, b'.' | b'e' | b'E'))
+}
+
 /// Finds the value to which the steps lead.
-pub(super) fn find(text: &[u8], steps: &[PathStep]) -> Option<FoundValue> {
+pub(crate) fn find(text: &[u8], steps: &[PathStep]) -> Option<FoundValue> {
     let (found, mut at, entered) = follow(text, space(text, 0), steps)?;
     for step in steps[..entered].iter().rev() {
         at = rest(text, at, matches!(step, PathStep::Key(_)))?;

@@ -22,7 +22,7 @@ pub(crate) struct MemoryAccount {
 #[derive(Debug, Default)]
 struct SharedSource {
     memory: Option<Arc<SharedMemory>>,
-    /// The limit that the first refusal met, and its option.
+    /// The first limit that was exceeded, and its option.
     refused_by: Option<(u64, &'static str)>,
 }
 
@@ -57,8 +57,8 @@ impl MemoryAccount {
         u64::try_from(self.used.load(Ordering::Relaxed)).unwrap_or(0)
     }
 
-    /// Whether the query may hold so many more bytes. If not, notes that a limit was exceeded.
-    pub(super) fn has_room(&self, bytes: i64) -> bool {
+    /// Whether the query may hold this many more bytes. If not, notes that a limit was exceeded.
+    pub(crate) fn has_room(&self, bytes: i64) -> bool {
         let wanted = self.used.load(Ordering::Relaxed).saturating_add(bytes);
         let fits = wanted <= self.limit.load(Ordering::Relaxed) && self.take_shared(wanted);
         if !fits {
@@ -67,7 +67,7 @@ impl MemoryAccount {
         fits
     }
 
-    /// Takes from the shared memory what is missing there for `wanted` bytes in total.
+    /// Takes enough shared memory for the query to hold `wanted` bytes in total.
     fn take_shared(&self, wanted: i64) -> bool {
         let taken = self.taken.load(Ordering::Relaxed);
         let missing = wanted.saturating_sub(FREE_BYTES).saturating_sub(taken);
@@ -99,13 +99,13 @@ impl MemoryAccount {
         }
     }
 
-    /// The limit and option of the shared memory that refused the query some, if it did.
+    /// The shared limit that the query ran into, if any, and the option that sets it.
     pub(crate) fn refused_by(&self) -> Option<(u64, &'static str)> {
         self.source().refused_by
     }
 
     /// Changes what is held. Only one thread does so, so that no atomic addition is needed.
-    pub(super) fn change(&self, bytes: i64) {
+    pub(crate) fn change(&self, bytes: i64) {
         let used = self.used.load(Ordering::Relaxed);
         let used = used.saturating_add(bytes);
         self.used.store(used, Ordering::Relaxed);

@@ -1,15 +1,12 @@
-//! What queries may use: memory, each for itself and all together, and temporary files on the disk.
+//! What queries may use: their limits, memory per query and in total, and temporary files.
 //!
-//! A query's state charges and releases; SQLite's allocator and file system are wrapped to do so,
-//! too. Invariant: a query that exceeds a limit fails alone, and the log always has room on the
+//! A running query charges its [`MemoryAccount`] and opens files in its share of the temporary
+//! space. Invariant: a query that exceeds a limit fails alone, and the log always has room on the
 //! disk.
 
-#[allow(unsafe_code)]
-pub(super) mod allocator;
+pub(super) mod limits;
 mod memory_account;
 pub(super) mod shared_memory;
 pub(super) mod temporary_space;
-#[allow(unsafe_code)]
-pub(super) mod vfs;
 
 pub(super) use self::memory_account::MemoryAccount;

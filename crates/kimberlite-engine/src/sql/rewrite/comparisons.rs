@@ -12,13 +12,17 @@ use std::ops::Range;
 use kimberlite_wire::Error;
 
 use super::edits::Edits;
-use super::operands::{OperandKind, StatementTokens};
+use super::operands::OperandKind;
+use super::rewriter::{ComparisonKind, ComparisonRewriter};
 use crate::sql::tokens::TokenKind;
 
-/// Table-valued and aggregate functions of JSON whose arguments may be bytes.
+/// Table-valued and aggregate JSON functions whose arguments may be bytes.
 const TABLES: [&str; 4] = ["json_each", "json_tree", "jsonb_each", "jsonb_tree"];
 const GROUPS: [&str; 4] =
     ["json_group_array", "json_group_object", "jsonb_group_array", "jsonb_group_object"];
+
+const AT_LEAST: ComparisonKind = ComparisonKind::Order { with_last: false, is_strict: false };
+const AT_MOST: ComparisonKind = ComparisonKind::Order { with_last: true, is_strict: false };
 
 /// Makes the operands of every comparison comparable.
 pub(crate) fn change(edits: &mut Edits<'_>) -> Result<(), Error> {
@@ -33,53 +37,6 @@ pub(crate) fn change(edits: &mut Edits<'_>) -> Result<(), Error> {
         }
     }
     Ok(())
-}
-
-/// How a comparison compares, seen from a column on its left.
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum ComparisonKind {
-    Equal,
-    /// `IN`
-    Listed,
-    /// The order of rows of values.
-    RowOrder,
-    Order {
-        /// Whether the column is compared with the last moment of a time's unit, by `<=` and `>`,
-        /// rather than with the first one.
-        with_last: bool,
-        /// Whether equal values fail.
-        is_strict: bool,
-    },
-}
-
-const AT_LEAST: ComparisonKind = ComparisonKind::Order { with_last: false, is_strict: false };
-const AT_MOST: ComparisonKind = ComparisonKind::Order { with_last: true, is_strict: false };
-
-impl ComparisonKind {
-    fn of(symbol: &str) -> ComparisonKind {
-        match symbol {
-            "=" | "==" | "<>" | "!=" => ComparisonKind::Equal,
-            _ => ComparisonKind::Order {
-                with_last: matches!(symbol, "<=" | ">"),
-                is_strict: symbol.len() == 1,
-            },
-        }
-    }
-
-    /// The same comparison, seen from a column on its right.
-    fn mirrored(self) -> ComparisonKind {
-        match self {
-            ComparisonKind::Order { with_last, is_strict } => {
-                ComparisonKind::Order { with_last: !with_last, is_strict }
-            }
-            other => other,
-        }
-    }
-
-    /// Whether only equal values match.
-    pub(super) fn is_equality(self) -> bool {
-        matches!(self, ComparisonKind::Equal | ComparisonKind::Listed)
-    }
 }
 
 /// Whether an operand is, or reads as, a number or a time with hours, and only the rows tell what it
@@ -97,11 +54,6 @@ fn depends_on_row(a: OperandKind, b: OperandKind) -> bool {
     (is_loose(a) && has_several_forms(b)) || (is_loose(b) && has_several_forms(a))
 }
 
-pub(super) struct ComparisonRewriter<'a, 'b> {
-    pub(super) statement: &'a StatementTokens<'a>,
-    pub(super) edits: &'b mut Edits<'a>,
-}
-
 impl ComparisonRewriter<'_, '_> {
     /// A comparison or function that begins with this word.
     fn word(&mut self, at: usize) -> Result<(), Error> {
@@ -117,7 +69,7 @@ impl ComparisonRewriter<'_, '_> {
         Ok(())
     }
 
-    /// `left < right` and its like.
+    /// `left < right` and the like.
     fn comparison(&mut self, at: usize) -> Result<(), Error> {
         let statement = self.statement;
         let symbol = statement.text(at);
@@ -162,7 +114,7 @@ impl ComparisonRewriter<'_, '_> {
         (self.side_beside(b, left), b)
     }
 
-    /// The kind of an operand that is compared with `side`. Beside a value of JSON, an integer that
+    /// The kind of an operand that is compared with `side`. Beside a JSON value, an integer that
     /// 64 bits do not hold becomes a text: SQLite would round it to a real.
     fn side_beside(&mut self, side: OperandKind, range: &Range<usize>) -> OperandKind {
         let statement = self.statement;
@@ -476,14 +428,5 @@ impl ComparisonRewriter<'_, '_> {
         } else {
             self.edits.wrap(document, "kimberlite_document(", ")");
         }
-    }
-
-    /// The end of an argument, which may be a whole condition.
-    pub(super) fn argument(&self, start: usize, close: usize) -> usize {
-        let mut at = start;
-        while at < close && !self.statement.is(at, ",") && !self.statement.is_word(at, "ORDER") {
-            at = self.statement.after_bracket(at);
-        }
-        at
     }
 }

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use super::operands::StatementTokens;
-use super::paths::COLUMN;
 use crate::sql::json::PathColumn;
+use crate::sql::tables::PATH_COLUMN_PREFIX;
 
 /// Comments that mark the rewritten parts, each with the number of its edit, so that the original
 /// name of a column can be restored: before and after an inserted text, and within one that
@@ -46,7 +46,7 @@ impl Rewritten {
                 rest = end.map_or("", |(_, rest)| rest);
             } else if mark.starts_with(WITHIN) {
                 // The inserted text ends with the column's number.
-                let column = after.split_once(COLUMN).map_or("", |(_, rest)| rest);
+                let column = after.split_once(PATH_COLUMN_PREFIX).map_or("", |(_, rest)| rest);
                 rest = column.trim_start_matches(|digit: char| digit.is_ascii_digit());
                 let end = rest.strip_prefix(END).and_then(|mark| mark.split_once("*/"));
                 rest = end.map_or(rest, |(_, rest)| rest);

@@ -10,6 +10,7 @@ mod grouping;
 mod modifiers;
 mod operands;
 mod paths;
+mod rewriter;
 mod times;
 
 use kimberlite_wire::{Error, Value};
@@ -19,10 +20,9 @@ pub(crate) use self::edits::Rewritten;
 use self::edits::{Edits, apply};
 use self::grouping::Grouping;
 use self::operands::{StatementTokens, number_of_param};
-pub(crate) use self::paths::PATHS;
-use crate::sql::functions::TimeForm;
+use crate::sql::values::TimeForm;
 
-/// What a parameter says as a time. Comparisons depend on it.
+/// What a parameter means as a time. Comparisons depend on it.
 pub(crate) fn time_form(param: &Value) -> TimeForm {
     number_of_param(param).map_or(TimeForm::Other, TimeForm::of)
 }

@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use kimberlite_wire::Error;
 
-use super::comparisons::ComparisonRewriter;
 use super::operands::OperandKind;
+use super::rewriter::ComparisonRewriter;
 
 const FUNCTIONS: [&str; 6] = ["date", "time", "datetime", "julianday", "unixepoch", "strftime"];
 
@@ -105,7 +105,7 @@ impl ComparisonRewriter<'_, '_> {
 mod tests {
     use super::is_modifier;
 
-    /// SQLite returns NULL exactly for the modifiers that are none.
+    /// SQLite returns NULL exactly for the invalid modifiers.
     #[test]
     fn modifiers_are_those_of_sqlite() {
         let sqlite = rusqlite::Connection::open_in_memory().unwrap();

@@ -7,10 +7,10 @@ use std::ops::Range;
 use kimberlite_wire::Value;
 
 use crate::sql::STREAM_LIST;
-use crate::sql::functions::{ParsedTime, number_of};
 use crate::sql::tables::virtual_table::VirtualTable;
 use crate::sql::tables::{StreamListTable, StreamTable};
 use crate::sql::tokens::{Token, TokenKind, tokens};
+use crate::sql::values::{ParsedTime, number_of};
 
 /// Words that separate expressions, sorted.
 const BOUNDARIES: [&str; 48] = [

@@ -9,13 +9,8 @@ use super::edits::{Edits, WITHIN};
 use super::grouping::Grouping;
 use super::operands::{OperandKind, StatementTokens};
 use crate::sql::json::PathColumn;
+use crate::sql::tables::{PATH_COLUMN_PREFIX, PATH_COLUMNS};
 use crate::sql::tokens::TokenKind;
-
-/// The number of hidden columns that a stream has for paths.
-pub(crate) const PATHS: usize = 8;
-
-/// The beginning of their names, before a number.
-pub(crate) const COLUMN: &str = "kimberlite_";
 
 /// Replaces paths by columns, and returns the paths.
 pub(crate) fn change(edits: &mut Edits<'_>, grouping: Option<&Grouping>) -> Vec<PathColumn> {
@@ -32,7 +27,7 @@ pub(crate) fn change(edits: &mut Edits<'_>, grouping: Option<&Grouping>) -> Vec<
         let known = texts.iter().position(|known| *known == text);
         let number = match known {
             Some(number) => number,
-            None if texts.len() == PATHS => continue,
+            None if texts.len() == PATH_COLUMNS => continue,
             None => {
                 let Some(path) = PathColumn::new(unquoted(text).as_bytes()) else { continue };
                 paths.push(path);
@@ -42,7 +37,7 @@ pub(crate) fn change(edits: &mut Edits<'_>, grouping: Option<&Grouping>) -> Vec<
         };
         let table = if range.start < at { statement.text(range.start) } else { "" };
         let dot = if table.is_empty() { "" } else { "." };
-        let column = format!("{WITHIN}*/{table}{dot}{COLUMN}{number}");
+        let column = format!("{WITHIN}*/{table}{dot}{PATH_COLUMN_PREFIX}{number}");
         let result = grouping.and_then(|grouping| grouping.result(statement, &range));
         let is_group = grouping.is_some_and(|grouping| grouping.is_group(statement, &range));
         let text = match result {

@@ -5,11 +5,11 @@
 
 use std::ops::Range;
 
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::Error;
 
-use super::comparisons::{ComparisonKind, ComparisonRewriter};
 use super::operands::{OperandKind, StatementTokens};
-use crate::sql::functions::{ParsedTime, TimeForm, is_time_of_day};
+use super::rewriter::{ComparisonKind, ComparisonRewriter};
+use crate::sql::values::{ParsedTime, TimeForm, is_time_of_day};
 
 /// The columns in seconds. Each has a counterpart in nanoseconds, with `_ns` after the name.
 const SECONDS: [&str; 3] = ["timestamp", "created", "last_timestamp"];
@@ -276,24 +276,6 @@ impl ComparisonRewriter<'_, '_> {
     fn sum_with_date(&self, range: &Range<usize>, column: &Range<usize>) -> Error {
         let what = "adds to the year of a date alone, and cannot be compared with";
         self.refused(range, column, what, "write date('now', '-7 days') or '2026-01-31'")
-    }
-
-    pub(super) fn refused(
-        &self,
-        range: &Range<usize>,
-        column: &Range<usize>,
-        what: &str,
-        cure: &str,
-    ) -> Error {
-        let column = &self.statement.sql[self.edits.span(column)];
-        let column = if column.len() > 100 { "a time" } else { column };
-        if let Some(number) = self.statement.parameter(range.start) {
-            let detail = format!("parameter {number} {what} {column}: {cure}");
-            return Error::invalid(detail).with_value(number as u64);
-        }
-        let at = self.edits.span(range).start;
-        let detail = format!("the value at byte {at} of the statement {what} {column}: {cure}");
-        Error::new(ErrorCode::QuerySyntax, detail).with_value(at as u64)
     }
 }
 

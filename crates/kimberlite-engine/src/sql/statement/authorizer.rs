@@ -5,7 +5,7 @@ use std::ffi::{CStr, c_char, c_int, c_void};
 use kimberlite_wire::{Error, ErrorCode};
 use rusqlite::ffi;
 
-use super::query_state::QueryState;
+use crate::sql::running::QueryState;
 
 /// The functions that a statement may call, sorted. Missing are those that load code, reach the
 /// internals of full-text or R-tree tables, write to a log, or describe how this library was built.

@@ -9,13 +9,13 @@ use kimberlite_wire::{Column, Error, Value};
 
 use super::bound_stream::BoundStream;
 use super::compiler::{Compiler, check_text};
-use super::connection::SqliteConnection;
+use super::connection::{SqliteConnection, start_sqlite};
 use super::count::recognize_count;
-use super::query_state::QueryState;
 use super::sqlite_statement::SqliteStatement;
-use crate::sql::functions::TimeForm;
 use crate::sql::rewrite::{rewrite, time_form};
+use crate::sql::running::{QueryScope, QueryState};
 use crate::sql::tables::KeyBounds;
+use crate::sql::values::TimeForm;
 use crate::sql::{EventTable, QueryLimits, Snapshot, TableRead};
 
 /// A statement is not cached if its connection holds more than this after a query.
@@ -32,7 +32,7 @@ const SHORT_TIME: Duration = Duration::from_millis(1);
 /// A compiled statement.
 pub(super) struct CompiledStatement {
     sql: String,
-    /// The types of its parameters, and what numbers say as times. Comparisons depend on the value
+    /// The types of its parameters, and what numbers mean as times. Comparisons depend on the value
     /// of a text, so that a statement with one is compiled for that value alone.
     param_types: Vec<(Discriminant<Value>, TimeForm)>,
     has_text_param: bool,
@@ -61,10 +61,11 @@ impl CompiledStatement {
         limits: &QueryLimits,
     ) -> Result<CompiledStatement, Error> {
         let text = check_text(sql)?;
-        let state = Arc::new(QueryState::new());
+        let charges_allocations = start_sqlite();
+        let state = Arc::new(QueryState::new(charges_allocations));
         state.begin(snapshot, limits);
         let forms = rewrite(sql, params)?;
-        let scope = state.enter();
+        let scope = QueryScope::enter(&state);
         let connection = SqliteConnection::open(Arc::clone(&state))?;
         let mut compiler = Compiler::new(&connection, &state);
         let (statement, columns) = compiler.compile_statement(sql, &text, forms)?;
@@ -97,7 +98,7 @@ impl CompiledStatement {
         }
         self.is_grouped = false;
         self.state.take_failure();
-        let _scope = self.state.enter();
+        let _scope = QueryScope::enter(&self.state);
         let Some(statement) = self.connection.compile_again(&self.statement) else { return false };
         self.statement = statement;
         self.statement.bind(params).is_ok()
@@ -129,7 +130,7 @@ impl CompiledStatement {
     /// Ends a query that succeeded after this time, and releases everything that it used. False if
     /// the connection holds too much to be cached.
     pub(super) fn end(&mut self, elapsed: Duration) -> bool {
-        let scope = self.state.enter();
+        let scope = QueryScope::enter(&self.state);
         let steps = self.statement.reset();
         drop(scope);
         self.is_short = steps < SHORT_STEPS / 2 && elapsed < SHORT_TIME;

@@ -9,17 +9,12 @@ use kimberlite_wire::{Error, ErrorCode, limit};
 use rusqlite::ffi;
 
 use super::authorizer::authorize;
-use super::query_state::QueryState;
 use super::sqlite_statement::SqliteStatement;
 use crate::sql::functions;
-use crate::sql::resources::vfs::file_system;
+use crate::sql::resources::limits::{PATTERN_BYTES, VALUE_BYTES};
+use crate::sql::running::vfs::file_system;
+use crate::sql::running::{QueryState, allocator, may_continue};
 use crate::sql::tables::virtual_table::{self, VirtualTable};
-
-/// The size of the largest string or blob in a query, in bytes.
-pub(crate) const VALUE_BYTES: u64 = 16 << 20;
-
-/// The length of the longest pattern of `LIKE` or `GLOB`, in bytes.
-pub(crate) const PATTERN_BYTES: u64 = 1_000;
 
 /// How many steps SQLite runs between two checks of the deadline and the cancellation. While a
 /// statement runs, a step is an instruction of SQLite's machine.
@@ -45,6 +40,15 @@ const LIMITS: [(c_int, u64); 11] = [
     (ffi::SQLITE_LIMIT_VARIABLE_NUMBER, limit::QUERY_PARAMS),
     (ffi::SQLITE_LIMIT_WORKER_THREADS, 0),
 ];
+
+/// Starts SQLite, once per process, and returns whether its allocator charges queries. Call it
+/// outside a query's scope, so that no query pays for the start and no query's limit stops it.
+pub(super) fn start_sqlite() -> bool {
+    let charges_allocations = allocator::install();
+    // Registering the file system starts SQLite, which accepts no allocator afterwards.
+    file_system();
+    charges_allocations
+}
 
 /// A connection. It may move between threads, but only one uses it at a time.
 pub(crate) struct SqliteConnection {
@@ -111,7 +115,7 @@ impl SqliteConnection {
         if code == ffi::SQLITE_OK { Ok(()) } else { Err(not_opened(&self.state, code)) }
     }
 
-    /// Checks the deadline and `cancelled` every so many steps while `work` runs.
+    /// Checks the deadline and `cancelled` every `steps` steps while `work` runs.
     pub(crate) fn watched<R>(
         &self,
         cancelled: &AtomicBool,
@@ -175,7 +179,7 @@ impl SqliteConnection {
 
 impl Drop for SqliteConnection {
     fn drop(&mut self) {
-        // SAFETY: the connection is open, and its statements went before it.
+        // SAFETY: the connection is open, and its statements are already finalized.
         unsafe { ffi::sqlite3_close(self.db.as_ptr()) };
     }
 }
@@ -207,18 +211,6 @@ impl Drop for RemoveProgressHandler<'_> {
         unsafe { ffi::sqlite3_progress_handler(db.as_ptr(), 0, None, ptr::null_mut()) };
         state.cancelled.store(ptr::null_mut(), Ordering::Relaxed);
     }
-}
-
-/// Whether the query may continue; notes the reason if not. What takes long within one step of
-/// SQLite calls this now and then.
-///
-/// # Safety
-/// SQLite has called this thread back on the query's connection.
-pub(crate) unsafe fn may_continue(state: &QueryState) -> bool {
-    let cancelled = state.cancelled.load(Ordering::Relaxed);
-    // SAFETY: it is null, or the flag of `watched`, which is further down on this thread's stack.
-    let cancelled = unsafe { cancelled.as_ref() };
-    state.may_continue(cancelled.unwrap_or(&AtomicBool::new(false)))
 }
 
 unsafe extern "C" fn progress(state: *mut c_void) -> c_int {

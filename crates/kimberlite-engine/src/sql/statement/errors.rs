@@ -10,7 +10,7 @@ use kimberlite_wire::{Error, ErrorCode};
 use rusqlite::ffi;
 
 use super::authorizer::not_allowed;
-use super::query_state::QueryState;
+use crate::sql::running::QueryState;
 use crate::sql::tokens::find_name;
 
 /// How much of SQLite's message an error contains, because it may quote long names.

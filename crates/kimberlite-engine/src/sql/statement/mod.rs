@@ -12,15 +12,8 @@ mod compiler;
 #[allow(unsafe_code)]
 mod connection;
 mod count;
-mod current_event;
-#[allow(unsafe_code)]
-mod current_query;
 mod errors;
+mod idle;
 pub(super) mod prepared;
-mod query_state;
 #[allow(unsafe_code)]
 mod sqlite_statement;
-
-pub(super) use self::connection::{PATTERN_BYTES, VALUE_BYTES, may_continue};
-pub(super) use self::current_query::current_query;
-pub(super) use self::query_state::QueryState;

@@ -10,10 +10,12 @@ use kimberlite_wire::rows::RowBatchBuilder;
 use kimberlite_wire::{Column, Error, ErrorCode, Value};
 use rusqlite::ffi;
 
-use super::cache::StatementCache;
 use super::compiled::{CompiledStatement, SHORT_STEPS};
-use super::connection::{RUN_STEPS, SqliteFailure, VALUE_BYTES};
+use super::connection::{RUN_STEPS, SqliteFailure};
 use super::errors;
+use super::idle::IdleStatements;
+use crate::sql::resources::limits::VALUE_BYTES;
+use crate::sql::running::QueryScope;
 use crate::sql::tables::KeyBounds;
 use crate::sql::{EventTable, QueryLimits, Snapshot, TableRead};
 
@@ -32,7 +34,7 @@ pub struct PreparedStatement {
     /// The parameters, if the statement may have to be compiled again.
     params: Vec<Value>,
     /// Where the statement goes after a run that succeeded.
-    cache: Option<Arc<StatementCache>>,
+    cache: Option<Arc<IdleStatements>>,
 }
 
 /// Compiles the one statement in `sql`, which may only read, and binds its parameters.
@@ -56,10 +58,10 @@ impl PreparedStatement {
         compiled: CompiledStatement,
         params: &[Value],
         limits: &QueryLimits,
-        cache: Option<Arc<StatementCache>>,
+        cache: Option<Arc<IdleStatements>>,
     ) -> Result<PreparedStatement, Error> {
         {
-            let _scope = compiled.state.enter();
+            let _scope = QueryScope::enter(&compiled.state);
             compiled.statement.bind(params)?;
         }
         let count = compiled.count_of(params);
@@ -156,7 +158,7 @@ impl PreparedStatement {
             }
             return Ok(());
         }
-        let _scope = state.enter();
+        let _scope = QueryScope::enter(state);
         connection.watched(cancelled, steps, || self.step_through(&mut output))
     }
 

@@ -7,8 +7,8 @@ use kimberlite_wire::rows::RowBatchBuilder;
 use kimberlite_wire::{Column, Error, Value};
 use rusqlite::ffi;
 
-use super::connection::VALUE_BYTES;
 use crate::sql::UTF8;
+use crate::sql::resources::limits::VALUE_BYTES;
 
 /// A compiled statement, or null if the text contained none. It must be dropped before its
 /// connection.

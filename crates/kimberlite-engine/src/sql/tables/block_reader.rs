@@ -8,7 +8,7 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use crate::sql::EventTable;
 use crate::sql::json::{is_strict_block, note_strict_block};
-use crate::sql::statement::QueryState;
+use crate::sql::running::QueryState;
 
 /// A scan begins with a small read and doubles it each time, so that a LIMIT reads little and a
 /// long scan takes few reads.

@@ -11,7 +11,7 @@ use std::ops::Range;
 use kimberlite_wire::Error;
 
 use crate::sql::EventTable;
-use crate::sql::functions::ParsedTime;
+use crate::sql::values::ParsedTime;
 
 /// A column that grows with the id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,6 +5,7 @@
 
 mod block_reader;
 mod bounds;
+mod columns;
 mod groups;
 mod scan_plan;
 mod stream;
@@ -13,5 +14,6 @@ mod stream_list;
 pub(super) mod virtual_table;
 
 pub(super) use self::bounds::{Comparison, KeyBounds, KeyColumn, KeyOperand};
+pub(super) use self::columns::{PATH_COLUMN_PREFIX, PATH_COLUMNS};
 pub(super) use self::stream::StreamTable;
 pub(super) use self::stream_list::StreamListTable;

@@ -5,7 +5,7 @@ use std::ffi::c_int;
 use rusqlite::ffi;
 
 use super::bounds::{Comparison, KeyColumn};
-use super::stream::{COLUMN_ID, COLUMN_ROWID, COLUMN_TIMESTAMP, COLUMN_TIMESTAMP_NS};
+use super::columns::{COLUMN_ID, COLUMN_ROWID, COLUMN_TIMESTAMP, COLUMN_TIMESTAMP_NS};
 use super::virtual_table::MAX_OPERANDS;
 
 /// A plan. SQLite keeps it with the statement as a number: four bits for each consumed condition,

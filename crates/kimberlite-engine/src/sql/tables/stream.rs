@@ -8,32 +8,26 @@ use std::ffi::{CStr, c_int};
 use std::ops::Range;
 use std::sync::Arc;
 
+use kimberlite_wire::{Error, ErrorCode};
+
 use super::block_reader::BlockReader;
 use super::bounds::{KeyBounds, KeyColumn, KeyOperand};
+use super::columns::{
+    self, COLUMN_DATA, COLUMN_ID, COLUMN_PATH, COLUMN_TEXT, COLUMN_TIMESTAMP, COLUMN_TIMESTAMP_NS,
+};
 use super::groups::{GroupCounter, GroupedRows};
 use super::scan_plan::{RowEstimate, ScanPlan, comparison_of, direction_of, key_of};
 use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use crate::sql::EventTable;
 use crate::sql::json::{FoundValue, PathColumn};
-use crate::sql::rewrite::PATHS;
-use crate::sql::statement::QueryState;
-use kimberlite_wire::{Error, ErrorCode};
+use crate::sql::running::QueryState;
 
-pub(super) const COLUMN_ID: c_int = 0;
-pub(super) const COLUMN_TIMESTAMP: c_int = 1;
-const COLUMN_DATA: c_int = 2;
-pub(super) const COLUMN_TIMESTAMP_NS: c_int = 3;
-const COLUMN_TEXT: c_int = 4;
-/// The first of the columns for JSON paths.
-const COLUMN_PATH: c_int = 5;
-pub(super) const COLUMN_ROWID: c_int = -1;
 /// The columns whose conditions become a range of ids.
 const KEY_BITS: u64 = bit(COLUMN_ID) | bit(COLUMN_TIMESTAMP) | bit(COLUMN_TIMESTAMP_NS);
 /// How many events a short run may count.
 const SHORT_EVENTS: u64 = 1_000;
 /// How many events are counted between two checks whether the query may continue.
 const EVENTS_BETWEEN_CHECKS: u64 = 4_096;
-const _: () = assert!(PATHS == 8, "the schema has as many columns for paths");
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
@@ -52,11 +46,7 @@ impl StreamTable {
 impl VirtualTable for StreamTable {
     type Cursor = StreamCursor;
 
-    const SCHEMA: &'static CStr = c"CREATE TABLE x(id INTEGER, timestamp INTEGER, data BLOB, \
-        timestamp_ns INTEGER HIDDEN, text TEXT HIDDEN, \
-        kimberlite_0 HIDDEN, kimberlite_1 HIDDEN, kimberlite_2 HIDDEN, \
-        kimberlite_3 HIDDEN, kimberlite_4 HIDDEN, kimberlite_5 HIDDEN, \
-        kimberlite_6 HIDDEN, kimberlite_7 HIDDEN)";
+    const SCHEMA: &'static CStr = columns::SCHEMA;
 
     fn state(&self) -> &QueryState {
         &self.state

@@ -7,7 +7,7 @@ use kimberlite_wire::{DataClass, Error, StreamInfo};
 
 use super::bounds::KeyOperand;
 use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
-use crate::sql::statement::QueryState;
+use crate::sql::running::QueryState;
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 

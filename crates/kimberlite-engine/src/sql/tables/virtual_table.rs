@@ -15,9 +15,10 @@ use rusqlite::ffi;
 
 use super::bounds::KeyOperand;
 use crate::sql::UTF8;
-use crate::sql::functions::ParsedTime;
+use crate::sql::functions::return_path_column;
 use crate::sql::json::{FoundValue, PathColumn};
-use crate::sql::statement::{QueryState, may_continue};
+use crate::sql::running::{QueryState, may_continue};
+use crate::sql::values::ParsedTime;
 
 /// A virtual table.
 pub(crate) trait VirtualTable: 'static {
@@ -160,7 +161,7 @@ impl ColumnOutput<'_> {
         found: Option<FoundValue>,
     ) -> Result<(), Error> {
         // SAFETY: the context is valid for the length of the callback.
-        unsafe { path.return_found(self.0, text, found) }
+        unsafe { return_path_column(path, self.0, text, found) }
     }
 
     pub(crate) fn blob(self, value: &[u8]) {

@@ -1,4 +1,4 @@
-//! The functions of JSON, which replace SQLite's own.
+//! The JSON functions, which replace SQLite's own.
 //!
 //! All of them take bytes as the text of an event. SQLite's own take some bytes for its binary
 //! JSON, which turns 8.6 of an event into `98.6`. No function here returns binary JSON either:
@@ -13,29 +13,29 @@ use std::ops::Range;
 
 use rusqlite::ffi;
 
-use super::path::{self, PathStep};
-use super::{long_integers, scan};
-use crate::sql::functions::{
-    BuiltinArgument, FunctionCall, FunctionDefinition, FunctionResult, JSON_SUBTYPE, call_builtin,
-    function,
-};
+use super::builtins::{BuiltinArgument, JSON_SUBTYPE, call_builtin};
+use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
+use super::json_result::{ValueFormat, return_value};
+use crate::sql::json::long_integers;
+use crate::sql::json::path::{self, PathStep};
+use crate::sql::json::scan::{self, is_real};
 
 /// What the arguments of a function are.
 #[derive(Clone, Copy)]
 enum Arguments {
     /// A document, then what describes a place in it.
     Document,
-    /// A document, then paths and values by turns.
+    /// A document, then alternating paths and values.
     Changes,
     /// Only values.
     Values,
-    /// Labels and values by turns.
+    /// Alternating labels and values.
     Members,
 }
 
 use Arguments::{Changes, Document, Members, Values};
 
-pub(crate) const FUNCTIONS: [FunctionDefinition; 34] = [
+pub(super) const FUNCTIONS: [FunctionDefinition; 34] = [
     function(c"->", 2, |call| {
         look_up(call, "->", path::parse_short, |value| return_value(call, value, ValueFormat::Json))
     }),
@@ -86,7 +86,7 @@ fn text_of<'a>(call: &FunctionCall<'a>, number: usize) -> Option<&'a [u8]> {
 }
 
 /// The result for a text that is not JSON.
-pub(crate) fn malformed(call: &FunctionCall<'_>) -> FunctionResult {
+pub(super) fn malformed(call: &FunctionCall<'_>) -> FunctionResult {
     if call.state().has_read_events() {
         FunctionResult::Null
     } else {
@@ -231,10 +231,6 @@ fn type_name(value: &[u8]) -> &'static [u8] {
     }
 }
 
-pub(super) fn is_real(number: &[u8]) -> bool {
-    number.iter().any(|byte| matches!(byte, b'.' | b'e' | b'E'))
-}
-
 fn valid(call: &FunctionCall<'_>) -> FunctionResult {
     match text_of(call, 0) {
         None => FunctionResult::Null,
@@ -303,68 +299,4 @@ fn value(call: &FunctionCall<'_>) -> FunctionResult {
     }
     // SAFETY: SQLite has called back.
     unsafe { call_builtin(call, "json", &[BuiltinArgument::Text(text)], no_json_value) }
-}
-
-/// How a value of JSON is returned.
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum ValueFormat {
-    /// As JSON.
-    Json,
-    /// As a value of SQL; objects and arrays as JSON, which an outer function recognises as such.
-    SqlOrJson,
-    /// As a value of SQL; objects and arrays as texts.
-    Sql,
-}
-
-/// Returns a value of strict JSON.
-pub(super) fn return_value(
-    call: &FunctionCall<'_>,
-    value: &[u8],
-    format: ValueFormat,
-) -> FunctionResult {
-    let is_container = matches!(value.first(), Some(b'{' | b'['));
-    if format == ValueFormat::Json || is_container {
-        let result = call.return_written_text(value.len(), |out| scan::compact(value, out));
-        if format != ValueFormat::Sql && matches!(result, FunctionResult::Set) {
-            call.set_subtype(JSON_SUBTYPE);
-        }
-        return result;
-    }
-    match value.first() {
-        Some(b'"') => return_string(call, value),
-        Some(b't') => FunctionResult::Integer(1),
-        Some(b'f') => FunctionResult::Integer(0),
-        Some(b'n') | None => FunctionResult::Null,
-        _ => return_number(call, value),
-    }
-}
-
-fn return_string(call: &FunctionCall<'_>, value: &[u8]) -> FunctionResult {
-    let inner = &value[1..value.len() - 1];
-    if memchr::memchr(b'\\', inner).is_none() {
-        return call.return_text(inner);
-    }
-    match call.return_written_text(inner.len(), |out| scan::unescape(inner, out)) {
-        // Half a surrogate pair or a NUL, which SQLite reads in its own way.
-        FunctionResult::Null => {
-            let path: &[u8] = b"$";
-            let arguments = [BuiltinArgument::Text(value), BuiltinArgument::Text(path)];
-            // SAFETY: SQLite has called back.
-            unsafe { call_builtin(call, "->>", &arguments, || FunctionResult::Null) }
-        }
-        result => result,
-    }
-}
-
-/// Returns a number. An integer that SQL's 64 bits do not hold is returned as its text: as a real it
-/// would equal its neighbours.
-fn return_number(call: &FunctionCall<'_>, number: &[u8]) -> FunctionResult {
-    let Ok(text) = std::str::from_utf8(number) else { return FunctionResult::Null };
-    if is_real(number) {
-        return call.return_real(text.parse().unwrap_or(f64::NAN));
-    }
-    match text.parse() {
-        Ok(integer) => FunctionResult::Integer(integer),
-        Err(_) => call.return_text(number),
-    }
 }

@@ -6,16 +6,16 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kimberlite_wire::{Error, ErrorCode, StreamInfo};
+use rusqlite::ffi;
 
 use super::current_event::CurrentEvent;
-use super::current_query::QueryScope;
 use crate::errors::overloaded;
 use crate::sql::json::PathColumn;
+use crate::sql::resources::MemoryAccount;
 use crate::sql::resources::temporary_space::{QuerySpace, TemporaryFile};
-use crate::sql::resources::{MemoryAccount, allocator, vfs};
 use crate::sql::{QueryLimits, Snapshot};
 
-/// How long a query for which others left no memory is advised to wait.
+/// How long to wait before a retry when other queries hold all the memory.
 const RETRY_AFTER_MS: u32 = 200;
 
 /// Shared by a connection with its tables and cursors, which one thread at a time uses. The
@@ -28,7 +28,7 @@ pub(crate) struct QueryState {
     charges_allocations: bool,
     process_bytes_before: AtomicI64,
     /// Set once the caller cancels; null while the connection does not work.
-    pub(super) cancelled: AtomicPtr<AtomicBool>,
+    pub(crate) cancelled: AtomicPtr<AtomicBool>,
     query: Mutex<CurrentQuery>,
     selects: AtomicBool,
     /// Whether the run ends at SQLite's first check, because it is expected to be short.
@@ -53,11 +53,9 @@ struct CurrentQuery {
 }
 
 impl QueryState {
-    /// The state of a connection without a query.
-    pub(super) fn new() -> QueryState {
-        let charges_allocations = allocator::install();
-        // This starts SQLite, once. No query is charged for that, and no limit of one may stop it.
-        vfs::file_system();
+    /// The state of a connection without a query. `charges_allocations` says whether SQLite's
+    /// allocator is wrapped.
+    pub(crate) fn new(charges_allocations: bool) -> QueryState {
         QueryState {
             account: MemoryAccount::default(),
             charges_allocations,
@@ -77,9 +75,9 @@ impl QueryState {
     }
 
     /// Begins a query. Nothing but the statement remains from the one before.
-    pub(super) fn begin(&self, snapshot: Arc<dyn Snapshot>, limits: &QueryLimits) {
+    pub(crate) fn begin(&self, snapshot: Arc<dyn Snapshot>, limits: &QueryLimits) {
         self.account.begin(limits.memory_bytes, limits.shared.clone());
-        let process_bytes = if self.charges_allocations { 0 } else { allocator::used_by_process() };
+        let process_bytes = if self.charges_allocations { 0 } else { used_by_process() };
         self.process_bytes_before.store(process_bytes, Ordering::Relaxed);
         let query = CurrentQuery {
             snapshot: Some(snapshot),
@@ -94,24 +92,19 @@ impl QueryState {
     }
 
     /// Ends the query and drops everything that belongs to it.
-    pub(super) fn end(&self) {
+    pub(crate) fn end(&self) {
         drop(std::mem::take(&mut *self.query()));
         self.account.end();
     }
 
-    /// Lets this thread work on the query while the scope lives.
-    pub(super) fn enter(&self) -> QueryScope<'_> {
-        QueryScope::enter(self)
-    }
-
-    pub(super) fn snapshot(&self) -> Result<Arc<dyn Snapshot>, Error> {
+    pub(crate) fn snapshot(&self) -> Result<Arc<dyn Snapshot>, Error> {
         let missing =
             || Error::new(ErrorCode::Internal, "a statement was compiled without a query");
         self.query().snapshot.clone().ok_or_else(missing)
     }
 
     /// A temporary file on the disk. `None` if the query has no space there or the file cannot be
-    /// created: then the query's memory has to do.
+    /// created: SQLite then uses the query's memory.
     pub(crate) fn temporary_file(&self) -> Option<TemporaryFile> {
         let files = self.query().files.clone()?;
         match files.open() {
@@ -130,12 +123,12 @@ impl QueryState {
     }
 
     /// Takes the error that a callback noted.
-    pub(super) fn take_failure(&self) -> Option<Error> {
+    pub(crate) fn take_failure(&self) -> Option<Error> {
         self.query().failure.take()
     }
 
     /// Whether the query may continue; notes the reason if not.
-    pub(super) fn may_continue(&self, cancelled: &AtomicBool) -> bool {
+    pub(crate) fn may_continue(&self, cancelled: &AtomicBool) -> bool {
         if cancelled.load(Ordering::Relaxed) {
             self.fail(Error::new(ErrorCode::Cancelled, "the query was cancelled while it ran"));
             return false;
@@ -147,7 +140,7 @@ impl QueryState {
         }
         if !self.charges_allocations {
             let before = self.process_bytes_before.load(Ordering::Relaxed);
-            let used = allocator::used_by_process() - before;
+            let used = used_by_process() - before;
             if used > i64::try_from(self.account.limit_bytes()).unwrap_or(i64::MAX) {
                 self.account.set_exceeded();
                 self.fail(self.memory_exceeded());
@@ -184,7 +177,7 @@ impl QueryState {
     }
 
     /// Sets whether the run ends at SQLite's first check.
-    pub(super) fn set_short(&self, short: bool) {
+    pub(crate) fn set_short(&self, short: bool) {
         self.short.store(short, Ordering::Relaxed);
     }
 
@@ -207,7 +200,7 @@ impl QueryState {
     }
 
     /// Sets the paths, once.
-    pub(super) fn set_paths(&self, paths: Vec<PathColumn>) {
+    pub(crate) fn set_paths(&self, paths: Vec<PathColumn>) {
         let _ = self.paths.set(paths);
     }
 
@@ -232,12 +225,12 @@ impl QueryState {
     }
 
     /// Notes that the statement selects something.
-    pub(super) fn note_select(&self) {
+    pub(crate) fn note_select(&self) {
         self.selects.store(true, Ordering::Relaxed);
     }
 
     /// Whether the statement selects anything.
-    pub(super) fn selects(&self) -> bool {
+    pub(crate) fn selects(&self) -> bool {
         self.selects.load(Ordering::Relaxed)
     }
 
@@ -249,4 +242,11 @@ impl QueryState {
         let streams = self.snapshot()?.streams().map(Arc::new);
         self.query().streams.insert(streams).clone()
     }
+}
+
+/// The bytes that SQLite holds in the whole process.
+#[allow(unsafe_code)]
+fn used_by_process() -> i64 {
+    // SAFETY: the function has no preconditions.
+    unsafe { ffi::sqlite3_memory_used() }
 }

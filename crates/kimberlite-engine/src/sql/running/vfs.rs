@@ -14,8 +14,9 @@ use std::sync::OnceLock;
 use kimberlite_wire::Error;
 use rusqlite::ffi;
 
-use super::temporary_space::TemporaryFile;
-use crate::sql::statement::{QueryState, current_query, may_continue};
+use super::current_query::{current_query, may_continue};
+use super::query_state::QueryState;
+use crate::sql::resources::temporary_space::TemporaryFile;
 
 const NAME: &CStr = c"kimberlite";
 
@@ -169,7 +170,7 @@ unsafe extern "C" fn read(
     position: ffi::sqlite3_int64,
 ) -> c_int {
     let bytes = usize::try_from(bytes).unwrap_or(0);
-    // SAFETY: SQLite's buffer has so many bytes.
+    // SAFETY: SQLite's buffer has that many bytes.
     let buffer = unsafe {
         ptr::write_bytes(buffer.cast::<u8>(), 0, bytes);
         slice::from_raw_parts_mut(buffer.cast::<u8>(), bytes)
@@ -188,7 +189,7 @@ unsafe extern "C" fn write(
     bytes: c_int,
     position: ffi::sqlite3_int64,
 ) -> c_int {
-    // SAFETY: SQLite's buffer has so many bytes.
+    // SAFETY: SQLite's buffer has that many bytes.
     let from =
         unsafe { slice::from_raw_parts(from.cast::<u8>(), usize::try_from(bytes).unwrap_or(0)) };
     let work = |file: &mut TemporaryFile| {

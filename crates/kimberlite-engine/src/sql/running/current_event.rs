@@ -51,7 +51,7 @@ impl CurrentEvent {
     }
 
     /// Describes the event that is read now.
-    pub(super) fn describe(&self) -> Option<String> {
+    pub(crate) fn describe(&self) -> Option<String> {
         let at = self.stream.load(Ordering::Relaxed).checked_sub(1)?;
         let streams = self.streams.lock().unwrap_or_else(PoisonError::into_inner);
         let id = self.id.load(Ordering::Relaxed);

@@ -12,8 +12,8 @@ use std::sync::OnceLock;
 
 use rusqlite::ffi;
 
-use super::memory_account::MemoryAccount;
-use crate::sql::statement::current_query;
+use super::current_query::current_query;
+use crate::sql::resources::MemoryAccount;
 
 /// SQLite's own allocator, which the wrapper calls.
 struct SqliteAllocator {
@@ -26,7 +26,7 @@ struct SqliteAllocator {
 static SQLITE_ALLOCATOR: OnceLock<SqliteAllocator> = OnceLock::new();
 
 /// Wraps SQLite's allocator, once per process. False if somebody else in the process has started
-/// SQLite before: then [`used_by_process`] has to do.
+/// SQLite before: queries then measure the memory of the whole process instead.
 pub(crate) fn install() -> bool {
     static INSTALLED: OnceLock<bool> = OnceLock::new();
     *INSTALLED.get_or_init(wrap_allocator)
@@ -68,12 +68,6 @@ fn wrap_allocator() -> bool {
         ffi::sqlite3_config(ffi::SQLITE_CONFIG_MEMDB_MAXSIZE, file_bytes);
     }
     true
-}
-
-/// The bytes that SQLite holds in the whole process.
-pub(crate) fn used_by_process() -> i64 {
-    // SAFETY: the function has no preconditions.
-    unsafe { ffi::sqlite3_memory_used() }
 }
 
 /// The account of the query on which this thread works, if any.

@@ -1,0 +1,47 @@
+//! What SQL sees of the database. The engine implements these traits.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kimberlite_wire::{DataClass, Error, StreamInfo};
+
+/// One consistent view of a tenant's streams, which never changes.
+pub trait Snapshot: Send + Sync {
+    /// The stream with this name, whatever the case of its ASCII letters, if there is one.
+    fn stream(&self, name: &str) -> Result<Option<Arc<dyn EventTable>>, Error>;
+
+    /// Every stream by id: the rows of the table `_streams`.
+    fn streams(&self) -> Result<Vec<StreamInfo>, Error>;
+
+    /// The tenant's audit stream, if the caller may read it.
+    fn audit(&self) -> Result<Option<Arc<dyn EventTable>>, Error>;
+}
+
+/// The events of one stream in a [`Snapshot`].
+pub trait EventTable: Send + Sync {
+    /// The stream's name as it was created.
+    fn name(&self) -> &str;
+
+    /// The data class of its events.
+    fn data_class(&self) -> DataClass;
+
+    /// How many events the snapshot has: their ids are `0..count`.
+    fn count(&self) -> u64;
+
+    /// The first id whose timestamp is at or after `timestamp_ns`; `count` if there is none.
+    fn first_id_at_or_after(&self, timestamp_ns: u64) -> Result<u64, Error>;
+
+    /// Reads whole blocks, at least one and about `max_bytes` in total: the one with the event
+    /// `id`, which is below `count`, and those after it or, if `backwards`, those before it.
+    /// Returns the bytes, in ascending order in either case, and the number of blocks.
+    fn load(&self, id: u64, max_bytes: usize, backwards: bool) -> Result<(Bytes, usize), Error>;
+}
+
+/// A stream that a statement reads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TableRead {
+    /// The stream's name as it was created.
+    pub name: String,
+    /// The data class of its events.
+    pub data_class: DataClass,
+}

@@ -1,0 +1,25 @@
+//! The columns of a stream's table.
+
+use std::ffi::{CStr, c_int};
+
+pub(super) const SCHEMA: &CStr = c"CREATE TABLE x(id INTEGER, timestamp INTEGER, data BLOB, \
+    timestamp_ns INTEGER HIDDEN, text TEXT HIDDEN, \
+    kimberlite_0 HIDDEN, kimberlite_1 HIDDEN, kimberlite_2 HIDDEN, \
+    kimberlite_3 HIDDEN, kimberlite_4 HIDDEN, kimberlite_5 HIDDEN, \
+    kimberlite_6 HIDDEN, kimberlite_7 HIDDEN)";
+
+pub(super) const COLUMN_ID: c_int = 0;
+pub(super) const COLUMN_TIMESTAMP: c_int = 1;
+pub(super) const COLUMN_DATA: c_int = 2;
+pub(super) const COLUMN_TIMESTAMP_NS: c_int = 3;
+pub(super) const COLUMN_TEXT: c_int = 4;
+/// The first of the columns for JSON paths.
+pub(super) const COLUMN_PATH: c_int = 5;
+pub(super) const COLUMN_ROWID: c_int = -1;
+
+/// The number of hidden columns for JSON paths.
+pub(crate) const PATH_COLUMNS: usize = 8;
+const _: () = assert!(PATH_COLUMNS == 8, "the schema has as many columns for paths");
+
+/// The name of such a column is this prefix and a number.
+pub(crate) const PATH_COLUMN_PREFIX: &str = "kimberlite_";
