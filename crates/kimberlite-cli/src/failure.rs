@@ -98,22 +98,6 @@ impl Failure {
         }
     }
 
-    /// Adds a line about how to continue. It is printed immediately for a signal, which has no
-    /// message.
-    pub(crate) fn add_hint(self, text: &str) -> Failure {
-        match self {
-            Failure::Error { code, message, hint } => {
-                let hint = hint.map_or(text.to_string(), |hint| format!("{hint}\n  {text}"));
-                Failure::Error { code, message, hint: Some(hint) }
-            }
-            Failure::Signal(_) => {
-                crate::output::note(text);
-                self
-            }
-            Failure::OutputClosed => self,
-        }
-    }
-
     /// Prefixes the message with what was attempted.
     pub(crate) fn during(self, what: impl fmt::Display) -> Failure {
         match self {

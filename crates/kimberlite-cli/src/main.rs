@@ -14,17 +14,21 @@ mod statements;
 mod time;
 mod transfer;
 
-use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 use kimberlite_server::{LogOutput, log_panics};
+use tokio::runtime::Runtime;
 use tracing::level_filters::LevelFilter;
 
-use crate::args::Arguments;
+use crate::args::{Arguments, Command};
+use crate::commands::{
+    append, bench, dev, export, import, pages, query, read, streams, tail, verify,
+};
 use crate::failure::{CliResult, Failure};
-use crate::output::{escape, terminal};
+use crate::output::print_error;
+use crate::signals::Signals;
 
 /// How long the command waits at exit for its last log lines to be written.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -62,18 +66,39 @@ fn print_clap_error(error: &clap::Error) -> ExitCode {
 }
 
 fn run(arguments: Arguments) -> CliResult<()> {
-    let signals = signals::Signals::listen()?;
+    let signals = Signals::listen()?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|e| Failure::failed(format!("cannot start the runtime: {e}")))?;
-    commands::run(arguments.command, &runtime, &signals)
+    run_command(arguments.command, &runtime, &signals)
+}
+
+/// Runs a subcommand.
+fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliResult<()> {
+    match command {
+        Command::Dev(args) => runtime.block_on(dev::run(&args, signals)),
+        Command::Append(args) => runtime.block_on(append::run(&args, signals)),
+        Command::Read(args) => runtime.block_on(read::run(&args, signals)),
+        Command::Tail(args) => runtime.block_on(tail::run(&args, signals)),
+        Command::Query(args) if args.is_shell() => {
+            shell::run(&args.connection, args.style(), runtime, signals)
+        }
+        Command::Query(args) => runtime.block_on(query::run(&args, signals)),
+        Command::Streams(args) => runtime.block_on(streams::run(&args, signals)),
+        Command::Verify(args) => runtime.block_on(verify::run(&args, signals)),
+        Command::Import(args) => runtime.block_on(import::run(&args, signals)),
+        Command::Export(args) => runtime.block_on(export::run(&args, signals)),
+        Command::Bench(args) => runtime.block_on(bench::run(&args, signals)),
+        Command::Completions(args) => pages::completions(&args, Arguments::command()),
+        Command::Man(args) => pages::man(&args, Arguments::command()),
+    }
 }
 
 /// Logs to standard error if `-v` asks for it. Otherwise the error that ends the command is the
 /// only output, except that a development server logs its errors.
 fn start_log(arguments: &Arguments) -> CliResult<Option<LogOutput>> {
-    let is_server = matches!(arguments.command, args::Command::Dev(_));
+    let is_server = matches!(arguments.command, Command::Dev(_));
     let level = match arguments.verbose {
         0 if is_server => LevelFilter::ERROR,
         0 => return Ok(None),
@@ -96,17 +121,4 @@ fn start_log(arguments: &Arguments) -> CliResult<Option<LogOutput>> {
         .try_init()
         .map_err(|e| Failure::failed(format!("cannot start the log: {e}")))?;
     Ok(Some(writer))
-}
-
-/// Prints an error to standard error. If that fails, there is no other place to report it.
-pub(crate) fn print_error(failure: &Failure) {
-    let Failure::Error { message, hint, .. } = failure else { return };
-    let (red, plain) =
-        if terminal::stderr_colours() { ("\x1b[1;31m", "\x1b[0m") } else { ("", "") };
-    // Messages from servers and file names may contain escape sequences.
-    let mut text = format!("{red}kimberlite:{plain} {}\n", escape::lines(message));
-    if let Some(hint) = hint {
-        text += &format!("  {}\n", escape::lines(hint));
-    }
-    let _ = std::io::stderr().write_all(text.as_bytes());
 }

@@ -14,7 +14,8 @@ use crate::signals::Signals;
 use crate::transfer::check::check_in_background;
 use crate::transfer::chunks::{self, Chunk};
 use crate::transfer::options::FileOptions;
-use crate::transfer::reader::{EventFileFormat, EventReader, ReadSettings};
+use crate::transfer::reader::EventReader;
+use crate::transfer::settings::{EventFileFormat, ReadSettings};
 use crate::transfer::source::Source;
 
 /// Size of one append: well below the limit, so that it meets its deadline on a slow disk.

@@ -11,7 +11,7 @@ use super::read::{Pages, checked_range};
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::progress;
-use crate::output::{self, Output};
+use crate::output::{self, Output, add_hint};
 use crate::signals::Signals;
 use crate::transfer::export_file::{self, ExportFile, push};
 use crate::transfer::{ExportFormat, raw};
@@ -93,7 +93,7 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
     let done = signals.interruptible(copied).await;
     let flushed = target.finish();
     if let Err(failure) = done {
-        return Err(failure.add_hint("--resume continues from there"));
+        return Err(add_hint(failure, "--resume continues from there"));
     }
     flushed?;
     let mut out = Output::stdout();

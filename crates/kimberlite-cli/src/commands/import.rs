@@ -13,13 +13,14 @@ use super::read::Pages;
 use super::streams::hex;
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure, exit};
-use crate::output::{Output, note, progress};
+use crate::output::{Output, add_hint, note, progress};
 use crate::signals::Signals;
 use crate::transfer::check::{FileSummary, check_in_background};
 use crate::transfer::json;
 use crate::transfer::options::FileOptions;
 use crate::transfer::progress_file::ImportProgress;
-use crate::transfer::reader::{EventFileFormat, EventReader, ReadSettings};
+use crate::transfer::reader::EventReader;
+use crate::transfer::settings::{EventFileFormat, ReadSettings};
 use crate::transfer::source::Source;
 
 /// Size of one append.
@@ -619,11 +620,14 @@ impl<'a> Import<'a> {
             });
         }
         match (&self.path, self.progress.events) {
-            (Some(_), _) => failure.add_hint("run the same command again to continue"),
+            (Some(_), _) => add_hint(failure, "run the same command again to continue"),
             (None, 0) => failure,
-            (None, count) => failure.add_hint(&format!(
-                "{count} events were imported before the error; import only the following ones"
-            )),
+            (None, count) => add_hint(
+                failure,
+                &format!(
+                    "{count} events were imported before the error; import only the following ones"
+                ),
+            ),
         }
     }
 }

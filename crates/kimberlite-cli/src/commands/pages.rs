@@ -2,11 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::CommandFactory;
 use clap::builder::Resettable;
 use clap_complete::Shell;
 
-use crate::args::Arguments;
 use crate::failure::{CliResult, Failure};
 use crate::output::Output;
 
@@ -33,18 +31,18 @@ pub(crate) struct Man {
     dir: Option<PathBuf>,
 }
 
-/// Prints the completions.
-pub(crate) fn completions(args: &Completions) -> CliResult<()> {
+/// Prints the completions for `command`.
+pub(crate) fn completions(args: &Completions, mut command: clap::Command) -> CliResult<()> {
     let mut text = Vec::new();
-    clap_complete::generate(args.shell, &mut Arguments::command(), "kimberlite", &mut text);
+    clap_complete::generate(args.shell, &mut command, "kimberlite", &mut text);
     let mut out = Output::stdout();
     out.bytes(&text)?;
     out.flush()
 }
 
-/// Prints or writes the pages.
-pub(crate) fn man(args: &Man) -> CliResult<()> {
-    let [command, server] = [Arguments::command(), kimberlite_server::command_line()].map(prepare);
+/// Prints or writes the pages of `command`.
+pub(crate) fn man(args: &Man, command: clap::Command) -> CliResult<()> {
+    let [command, server] = [command, kimberlite_server::command_line()].map(prepare);
     if let Some(folder) = &args.dir {
         std::fs::create_dir_all(folder).map_err(|e| Failure::file(folder, &e))?;
         write_pages(&command, folder)?;

@@ -2,6 +2,7 @@
 
 pub(crate) mod escape;
 pub(crate) mod events;
+mod messages;
 pub(crate) mod progress;
 pub(crate) mod terminal;
 
@@ -12,6 +13,7 @@ use std::path::{Path, PathBuf};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
+pub(crate) use self::messages::{add_hint, note, print_error};
 use crate::failure::{CliResult, Failure};
 
 /// The destination of a command's results: standard output or a file.
@@ -201,11 +203,6 @@ pub(crate) fn failure(name: &str, error: &io::Error) -> Failure {
         io::ErrorKind::BrokenPipe => Failure::OutputClosed,
         _ => Failure::failed(format!("{name}: {error}")),
     }
-}
-
-/// Prints a note to standard error. If that fails, there is no other place to report it.
-pub(crate) fn note(text: &str) {
-    let _ = writeln!(io::stderr(), "{text}");
 }
 
 /// Waits until the reader of standard output is gone, on a separate thread. A command that follows

@@ -12,7 +12,7 @@ use arrow_ipc::writer::FileWriter;
 use arrow_schema::{ArrowError, DataType, Field, Schema};
 use kimberlite::{Column, QueryResult, Row, ValueRef};
 
-use super::{RowWriter, unique_names};
+use super::format::{RowWriter, unique_names};
 use crate::failure::{CliResult, Failure};
 use crate::output::{self, Output};
 

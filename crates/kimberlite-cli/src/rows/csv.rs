@@ -4,7 +4,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kimberlite::{Column, QueryResult, ValueRef};
 
-use super::{RowFormat, RowWriter, spreadsheet};
+use super::format::{RowFormat, RowWriter};
+use super::spreadsheet;
 use crate::failure::CliResult;
 use crate::output::Output;
 use crate::output::escape;

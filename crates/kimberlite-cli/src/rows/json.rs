@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kimberlite::{Column, QueryResult, ValueRef};
 
-use super::{RowWriter, unique_names};
+use super::format::{RowWriter, unique_names};
 use crate::failure::CliResult;
 use crate::output::Output;
 use crate::output::events::json_string;

@@ -3,55 +3,14 @@
 
 mod arrow;
 mod csv;
+mod format;
 mod json;
 mod spreadsheet;
 mod table;
 
-use clap::ValueEnum;
-use kimberlite::{Column, QueryResult};
+use kimberlite::Column;
 
-use crate::failure::CliResult;
-use crate::output::Output;
-
-/// The output format of rows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum RowFormat {
-    /// Aligned columns; control characters are escaped
-    Table,
-    /// One JSON array of objects
-    Json,
-    /// One JSON object per line
-    Ndjson,
-    /// Comma-separated values with a header line, as in RFC 4180
-    Csv,
-    /// The same for spreadsheets, in which a text such as 007 stays as it is
-    Excel,
-    /// The same where numbers have a decimal comma, with ; between cells
-    ExcelComma,
-    /// An Arrow IPC file, for pandas, Polars and DuckDB
-    Arrow,
-}
-
-impl RowFormat {
-    /// The format that belongs to a file name extension.
-    pub(crate) fn of_extension(extension: &str) -> Option<RowFormat> {
-        match extension {
-            "json" => Some(RowFormat::Json),
-            "ndjson" | "jsonl" => Some(RowFormat::Ndjson),
-            "csv" => Some(RowFormat::Csv),
-            "arrow" => Some(RowFormat::Arrow),
-            _ => None,
-        }
-    }
-}
-
-/// Writes the rows of one statement.
-pub(crate) trait RowWriter {
-    /// Writes some rows.
-    fn rows(&mut self, out: &mut Output, rows: &QueryResult) -> CliResult<()>;
-    /// Writes the remaining rows and the end.
-    fn finish(&mut self, out: &mut Output) -> CliResult<()>;
-}
+pub(crate) use self::format::{RowFormat, RowWriter};
 
 /// The writer of a format. With `raw`, control characters in the data are not escaped.
 pub(crate) fn writer(format: RowFormat, raw: bool, columns: &[Column]) -> Box<dyn RowWriter> {
@@ -64,19 +23,4 @@ pub(crate) fn writer(format: RowFormat, raw: bool, columns: &[Column]) -> Box<dy
         }
         RowFormat::Arrow => Box::new(arrow::ArrowWriter::new(columns)),
     }
-}
-
-/// The columns' names, made unique: the second `n` becomes `n_2`.
-fn unique_names(columns: &[Column]) -> Vec<String> {
-    let mut names: Vec<String> = Vec::with_capacity(columns.len());
-    for column in columns {
-        let mut name = column.name.clone();
-        let mut number = 2;
-        while names.contains(&name) {
-            name = format!("{}_{number}", column.name);
-            number += 1;
-        }
-        names.push(name);
-    }
-    names
 }

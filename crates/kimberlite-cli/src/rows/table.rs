@@ -3,7 +3,7 @@
 use kimberlite::{Column, QueryResult, ValueRef};
 use unicode_width::UnicodeWidthStr;
 
-use super::RowWriter;
+use super::format::RowWriter;
 use crate::failure::CliResult;
 use crate::output::Output;
 use crate::output::{escape, terminal};

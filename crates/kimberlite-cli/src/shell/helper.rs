@@ -7,8 +7,9 @@ use kimberlite::{CallOptions, Client, blocking};
 use rustyline::completion::{Completer, Pair};
 use rustyline::highlight::Highlighter;
 use rustyline::hint::Hinter;
+use rustyline::history::FileHistory;
 use rustyline::validate::Validator;
-use rustyline::{Context, Result};
+use rustyline::{Context, Editor, Result};
 
 use super::words;
 
@@ -16,6 +17,9 @@ use super::words;
 const NAMES_TIMEOUT_MS: u64 = 1_000;
 /// How long the stream names are cached.
 const NAMES_AGE: Duration = Duration::from_secs(3);
+
+/// The line editor, with completion and history.
+pub(super) type LineEditor = Editor<Helper, FileHistory>;
 
 /// Provides completions to the editor.
 pub(super) struct Helper {

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::LineEditor;
+use super::helper::LineEditor;
 use crate::output::note;
 
 /// The path of the history file; empty for no history.

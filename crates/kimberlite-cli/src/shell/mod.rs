@@ -10,20 +10,18 @@ use std::time::Instant;
 use clap::ValueEnum;
 use kimberlite::{At, Client, StreamId};
 use rustyline::error::ReadlineError;
-use rustyline::history::FileHistory;
-use rustyline::{ColorMode, CompletionType, Config, Editor};
+use rustyline::{ColorMode, CompletionType, Config};
 use tokio::runtime::Runtime;
 
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, Signal};
-use crate::output::Output;
-use crate::output::{escape, terminal};
+use crate::output::{Output, escape, print_error, terminal};
 use crate::rows::RowFormat;
 use crate::signals::{SignalMode, Signals};
 use crate::statements::{self, QueryStyle, statement_rows};
 use crate::time;
 
-use self::helper::Helper;
+use self::helper::{Helper, LineEditor};
 
 const PROMPT: &str = "kimberlite> ";
 /// The prompt for further lines of an incomplete statement.
@@ -45,8 +43,6 @@ running statement; Ctrl-D exits.
   .help                 shows this help
   .quit                 exits
 ";
-
-type LineEditor = Editor<Helper, FileHistory>;
 
 /// Runs the shell until the user exits.
 pub(crate) fn run(
@@ -107,7 +103,7 @@ impl Shell {
                 Ok(AfterLine::Continue) => {}
                 Ok(AfterLine::Exit) => break,
                 Err(Failure::OutputClosed) => return Err(Failure::OutputClosed),
-                Err(failure) => crate::print_error(&failure),
+                Err(failure) => print_error(&failure),
             }
             out.flush()?;
         }

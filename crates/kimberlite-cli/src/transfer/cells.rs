@@ -3,9 +3,15 @@
 
 use clap::ValueEnum;
 
-use super::csv::Cell;
 use crate::output::events::json_string;
 use crate::time;
+
+/// A cell as written in the file.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Cell {
+    pub(super) text: String,
+    pub(super) is_quoted: bool,
+}
 
 /// The decimal separator of numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -7,7 +7,8 @@ use tokio::sync::mpsc;
 
 use crate::failure::{CliResult, Failure};
 use crate::output::note;
-use crate::transfer::reader::{EventReader, ReadSettings};
+use crate::transfer::reader::EventReader;
+use crate::transfer::settings::ReadSettings;
 use crate::transfer::source::Source;
 
 /// Size at which a chunk is passed on.

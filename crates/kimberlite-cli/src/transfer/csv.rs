@@ -4,8 +4,9 @@
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 use kimberlite::limit;
 
-use super::cells::{self, CellSettings, Decimal};
-use super::reader::{FileEvent, ReadSettings};
+use super::cells::{self, Cell, CellSettings, Decimal};
+use super::file_event::FileEvent;
+use super::settings::ReadSettings;
 use super::text::PreparedInput;
 use crate::failure::{CliResult, Failure};
 use crate::output::events::json_string;
@@ -18,13 +19,6 @@ const MISSING: [&str; 6] = ["null", "n/a", "na", "nan", "none", "-"];
 const DETECTION_ROWS: usize = 50;
 /// Number of lines that a note names.
 const SHOWN_LINES: usize = 12;
-
-/// A cell as written in the file.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Cell {
-    pub(super) text: String,
-    pub(super) is_quoted: bool,
-}
 
 /// A row and its position.
 struct TableRow {

@@ -2,7 +2,7 @@
 
 use kimberlite::limit;
 
-use super::reader::FileEvent;
+use super::file_event::FileEvent;
 use super::text::PreparedInput;
 use crate::failure::{CliResult, Failure};
 

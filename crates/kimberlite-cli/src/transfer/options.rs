@@ -6,7 +6,7 @@ use clap::ValueEnum;
 
 use super::cells::{self, DateOrder, Decimal};
 use super::encoding::Encoding;
-use super::reader::{EventFileFormat, ReadSettings};
+use super::settings::{EventFileFormat, ReadSettings};
 
 /// The separator between events or cells.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,88 +6,17 @@ use super::cells;
 use super::csv::TableReader;
 use super::documents::Document;
 use super::encoding::Encoding;
+use super::file_event::FileEvent;
 use super::hl7::{self, Hl7Messages};
 use super::json::{self, JsonLines};
+use super::settings::{EventFileFormat, ReadSettings};
 use super::source::{self, Source};
 use super::text::{InputLine, Preparation, PreparedInput};
 use super::{MAX_LINE_BYTES, raw};
 use crate::failure::{CliResult, Failure};
 
-/// What counts as one event in a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum EventFileFormat {
-    /// Each non-empty line.
-    Lines,
-    /// Each line, which must be one JSON value.
-    Json,
-    /// The same, but exported lines are converted back to their events.
-    Exported,
-    /// Each record of the raw format.
-    Raw,
-    /// Each row, as a JSON object.
-    Csv,
-    /// Each message.
-    Hl7,
-    /// The whole file.
-    Whole,
-}
-
-/// How to read files.
-#[derive(Clone, Debug)]
-pub(crate) struct ReadSettings {
-    /// The format; `None` to detect it.
-    pub(crate) format: Option<EventFileFormat>,
-    /// The format if none is detected.
-    pub(crate) fallback: EventFileFormat,
-    pub(crate) encoding: Option<Encoding>,
-    /// The separator between events, or between the cells of a row.
-    pub(crate) separator: Option<Vec<u8>>,
-    pub(crate) cells: cells::CellSettings,
-}
-
-impl ReadSettings {
-    /// Refuses options that do not apply to the format.
-    fn check(&self, format: EventFileFormat, input: &PreparedInput) -> CliResult<()> {
-        let cells = &self.cells;
-        let has_rows = format == EventFileFormat::Csv;
-        let has_fields =
-            has_rows || matches!(format, EventFileFormat::Json | EventFileFormat::Exported);
-        let wrong = [
-            (
-                "--separator",
-                self.separator.is_some() && !has_rows && format != EventFileFormat::Lines,
-            ),
-            ("--number", !cells.numbers.is_empty() && !has_rows),
-            ("--decimal", cells.decimal.is_some() && !has_rows),
-            ("--date-order", cells.date_order.is_some() && !has_rows),
-            ("--time", cells.time.is_some() && !has_fields),
-        ];
-        match wrong.iter().find(|(_, is_wrong)| *is_wrong) {
-            None => Ok(()),
-            Some((option, _)) => {
-                let message = format!("{option} does not apply to {}", input.name);
-                Err(Failure::usage(message).hint("use it with --format csv"))
-            }
-        }
-    }
-}
-
 /// The extensions of tables.
 const TABLES: [&str; 2] = ["csv", "tsv"];
-
-/// An event in a file, with its position.
-#[derive(Debug)]
-pub(crate) struct FileEvent {
-    pub(crate) data: Vec<u8>,
-    /// The position of its first byte.
-    pub(crate) start: u64,
-    /// The end of its text, without the line end.
-    pub(crate) text_end: u64,
-    /// The start of the next event.
-    pub(crate) end: u64,
-    /// The number of lines before it.
-    pub(crate) line: u64,
-}
 
 /// The state of each format.
 enum FormatState {
