@@ -10,15 +10,18 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use kimberlite_ffi::{
-    KMB_CLOSE_TIMEOUT_MS, KMB_OK, KmbClient, KmbCompletion, KmbDetail, KmbError, KmbQueue,
-    kmb_client_close, kmb_queue_close, kmb_queue_new, kmb_queue_poll, kmb_submit_callback,
+    KMB_CLOSE_TIMEOUT_MS, KMB_COMPLETION_CONNECT, KMB_OK, KmbClient, KmbCompletion, KmbDetail,
+    KmbError, KmbQueue, kmb_client_close, kmb_completion_free, kmb_queue_close, kmb_queue_new,
+    kmb_queue_poll, kmb_submit_callback,
 };
-use napi::bindgen_prelude::{ArrayBuffer, Either, FromNapiValue, Function, JsValue, Object};
+use napi::bindgen_prelude::{
+    ArrayBuffer, Either, FromNapiValue, Function, JsValue, Object, ToNapiValue,
+};
 use napi::{Env, Result, check_status, sys};
 use napi_derive::napi;
 
 use crate::failure::{Failure, call};
-use crate::results::{RECORD_WORDS, deliver_one, undeliverable};
+use crate::results::{RECORD_WORDS, success, undeliverable};
 
 /// Completions that JavaScript gets at once; `records` has room for them.
 #[napi]
@@ -117,16 +120,16 @@ impl JsThread {
             thread.wake = function;
         }
         thread.call_back(true);
-        // Hooks run in the opposite order of their making: this one before the function's own end.
+        // Hooks run in reverse order, so this one runs before the wake function is released.
         Env::from_raw(env).add_env_cleanup_hook(Rc::clone(&thread), |thread| thread.end())?;
         Ok(thread)
     }
 
     /// Ends with the JavaScript thread: no callback runs afterwards, and its clients are closed.
-    /// Together they get the time of one, so that the process ends in time however many there are.
+    /// They share one timeout, so that the process ends in time however many there are.
     fn end(&self) {
         let began = Instant::now();
-        // SAFETY: the queue is this thread's; a close of each handle is harmless at any time.
+        // SAFETY: the queue is this thread's; closing a handle is harmless at any time.
         unsafe {
             kmb_queue_close(self.queue, null_mut());
             for client in self.clients.take() {
@@ -140,8 +143,8 @@ impl JsThread {
     /// Whether the library wakes the event loop for completions.
     fn call_back(&self, wanted: bool) {
         let callback = if wanted { Some(wake as unsafe extern "C" fn(*mut c_void)) } else { None };
-        // SAFETY: the wake function lives until the queue is closed. It fails only once that is so,
-        // and nobody waits for anything then.
+        // SAFETY: the wake function lives until the queue is closed. The call fails only then,
+        // when nobody waits for completions any more.
         unsafe { kmb_submit_callback(self.queue, callback, self.wake.cast(), null_mut()) };
     }
 
@@ -167,12 +170,12 @@ impl JsThread {
             self.immediate_time.set(self.immediate_time.get() + began.elapsed());
         }
         self.keep_alive();
-        // Operations are numbered from 1, so a number of JavaScript always holds the id exactly.
+        // Operations are numbered from 1, so a JavaScript number always holds the id exactly.
         started.map_or_else(Either::B, |()| Either::A(operation as f64))
     }
 
     /// Remembers a client, to close it when the thread ends.
-    pub fn adopt(&self, client: *mut KmbClient) {
+    fn adopt(&self, client: *mut KmbClient) {
         self.clients.borrow_mut().insert(client);
     }
 
@@ -270,7 +273,7 @@ impl JsThread {
         let words = unsafe { <&mut [u64]>::from_napi_value(env, records) }?;
         let places = words.chunks_exact_mut(RECORD_WORDS as usize);
         for (index, (completion, record)) in (0..).zip(batch.iter_mut().zip(places)) {
-            let payload = deliver_one(self, env, completion, record);
+            let payload = self.deliver_one(completion, record);
             // A thread that is ending takes no more results, but they must all be freed.
             if let Ok(Some(payload)) = payload.or_else(|error| undeliverable(env, &error, record)) {
                 // SAFETY: the array and the payload are live.
@@ -282,6 +285,34 @@ impl JsThread {
         check_status!(unsafe {
             sys::napi_call_function(env, receiver, deliver, 3, arguments.as_ptr(), null_mut())
         })
+    }
+
+    /// Writes a completion's numbers, returns its payload, and frees what it owns.
+    fn deliver_one(
+        &self,
+        completion: &mut KmbCompletion,
+        record: &mut [u64],
+    ) -> Result<Option<sys::napi_value>> {
+        record.fill(0);
+        record[0] = completion.tag;
+        record[1] = u64::from(completion.error);
+        // The loan ends with the operation, whether it succeeded or not.
+        let lent = self.take_lent(completion.tag)?;
+        let payload = if completion.error == KMB_OK {
+            if completion.kind == KMB_COMPLETION_CONNECT {
+                self.adopt(completion.result.cast());
+            }
+            // SAFETY: the completion's kind gives the result's type, and it is not freed yet.
+            unsafe { success(self.env, completion, &mut record[2..], lent) }
+        } else {
+            // SAFETY: the detail belongs to this completion, which is freed below.
+            let failure = unsafe { Failure::read(completion.error, completion.detail) };
+            // SAFETY: the environment is live.
+            unsafe { Failure::to_napi_value(self.env, failure) }.map(Some)
+        };
+        // SAFETY: it is ours, and what was handed on was taken out of it.
+        unsafe { kmb_completion_free(completion) };
+        payload
     }
 }
 

@@ -9,6 +9,7 @@
 // In a build for tests napi exports nothing to Node, so nothing here is called.
 #![cfg_attr(test, allow(dead_code))]
 
+mod buffers;
 mod calls;
 mod failure;
 mod feeds;

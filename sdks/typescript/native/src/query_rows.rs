@@ -7,6 +7,7 @@ use kimberlite_ffi::{
 use napi::bindgen_prelude::ToNapiValue;
 use napi::{Result, sys};
 
+use crate::buffers::buffer;
 use crate::failure::{Failure, call};
 use crate::numbers::U64;
 
@@ -63,7 +64,7 @@ unsafe fn packed(env: sys::napi_env, cells: &KmbCells) -> Result<sys::napi_value
     let heap = part(cells.heap, cells.heap_len);
     // SAFETY: the caller's promise.
     unsafe {
-        crate::results::buffer(env, values.len() + types.len() + heap.len(), |room| {
+        buffer(env, values.len() + types.len() + heap.len(), |room| {
             let (first, rest) = room.split_at_mut(values.len());
             let (second, third) = rest.split_at_mut(types.len());
             first.copy_from_slice(values);

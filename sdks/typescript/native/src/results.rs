@@ -9,15 +9,15 @@ use kimberlite_ffi::{
     KMB_COMPLETION_LIST_TENANTS, KMB_COMPLETION_OPEN_PRODUCER, KMB_COMPLETION_QUERY,
     KMB_COMPLETION_QUERY_CURSOR, KMB_COMPLETION_READ_PAGE, KMB_COMPLETION_READER_NEXT,
     KMB_COMPLETION_STREAM_INFO, KMB_COMPLETION_SUBSCRIBE, KMB_COMPLETION_SUBSCRIPTION_NEXT,
-    KMB_COMPLETION_VERIFY, KMB_ERR_LIMIT_EXCEEDED, KMB_OK, KmbCompletion, KmbPage, KmbStreamInfo,
-    KmbStreamList, KmbTenantList, KmbVerification, kmb_completion_free,
+    KMB_COMPLETION_VERIFY, KMB_ERR_LIMIT_EXCEEDED, KmbCompletion, KmbPage, KmbStreamInfo,
+    KmbStreamList, KmbTenantList, KmbVerification,
 };
 use napi::bindgen_prelude::ToNapiValue;
 use napi::{Result, check_status, sys};
 use napi_derive::napi;
 
+use crate::buffers::{Bytes, buffer, view};
 use crate::failure::Failure;
-use crate::js_thread::JsThread;
 use crate::numbers::U64;
 use crate::query_rows;
 
@@ -46,65 +46,8 @@ pub struct StreamRecord {
     pub head: Bytes,
 }
 
-/// Bytes that become a Buffer of JavaScript's own.
-pub struct Bytes(pub Vec<u8>);
-
-impl ToNapiValue for Bytes {
-    unsafe fn to_napi_value(env: sys::napi_env, value: Bytes) -> Result<sys::napi_value> {
-        // SAFETY: the caller passes a live environment.
-        unsafe { buffer(env, value.0.len(), |room| room.copy_from_slice(&value.0)) }
-    }
-}
-
-/// Makes a Buffer and fills it.
-///
-/// # Safety
-/// The environment must be live.
-pub unsafe fn buffer(
-    env: sys::napi_env,
-    length: usize,
-    fill: impl FnOnce(&mut [u8]),
-) -> Result<sys::napi_value> {
-    let (mut data, mut value) = (null_mut(), null_mut());
-    // SAFETY: the caller's promise; the Buffer has that many bytes, which nobody else sees yet.
-    unsafe {
-        check_status!(sys::napi_create_buffer(env, length, &mut data, &mut value))?;
-        if length > 0 {
-            fill(std::slice::from_raw_parts_mut(data.cast(), length));
-        }
-    }
-    Ok(value)
-}
-
-/// Writes a completion's numbers, returns its payload, and frees what it owns.
-pub fn deliver_one(
-    thread: &JsThread,
-    env: sys::napi_env,
-    completion: &mut KmbCompletion,
-    record: &mut [u64],
-) -> Result<Option<sys::napi_value>> {
-    record.fill(0);
-    record[0] = completion.tag;
-    record[1] = u64::from(completion.error);
-    // The loan ends with the operation, whether it succeeded or not.
-    let lent = thread.take_lent(completion.tag)?;
-    let payload = if completion.error == KMB_OK {
-        // SAFETY: the library says that the result has the type of its kind, and it is not freed
-        // yet.
-        unsafe { result(thread, env, completion, &mut record[2..], lent) }
-    } else {
-        // SAFETY: the detail belongs to this completion, which is freed below.
-        let failure = unsafe { Failure::read(completion.error, completion.detail) };
-        // SAFETY: the environment is live.
-        unsafe { Failure::to_napi_value(env, failure) }.map(Some)
-    };
-    // SAFETY: it is ours, and what was handed on was taken out of it.
-    unsafe { kmb_completion_free(completion) };
-    payload
-}
-
-/// Makes a failure of a result for which JavaScript had no memory, so that its caller does not wait
-/// for it in vain.
+/// Reports a failure when JavaScript has no memory for a result, so that the caller does not wait
+/// forever.
 pub fn undeliverable(
     env: sys::napi_env,
     error: &napi::Error,
@@ -124,8 +67,7 @@ pub fn undeliverable(
 ///
 /// # Safety
 /// The completion's result must not be freed yet.
-unsafe fn result(
-    thread: &JsThread,
+pub unsafe fn success(
     env: sys::napi_env,
     completion: &mut KmbCompletion,
     numbers: &mut [u64],
@@ -134,9 +76,6 @@ unsafe fn result(
     let given = completion.result;
     match completion.kind {
         KMB_COMPLETION_CONNECT | KMB_COMPLETION_SUBSCRIBE | KMB_COMPLETION_QUERY_CURSOR => {
-            if completion.kind == KMB_COMPLETION_CONNECT {
-                thread.adopt(given.cast());
-            }
             numbers[0] = given as u64;
             // From here on the handle belongs to JavaScript.
             completion.result = null_mut();
@@ -209,31 +148,6 @@ unsafe fn page(
         }
     }
     .map(Some)
-}
-
-/// Fills the first bytes of an ArrayBuffer and returns a view of them; makes a Buffer if it is too
-/// small.
-///
-/// # Safety
-/// The environment must be live, and nobody else may look at the ArrayBuffer.
-unsafe fn view(
-    env: sys::napi_env,
-    memory: sys::napi_value,
-    length: usize,
-    fill: impl FnOnce(&mut [u8]),
-) -> Result<sys::napi_value> {
-    let (mut data, mut size, mut value) = (null_mut(), 0, null_mut());
-    // SAFETY: the caller's promise; the ArrayBuffer has as many bytes as it says.
-    unsafe {
-        check_status!(sys::napi_get_arraybuffer_info(env, memory, &mut data, &mut size))?;
-        if size < length {
-            return buffer(env, length, fill);
-        }
-        fill(std::slice::from_raw_parts_mut(data.cast(), length));
-        let bytes = sys::TypedarrayType::uint8_array;
-        check_status!(sys::napi_create_typedarray(env, bytes, length, memory, 0, &mut value))?;
-    }
-    Ok(value)
 }
 
 /// # Safety

@@ -12,10 +12,10 @@ use kimberlite_client::{
 use kimberlite_wire::constant::FOREVER;
 use kimberlite_wire::{AtKind, CompletionKind, ValueType};
 
-use crate::exports::CallResponse;
 use crate::handles::{self, Exclusive, Handle};
 use crate::message::{Arguments, write};
-use crate::tasks::{self, CallResult};
+use crate::response::{CallResponse, CallResult};
+use crate::tasks;
 
 /// Starts an operation.
 pub fn start(operation: u8, tag: u32, mut a: Arguments) {

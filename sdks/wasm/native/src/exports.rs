@@ -1,147 +1,24 @@
-//! The functions that JavaScript calls, and those that it offers.
-
-use std::cell::RefCell;
+//! The functions that JavaScript calls.
 
 use bytes::Bytes;
-use kimberlite_client::host::{self, Host};
-use kimberlite_wire::{Error, LogLevel, limit};
+use kimberlite_client::host;
+use kimberlite_wire::LogLevel;
 
 use crate::calls;
 use crate::handles;
+use crate::imports;
 use crate::logging;
-use crate::message::{Arguments, write};
-use crate::tasks::{self, CallResult};
-
-#[link(wasm_import_module = "host")]
-unsafe extern "C" {
-    safe fn now_ms() -> f64;
-    safe fn random() -> f64;
-    safe fn next_number() -> f64;
-    safe fn dial(socket: f64, address: *const u8, length: usize);
-    safe fn send(socket: f64, message: *const u8, length: usize);
-    safe fn close(socket: f64);
-    safe fn write_log(
-        level: u32,
-        target: *const u8,
-        target_length: usize,
-        text: *const u8,
-        length: usize,
-    );
-}
-
-/// The response to a call: numbers, and messages for more.
-#[derive(Default)]
-pub struct CallResponse {
-    numbers: [u64; 6],
-    payload: Vec<u8>,
-    pub more: Vec<u8>,
-}
-
-impl CallResponse {
-    pub fn of(numbers: &[u64], payload: Vec<u8>) -> CallResponse {
-        let mut response = CallResponse { payload, ..CallResponse::default() };
-        response.numbers[..numbers.len()].copy_from_slice(numbers);
-        response
-    }
-}
-
-/// A response as JavaScript reads it: eight words, and the addresses of the messages.
-#[repr(C)]
-pub struct ResponseRecord {
-    tag: u64,
-    error: u64,
-    numbers: [u64; 6],
-    payload: *const u8,
-    payload_length: usize,
-    more: *const u8,
-    more_length: usize,
-}
-
-thread_local! {
-    /// The last response. It stays valid until the next one.
-    static LAST_RESPONSE: RefCell<(CallResponse, Option<Box<ResponseRecord>>)> = RefCell::default();
-}
-
-/// Stores a response for JavaScript and returns its address.
-fn put_response(tag: u32, outcome: CallResult) -> *const ResponseRecord {
-    let (error, response) = match outcome {
-        Ok(response) => (0, response),
-        Err(error) => (error.number, of_error(&error)),
-    };
-    LAST_RESPONSE.with_borrow_mut(|(kept, record)| {
-        *kept = response;
-        let record = record.insert(Box::new(ResponseRecord {
-            tag: u64::from(tag),
-            error: u64::from(error),
-            numbers: kept.numbers,
-            payload: kept.payload.as_ptr(),
-            payload_length: kept.payload.len(),
-            more: kept.more.as_ptr(),
-            more_length: kept.more.len(),
-        }));
-        std::ptr::from_ref::<ResponseRecord>(record)
-    })
-}
-
-fn of_error(error: &Error) -> CallResponse {
-    let key = error.outcome_unknown;
-    let numbers = [
-        u64::from(error.number),
-        u64::from(error.is_retryable()),
-        u64::from(error.retry_after_ms),
-        error.value,
-        u64::from(key.is_some()),
-        key.map_or(0, |key| key.producer_id),
-        key.map_or(0, |key| key.sequence),
-    ];
-    CallResponse::of(&[], write(&numbers, &[error.detail.as_bytes()]))
-}
-
-/// Passes a log line to JavaScript.
-pub fn log(level: u8, target: &str, text: &str) {
-    write_log(u32::from(level), target.as_ptr(), target.len(), text.as_ptr(), text.len());
-}
-
-/// The largest WebSocket message that every server accepts.
-const MESSAGE_BYTES: usize = limit::UNAUTHENTICATED_FRAME_BYTES as usize;
-
-/// Packs pieces into as few messages as possible.
-fn send_all(socket: u64, pieces: &[Bytes]) {
-    let total: usize = pieces.iter().map(Bytes::len).sum();
-    let mut message = Vec::with_capacity(total.min(MESSAGE_BYTES));
-    for mut piece in pieces.iter().cloned() {
-        while !piece.is_empty() {
-            let free = MESSAGE_BYTES - message.len();
-            message.extend_from_slice(&piece.split_to(free.min(piece.len())));
-            if message.len() == MESSAGE_BYTES {
-                send(socket as f64, message.as_ptr(), message.len());
-                message.clear();
-            }
-        }
-    }
-    if !message.is_empty() {
-        send(socket as f64, message.as_ptr(), message.len());
-    }
-}
-
-/// A number for a new object, unique among all modules.
-pub fn new_number() -> u64 {
-    next_number() as u64
-}
+use crate::message::Arguments;
+use crate::response::{ResponseRecord, put_response};
+use crate::tasks;
 
 /// Must be called first.
 #[unsafe(no_mangle)]
 pub extern "C" fn start_up() {
-    host::install(Host {
-        now_ms: || now_ms() as u64,
-        seed: || random().to_bits(),
-        dial: |socket, address| dial(socket as f64, address.as_ptr(), address.len()),
-        send: send_all,
-        close: |socket| close(socket as f64),
-    });
-    // Of a panic JavaScript only sees that the module has ended, so the message is logged.
+    host::install(imports::host());
+    // After a panic JavaScript only sees that the module has ended, so the message is logged.
     std::panic::set_hook(Box::new(|panic| {
-        log(LogLevel::Error.number(), "panic", &panic.to_string())
+        imports::log(LogLevel::Error.number(), "panic", &panic.to_string())
     }));
 }
 

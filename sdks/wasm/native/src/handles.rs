@@ -8,7 +8,7 @@ use std::task::{Poll, Waker};
 use kimberlite_client::{Client, Pages, RowCursor, Subscription};
 use kimberlite_wire::{Error, ErrorCode};
 
-use crate::exports;
+use crate::imports;
 
 /// A value that one call at a time may use, and that can be closed meanwhile.
 pub struct Exclusive<T> {
@@ -91,7 +91,7 @@ thread_local! {
 
 /// Adds an object and returns its number, which is never reused.
 pub fn add(handle: Handle) -> u64 {
-    let number = exports::new_number();
+    let number = imports::new_number();
     HANDLES.with_borrow_mut(|all| all.insert(number, handle));
     number
 }

@@ -1,14 +1,16 @@
 //! The client core as a WebAssembly module. JavaScript provides the clock and the sockets;
 //! everything else is the same code as for the other languages.
 //!
-//! `exports` has the functions that JavaScript calls and offers, `message` the format of arguments
-//! and responses, `tasks` the executor, `calls` the operations, and `handles` the clients, readers,
-//! cursors and subscriptions that JavaScript uses.
+//! Each module uses only those before it: `imports` (what JavaScript provides), `logging`,
+//! `message` (the format of arguments and payloads), `response`, `tasks` (the executor), `handles`
+//! (what JavaScript holds), `calls` (the operations), `exports` (what JavaScript calls).
 #![cfg(target_family = "wasm")]
 
 mod calls;
 mod exports;
 mod handles;
+mod imports;
 mod logging;
 mod message;
+mod response;
 mod tasks;

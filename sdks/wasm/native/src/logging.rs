@@ -8,7 +8,7 @@ use tracing::field::{Field, Visit};
 use tracing::subscriber::Interest;
 use tracing::{Event, Level, Metadata, Subscriber, span};
 
-use crate::exports;
+use crate::imports;
 
 /// The highest level to log; 0 for none.
 static MAX_LEVEL: AtomicU8 = AtomicU8::new(0);
@@ -49,7 +49,7 @@ impl Subscriber for Collector {
         let mut line = Line::default();
         event.record(&mut line);
         line.text.push_str(&line.fields);
-        exports::log(number(*metadata.level()), metadata.target(), &line.text);
+        imports::log(number(*metadata.level()), metadata.target(), &line.text);
     }
 
     fn enter(&self, _span: &span::Id) {}

@@ -10,10 +10,7 @@ use std::task::{Context, Wake, Waker};
 use kimberlite_client::Stop;
 use kimberlite_wire::{Error, ErrorCode};
 
-use crate::exports::CallResponse;
-
-/// The result of a call.
-pub type CallResult = Result<CallResponse, Error>;
+use crate::response::CallResult;
 
 struct Task {
     future: Pin<Box<dyn Future<Output = CallResult>>>,
@@ -106,7 +103,7 @@ pub fn cancel(tag: u32) {
     run();
 }
 
-/// The next call that has ended, in the order of their ends.
+/// The next call that has ended, in the order in which they ended.
 pub fn next_done() -> Option<(u32, CallResult)> {
     TASKS.with_borrow_mut(|tasks| tasks.done.pop_front())
 }
