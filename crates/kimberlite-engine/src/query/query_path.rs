@@ -16,7 +16,7 @@ pub(crate) struct QueryPath {
     /// A query as of a time has the log pass that time first.
     pub(super) writes: Arc<WritePath>,
     pub(super) clock: Arc<CommitClock>,
-    pub(crate) statements: Arc<StatementCache>,
+    pub(crate) statements: StatementCache,
     pub(crate) memory: QueryMemory,
     /// What one query may use at most.
     limits: QueryLimits,
@@ -33,7 +33,7 @@ impl QueryPath {
             reads: reads.clone(),
             writes: writes.clone(),
             clock: clock.clone(),
-            statements: Arc::default(),
+            statements: StatementCache::default(),
             memory: QueryMemory::new(
                 options.query_total_memory_bytes,
                 options.query_tenant_memory_bytes,
