@@ -19,6 +19,18 @@
 // `args` is shared with the binary, which refers to this library by its crate name.
 extern crate self as kimberlite_server;
 
+// The modules from the bottom up; each uses only those that are named before it.
+//
+// 1. `truncate`, `process`, `log_output`, `token`: small parts that stand alone.
+// 2. `config`: what the operator asks for, checked.
+// 3. `metrics`, `budget`, `auth`, `net`: counters, memory, who gets in, sockets and threads.
+// 4. `state`: those and the engine, shared by all connections.
+// 5. `handshake`, `connection`: a client before and after its hello.
+// 6. `accept`, `admin`: the port for clients and the port for operators.
+// 7. `server`: starts, reloads and stops it all.
+//
+// The binary, `args` and `command`, uses only what this library exports.
+mod accept;
 mod admin;
 // The binary parses these. The library only describes them, for the manual pages.
 #[allow(dead_code)]
@@ -27,21 +39,25 @@ mod auth;
 mod budget;
 mod config;
 mod connection;
+mod handshake;
 mod log_output;
 mod metrics;
 mod net;
+mod process;
 mod server;
 mod state;
 #[cfg(test)]
 mod tests;
+mod token;
+mod truncate;
 
-pub use auth::token::{Tenants, TokenHash, new_token};
 pub use config::{
     AdminConfig, AuditConfig, ConfigText, LimitsConfig, LogConfig, LogFormat, Purpose, QueryConfig,
     ServerConfig, StorageConfig, TEMPLATE, TlsConfig, TokenConfig, parse_role,
 };
 pub use log_output::{LogOutput, log_panics};
 pub use server::Server;
+pub use token::{Tenants, TokenHash, new_token};
 
 /// The flags and subcommands of the program `kimberlite-server`, for its manual pages.
 #[doc(hidden)]

@@ -10,10 +10,12 @@ use kimberlite_engine::{Engine, EngineOptions, Storage};
 use kimberlite_wire::{Error, ErrorCode};
 use tokio::task::JoinHandle;
 
+use crate::accept::accept;
+use crate::admin::health::HealthChecks;
 use crate::admin::http;
-use crate::config::{Problems, ServerConfig};
+use crate::config::{Problems, ServerConfig, addresses};
+use crate::net::listen;
 use crate::net::threads::IoRuntimes;
-use crate::net::{accept, listen};
 use crate::state::{Credentials, RequestHandler, ServerStage, SharedState};
 
 /// How long connections may take to send their last responses and close after the grace period.
@@ -56,8 +58,8 @@ impl Server {
     ) -> Result<Server, Error> {
         let mut problems = Problems::default();
         config.find_problems(&mut problems);
-        let endpoints = listen::resolve(&config, &mut problems);
-        let admin_endpoints = listen::resolve_admin(&config, &mut problems);
+        let endpoints = addresses::resolve(&config, &mut problems);
+        let admin_endpoints = addresses::resolve_admin(&config, &mut problems);
         let credentials = problems.note(Credentials::load(&config));
         problems.into_result()?;
         // It is only missing if there was a problem.
@@ -87,12 +89,14 @@ impl Server {
         let addresses = listeners.iter().map(|(_, address)| *address).collect();
         let mut listening = Vec::new();
         for (listener, _) in listeners {
-            listening.push(runtimes.first().spawn(accept::accept(shared.clone(), listener)));
+            listening.push(runtimes.first().spawn(accept(shared.clone(), listener)));
         }
         let admin_listeners = listen::listen(admin_sockets)?;
         let admin_addresses = admin_listeners.iter().map(|(_, address)| *address).collect();
+        let checks = Arc::new(HealthChecks::new(&config));
         for (listener, _) in admin_listeners {
-            listening.push(runtimes.first().spawn(http::serve(shared.clone(), listener)));
+            let serving = http::serve(shared.clone(), checks.clone(), listener);
+            listening.push(runtimes.first().spawn(serving));
         }
         drop(entered);
         let (started_with, runtimes) = (config, Some(runtimes));

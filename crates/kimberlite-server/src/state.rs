@@ -11,15 +11,14 @@ use kimberlite_wire::{Error, Request};
 use tokio::sync::{Notify, watch};
 use tokio_rustls::TlsAcceptor;
 
-use crate::admin::health::HealthChecks;
 use crate::auth::login_throttle::LoginThrottle;
 use crate::auth::pending::PendingHandshakes;
 use crate::auth::registry::TokenRegistry;
 use crate::budget::{BufferMemory, RequestMemory};
-use crate::config::{LimitsConfig, ServerConfig};
-use crate::metrics::{self, Metrics};
+use crate::config::{LimitsConfig, ServerConfig, tls};
+use crate::metrics::Metrics;
 use crate::net::threads::IoThreads;
-use crate::net::tls;
+use crate::process::descriptor_limit;
 
 /// Files other than connections: the log's, the admin port's, and what the system needs.
 const OTHER_FILES: u64 = 256;
@@ -66,7 +65,6 @@ pub(crate) struct SharedState {
     pub(crate) query_total_bytes: u64,
     pub(crate) handshakes: Arc<PendingHandshakes>,
     pub(crate) metrics: Metrics,
-    pub(crate) checks: HealthChecks,
     pub(crate) signal: watch::Sender<ServerSignal>,
     pub(crate) allow_plaintext: bool,
     credentials: RwLock<Credentials>,
@@ -128,7 +126,6 @@ impl SharedState {
             query_total_bytes: config.query.total_memory_bytes,
             handshakes: PendingHandshakes::new(config.limits.max_handshakes),
             metrics: Metrics::new(),
-            checks: HealthChecks::new(config),
             signal: watch::Sender::new(ServerSignal::default()),
             allow_plaintext: config.allow_plaintext || config.tls.is_none(),
             credentials: RwLock::new(credentials),
@@ -264,7 +261,7 @@ impl SharedState {
 fn max_connections(limits: &LimitsConfig) -> usize {
     let wanted = limits.max_connections as u64;
     let others = limits.max_handshakes as u64 + OTHER_FILES;
-    let Some(files) = metrics::descriptor_limit().filter(|files| *files < wanted + others) else {
+    let Some(files) = descriptor_limit().filter(|files| *files < wanted + others) else {
         return limits.max_connections;
     };
     let possible = files.saturating_sub(others).max(MIN_CONNECTIONS).min(wanted);

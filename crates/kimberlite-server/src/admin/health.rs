@@ -43,6 +43,25 @@ impl HealthChecks {
         HealthChecks { folder, ..HealthChecks::default() }
     }
 
+    /// Whether the server works. The error says why it needs a restart.
+    pub(crate) async fn check(&self, shared: &SharedState) -> Result<(), &'static str> {
+        if shared.is_shutting_down() {
+            return Ok(());
+        }
+        if !shared.accepts_changes() {
+            return Err(
+                "the log has failed and accepts no changes until the server is restarted\n",
+            );
+        }
+        let (io_threads, engine) = (shared.io_threads.clone(), shared.engine.clone());
+        let work = || -> BoxFuture<'static, _> { Box::pin(probe_threads(io_threads, engine)) };
+        match self.work.wait(CHECK_TIMEOUT, work).await {
+            Some(Err(_)) if !shared.is_shutting_down() => Err("the database has stopped\n"),
+            Some(_) => Ok(()),
+            None => Err("the database or a server thread has not responded for 5 s\n"),
+        }
+    }
+
     /// Reads the disk usage; empty if the disk does not respond.
     pub(crate) async fn disk_use(&self) -> DiskUse {
         let Some(folder) = self.folder.clone() else { return DiskUse::default() };
@@ -51,23 +70,6 @@ impl HealthChecks {
             Box::pin(async { measuring.await.unwrap_or_default() })
         };
         self.disk.wait(DISK_TIMEOUT, measure).await.unwrap_or_default()
-    }
-}
-
-/// Whether the server works. The error says why it needs a restart.
-pub(crate) async fn check(shared: &SharedState) -> Result<(), &'static str> {
-    if shared.is_shutting_down() {
-        return Ok(());
-    }
-    if !shared.accepts_changes() {
-        return Err("the log has failed and accepts no changes until the server is restarted\n");
-    }
-    let (io_threads, engine) = (shared.io_threads.clone(), shared.engine.clone());
-    let work = || -> BoxFuture<'static, _> { Box::pin(probe_threads(io_threads, engine)) };
-    match shared.checks.work.wait(CHECK_TIMEOUT, work).await {
-        Some(Err(_)) if !shared.is_shutting_down() => Err("the database has stopped\n"),
-        Some(_) => Ok(()),
-        None => Err("the database or a server thread has not responded for 5 s\n"),
     }
 }
 

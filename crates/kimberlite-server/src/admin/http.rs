@@ -17,8 +17,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::AbortHandle;
 use tracing::{debug, warn};
 
-use super::health;
-use crate::metrics;
+use super::health::HealthChecks;
+use super::metrics_page;
 use crate::state::SharedState;
 
 /// Maximum number of connections; a new one evicts another.
@@ -36,7 +36,11 @@ const PLAIN: &str = "text/plain; charset=utf-8";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// Serves until the server's threads end, so that it still responds during a shutdown.
-pub(crate) async fn serve(shared: Arc<SharedState>, listener: TcpListener) {
+pub(crate) async fn serve(
+    shared: Arc<SharedState>,
+    checks: Arc<HealthChecks>,
+    listener: TcpListener,
+) {
     let mut connections = AdminConnections::default();
     loop {
         let tcp = match listener.accept().await {
@@ -48,12 +52,12 @@ pub(crate) async fn serve(shared: Arc<SharedState>, listener: TcpListener) {
             }
         };
         connections.make_room();
-        let shared = shared.clone();
+        let (shared, checks) = (shared.clone(), checks.clone());
         let has_request = Arc::new(AtomicBool::new(false));
         let request_seen = has_request.clone();
         let task = tokio::spawn(async move {
             // Whether it finished or timed out makes no difference here.
-            let served = serve_connection(shared, tcp, &request_seen);
+            let served = serve_connection(&shared, &checks, tcp, &request_seen);
             let _ = tokio::time::timeout(CONNECTION_TIMEOUT, served).await;
         });
         connections.0.push_back(AdminConnection { task: task.abort_handle(), has_request });
@@ -86,11 +90,16 @@ impl AdminConnections {
     }
 }
 
-async fn serve_connection(shared: Arc<SharedState>, tcp: TcpStream, has_request: &AtomicBool) {
+async fn serve_connection(
+    shared: &SharedState,
+    checks: &HealthChecks,
+    tcp: TcpStream,
+    has_request: &AtomicBool,
+) {
     let service = service_fn(|request: Request<Incoming>| {
         has_request.store(true, Ordering::Relaxed);
-        let (shared, head) = (shared.clone(), request.into_parts().0);
-        async move { Ok::<_, Infallible>(route(&shared, &head.method, head.uri.path()).await) }
+        let head = request.into_parts().0;
+        async move { Ok::<_, Infallible>(route(shared, checks, &head.method, head.uri.path()).await) }
     });
     let served = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())
@@ -105,7 +114,12 @@ async fn serve_connection(shared: Arc<SharedState>, tcp: TcpStream, has_request:
 }
 
 /// Responds to a request; its body is ignored.
-async fn route(shared: &SharedState, method: &Method, path: &str) -> Response<Full<Bytes>> {
+async fn route(
+    shared: &SharedState,
+    checks: &HealthChecks,
+    method: &Method,
+    path: &str,
+) -> Response<Full<Bytes>> {
     if method != Method::GET && method != Method::HEAD {
         let mut refused = respond(StatusCode::METHOD_NOT_ALLOWED, PLAIN, "use GET or HEAD\n");
         refused.headers_mut().insert(ALLOW, hyper::header::HeaderValue::from_static("GET, HEAD"));
@@ -113,11 +127,11 @@ async fn route(shared: &SharedState, method: &Method, path: &str) -> Response<Fu
     }
     match path {
         "/metrics" => {
-            let (health, disk) = tokio::join!(health::check(shared), shared.checks.disk_use());
-            respond(StatusCode::OK, PROMETHEUS, metrics::render(shared, health.is_ok(), disk))
+            let (health, disk) = tokio::join!(checks.check(shared), checks.disk_use());
+            respond(StatusCode::OK, PROMETHEUS, metrics_page::render(shared, health.is_ok(), disk))
         }
-        "/healthz" => health_response(health::check(shared).await),
-        "/readyz" => health_response(health::check(shared).await.and_then(|()| ready(shared))),
+        "/healthz" => health_response(checks.check(shared).await),
+        "/readyz" => health_response(checks.check(shared).await.and_then(|()| ready(shared))),
         _ => {
             respond(StatusCode::NOT_FOUND, PLAIN, "not found; use /metrics, /healthz or /readyz\n")
         }

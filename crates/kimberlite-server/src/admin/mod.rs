@@ -1,6 +1,8 @@
-//! The admin port: metrics and health checks over HTTP. The server starts `http`; `state` keeps the
-//! checks in progress. However many ask, a check runs only once at a time.
+//! The admin port: metrics and health checks over HTTP. The server starts `http::serve` for each
+//! address, all with the same `HealthChecks`: however many ask, a check runs only once at a time.
 
 pub(crate) mod health;
 pub(crate) mod http;
+mod metrics_page;
+mod prometheus;
 mod single_flight;

@@ -1,9 +1,7 @@
-//! Everything between an accepted socket and an authenticated connection: the handshake, the token
-//! registry and the login throttle. `net` calls the handshake; `state` owns the registry and the
-//! throttle. Nobody unauthenticated makes the server hold more than 64 KiB.
+//! What decides who gets in: the token registry, the login throttle and the list of pending
+//! handshakes. `state` owns one of each; `accept` and `handshake` consult them. Nothing here
+//! touches a socket.
 
-pub(crate) mod handshake;
 pub(crate) mod login_throttle;
 pub(crate) mod pending;
 pub(crate) mod registry;
-pub(crate) mod token;

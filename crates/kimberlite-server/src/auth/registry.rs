@@ -2,8 +2,8 @@
 
 use kimberlite_wire::Role;
 
-use crate::auth::token::{Tenants, TokenHash};
 use crate::config::TokenConfig;
+use crate::token::{Tenants, TokenHash};
 
 /// Every token of the configuration.
 #[derive(Debug)]

@@ -4,7 +4,7 @@ use kimberlite_wire::{Error, Role};
 
 use super::problems::Problems;
 use super::{ServerConfig, TokenConfig, bounds, data_dir};
-use crate::auth::token::Tenants;
+use crate::token::Tenants;
 
 const MAX_TOKENS: usize = 4_096;
 const MAX_TENANTS: usize = 65_536;

@@ -9,26 +9,15 @@ use toml::de::{DeTable, Deserializer};
 use super::ServerConfig;
 use super::bounds::BOUNDS;
 use super::invalid_entry::{self, InvalidEntry};
+use super::paths;
+use super::preflight::{self, Purpose};
 use super::problems::Problems;
 use super::text::ConfigText;
-use super::{paths, preflight};
 
 /// The configuration file with every option, its meaning and its default, all commented out.
 pub const TEMPLATE: &str = include_str!("template.toml");
 /// The most mistakes that are reported for one file.
 const MAX_PROBLEMS: usize = 50;
-
-/// What a configuration is checked for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Purpose {
-    /// Starting a server: addresses are resolved and certificates are read.
-    Start,
-    /// Reloading tokens and certificates, which ignores addresses.
-    Reload,
-    /// Finding out whether a server would start: the data directory is checked too. Nothing is
-    /// changed, and a server may be running with it.
-    Check,
-}
 
 impl ServerConfig {
     /// Reads TOML. INVALID_ARGUMENT names the line and the key of each mistake, unknown keys
@@ -187,7 +176,7 @@ fn without_strings(message: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::auth::token::Tenants;
+    use crate::token::Tenants;
     use kimberlite_wire::Role;
 
     /// Uncomments the template's options, without the example sections.

@@ -1,6 +1,8 @@
 //! The configuration: one structure for the TOML file, the flags, and programs that embed a server.
+//! `addresses` and `tls` resolve and read what it names, for a check and for a start alike.
 //! Errors never repeat strings from the file, which may be tokens in the wrong place.
 
+pub(crate) mod addresses;
 mod bounds;
 mod check;
 mod data_dir;
@@ -11,6 +13,7 @@ mod paths;
 mod preflight;
 mod problems;
 mod text;
+pub(crate) mod tls;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -21,9 +24,10 @@ use serde::de::value::SeqAccessDeserializer;
 use serde::de::{Deserializer, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
-use crate::auth::token::{Tenants, TokenHash};
+use crate::token::{Tenants, TokenHash};
 
-pub use file::{Purpose, TEMPLATE};
+pub use file::TEMPLATE;
+pub use preflight::Purpose;
 pub(crate) use problems::Problems;
 pub use text::ConfigText;
 

@@ -4,14 +4,25 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use super::problems::Problems;
-use super::{Purpose, ServerConfig};
-use crate::net::{listen, tls};
+use super::{ServerConfig, addresses, tls};
+
+/// What a configuration is checked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// Starting a server: addresses are resolved and certificates are read.
+    Start,
+    /// Reloading tokens and certificates, which ignores addresses.
+    Reload,
+    /// Finding out whether a server would start: the data directory is checked too. Nothing is
+    /// changed, and a server may be running with it.
+    Check,
+}
 
 /// Reports addresses, certificates and folders that the configuration names but cannot be used.
 pub(super) fn check(config: &ServerConfig, purpose: Purpose, problems: &mut Problems) {
     if purpose != Purpose::Reload {
-        listen::resolve(config, problems);
-        listen::resolve_admin(config, problems);
+        addresses::resolve(config, problems);
+        addresses::resolve_admin(config, problems);
     }
     if let Some(tls) = &config.tls {
         problems.note(tls::load(tls));

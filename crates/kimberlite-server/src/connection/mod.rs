@@ -1,10 +1,9 @@
 //! An authenticated connection. One task reads requests, polls the engine's responses and writes
-//! them; only `Connection` and `OutboundBuffer` are used from outside. Requests reach the engine in
-//! the order in which they arrive, so that a connection's appends stay in order.
+//! them; only `Connection` is used from outside. Requests reach the engine in the order in which
+//! they arrive, so that a connection's appends stay in order.
 
 mod dispatch;
 mod inflight;
-mod outbound;
 mod receive;
 mod response_stream;
 mod responses;
@@ -26,10 +25,10 @@ use tokio::time::Sleep;
 use crate::auth::registry::TokenGrant;
 use crate::budget::{ConnectionBuffers, RequestReservation, TenantRequestMemory};
 use crate::metrics::ServerLimit;
+use crate::net::outbound::OutboundBuffer;
 use crate::net::threads::AssignedThread;
 use crate::net::transport::Transport;
 use crate::state::{ServerSignal, ServerStage, SharedState};
-pub(crate) use outbound::OutboundBuffer;
 
 use inflight::InflightRequests;
 use stall_detection::StallDetector;

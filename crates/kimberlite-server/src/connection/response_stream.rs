@@ -8,7 +8,7 @@ use kimberlite_engine::PayloadStream;
 use kimberlite_wire::frame::flag;
 use kimberlite_wire::{Error, ErrorCode, FrameKind, Response, limit};
 
-use super::outbound::OutboundBuffer;
+use crate::net::outbound::OutboundBuffer;
 
 /// Maximum payload of one frame.
 const CHUNK_BYTES: usize = limit::RESPONSE_PAYLOAD_BYTES as usize;

@@ -1,9 +1,9 @@
-//! The network side: listening, accepting, TLS, WebSocket and the I/O threads. The server starts
-//! it; connections only see a `Transport` and the thread that they run on.
+//! Moves bytes: listening sockets, the I/O threads, a connection's `Transport` (TCP, TLS or
+//! WebSocket) and its `OutboundBuffer`. The server starts sockets and threads; the handshake and
+//! connections use the rest. Nothing here knows tokens, the engine or the server's state.
 
-pub(crate) mod accept;
 pub(crate) mod listen;
+pub(crate) mod outbound;
 pub(crate) mod threads;
-pub(crate) mod tls;
 pub(crate) mod transport;
 pub(crate) mod websocket;

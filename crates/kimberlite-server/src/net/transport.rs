@@ -19,7 +19,7 @@ pub(crate) enum Transport {
     /// TLS over TCP.
     Tls(Box<TlsStream<TcpStream>>),
     /// WebSocket over one of the others.
-    WebSocket(Box<WebSocket>),
+    WebSocket(Box<WebSocket<Transport>>),
 }
 
 impl Transport {

@@ -16,8 +16,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
-use crate::auth::handshake::truncated;
-use crate::net::transport::Transport;
+use crate::truncate::truncated;
 
 /// Limits of an HTTP request's head; browsers need about a tenth of them.
 const MAX_HEAD_BYTES: usize = 16 << 10;
@@ -33,10 +32,10 @@ const READ_BUFFER_BYTES: usize = 4 << 10;
 /// The longest reason that a close frame may contain.
 const MAX_REASON_BYTES: usize = 123;
 
-/// A connection's byte stream inside WebSocket messages.
+/// A connection's byte stream inside WebSocket messages, which travel over `S`.
 #[derive(Debug)]
-pub(crate) struct WebSocket {
-    messages: WebSocketStream<Transport>,
+pub(crate) struct WebSocket<S> {
+    messages: WebSocketStream<S>,
     /// The unread rest of the last message.
     received: Bytes,
     /// The code and reason to close with.
@@ -45,10 +44,10 @@ pub(crate) struct WebSocket {
 
 /// Accepts a WebSocket upgrade whose first bytes have already been received. The inner error
 /// returns the transport of any other HTTP request, without a response.
-pub(crate) async fn accept(
-    mut transport: Transport,
+pub(crate) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
+    mut transport: S,
     received: &[u8],
-) -> io::Result<Result<WebSocket, Transport>> {
+) -> io::Result<Result<WebSocket<S>, S>> {
     let mut buffer = BytesMut::from(received);
     let (request, head_bytes) = loop {
         match parse(&buffer)? {
@@ -80,7 +79,7 @@ pub(crate) async fn accept(
     Ok(Ok(WebSocket { messages, received: Bytes::new(), close_frame: None }))
 }
 
-impl WebSocket {
+impl<S> WebSocket<S> {
     /// Sets the reason to close with, unless there is one.
     pub(crate) fn explain(&mut self, code: CloseCode, why: &str) {
         if self.close_frame.is_none() {
@@ -138,7 +137,7 @@ fn stream_error(error: Error) -> io::Error {
     }
 }
 
-impl AsyncRead for WebSocket {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for WebSocket<S> {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -176,7 +175,7 @@ impl AsyncRead for WebSocket {
     }
 }
 
-impl AsyncWrite for WebSocket {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for WebSocket<S> {
     fn poll_write(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -177,7 +177,7 @@ fn unusable_files_are_named() {
     let with = |change: fn(&mut TlsConfig, &Path)| {
         let mut tls = authority.config();
         change(&mut tls, authority.folder.path());
-        crate::net::tls::load(&tls).map(drop).unwrap_err()
+        crate::config::tls::load(&tls).map(drop).unwrap_err()
     };
     let cases = [
         (with(|tls, folder| tls.certificate_file = folder.join("none")), "certificate_file"),

@@ -12,7 +12,7 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::{CertificateError, RootCertStore, ServerConfig as Rustls};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
-use crate::config::TlsConfig;
+use super::TlsConfig;
 
 /// Certificates that expire this soon cause a warning.
 const WARN_BEFORE: Duration = Duration::from_secs(14 * 86_400);

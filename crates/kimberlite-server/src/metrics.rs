@@ -1,10 +1,5 @@
-//! The server's metrics and their Prometheus page. Other modules call the counters of `Metrics`;
-//! the admin port calls `render`. Labels have few values, known in advance: never a tenant, a
-//! stream, a principal or an address.
-
-mod process;
-mod prometheus;
-mod render;
+//! The server's counters, which the admin port shows. Labels have few values, known in advance:
+//! never a tenant, a stream, a principal or an address.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -12,12 +7,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use kimberlite_engine::Histogram;
 use kimberlite_wire::{Error, ErrorCode, Operation};
 
-pub(crate) use process::descriptor_limit;
-pub(crate) use render::render;
-
 /// More than the largest number of an operation and of an error code.
 const OPERATIONS: usize = 32;
-const ERROR_CODES: usize = 64;
+pub(crate) const ERROR_CODES: usize = 64;
 
 /// A limit of the server that refused or closed something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,28 +79,28 @@ impl Counter {
 
 /// The metrics of one operation.
 #[derive(Debug)]
-struct OperationMetrics {
-    answered: Counter,
-    failed: [Counter; ERROR_CODES],
-    latency: Histogram,
+pub(crate) struct OperationMetrics {
+    pub(crate) answered: Counter,
+    pub(crate) failed: [Counter; ERROR_CODES],
+    pub(crate) latency: Histogram,
 }
 
 /// The server's counters.
 #[derive(Debug)]
 pub(crate) struct Metrics {
-    started_ms: u64,
+    pub(crate) started_ms: u64,
     pub(crate) accepted: Counter,
     pub(crate) accept_errors: Counter,
     pub(crate) opened: Counter,
     /// Connections refused with an error, by its number.
-    refused: [Counter; ERROR_CODES],
+    pub(crate) refused: [Counter; ERROR_CODES],
     /// Connections lost before their hello, or with unacceptable TLS.
     pub(crate) lost: Counter,
     pub(crate) wrong_tokens: Counter,
     pub(crate) received_bytes: Counter,
     pub(crate) sent_bytes: Counter,
-    limits: [Counter; ServerLimit::ALL.len()],
-    operations: Vec<OperationMetrics>,
+    pub(crate) limits: [Counter; ServerLimit::ALL.len()],
+    pub(crate) operations: Vec<OperationMetrics>,
     pub(crate) reloads: Counter,
     pub(crate) failed_reloads: Counter,
 }

@@ -2,16 +2,16 @@
 
 /// The process's resource usage, as far as the system reports it.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct ProcessStats {
-    pub(super) resident_bytes: Option<u64>,
-    pub(super) virtual_bytes: Option<u64>,
-    pub(super) open_files: Option<u64>,
-    pub(super) threads: Option<u64>,
+pub(crate) struct ProcessStats {
+    pub(crate) resident_bytes: Option<u64>,
+    pub(crate) virtual_bytes: Option<u64>,
+    pub(crate) open_files: Option<u64>,
+    pub(crate) threads: Option<u64>,
 }
 
 impl ProcessStats {
     /// Reads it from `/proc`, which only Linux has.
-    pub(super) fn now() -> ProcessStats {
+    pub(crate) fn now() -> ProcessStats {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let number = |name: &str| {
             let line = status.lines().find_map(|line| line.strip_prefix(name))?;

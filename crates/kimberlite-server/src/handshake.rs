@@ -1,4 +1,5 @@
-//! The handshake: from an accepted socket to an authenticated connection.
+//! The handshake: from an accepted socket to an authenticated connection. Nobody unauthenticated
+//! makes the server hold more than 64 KiB.
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,11 +16,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::auth::registry::TokenGrant;
-use crate::connection::OutboundBuffer;
 use crate::metrics::ServerLimit;
+use crate::net::outbound::OutboundBuffer;
 use crate::net::transport::Transport;
 use crate::net::websocket;
 use crate::state::{Permit, SharedState};
+use crate::truncate::truncated;
 
 /// The first byte of a TLS handshake record.
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -367,26 +369,9 @@ pub(crate) async fn linger(shared: &SharedState, transport: &mut Transport) {
     let _ = tokio::time::timeout(bound, drained).await;
 }
 
-/// The beginning of a string, cut between characters to at most this many bytes.
-pub(crate) fn truncated(text: &str, bytes: usize) -> &str {
-    let mut end = text.len().min(bytes);
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    &text[..end]
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// Long names are cut between characters.
-    #[test]
-    fn names_are_truncated() {
-        assert_eq!(truncated("a short one", 128), "a short one");
-        assert_eq!(truncated(&"x".repeat(500), 128), "x".repeat(128));
-        assert_eq!(truncated(&"€".repeat(500), 128), "€".repeat(42));
-    }
 
     /// The HTTP response states its actual length.
     #[test]

@@ -4,18 +4,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use kimberlite_wire::{ErrorCode, Operation};
 
-use super::process::ProcessStats;
+use super::health::DiskUse;
 use super::prometheus::{MetricKind, MetricsPage};
-use super::{Counter, ERROR_CODES, ServerLimit, descriptor_limit};
-use crate::admin::health::DiskUse;
 use crate::log_output::lost_lines;
+use crate::metrics::{Counter, ERROR_CODES, ServerLimit};
+use crate::process::{ProcessStats, descriptor_limit};
 use crate::state::SharedState;
 
 /// Microseconds per second.
 const SECOND: f64 = 1e6;
 
 /// The current metrics page, including the given health and disk use.
-pub(crate) fn render(shared: &SharedState, is_healthy: bool, disk: DiskUse) -> String {
+pub(super) fn render(shared: &SharedState, is_healthy: bool, disk: DiskUse) -> String {
     let mut page = MetricsPage::default();
     connections(&mut page, shared);
     requests(&mut page, shared);

@@ -10,9 +10,9 @@ use kimberlite_wire::{Error, ErrorCode};
 use tokio::net::{TcpListener, TcpStream};
 use tracing::{debug, info, warn};
 
-use crate::auth::handshake::{self, Authenticated, HandshakeError};
 use crate::auth::pending::PendingHandshake;
 use crate::connection::Connection;
+use crate::handshake::{self, Authenticated, HandshakeError};
 use crate::metrics::ServerLimit;
 use crate::net::threads::AssignedThread;
 use crate::state::SharedState;
