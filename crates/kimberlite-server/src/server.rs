@@ -16,7 +16,7 @@ use crate::admin::http;
 use crate::config::{Problems, ServerConfig, addresses};
 use crate::net::listen;
 use crate::net::threads::IoRuntimes;
-use crate::state::{Credentials, RequestHandler, ServerStage, SharedState};
+use crate::state::{Credentials, ServerStage, SharedState};
 
 /// How long connections may take to send their last responses and close after the grace period.
 const CLOSING_TIMEOUT: Duration = Duration::from_secs(3);
@@ -28,7 +28,7 @@ const DATABASE_CLOSING_TIMEOUT: Duration = Duration::from_secs(5);
 /// finish first.
 #[derive(Debug)]
 pub struct Server {
-    shared: Arc<SharedState>,
+    pub(crate) shared: Arc<SharedState>,
     /// The configuration at startup, to find changes that a reload does not apply.
     started_with: ServerConfig,
     addresses: Vec<SocketAddr>,
@@ -44,18 +44,6 @@ impl Server {
     /// blocks until then. INVALID_ARGUMENT names the wrong option or the address that cannot be
     /// bound, STORAGE the problem with the data directory.
     pub fn start(config: ServerConfig) -> Result<Server, Error> {
-        Server::start_with(config, |engine| {
-            Box::new(move |caller, request, payload, timeout, may_block| {
-                engine.handle(caller, request, payload, timeout, may_block)
-            })
-        })
-    }
-
-    /// Starts with another request handler than the engine.
-    pub(crate) fn start_with(
-        config: ServerConfig,
-        handler: impl FnOnce(Engine) -> Box<RequestHandler>,
-    ) -> Result<Server, Error> {
         let mut problems = Problems::default();
         config.find_problems(&mut problems);
         let endpoints = addresses::resolve(&config, &mut problems);
@@ -82,8 +70,7 @@ impl Server {
             tracing::warn!(%folder, "created a new, empty database; if there should have been one, \
                 its disk may not be mounted (create = false prevents this)");
         }
-        let handler = handler(engine.clone());
-        let shared = SharedState::new(&config, engine, handler, credentials, runtimes.threads());
+        let shared = SharedState::new(&config, engine, credentials, runtimes.threads());
         ensure_tenants(&shared.engine, &config)?;
         let listeners = listen::listen(sockets)?;
         let addresses = listeners.iter().map(|(_, address)| *address).collect();

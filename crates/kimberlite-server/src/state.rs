@@ -5,9 +5,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use kimberlite_engine::{BoxFuture, Caller, Engine, EngineResponse};
-use kimberlite_wire::{Error, Request};
+use kimberlite_engine::{BoxFuture, Engine, EngineResponse};
+use kimberlite_wire::Error;
 use tokio::sync::{Notify, watch};
 use tokio_rustls::TlsAcceptor;
 
@@ -47,14 +46,16 @@ pub(crate) struct ServerSignal {
 
 /// The engine's response to one request.
 pub(crate) type ResponseFuture = BoxFuture<'static, Result<EngineResponse, Error>>;
-/// Handles requests, as [`Engine::handle`] does; a stub in tests.
-pub(crate) type RequestHandler =
-    dyn Fn(&Arc<Caller>, Request, Bytes, Option<Duration>, bool) -> ResponseFuture + Send + Sync;
+/// Answers a request with its payload, in a test.
+#[cfg(test)]
+type StubHandler = dyn Fn(kimberlite_wire::Request, bytes::Bytes) -> ResponseFuture + Send + Sync;
 
 /// The state that all connections of a server share.
 pub(crate) struct SharedState {
     pub(crate) engine: Engine,
-    pub(crate) handler: Box<RequestHandler>,
+    /// Once a test has set it, it gets the requests instead of the engine.
+    #[cfg(test)]
+    pub(crate) stub: std::sync::OnceLock<Box<StubHandler>>,
     pub(crate) io_threads: IoThreads,
     pub(crate) limits: LimitsConfig,
     /// Maximum number of authenticated connections: as configured, or fewer if the process may not
@@ -108,13 +109,13 @@ impl SharedState {
     pub(crate) fn new(
         config: &ServerConfig,
         engine: Engine,
-        handler: Box<RequestHandler>,
         credentials: Credentials,
         io_threads: IoThreads,
     ) -> Arc<SharedState> {
         Arc::new(SharedState {
             engine,
-            handler,
+            #[cfg(test)]
+            stub: std::sync::OnceLock::new(),
             io_threads,
             limits: config.limits.clone(),
             max_connections: max_connections(&config.limits),

@@ -250,6 +250,7 @@ impl Connection {
         error
     }
 
+    /// Hands a request to the engine, which may commit a lone append on this thread.
     fn submit(
         &mut self,
         request: Request,
@@ -260,12 +261,16 @@ impl Connection {
         self.lone_requests = if is_lone { self.lone_requests.saturating_add(1) } else { 0 };
         let is_lone_append =
             self.lone_requests > LONE_REQUESTS && matches!(request, Request::Append(_));
-        let (handler, caller) = (&self.shared.handler, &self.caller);
-        let handle = |may_block| {
-            let handle = || handler(caller, request, payload, Some(timeout), may_block);
-            catch_unwind(AssertUnwindSafe(handle)).map_err(|_| panic_error())
-        };
-        if is_lone_append { self.thread.run_blocking(handle) } else { handle(false) }
+        let blocked = if is_lone_append { self.thread.try_block() } else { None };
+        let may_block = blocked.is_some();
+        catch_unwind(AssertUnwindSafe(|| {
+            #[cfg(test)]
+            if let Some(stub) = self.shared.stub.get() {
+                return stub(request, payload);
+            }
+            self.shared.engine.handle(&self.caller, request, payload, Some(timeout), may_block)
+        }))
+        .map_err(|_| panic_error())
     }
 
     fn timeout(&self, header: &FrameHeader) -> Duration {

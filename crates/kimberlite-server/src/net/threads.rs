@@ -149,23 +149,30 @@ impl AssignedThread {
         AssignedThread(thread.clone())
     }
 
-    /// Runs something that waits for the disk, and tells it whether this thread may block: only if
-    /// it serves no other connection. Blocking saves waking other threads.
-    pub(crate) fn run_blocking<T>(&self, run: impl FnOnce(bool) -> T) -> T {
+    /// Lets the caller wait for the disk on this thread until the result is dropped, but only if
+    /// the thread serves no other connection. Blocking saves waking other threads.
+    pub(crate) fn try_block(&self) -> Option<BlockedThread<'_>> {
         let thread = &self.0;
         if !thread.may_block || thread.connections.load(Ordering::Relaxed) > 1 {
-            return run(false);
+            return None;
         }
         *thread.blocked_since() = Some(Instant::now());
-        let done = run(true);
-        *thread.blocked_since() = None;
-        done
+        Some(BlockedThread(thread))
     }
 }
 
 impl Drop for AssignedThread {
     fn drop(&mut self) {
         self.0.connections.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Marks a thread as waiting for the disk, so that new connections avoid it if that takes long.
+pub(crate) struct BlockedThread<'a>(&'a IoThread);
+
+impl Drop for BlockedThread<'_> {
+    fn drop(&mut self) {
+        *self.0.blocked_since() = None;
     }
 }
 
@@ -180,7 +187,7 @@ mod tests {
         let threads = IoRuntimes::start(&config).unwrap();
         let [first, second] = &threads.threads.0[..] else { panic!("there are two") };
         let may_block = |assigned: &AssignedThread| {
-            assigned.run_blocking(|may| may && assigned.0.blocked_since().is_some())
+            assigned.try_block().is_some_and(|_blocked| assigned.0.blocked_since().is_some())
         };
         assert!(!may_block(&AssignedThread::new(first)));
         let lone = AssignedThread::new(second);

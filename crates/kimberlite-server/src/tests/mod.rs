@@ -71,10 +71,10 @@ impl Stub {
         change(&mut config);
         let stub = Arc::new(Stub::default());
         let handler = stub.clone();
-        let server = Server::start_with(config, move |_| {
-            Box::new(move |_, request, payload, _, _| handler.handle(request, &payload))
-        });
-        (server.unwrap(), stub)
+        let server = Server::start(config).unwrap();
+        let handle = move |request, payload| handler.handle(request, &payload);
+        assert!(server.shared.stub.set(Box::new(handle)).is_ok());
+        (server, stub)
     }
 
     fn handle(&self, request: Request, payload: &Bytes) -> ResponseFuture {
