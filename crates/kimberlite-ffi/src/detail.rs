@@ -1,19 +1,13 @@
-//! Errors: their numbers, their static texts, and the detail of one failure.
+//! The detail of one failure, as C gets it, and the last one of each thread.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::ffi::{CString, c_char};
-use std::sync::LazyLock;
 
 use kimberlite_wire::{Error, ErrorCode};
 
-use crate::boundary::quietly;
-use crate::calls::OwnedResult;
 use crate::generated::{KMB_DETAIL_OUTCOME_UNKNOWN, KMB_DETAIL_RETRYABLE, KMB_OK};
-
-/// An error's number: `KMB_OK` or one of `KMB_ERR_*`. A newer server may send a number that this
-/// version does not know.
-pub type KmbError = u32;
+use crate::numbers::KmbError;
+use crate::owned::OwnedResult;
 
 /// What went wrong in one call.
 ///
@@ -90,7 +84,7 @@ pub(crate) fn into_raw(e: Error) -> *mut KmbDetail {
 }
 
 thread_local! {
-    static LAST: RefCell<Option<Box<OwnedDetail>>> = const { RefCell::new(None) };
+    pub(crate) static LAST: RefCell<Option<Box<OwnedDetail>>> = const { RefCell::new(None) };
 }
 
 /// Keeps an error as this thread's last one. A thread that is ending cannot keep any.
@@ -101,98 +95,4 @@ pub(crate) fn keep_last(e: Error) {
 /// Notes that this thread's last call succeeded.
 pub(crate) fn clear_last() {
     let _ = LAST.try_with(|last| last.take());
-}
-
-/// The detail of the last call on this thread to a function without a `detail_out`; NULL if it
-/// succeeded. These functions are kmb_client_connect, kmb_client_create_stream, kmb_client_append,
-/// kmb_client_read, kmb_client_query, kmb_client_query_at, kmb_client_query_at_timestamp,
-/// kmb_query_result_get_i64 and kmb_query_result_get_string.
-///
-/// Ownership: belongs to the thread; valid until the thread's next call to one of these functions.
-#[unsafe(no_mangle)]
-pub extern "C" fn kmb_last_error_detail() -> *const KmbDetail {
-    let last = LAST.try_with(|last| match last.borrow().as_deref() {
-        Some(detail) => &raw const detail.public,
-        None => std::ptr::null(),
-    });
-    last.unwrap_or(std::ptr::null())
-}
-
-/// Frees a detail that a `detail_out` or a completion gave, once; NULL is harmless.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_detail_free(detail: *mut KmbDetail) {
-    // SAFETY: the caller passes NULL or a detail of its own.
-    quietly(|| unsafe { OwnedDetail::free(detail) });
-}
-
-/// Every name, message and remedy with a NUL behind it, made once. Reading them takes no lock, so
-/// the child of a fork may do it too.
-static TEXTS: LazyLock<HashMap<&'static str, CString>> = LazyLock::new(|| {
-    let texts = |code: ErrorCode| [code.name(), code.message(), code.remedy()];
-    // The contract's texts hold no NUL.
-    let c_string = |text: &'static str| (text, CString::new(text).unwrap_or_default());
-    ErrorCode::ALL.into_iter().flat_map(texts).map(c_string).collect()
-});
-
-/// Makes the static texts now rather than at the first use, which may come after a fork.
-pub(crate) fn prepare_texts() {
-    LazyLock::force(&TEXTS);
-}
-
-/// A static text of an error.
-fn static_text(error: KmbError, text: fn(ErrorCode) -> &'static str) -> *const c_char {
-    let code = ErrorCode::from_number(error).unwrap_or(ErrorCode::Unknown);
-    TEXTS.get(text(code)).map(CString::as_c_str).unwrap_or_default().as_ptr()
-}
-
-/// The error's name in the contract, such as `STREAM_NOT_FOUND`; `UNKNOWN` for a number that this
-/// version does not know. Static: always valid, never freed.
-#[unsafe(no_mangle)]
-pub extern "C" fn kmb_error_name(error: KmbError) -> *const c_char {
-    static_text(error, ErrorCode::name)
-}
-
-/// What the error means. Static: always valid, never freed.
-#[unsafe(no_mangle)]
-pub extern "C" fn kmb_error_message(error: KmbError) -> *const c_char {
-    static_text(error, ErrorCode::message)
-}
-
-/// What to do about the error. Static: always valid, never freed.
-#[unsafe(no_mangle)]
-pub extern "C" fn kmb_error_remedy(error: KmbError) -> *const c_char {
-    static_text(error, ErrorCode::remedy)
-}
-
-/// Whether a fresh call may succeed later and cannot duplicate, for any operation.
-#[unsafe(no_mangle)]
-pub extern "C" fn kmb_error_is_retryable(error: KmbError) -> bool {
-    ErrorCode::from_number(error).is_some_and(ErrorCode::is_retryable)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::boundary::{report, report_last};
-    use crate::generated::KMB_ERR_INTERNAL;
-    use crate::queue::Completion;
-
-    /// A failure never comes out as KMB_OK, even if its error has the number 0.
-    #[test]
-    fn a_failure_is_never_ok() {
-        let numberless = Error { code: ErrorCode::Ok, number: 0, ..Error::invalid("no number") };
-        let mut detail = std::ptr::null_mut();
-        assert_eq!(report(&raw mut detail, || Err(numberless.clone())), KMB_ERR_INTERNAL);
-        // SAFETY: `report` gave it, and it is freed once.
-        unsafe {
-            assert_eq!((*detail).code, KMB_ERR_INTERNAL);
-            OwnedDetail::free(detail);
-        }
-        assert_eq!(report_last(|| Err(numberless.clone())), KMB_ERR_INTERNAL);
-        let kind = kimberlite_wire::CompletionKind::Append;
-        let completion = Completion::new(1, 2, kind, Err(numberless)).into_raw();
-        assert_eq!(completion.error, KMB_ERR_INTERNAL);
-        // SAFETY: the completion gave it, and it is freed once.
-        unsafe { OwnedDetail::free(completion.detail) };
-    }
 }

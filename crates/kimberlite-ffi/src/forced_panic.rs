@@ -4,8 +4,9 @@ use kimberlite_wire::CompletionKind;
 
 use crate::boundary::boundary;
 use crate::calls::{Call, SubmittedCall};
-use crate::client::{self, KmbClient};
-use crate::detail::{KmbDetail, KmbError};
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
+use crate::objects::client::{self, KmbClient};
 use crate::queue::KmbQueue;
 
 /// Panics within the boundary.

@@ -2,9 +2,19 @@
 //! kimberlite-ffi.h, which is generated from these files, is its reference; spec/abi keeps what was
 //! released from changing.
 //!
-//! One file holds one C type with its functions. Every export goes through `boundary`, and every
-//! operation that can wait through `calls`. Objects that callers can close are handles; results are
-//! plain heap objects, which callers free once.
+//! Every export goes through `boundary`, and every operation that can wait through `calls`. Objects
+//! that callers can close are handles; results are plain heap objects, which callers free once.
+//!
+//! The modules from the bottom up; each uses only those that are named before it.
+//!
+//! 1. `sync`, `numbers`, `generated`, `owned`, `detail`: locks, constants, memory for the caller.
+//! 2. `boundary`: checks arguments and handles, catches panics, reports errors.
+//! 3. `errors`, `library`: the texts of errors; the library's version, start and log.
+//! 4. `results`, `objects`: what operations give, and what they work on.
+//! 5. `cancellation`, `queue`: how submitted operations are cancelled, and where they complete.
+//! 6. `calls`: how an operation runs, blocking or submitted.
+//! 7. `client`, `streams`, `reads`, `query`, `arrow`, `forced_panic`: the operations.
+//! 8. `shutdown`: closes everything.
 // An export's documentation says for each pointer what it must be; a section `Safety` would repeat
 // it.
 #![allow(clippy::missing_safety_doc)]
@@ -14,28 +24,41 @@
 mod arrow;
 mod boundary;
 mod calls;
+mod cancellation;
 mod client;
 mod detail;
+mod errors;
 #[cfg(debug_assertions)]
 mod forced_panic;
 mod generated;
 mod library;
+mod numbers;
+mod objects;
+mod owned;
 mod query;
 mod queue;
 mod reads;
+mod results;
 #[cfg(all(test, shuttle))]
 #[path = "../../../reliability/schedules.rs"]
 mod schedules;
+mod shutdown;
 mod streams;
 mod sync;
 
 pub use arrow::*;
-pub use calls::{KmbCallOptions, kmb_cancel};
+pub use calls::KmbCallOptions;
+pub use cancellation::kmb_cancel;
 pub use client::*;
 pub use detail::*;
+pub use errors::*;
 pub use generated::*;
 pub use library::*;
+pub use numbers::*;
+pub use objects::{KmbClient, KmbCursor, KmbReader, KmbSubscription};
 pub use query::*;
 pub use queue::*;
 pub use reads::*;
+pub use results::*;
+pub use shutdown::kmb_shutdown;
 pub use streams::*;

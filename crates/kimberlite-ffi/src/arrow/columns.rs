@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kimberlite_client::Page;
 use kimberlite_wire::Error;
 
-use crate::query::CellRef;
+use crate::results::CellRef;
 
 /// A batch ends when a column of text or bytes grows beyond this, because Arrow's offsets have 31
 /// bits.

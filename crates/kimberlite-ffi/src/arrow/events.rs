@@ -9,8 +9,8 @@ use super::columns::{ArrowBuffer, ArrowColumn, ArrowType, BATCH_DATA_BYTES};
 use super::export::{ArrowBatch, BatchSource};
 use crate::boundary::arguments::slice;
 use crate::calls::wait;
-use crate::reads::KmbPage;
-use crate::reads::reader::{self, KmbReader, ReaderState};
+use crate::objects::reader::{self, KmbReader, ReaderState};
+use crate::results::KmbPage;
 
 fn fields() -> Vec<ArrowField> {
     let field =

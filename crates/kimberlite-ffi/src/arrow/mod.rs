@@ -13,9 +13,10 @@ use export::export;
 
 use crate::boundary::arguments::{OutParam, null};
 use crate::boundary::boundary;
-use crate::detail::{KmbDetail, KmbError};
-use crate::query::{KmbCursor, KmbQueryResult, cursor, query_result};
-use crate::reads::{KmbPage, KmbReader, reader};
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
+use crate::objects::{KmbCursor, KmbReader, cursor, reader};
+use crate::results::{KmbPage, KmbQueryResult, query_result};
 
 /// Arrow's struct ArrowSchema. This header defines it unless another one has.
 pub struct ArrowSchema {

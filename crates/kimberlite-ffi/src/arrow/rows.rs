@@ -10,8 +10,9 @@ use super::c_interface::ArrowField;
 use super::columns::{ArrowType, BATCH_DATA_BYTES, ColumnBuilder, does_not_fit, type_of};
 use super::export::{ArrowBatch, BatchSource};
 use crate::calls::wait;
-use crate::query::cursor::{self, CursorState};
-use crate::query::{CellRef, KmbCursor, ResultTable};
+use crate::objects::KmbCursor;
+use crate::objects::cursor::{self, CursorState};
+use crate::results::{CellRef, ResultTable};
 
 /// Rows of a batch, and rows within which a cursor's columns must show their types.
 const BATCH_ROWS: usize = 65_536;

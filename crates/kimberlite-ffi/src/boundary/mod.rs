@@ -12,8 +12,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use kimberlite_client::process;
 use kimberlite_wire::{Error, ErrorCode};
 
-use crate::detail::{self, KmbDetail, KmbError};
+use crate::detail::{self, KmbDetail};
 use crate::generated::KMB_OK;
+use crate::numbers::KmbError;
 
 /// Wraps the body of an export. `boundary!(detail_out, { … })` reports through the out-parameter,
 /// `boundary!({ … })` through this thread's last detail; both bodies end in a `Result<(), Error>`.

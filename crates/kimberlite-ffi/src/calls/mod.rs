@@ -5,27 +5,22 @@
 
 mod blocking;
 mod call_options;
-mod cancellation;
-mod closable;
-mod results;
+mod call_result;
 mod submitted;
+mod target;
 
 use std::future::Future;
 use std::sync::Arc;
 
-use kimberlite_client::{CallOptions, Config, Stop};
+use kimberlite_client::{CallOptions, Stop};
 use kimberlite_wire::Error;
 
 pub(crate) use blocking::{BlockingCall, wait};
 pub use call_options::KmbCallOptions;
 pub(crate) use call_options::read_options;
-pub use cancellation::kmb_cancel;
-pub(crate) use cancellation::{cancel_where, register, unregister};
-pub(crate) use closable::Closable;
-pub(crate) use results::{CallResult, OwnedResult, ResultPointer};
+pub(crate) use call_result::CallResult;
 pub(crate) use submitted::SubmittedCall;
-
-use crate::client::ClientState;
+use target::OperationTarget;
 
 /// A call of an operation that gives a `T`: its options, and how the caller gets the result.
 pub(crate) trait Call<T: CallResult>: Sized {
@@ -42,30 +37,4 @@ pub(crate) trait Call<T: CallResult>: Sized {
     /// Has kmb_cancel request this stop instead of dropping the future, for an operation whose
     /// error matters even then. `None` if nobody can cancel the call.
     fn cancelled_by_stop(&mut self) -> Option<Arc<Stop>>;
-}
-
-/// What an operation works on.
-pub(crate) trait OperationTarget: Send + 'static {
-    /// The client whose close waits for the operation.
-    fn client(&self) -> Option<&Arc<ClientState>>;
-}
-
-impl OperationTarget for Arc<ClientState> {
-    fn client(&self) -> Option<&Arc<ClientState>> {
-        Some(self)
-    }
-}
-
-/// What a new client is made from.
-impl OperationTarget for Config {
-    fn client(&self) -> Option<&Arc<ClientState>> {
-        None
-    }
-}
-
-/// A client that is being closed, or `None` where that was done before.
-impl OperationTarget for Option<Arc<ClientState>> {
-    fn client(&self) -> Option<&Arc<ClientState>> {
-        None
-    }
 }

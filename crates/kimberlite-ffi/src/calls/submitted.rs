@@ -10,10 +10,11 @@ use kimberlite_client::{CallOptions, Stop, runtime};
 use kimberlite_wire::{CompletionKind, Error, ErrorCode};
 
 use super::call_options::{KmbCallOptions, read_options};
-use super::{Call, CallResult, OperationTarget, register, unregister};
+use super::{Call, CallResult, OperationTarget};
 use crate::boundary::arguments::OutParam;
 use crate::boundary::panicked;
-use crate::client::{ClientState, PendingOperation};
+use crate::cancellation::{register, unregister};
+use crate::objects::client::{ClientState, PendingOperation};
 use crate::queue::{self, Completion, CompletionPayload, KmbQueue, Queue};
 
 type PayloadFuture = Pin<Box<dyn Future<Output = Result<CompletionPayload, Error>> + Send>>;
@@ -65,7 +66,7 @@ impl SubmittedCall {
     fn start(self, pending: Option<PendingOperation>, future: PayloadFuture) -> Result<(), Error> {
         let runtime = runtime::handle()?;
         let SubmittedCall { queue, kind, tag, operation_out, stop, heeds_stop, .. } = self;
-        let id = register(&queue, &stop);
+        let id = register(queue.id(), &stop);
         // The caller must know the id before the completion can arrive.
         operation_out.write(id);
         let (stop, future) = ((!heeds_stop).then_some(stop), Some(future));

@@ -9,7 +9,8 @@ use kimberlite_wire::Error;
 use crate::boundary::arguments::{OutParam, text};
 use crate::boundary::handles::HandleTable;
 use crate::boundary::{boundary, quietly};
-use crate::detail::{KmbDetail, KmbError};
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
 
 /// What a client connects with: addresses, tenant, token, options.
 ///

@@ -2,39 +2,28 @@
 
 use kimberlite_wire::{CompletionKind, Error};
 
-use super::KmbClient;
 use crate::boundary::arguments::OutParam;
-use crate::boundary::{boundary, quietly};
-use crate::calls::{BlockingCall, Call, KmbCallOptions, OwnedResult, ResultPointer, SubmittedCall};
-use crate::detail::{KmbDetail, KmbError};
+use crate::boundary::boundary;
+use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
+use crate::objects::client::{self, KmbClient};
+use crate::owned::ResultPointer;
 use crate::queue::KmbQueue;
-
-/// Tenants by id.
-///
-/// Ownership: freed once by kmb_tenant_list_free; tenant_ids is valid until then. Threads: any
-/// thread may read it.
-#[repr(C)]
-pub struct KmbTenantList {
-    /// The tenants' ids.
-    pub tenant_ids: *const u64,
-    /// How many there are.
-    pub count: usize,
-}
-
-pub(crate) type OwnedTenantList = OwnedResult<KmbTenantList, Vec<u64>>;
+use crate::results::{KmbTenantList, OwnedTenantList};
 
 fn create_tenant(
     call: impl Call<bool>,
     client: *mut KmbClient,
     tenant_id: u64,
 ) -> Result<(), Error> {
-    call.run(super::get(client)?, async move |client, options| {
+    call.run(client::get(client)?, async move |client, options| {
         client.create_tenant(tenant_id, &options).await
     })
 }
 
 fn delete_tenant(call: impl Call<()>, client: *mut KmbClient, tenant_id: u64) -> Result<(), Error> {
-    call.run(super::get(client)?, async move |client, options| {
+    call.run(client::get(client)?, async move |client, options| {
         client.delete_tenant(tenant_id, &options).await
     })
 }
@@ -43,7 +32,7 @@ fn list_tenants(
     call: impl Call<ResultPointer<KmbTenantList>>,
     client: *mut KmbClient,
 ) -> Result<(), Error> {
-    call.run(super::get(client)?, async move |client, options| {
+    call.run(client::get(client)?, async move |client, options| {
         let ids = client.list_tenants(&options).await?;
         let public = KmbTenantList { tenant_ids: ids.as_ptr(), count: ids.len() };
         Ok(OwnedTenantList::new(public, ids).into_pointer())
@@ -148,11 +137,4 @@ pub unsafe extern "C" fn kmb_submit_list_tenants(
         let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
         list_tenants(call, client)
     })
-}
-
-/// Frees a list of tenants once; NULL is harmless.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_tenant_list_free(list: *mut KmbTenantList) {
-    // SAFETY: the caller passes NULL or a list of its own.
-    quietly(|| unsafe { OwnedTenantList::free(list) });
 }

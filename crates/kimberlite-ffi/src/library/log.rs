@@ -12,7 +12,8 @@ use tracing::subscriber::Interest;
 use tracing::{Event, Level, Metadata, Subscriber, span};
 
 use crate::boundary::boundary;
-use crate::detail::{KmbDetail, KmbError};
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
 use crate::sync::{
     AtomicU8, AtomicU64, Builder, Condvar, Mutex, MutexGuard, Ordering, ThreadId, current,
 };

@@ -1,22 +1,16 @@
-//! The library as a whole: its version, start and shutdown, and its log. Whatever opens a thread or
-//! a descriptor calls [`start`] first; after that the library stays loaded and notices forks.
+//! The library as a whole: its version, its start and its log. Whatever opens a thread or a
+//! descriptor calls [`start`] first; after that the library stays loaded and notices forks.
 
-mod log;
+pub(crate) mod log;
 mod pin;
 
 use std::ffi::{CStr, c_char};
 use std::sync::Once;
 
-use kimberlite_client::trim_page_pool;
-
 pub use log::{KmbLogCallback, kmb_log_set_callback};
 
-use crate::boundary::boundary;
-use crate::detail::{KmbDetail, KmbError};
+use crate::errors;
 use crate::generated::KMB_ABI_VERSION;
-use crate::query::cursor;
-use crate::reads::{reader, subscription};
-use crate::{client, detail, queue};
 
 /// The version with a NUL behind it.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "\0");
@@ -26,7 +20,7 @@ pub(crate) fn start() {
     static START: Once = Once::new();
     START.call_once(|| {
         pin::pin_library();
-        detail::prepare_texts();
+        errors::prepare_texts();
         watch_forks();
     });
 }
@@ -76,26 +70,4 @@ pub extern "C" fn kmb_abi_version() -> u32 {
 #[unsafe(no_mangle)]
 pub extern "C" fn kmb_version() -> *const c_char {
     CStr::from_bytes_with_nul(VERSION.as_bytes()).unwrap_or_default().as_ptr()
-}
-
-/// Closes every client within timeout_ms, and every queue, reader, cursor, subscription and options
-/// builder; removes the log callback; and frees the memory that the library keeps for reuse.
-/// Results stay valid until they are freed. The library can be used again afterwards. TIMEOUT if a
-/// client took longer to close.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_shutdown(
-    timeout_ms: u64,
-    detail_out: *mut *mut KmbDetail,
-) -> KmbError {
-    boundary!(detail_out, {
-        let closed = client::close_all(timeout_ms);
-        queue::close_all();
-        reader::close_all();
-        cursor::close_all();
-        subscription::close_all();
-        client::free_all_options();
-        log::stop();
-        trim_page_pool();
-        closed
-    })
 }

@@ -3,63 +3,20 @@
 use std::ffi::c_char;
 use std::sync::Arc;
 
-use kimberlite_client::{Column, QueryResult, RowCursor};
 use kimberlite_wire::{CompletionKind, Error};
 
-use super::{KmbQueryParam, KmbQueryResult, Statement, at_of, result_pointer};
+use super::{KmbQueryParam, Statement, at_of};
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
-use crate::boundary::handles::HandleTable;
-use crate::calls::{
-    BlockingCall, Call, Closable, KmbCallOptions, OperationTarget, ResultPointer, SubmittedCall,
-};
-use crate::client::{self, ClientState, KmbClient};
-use crate::detail::{KmbDetail, KmbError};
+use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
+use crate::objects::client::{self, KmbClient};
+use crate::objects::closable::Closable;
+use crate::objects::cursor::{CURSORS, CursorState, KmbCursor, close, get};
+use crate::owned::ResultPointer;
 use crate::queue::KmbQueue;
-
-/// Gives the rows of a query as they arrive, a batch at a time.
-///
-/// Ownership: made by kmb_query_cursor or a completion of kmb_submit_query_cursor, closed by
-/// kmb_cursor_close. Threads: safe from every thread; calls take turns.
-pub struct KmbCursor {
-    _private: [u8; 0],
-}
-
-static CURSORS: HandleTable<CursorState> = HandleTable::new(5, "KmbCursor");
-
-/// A cursor behind its handle.
-pub(crate) struct CursorState {
-    client: Arc<ClientState>,
-    schema: QueryResult,
-    rows: Closable<RowCursor>,
-}
-
-impl CursorState {
-    /// The next batch; `None` after the last.
-    pub(crate) async fn next(&self) -> Result<Option<QueryResult>, Error> {
-        let mut rows = self.rows.lock().await?;
-        self.rows.until_closed(rows.next_batch()).await
-    }
-
-    /// The columns in order.
-    pub(crate) fn columns(&self) -> &[Column] {
-        self.schema.columns()
-    }
-
-    /// Ends the query too, unless a call is running: that call then drops the rows as it ends.
-    fn close(&self) {
-        self.rows.close();
-        if let Some(mut rows) = self.rows.try_lock() {
-            rows.close();
-        }
-    }
-}
-
-impl OperationTarget for Arc<CursorState> {
-    fn client(&self) -> Option<&Arc<ClientState>> {
-        Some(&self.client)
-    }
-}
+use crate::results::{KmbQueryResult, result_pointer};
 
 fn query_cursor(
     call: impl Call<ResultPointer<KmbCursor>>,
@@ -82,24 +39,6 @@ fn next_batch(
         Some(batch) => result_pointer(&batch),
         None => Ok(ResultPointer(std::ptr::null_mut())),
     })
-}
-
-/// The cursor of a handle.
-pub(crate) fn get(cursor: *const KmbCursor) -> Result<Arc<CursorState>, Error> {
-    CURSORS.get("cursor", cursor)
-}
-
-/// Closes the cursor of a handle; a stale one is harmless.
-pub(crate) fn close(cursor: *mut KmbCursor) -> Result<(), Error> {
-    if let Some(cursor) = CURSORS.remove("cursor", cursor)? {
-        cursor.close();
-    }
-    Ok(())
-}
-
-/// Closes every cursor.
-pub(crate) fn close_all() {
-    CURSORS.drain().iter().for_each(|cursor| cursor.close());
 }
 
 /// Runs one SELECT statement whose rows come in batches, so that a result of any size takes little

@@ -1,9 +1,7 @@
-//! SQL: statements with their parameters, whole results, and cursors. `arrow` uses results and
-//! cursors too. A result owns its cells, so it outlives the client and the cursor that it came
-//! from.
+//! SQL: running statements with their parameters, for a whole result or for a cursor. Only the
+//! exports are used from outside.
 
-pub(crate) mod cursor;
-pub(crate) mod query_result;
+mod cursor;
 
 use std::ffi::c_char;
 
@@ -11,21 +9,20 @@ use kimberlite_client::At;
 use kimberlite_wire::{CompletionKind, Error, Value, limit};
 
 pub use cursor::*;
-pub use query_result::*;
 
 use crate::boundary::arguments::{OutParam, bounded, c_text, slice, text};
 use crate::boundary::boundary;
-use crate::calls::{BlockingCall, Call, KmbCallOptions, ResultPointer, SubmittedCall};
-use crate::client::{self, KmbClient};
-use crate::detail::{KmbDetail, KmbError};
+use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::detail::KmbDetail;
 use crate::generated::{
     KMB_AT_NOW, KMB_AT_POSITION, KMB_AT_TIMESTAMP, KMB_PARAM_BOOL, KMB_PARAM_BYTES,
     KMB_PARAM_FLOAT64, KMB_PARAM_INT64, KMB_PARAM_NULL, KMB_PARAM_STRING, KMB_PARAM_TEXT,
 };
+use crate::numbers::{KmbError, KmbParamType};
+use crate::objects::client::{self, KmbClient};
+use crate::owned::ResultPointer;
 use crate::queue::KmbQueue;
-
-/// The type of a parameter or of a cell: `KMB_PARAM_*`.
-pub type KmbParamType = u32;
+use crate::results::{KmbQueryResult, result_pointer};
 
 /// The bytes of a parameter.
 #[repr(C)]

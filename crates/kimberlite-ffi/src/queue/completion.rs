@@ -5,12 +5,13 @@ use std::ffi::c_void;
 use kimberlite_wire::{CompletionKind, Error};
 
 use crate::boundary::quietly;
-use crate::client::{self, OwnedTenantList};
-use crate::detail::{self, KmbDetail, KmbError, OwnedDetail};
+use crate::detail::{self, KmbDetail, OwnedDetail};
 use crate::generated::KMB_OK;
-use crate::query::{cursor, query_result};
-use crate::reads::{OwnedPage, subscription};
-use crate::streams::{OwnedBlocks, OwnedStreamList, OwnedVerification};
+use crate::numbers::KmbError;
+use crate::objects::{client, cursor, subscription};
+use crate::results::{
+    OwnedBlocks, OwnedPage, OwnedStreamList, OwnedTenantList, OwnedVerification, query_result,
+};
 
 /// The end of an operation.
 ///
@@ -154,4 +155,32 @@ pub unsafe extern "C" fn kmb_completion_free(completion: *mut KmbCompletion) {
             }
         }
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use kimberlite_wire::ErrorCode;
+
+    use super::*;
+    use crate::boundary::{report, report_last};
+    use crate::generated::KMB_ERR_INTERNAL;
+
+    /// A failure never comes out as KMB_OK, even if its error has the number 0.
+    #[test]
+    fn a_failure_is_never_ok() {
+        let numberless = Error { code: ErrorCode::Ok, number: 0, ..Error::invalid("no number") };
+        let mut detail = std::ptr::null_mut();
+        assert_eq!(report(&raw mut detail, || Err(numberless.clone())), KMB_ERR_INTERNAL);
+        // SAFETY: `report` gave it, and it is freed once.
+        unsafe {
+            assert_eq!((*detail).code, KMB_ERR_INTERNAL);
+            OwnedDetail::free(detail);
+        }
+        assert_eq!(report_last(|| Err(numberless.clone())), KMB_ERR_INTERNAL);
+        let kind = CompletionKind::Append;
+        let completion = Completion::new(1, 2, kind, Err(numberless)).into_raw();
+        assert_eq!(completion.error, KMB_ERR_INTERNAL);
+        // SAFETY: the completion gave it, and it is freed once.
+        unsafe { OwnedDetail::free(completion.detail) };
+    }
 }

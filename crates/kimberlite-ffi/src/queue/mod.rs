@@ -23,9 +23,10 @@ use wake_fd::WakeFd;
 use crate::boundary::arguments::{OutParam, null};
 use crate::boundary::boundary;
 use crate::boundary::handles::HandleTable;
-use crate::calls;
-use crate::detail::{KmbDetail, KmbError};
+use crate::cancellation::{self, QueueId};
+use crate::detail::KmbDetail;
 use crate::library;
+use crate::numbers::KmbError;
 use crate::sync::{Condvar, Mutex, MutexGuard, thread_local};
 
 /// Where submitted operations complete.
@@ -114,6 +115,11 @@ impl Queue {
 
     fn state(&self) -> MutexGuard<'_, QueueState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// What operations register under, so that closing the queue cancels them.
+    pub(crate) fn id(self: &Arc<Queue>) -> QueueId {
+        QueueId(Arc::as_ptr(self).addr())
     }
 
     /// Whether posting a completion may run a callback.
@@ -263,7 +269,7 @@ impl Queue {
         drop(self.await_callback(state));
         drop(fd);
         drop(discarded);
-        calls::cancel_where(|queue| Arc::ptr_eq(queue, self));
+        cancellation::cancel_all(self.id());
     }
 }
 

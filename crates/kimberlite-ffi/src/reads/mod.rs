@@ -1,12 +1,11 @@
 //! Reading events: by page, into the caller's memory, with a reader to the stream's end, or with a
-//! subscription as the stream grows. Other modules use readers by [`reader::get`] and subscriptions
-//! only to close them. A page owns its memory, so it outlives whatever it was read from.
+//! subscription as the stream grows. Only the exports are used from outside.
 
 mod page;
 mod read_into;
 mod read_result;
-pub(crate) mod reader;
-pub(crate) mod subscription;
+mod reader;
+mod subscription;
 mod subscription_watch;
 
 pub use page::*;

@@ -8,9 +8,10 @@ use kimberlite_wire::{Error, ErrorCode, limit};
 use crate::boundary::arguments::{OutParam, null};
 use crate::boundary::boundary;
 use crate::calls::{KmbCallOptions, read_options, wait};
-use crate::client::{self, KmbClient};
-use crate::detail::{KmbDetail, KmbError};
+use crate::detail::KmbDetail;
 use crate::generated::KMB_READ_INTO_EVENT_BYTES;
+use crate::numbers::KmbError;
+use crate::objects::client::{self, KmbClient};
 
 /// What kmb_read_into wrote to the buffer: at byte 0 a uint64_t timestamp for each event
 /// (nanoseconds since the Unix epoch), at byte 8 * count a uint32_t length for each event, and at

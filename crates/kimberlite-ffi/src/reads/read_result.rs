@@ -5,9 +5,10 @@ use kimberlite_wire::{Error, limit};
 
 use crate::boundary::arguments::OutParam;
 use crate::boundary::{boundary, quietly};
-use crate::calls::{OwnedResult, ResultPointer, wait};
-use crate::client::{self, KmbClient};
-use crate::detail::KmbError;
+use crate::calls::wait;
+use crate::numbers::KmbError;
+use crate::objects::client::{self, KmbClient};
+use crate::owned::{OwnedResult, ResultPointer};
 
 /// One event of a KmbReadResult.
 #[repr(C)]

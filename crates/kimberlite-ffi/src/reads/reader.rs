@@ -2,71 +2,23 @@
 
 use std::sync::Arc;
 
-use kimberlite_client::{Page, Pages, StreamId};
+use kimberlite_client::StreamId;
 use kimberlite_wire::{CompletionKind, Error};
 
-use super::{KmbPage, page_pointer};
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
-use crate::boundary::handles::HandleTable;
-use crate::calls::{
-    BlockingCall, Call, Closable, KmbCallOptions, OperationTarget, ResultPointer, SubmittedCall,
-    read_options,
-};
-use crate::client::{self, ClientState, KmbClient};
-use crate::detail::{KmbDetail, KmbError};
+use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall, read_options};
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
+use crate::objects::client::{self, KmbClient};
+use crate::objects::closable::Closable;
+use crate::objects::reader::{KmbReader, READERS, ReaderState, close, get};
+use crate::owned::ResultPointer;
 use crate::queue::KmbQueue;
-
-/// Reads a stream page by page to its end.
-///
-/// Ownership: made by kmb_reader_new, closed by kmb_reader_close. Threads: safe from every thread;
-/// calls take turns.
-pub struct KmbReader {
-    _private: [u8; 0],
-}
-
-static READERS: HandleTable<ReaderState> = HandleTable::new(4, "KmbReader");
-
-/// A reader behind its handle.
-pub(crate) struct ReaderState {
-    client: Arc<ClientState>,
-    pages: Closable<Pages>,
-}
-
-impl ReaderState {
-    /// The next page; `None` at the end.
-    pub(crate) async fn next(&self) -> Result<Option<Page>, Error> {
-        let mut pages = self.pages.lock().await?;
-        self.pages.until_closed(pages.next()).await
-    }
-}
-
-impl OperationTarget for Arc<ReaderState> {
-    fn client(&self) -> Option<&Arc<ClientState>> {
-        Some(&self.client)
-    }
-}
+use crate::results::{KmbPage, page_pointer};
 
 fn next_page(call: impl Call<ResultPointer<KmbPage>>, reader: *mut KmbReader) -> Result<(), Error> {
     call.run(get(reader)?, async move |reader, _| Ok(page_pointer(reader.next().await?)))
-}
-
-/// The reader of a handle.
-pub(crate) fn get(reader: *const KmbReader) -> Result<Arc<ReaderState>, Error> {
-    READERS.get("reader", reader)
-}
-
-/// Closes the reader of a handle; a stale one is harmless.
-pub(crate) fn close(reader: *mut KmbReader) -> Result<(), Error> {
-    if let Some(reader) = READERS.remove("reader", reader)? {
-        reader.pages.close();
-    }
-    Ok(())
-}
-
-/// Closes every reader.
-pub(crate) fn close_all() {
-    READERS.drain().iter().for_each(|reader| reader.pages.close());
 }
 
 /// Makes a reader of a stream. This sends no request yet, so an error about the stream or the

@@ -1,71 +1,23 @@
 //! Subscriptions: a stream as it grows.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use kimberlite_client::{Page, StreamId, Subscription};
+use kimberlite_client::StreamId;
 use kimberlite_wire::{CompletionKind, Error};
 
-use super::subscription_watch::{self, Readiness};
-use super::{KmbPage, page_pointer};
+use super::subscription_watch;
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
-use crate::boundary::handles::HandleTable;
-use crate::calls::{
-    BlockingCall, Call, KmbCallOptions, OperationTarget, ResultPointer, SubmittedCall,
+use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
+use crate::objects::client::{self, KmbClient};
+use crate::objects::subscription::{
+    KmbSubscription, Readiness, SUBSCRIPTIONS, SubscriptionState, close, get,
 };
-use crate::client::{self, ClientState, KmbClient};
-use crate::detail::{KmbDetail, KmbError};
-use crate::generated::KMB_FOREVER;
+use crate::owned::ResultPointer;
 use crate::queue::{self, KmbQueue};
-
-/// Gives every event of a stream from an offset on, then each new one as it is committed.
-///
-/// Ownership: made by kmb_subscribe or a completion of kmb_submit_subscribe, closed by
-/// kmb_subscription_close. Threads: safe from every thread.
-pub struct KmbSubscription {
-    _private: [u8; 0],
-}
-
-static SUBSCRIPTIONS: HandleTable<SubscriptionState> = HandleTable::new(6, "KmbSubscription");
-
-/// A subscription behind its handle.
-pub(crate) struct SubscriptionState {
-    pub(crate) client: Arc<ClientState>,
-    pub(crate) subscription: Subscription,
-    pub(crate) readiness: Readiness,
-}
-
-impl SubscriptionState {
-    /// The next page, or `None` if none came in time; `KMB_FOREVER` waits without a limit.
-    async fn next(&self, timeout_ms: u64) -> Result<Option<Page>, Error> {
-        let timeout = (timeout_ms != KMB_FOREVER).then(|| Duration::from_millis(timeout_ms));
-        self.rearmed(self.subscription.next(timeout).await)
-    }
-
-    /// Lets the watch look for pages again once a call got none.
-    fn rearmed(&self, page: Result<Option<Page>, Error>) -> Result<Option<Page>, Error> {
-        if !matches!(page, Ok(Some(_))) {
-            self.readiness.rearm(page.is_err());
-        }
-        page
-    }
-
-    fn close(&self) {
-        self.subscription.close();
-        self.readiness.rearm(true);
-    }
-}
-
-impl OperationTarget for Arc<SubscriptionState> {
-    fn client(&self) -> Option<&Arc<ClientState>> {
-        Some(&self.client)
-    }
-}
-
-fn get(subscription: *const KmbSubscription) -> Result<Arc<SubscriptionState>, Error> {
-    SUBSCRIPTIONS.get("subscription", subscription)
-}
+use crate::results::{KmbPage, page_pointer};
 
 fn subscribe(
     call: impl Call<ResultPointer<KmbSubscription>>,
@@ -89,19 +41,6 @@ fn next_page(
     call.run(subscription, async move |subscription, _| {
         Ok(page_pointer(subscription.next(timeout_ms).await?))
     })
-}
-
-/// Closes the subscription of a handle; a stale one is harmless.
-pub(crate) fn close(subscription: *mut KmbSubscription) -> Result<(), Error> {
-    if let Some(subscription) = SUBSCRIPTIONS.remove("subscription", subscription)? {
-        subscription.close();
-    }
-    Ok(())
-}
-
-/// Closes every subscription.
-pub(crate) fn close_all() {
-    SUBSCRIPTIONS.drain().iter().for_each(|subscription| subscription.close());
 }
 
 /// Subscribes to a stream. After a lost connection the subscription resumes by itself at the next

@@ -3,46 +3,16 @@
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::task::Poll;
 
 use kimberlite_client::{Stop, runtime};
 use kimberlite_wire::{CompletionKind, Error, ErrorCode};
-use tokio::sync::Notify;
 
-use super::subscription::SubscriptionState;
-use crate::calls::{register, unregister};
-use crate::client::PendingOperation;
+use crate::cancellation::{register, unregister};
+use crate::objects::client::PendingOperation;
+use crate::objects::subscription::SubscriptionState;
 use crate::queue::{Completion, CompletionPayload, Queue};
-
-/// Notes whether the caller still has pages to take, so that at most one completion is outstanding.
-#[derive(Default)]
-pub(crate) struct Readiness {
-    watched: AtomicBool,
-    /// A completion was posted, and the caller has not taken all pages yet.
-    outstanding: AtomicBool,
-    /// The subscription has ended and will have no more pages.
-    ended: AtomicBool,
-    changed: Notify,
-}
-
-impl Readiness {
-    /// Lets the watch look for pages again, or end.
-    pub(crate) fn rearm(&self, ended: bool) {
-        if ended {
-            self.ended.store(true, Ordering::Release);
-        }
-        if self.outstanding.swap(false, Ordering::AcqRel) || ended {
-            self.changed.notify_one();
-        }
-    }
-
-    async fn until_taken(&self) {
-        while self.outstanding.load(Ordering::Acquire) {
-            self.changed.notified().await;
-        }
-    }
-}
 
 /// Starts the watch of a subscription and returns its operation's id.
 pub(crate) fn start(
@@ -58,7 +28,7 @@ pub(crate) fn start(
         ));
     }
     let stop = Arc::default();
-    let id = register(&queue, &stop);
+    let id = register(queue.id(), &stop);
     let watch = SubscriptionWatch { id, tag, queue, state, stop };
     drop(runtime.spawn(watch.run(pending)));
     Ok(id)

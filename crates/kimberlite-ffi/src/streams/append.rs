@@ -9,8 +9,9 @@ use kimberlite_wire::{AppendKey, CompletionKind, Error, EventBatch, limit};
 use crate::boundary::arguments::{OutParam, bounded, null, slice};
 use crate::boundary::boundary;
 use crate::calls::{BlockingCall, Call, CallResult, KmbCallOptions, SubmittedCall};
-use crate::client::{self, ClientState, KmbClient};
-use crate::detail::{KmbDetail, KmbError};
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
+use crate::objects::client::{self, ClientState, KmbClient};
 use crate::queue::{CompletionPayload, KmbQueue};
 
 /// Where an append landed.

@@ -2,35 +2,20 @@
 
 use std::ffi::c_char;
 
-use kimberlite_client::{Blocks, StreamId, VerifiedHead, verify_blocks};
+use kimberlite_client::{StreamId, VerifiedHead, verify_blocks};
 use kimberlite_wire::block::genesis;
 use kimberlite_wire::{CompletionKind, Error};
 
 use crate::boundary::arguments::{OutParam, null, slice, text};
-use crate::boundary::{boundary, quietly};
-use crate::calls::{BlockingCall, Call, KmbCallOptions, OwnedResult, ResultPointer, SubmittedCall};
-use crate::client::{self, KmbClient};
-use crate::detail::{KmbDetail, KmbError};
+use crate::boundary::boundary;
+use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::detail::KmbDetail;
 use crate::generated::KMB_HASH_BYTES;
+use crate::numbers::KmbError;
+use crate::objects::client::{self, KmbClient};
+use crate::owned::ResultPointer;
 use crate::queue::KmbQueue;
-
-/// Raw blocks of one stream, whole and in order, byte for byte as the database stores them.
-///
-/// Ownership: freed once by kmb_blocks_free; data is valid until then. Threads: any thread may read
-/// it.
-#[repr(C)]
-pub struct KmbBlocks {
-    /// The blocks, one after the other.
-    pub data: *const u8,
-    /// Bytes of the blocks.
-    pub data_len: usize,
-    /// The stream's next offset when the blocks were read.
-    pub end_offset: u64,
-    /// The position that the blocks reflect.
-    pub position: u64,
-}
-
-pub(crate) type OwnedBlocks = OwnedResult<KmbBlocks, Blocks>;
+use crate::results::{KmbBlocks, OwnedBlocks};
 
 fn read_blocks(
     call: impl Call<ResultPointer<KmbBlocks>>,
@@ -97,13 +82,6 @@ pub unsafe extern "C" fn kmb_submit_read_blocks(
         let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
         read_blocks(call, client, stream_id, from_offset, max_events, max_bytes)
     })
-}
-
-/// Frees raw blocks once; NULL is harmless.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_blocks_free(blocks: *mut KmbBlocks) {
-    // SAFETY: the caller passes NULL or blocks of its own.
-    quietly(|| unsafe { OwnedBlocks::free(blocks) });
 }
 
 /// Computes the hash with which a stream's chain begins: the head of the empty stream.

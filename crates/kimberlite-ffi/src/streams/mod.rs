@@ -1,89 +1,28 @@
-//! Streams: creating and listing them, appending to them, and proving what they hold. Other modules
-//! use only the exports, [`data_class`] and the types that free a completion's result.
+//! Streams: creating and listing them, appending to them, and proving what they hold. Only the
+//! exports are used from outside.
 
 mod append;
 mod blocks;
 mod verification;
 
-use std::ffi::{CString, c_char};
+use std::ffi::c_char;
 
 use kimberlite_client::StreamId;
-use kimberlite_wire::{CompletionKind, DataClass, Error, ErrorCode, StreamInfo};
+use kimberlite_wire::{CompletionKind, DataClass, Error, ErrorCode};
 
 pub use append::*;
 pub use blocks::*;
 pub use verification::*;
 
 use crate::boundary::arguments::{OutParam, c_text, text};
-use crate::boundary::{boundary, quietly};
-use crate::calls::{BlockingCall, Call, KmbCallOptions, OwnedResult, ResultPointer, SubmittedCall};
-use crate::client::{self, KmbClient};
-use crate::detail::{KmbDetail, KmbError};
+use crate::boundary::boundary;
+use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
+use crate::objects::client::{self, KmbClient};
+use crate::owned::ResultPointer;
 use crate::queue::KmbQueue;
-
-/// A stream's description.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct KmbStreamInfo {
-    /// Its id.
-    pub stream_id: u64,
-    /// The offset that the next event gets: the count of its events.
-    pub next_offset: u64,
-    /// When it was created, in nanoseconds since the Unix epoch.
-    pub created_ns: u64,
-    /// When its newest event was committed; 0 if it has none.
-    pub last_timestamp_ns: u64,
-    /// Bytes of event data that it holds.
-    pub data_bytes: u64,
-    /// Its name, UTF-8 with a NUL behind it; valid until the list is freed.
-    pub name: *const c_char,
-    /// Bytes of the name, without the NUL.
-    pub name_len: usize,
-    /// `KMB_DATA_CLASS_*`.
-    pub data_class: u8,
-    /// 0.
-    pub reserved: [u8; 7],
-    /// The last hash of its chain.
-    pub head: [u8; 32],
-}
-
-/// Streams by id.
-///
-/// Ownership: freed once by kmb_stream_list_free; every pointer is valid until then. Threads: any
-/// thread may read it.
-#[repr(C)]
-pub struct KmbStreamList {
-    /// The streams.
-    pub streams: *const KmbStreamInfo,
-    /// How many there are.
-    pub count: usize,
-}
-
-pub(crate) type OwnedStreamList = OwnedResult<KmbStreamList, (Vec<KmbStreamInfo>, Vec<CString>)>;
-
-fn list_of(infos: Vec<StreamInfo>) -> ResultPointer<KmbStreamList> {
-    let mut names = Vec::with_capacity(infos.len());
-    let mut streams = Vec::with_capacity(infos.len());
-    for info in infos {
-        // A name holds no control characters, so no NUL.
-        let name = CString::new(info.name).unwrap_or_default();
-        streams.push(KmbStreamInfo {
-            stream_id: info.stream_id,
-            next_offset: info.next_offset,
-            created_ns: info.created_ns,
-            last_timestamp_ns: info.last_timestamp_ns,
-            data_bytes: info.data_bytes,
-            name: name.as_ptr(),
-            name_len: name.as_bytes().len(),
-            data_class: info.data_class,
-            reserved: [0; 7],
-            head: info.head,
-        });
-        names.push(name);
-    }
-    let public = KmbStreamList { streams: streams.as_ptr(), count: streams.len() };
-    OwnedStreamList::new(public, (streams, names)).into_pointer()
-}
+use crate::results::{KmbStreamList, stream_list_pointer};
 
 /// The data class of a number; INVALID_DATA_CLASS if there is none.
 pub(crate) fn data_class(number: u8) -> Result<DataClass, Error> {
@@ -111,7 +50,7 @@ fn list_streams(
     client: *mut KmbClient,
 ) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
-        Ok(list_of(client.list_streams(&options).await?))
+        Ok(stream_list_pointer(client.list_streams(&options).await?))
     })
 }
 
@@ -121,7 +60,7 @@ fn stream_info(
     stream_id: u64,
 ) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
-        Ok(list_of(vec![client.stream_info(StreamId(stream_id), &options).await?]))
+        Ok(stream_list_pointer(vec![client.stream_info(StreamId(stream_id), &options).await?]))
     })
 }
 
@@ -132,7 +71,7 @@ fn stream_by_name(
 ) -> Result<(), Error> {
     let name = name.to_string();
     call.run(client::get(client)?, async move |client, options| {
-        Ok(list_of(vec![client.stream_by_name(&name, &options).await?]))
+        Ok(stream_list_pointer(vec![client.stream_by_name(&name, &options).await?]))
     })
 }
 
@@ -302,11 +241,4 @@ pub unsafe extern "C" fn kmb_submit_stream_by_name(
         let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
         stream_by_name(call, client, text("name", name, name_len)?)
     })
-}
-
-/// Frees a list of streams once; NULL is harmless.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_stream_list_free(list: *mut KmbStreamList) {
-    // SAFETY: the caller passes NULL or a list of its own.
-    quietly(|| unsafe { OwnedStreamList::free(list) });
 }

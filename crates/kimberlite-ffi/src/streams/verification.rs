@@ -1,50 +1,16 @@
 //! Verifying a stream's hash chain, in the database or in this process.
 
 use kimberlite_client::StreamId;
-use kimberlite_wire::{CompletionKind, Error, VerifyResponse};
+use kimberlite_wire::{CompletionKind, Error};
 
 use crate::boundary::arguments::OutParam;
-use crate::boundary::{boundary, quietly};
-use crate::calls::{BlockingCall, Call, CallResult, KmbCallOptions, OwnedResult, SubmittedCall};
-use crate::client::{self, KmbClient};
-use crate::detail::{KmbDetail, KmbError};
+use crate::boundary::boundary;
+use crate::calls::{BlockingCall, Call, CallResult, KmbCallOptions, SubmittedCall};
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
+use crate::objects::client::{self, KmbClient};
 use crate::queue::{CompletionPayload, KmbQueue};
-
-/// The result of verifying a stream's hash chain.
-///
-/// Ownership: kmb_verify and kmb_verify_locally write into the caller's struct; one that a
-/// completion gave is freed once by kmb_verification_free.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct KmbVerification {
-    /// Events that were verified.
-    pub count: u64,
-    /// The first offset of the first block that does not fit; KMB_NO_OFFSET if all fit.
-    pub first_bad_offset: u64,
-    /// The position that the result reflects.
-    pub position: u64,
-    /// 1 if every block fits, else 0.
-    pub valid: u8,
-    /// 0.
-    pub reserved: [u8; 7],
-    /// The last hash of the chain that fits.
-    pub head: [u8; 32],
-}
-
-impl From<VerifyResponse> for KmbVerification {
-    fn from(from: VerifyResponse) -> KmbVerification {
-        KmbVerification {
-            count: from.count,
-            first_bad_offset: from.first_bad_offset,
-            position: from.position,
-            valid: u8::from(from.valid),
-            reserved: [0; 7],
-            head: from.head,
-        }
-    }
-}
-
-pub(crate) type OwnedVerification = OwnedResult<KmbVerification, ()>;
+use crate::results::{KmbVerification, OwnedVerification};
 
 impl CallResult for KmbVerification {
     type Output = KmbVerification;
@@ -151,12 +117,4 @@ pub unsafe extern "C" fn kmb_submit_verify_locally(
         let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
         verify_locally(call, client, stream_id)
     })
-}
-
-/// Frees a verification that a completion gave, once; NULL is harmless. Never pass one that
-/// kmb_verify or kmb_verify_locally wrote into your own memory.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_verification_free(verification: *mut KmbVerification) {
-    // SAFETY: the caller passes NULL or a verification of its own.
-    quietly(|| unsafe { OwnedVerification::free(verification) });
 }

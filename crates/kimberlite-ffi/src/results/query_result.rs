@@ -5,12 +5,12 @@ use std::ffi::{CString, c_char, c_void};
 use kimberlite_client::{PackedCells, QueryResult, ValueType};
 use kimberlite_wire::Error;
 
-use super::KmbParamType;
 use crate::boundary::arguments::{OutParam, null};
 use crate::boundary::{boundary, quietly};
-use crate::calls::ResultPointer;
-use crate::detail::{KmbDetail, KmbError};
+use crate::detail::KmbDetail;
 use crate::generated::KMB_CELL_OFFSET_SHIFT;
+use crate::numbers::{KmbError, KmbParamType};
+use crate::owned::ResultPointer;
 
 /// The result of a query, or one batch of a cursor.
 ///

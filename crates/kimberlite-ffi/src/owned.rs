@@ -1,68 +1,10 @@
-//! What operations give, in the form that C gets.
-
-use crate::queue::CompletionPayload;
-
-/// The result of an operation, which a blocking call writes to its output and a completion carries.
-pub(crate) trait CallResult: Send + 'static {
-    /// The type of the output.
-    type Output;
-
-    fn into_output(self) -> Self::Output;
-
-    fn into_payload(self) -> CompletionPayload;
-}
-
-impl CallResult for () {
-    type Output = ();
-
-    fn into_output(self) {}
-
-    fn into_payload(self) -> CompletionPayload {
-        CompletionPayload::default()
-    }
-}
-
-impl CallResult for u64 {
-    type Output = u64;
-
-    fn into_output(self) -> u64 {
-        self
-    }
-
-    fn into_payload(self) -> CompletionPayload {
-        CompletionPayload { values: [self, 0, 0], ..CompletionPayload::default() }
-    }
-}
-
-impl CallResult for bool {
-    type Output = bool;
-
-    fn into_output(self) -> bool {
-        self
-    }
-
-    fn into_payload(self) -> CompletionPayload {
-        u64::from(self).into_payload()
-    }
-}
+//! Memory and handles that pass into the caller's ownership.
 
 /// A handle, or a pointer to a result, on its way to the caller, who will own it.
 pub(crate) struct ResultPointer<C>(pub(crate) *mut C);
 
 // SAFETY: a handle is a number; a result belongs to whoever has the pointer, on any thread.
 unsafe impl<C> Send for ResultPointer<C> {}
-
-impl<C: 'static> CallResult for ResultPointer<C> {
-    type Output = *mut C;
-
-    fn into_output(self) -> *mut C {
-        self.0
-    }
-
-    fn into_payload(self) -> CompletionPayload {
-        CompletionPayload { result: self.0.cast(), ..CompletionPayload::default() }
-    }
-}
 
 /// A C struct together with the memory that its pointers point into. The struct comes first, so
 /// that a pointer to it is a pointer to both.

@@ -7,12 +7,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use kimberlite_client::Stop;
 
 use crate::boundary::boundary;
-use crate::detail::{KmbDetail, KmbError};
-use crate::queue::Queue;
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
+
+/// Tells queues apart by their addresses. An operation holds its queue until it is unregistered, so
+/// no other queue gets that address meanwhile.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct QueueId(pub(crate) usize);
 
 /// What cancels an operation, and the queue that its completion goes to.
 struct Canceller {
-    queue: Arc<Queue>,
+    queue: QueueId,
     stop: Arc<Stop>,
 }
 
@@ -30,9 +35,9 @@ fn shard(id: u64) -> MutexGuard<'static, CancellerMap> {
 }
 
 /// Gives an operation its id, which is unique in the process, and by which `stop` is requested.
-pub(crate) fn register(queue: &Arc<Queue>, stop: &Arc<Stop>) -> u64 {
+pub(crate) fn register(queue: QueueId, stop: &Arc<Stop>) -> u64 {
     let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
-    let canceller = Canceller { queue: Arc::clone(queue), stop: Arc::clone(stop) };
+    let canceller = Canceller { queue, stop: Arc::clone(stop) };
     shard(id).get_or_insert_with(HashMap::new).insert(id, canceller);
     id
 }
@@ -40,16 +45,16 @@ pub(crate) fn register(queue: &Arc<Queue>, stop: &Arc<Stop>) -> u64 {
 /// Forgets an operation that has ended.
 pub(crate) fn unregister(id: u64) {
     let canceller = shard(id).as_mut().and_then(|cancellers| cancellers.remove(&id));
-    // Only now is the lock released: the canceller may be the queue's last owner.
+    // Only now is the lock released: the canceller may be the stop's last owner.
     drop(canceller);
 }
 
-/// Cancels every operation whose completion goes to a queue for which the predicate holds.
-pub(crate) fn cancel_where(matches: impl Fn(&Arc<Queue>) -> bool) {
+/// Cancels every operation whose completion goes to this queue.
+pub(crate) fn cancel_all(queue: QueueId) {
     for index in 0..SHARDS as u64 {
         let found: Vec<_> = match shard(index).as_ref() {
             Some(cancellers) => {
-                let found = cancellers.values().filter(|c| matches(&c.queue));
+                let found = cancellers.values().filter(|c| c.queue == queue);
                 found.map(|c| Arc::clone(&c.stop)).collect()
             }
             None => continue,

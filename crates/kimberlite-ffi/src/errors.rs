@@ -1,0 +1,79 @@
+//! What callers ask about errors: their static texts and a thread's last detail. They free details
+//! here too.
+
+use std::collections::HashMap;
+use std::ffi::{CString, c_char};
+use std::sync::LazyLock;
+
+use kimberlite_wire::ErrorCode;
+
+use crate::boundary::quietly;
+use crate::detail::{KmbDetail, LAST, OwnedDetail};
+use crate::numbers::KmbError;
+
+/// The detail of the last call on this thread to a function without a `detail_out`; NULL if it
+/// succeeded. These functions are kmb_client_connect, kmb_client_create_stream, kmb_client_append,
+/// kmb_client_read, kmb_client_query, kmb_client_query_at, kmb_client_query_at_timestamp,
+/// kmb_query_result_get_i64 and kmb_query_result_get_string.
+///
+/// Ownership: belongs to the thread; valid until the thread's next call to one of these functions.
+#[unsafe(no_mangle)]
+pub extern "C" fn kmb_last_error_detail() -> *const KmbDetail {
+    let last = LAST.try_with(|last| match last.borrow().as_deref() {
+        Some(detail) => &raw const detail.public,
+        None => std::ptr::null(),
+    });
+    last.unwrap_or(std::ptr::null())
+}
+
+/// Frees a detail that a `detail_out` or a completion gave, once; NULL is harmless.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_detail_free(detail: *mut KmbDetail) {
+    // SAFETY: the caller passes NULL or a detail of its own.
+    quietly(|| unsafe { OwnedDetail::free(detail) });
+}
+
+/// Every name, message and remedy with a NUL behind it, made once. Reading them takes no lock, so
+/// the child of a fork may do it too.
+static TEXTS: LazyLock<HashMap<&'static str, CString>> = LazyLock::new(|| {
+    let texts = |code: ErrorCode| [code.name(), code.message(), code.remedy()];
+    // The contract's texts hold no NUL.
+    let c_string = |text: &'static str| (text, CString::new(text).unwrap_or_default());
+    ErrorCode::ALL.into_iter().flat_map(texts).map(c_string).collect()
+});
+
+/// Makes the static texts now rather than at the first use, which may come after a fork.
+pub(crate) fn prepare_texts() {
+    LazyLock::force(&TEXTS);
+}
+
+/// A static text of an error.
+fn static_text(error: KmbError, text: fn(ErrorCode) -> &'static str) -> *const c_char {
+    let code = ErrorCode::from_number(error).unwrap_or(ErrorCode::Unknown);
+    TEXTS.get(text(code)).map(CString::as_c_str).unwrap_or_default().as_ptr()
+}
+
+/// The error's name in the contract, such as `STREAM_NOT_FOUND`; `UNKNOWN` for a number that this
+/// version does not know. Static: always valid, never freed.
+#[unsafe(no_mangle)]
+pub extern "C" fn kmb_error_name(error: KmbError) -> *const c_char {
+    static_text(error, ErrorCode::name)
+}
+
+/// What the error means. Static: always valid, never freed.
+#[unsafe(no_mangle)]
+pub extern "C" fn kmb_error_message(error: KmbError) -> *const c_char {
+    static_text(error, ErrorCode::message)
+}
+
+/// What to do about the error. Static: always valid, never freed.
+#[unsafe(no_mangle)]
+pub extern "C" fn kmb_error_remedy(error: KmbError) -> *const c_char {
+    static_text(error, ErrorCode::remedy)
+}
+
+/// Whether a fresh call may succeed later and cannot duplicate, for any operation.
+#[unsafe(no_mangle)]
+pub extern "C" fn kmb_error_is_retryable(error: KmbError) -> bool {
+    ErrorCode::from_number(error).is_some_and(ErrorCode::is_retryable)
+}
