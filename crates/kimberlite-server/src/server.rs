@@ -10,11 +10,13 @@ use kimberlite_engine::{Engine, EngineOptions, Storage};
 use kimberlite_wire::{Error, ErrorCode};
 use tokio::task::JoinHandle;
 
+use crate::accept::accept;
+use crate::admin::health::HealthChecks;
 use crate::admin::http;
-use crate::config::{Problems, ServerConfig};
+use crate::config::{Problems, ServerConfig, addresses};
+use crate::net::listen;
 use crate::net::threads::IoRuntimes;
-use crate::net::{accept, listen};
-use crate::state::{Credentials, RequestHandler, ServerStage, SharedState};
+use crate::state::{Credentials, ServerStage, SharedState};
 
 /// How long connections may take to send their last responses and close after the grace period.
 const CLOSING_TIMEOUT: Duration = Duration::from_secs(3);
@@ -26,7 +28,7 @@ const DATABASE_CLOSING_TIMEOUT: Duration = Duration::from_secs(5);
 /// finish first.
 #[derive(Debug)]
 pub struct Server {
-    shared: Arc<SharedState>,
+    pub(crate) shared: Arc<SharedState>,
     /// The configuration at startup, to find changes that a reload does not apply.
     started_with: ServerConfig,
     addresses: Vec<SocketAddr>,
@@ -42,22 +44,10 @@ impl Server {
     /// blocks until then. INVALID_ARGUMENT names the wrong option or the address that cannot be
     /// bound, STORAGE the problem with the data directory.
     pub fn start(config: ServerConfig) -> Result<Server, Error> {
-        Server::start_with(config, |engine| {
-            Box::new(move |caller, request, payload, timeout, may_block| {
-                engine.handle(caller, request, payload, timeout, may_block)
-            })
-        })
-    }
-
-    /// Starts with another request handler than the engine.
-    pub(crate) fn start_with(
-        config: ServerConfig,
-        handler: impl FnOnce(Engine) -> Box<RequestHandler>,
-    ) -> Result<Server, Error> {
         let mut problems = Problems::default();
         config.find_problems(&mut problems);
-        let endpoints = listen::resolve(&config, &mut problems);
-        let admin_endpoints = listen::resolve_admin(&config, &mut problems);
+        let endpoints = addresses::resolve(&config, &mut problems);
+        let admin_endpoints = addresses::resolve_admin(&config, &mut problems);
         let credentials = problems.note(Credentials::load(&config));
         problems.into_result()?;
         // It is only missing if there was a problem.
@@ -80,19 +70,20 @@ impl Server {
             tracing::warn!(%folder, "created a new, empty database; if there should have been one, \
                 its disk may not be mounted (create = false prevents this)");
         }
-        let handler = handler(engine.clone());
-        let shared = SharedState::new(&config, engine, handler, credentials, runtimes.threads());
+        let shared = SharedState::new(&config, engine, credentials, runtimes.threads());
         ensure_tenants(&shared.engine, &config)?;
         let listeners = listen::listen(sockets)?;
         let addresses = listeners.iter().map(|(_, address)| *address).collect();
         let mut listening = Vec::new();
         for (listener, _) in listeners {
-            listening.push(runtimes.first().spawn(accept::accept(shared.clone(), listener)));
+            listening.push(runtimes.first().spawn(accept(shared.clone(), listener)));
         }
         let admin_listeners = listen::listen(admin_sockets)?;
         let admin_addresses = admin_listeners.iter().map(|(_, address)| *address).collect();
+        let checks = Arc::new(HealthChecks::new(&config));
         for (listener, _) in admin_listeners {
-            listening.push(runtimes.first().spawn(http::serve(shared.clone(), listener)));
+            let serving = http::serve(shared.clone(), checks.clone(), listener);
+            listening.push(runtimes.first().spawn(serving));
         }
         drop(entered);
         let (started_with, runtimes) = (config, Some(runtimes));

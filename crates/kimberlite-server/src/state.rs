@@ -5,21 +5,19 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use kimberlite_engine::{BoxFuture, Caller, Engine, EngineResponse};
-use kimberlite_wire::{Error, Request};
+use kimberlite_engine::{BoxFuture, Engine, EngineResponse};
+use kimberlite_wire::Error;
 use tokio::sync::{Notify, watch};
 use tokio_rustls::TlsAcceptor;
 
-use crate::admin::health::HealthChecks;
 use crate::auth::login_throttle::LoginThrottle;
 use crate::auth::pending::PendingHandshakes;
 use crate::auth::registry::TokenRegistry;
 use crate::budget::{BufferMemory, RequestMemory};
-use crate::config::{LimitsConfig, ServerConfig};
-use crate::metrics::{self, Metrics};
+use crate::config::{LimitsConfig, ServerConfig, tls};
+use crate::metrics::Metrics;
 use crate::net::threads::IoThreads;
-use crate::net::tls;
+use crate::process::descriptor_limit;
 
 /// Files other than connections: the log's, the admin port's, and what the system needs.
 const OTHER_FILES: u64 = 256;
@@ -48,14 +46,16 @@ pub(crate) struct ServerSignal {
 
 /// The engine's response to one request.
 pub(crate) type ResponseFuture = BoxFuture<'static, Result<EngineResponse, Error>>;
-/// Handles requests, as [`Engine::handle`] does; a stub in tests.
-pub(crate) type RequestHandler =
-    dyn Fn(&Arc<Caller>, Request, Bytes, Option<Duration>, bool) -> ResponseFuture + Send + Sync;
+/// Answers a request with its payload, in a test.
+#[cfg(test)]
+type StubHandler = dyn Fn(kimberlite_wire::Request, bytes::Bytes) -> ResponseFuture + Send + Sync;
 
 /// The state that all connections of a server share.
 pub(crate) struct SharedState {
     pub(crate) engine: Engine,
-    pub(crate) handler: Box<RequestHandler>,
+    /// Once a test has set it, it gets the requests instead of the engine.
+    #[cfg(test)]
+    pub(crate) stub: std::sync::OnceLock<Box<StubHandler>>,
     pub(crate) io_threads: IoThreads,
     pub(crate) limits: LimitsConfig,
     /// Maximum number of authenticated connections: as configured, or fewer if the process may not
@@ -66,7 +66,6 @@ pub(crate) struct SharedState {
     pub(crate) query_total_bytes: u64,
     pub(crate) handshakes: Arc<PendingHandshakes>,
     pub(crate) metrics: Metrics,
-    pub(crate) checks: HealthChecks,
     pub(crate) signal: watch::Sender<ServerSignal>,
     pub(crate) allow_plaintext: bool,
     credentials: RwLock<Credentials>,
@@ -110,13 +109,13 @@ impl SharedState {
     pub(crate) fn new(
         config: &ServerConfig,
         engine: Engine,
-        handler: Box<RequestHandler>,
         credentials: Credentials,
         io_threads: IoThreads,
     ) -> Arc<SharedState> {
         Arc::new(SharedState {
             engine,
-            handler,
+            #[cfg(test)]
+            stub: std::sync::OnceLock::new(),
             io_threads,
             limits: config.limits.clone(),
             max_connections: max_connections(&config.limits),
@@ -128,7 +127,6 @@ impl SharedState {
             query_total_bytes: config.query.total_memory_bytes,
             handshakes: PendingHandshakes::new(config.limits.max_handshakes),
             metrics: Metrics::new(),
-            checks: HealthChecks::new(config),
             signal: watch::Sender::new(ServerSignal::default()),
             allow_plaintext: config.allow_plaintext || config.tls.is_none(),
             credentials: RwLock::new(credentials),
@@ -264,7 +262,7 @@ impl SharedState {
 fn max_connections(limits: &LimitsConfig) -> usize {
     let wanted = limits.max_connections as u64;
     let others = limits.max_handshakes as u64 + OTHER_FILES;
-    let Some(files) = metrics::descriptor_limit().filter(|files| *files < wanted + others) else {
+    let Some(files) = descriptor_limit().filter(|files| *files < wanted + others) else {
         return limits.max_connections;
     };
     let possible = files.saturating_sub(others).max(MIN_CONNECTIONS).min(wanted);
