@@ -10,6 +10,7 @@ use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE};
+use hyper::http::request::Parts;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -98,8 +99,8 @@ async fn serve_connection(
 ) {
     let service = service_fn(|request: Request<Incoming>| {
         has_request.store(true, Ordering::Relaxed);
-        let head = request.into_parts().0;
-        async move { Ok::<_, Infallible>(route(shared, checks, &head.method, head.uri.path()).await) }
+        let Parts { method, uri, .. } = request.into_parts().0;
+        async move { Ok::<_, Infallible>(route(shared, checks, &method, uri.path()).await) }
     });
     let served = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())
