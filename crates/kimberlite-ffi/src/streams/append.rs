@@ -3,7 +3,7 @@
 use std::mem::MaybeUninit;
 use std::sync::Arc;
 
-use kimberlite_client::{Appended, ExpectedOffset, StreamId};
+use kimberlite_client::{Appended, ExpectedOffset, Stop, StreamId};
 use kimberlite_wire::{AppendKey, CompletionKind, Error, EventBatch, limit};
 
 use crate::boundary::arguments::{OutParam, bounded, null, slice};
@@ -56,14 +56,9 @@ fn append(
     let (stream, expected) = (StreamId(stream_id), ExpectedOffset::from_number(expected_offset));
     let stop = call.cancelled_by_stop();
     call.run(client, async move |client, options| {
-        let appended = match (key, stop) {
-            // Nobody can cancel it, so it does without a stop, which has a lock.
-            (None, None) => client.append(stream, expected, events, &options).await?,
-            (key, stop) => {
-                let stop = stop.unwrap_or_default();
-                client.append_until(&stop, key, stream, expected, events, &options).await?
-            }
-        };
+        let never = Stop::default();
+        let stop = stop.as_deref().unwrap_or(&never);
+        let appended = client.append_until(stop, key, stream, expected, events, &options).await?;
         let Appended { first_offset, position, timestamp_ns, count } = appended;
         Ok(KmbAppended { first_offset, position, timestamp_ns, count, reserved: 0 })
     })
