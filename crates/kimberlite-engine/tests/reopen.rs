@@ -6,7 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kimberlite_engine::{Engine, EngineOptions, Storage};
-use kimberlite_log::{Disk, DiskFault, FaultyDisk, UnsyncedWrites};
+use kimberlite_log::{
+    Disk, DiskFault, EntryDraft, EntryKind, FaultyDisk, LogEntry, LogOptions, MemberLog,
+    UnsyncedWrites,
+};
 use kimberlite_wire::*;
 use support::*;
 
@@ -271,4 +274,34 @@ fn options_are_checked() {
         assert_eq!(error.code, ErrorCode::InvalidArgument);
         assert!(error.detail.contains("segment_bytes"));
     }
+}
+
+/// The folder of a cluster's member does not open alone, not even after its vote was removed.
+#[test]
+fn a_members_folder_is_refused() {
+    let disk = FaultyDisk::new(1);
+    open(on(&disk)).close();
+    let log = kimberlite_log::open(Arc::new(disk.clone()), LogOptions::DEFAULT, &mut |_, _| Ok(()));
+    let alone = log.unwrap().0;
+    let draft = Arc::new(EntryDraft {
+        kind: EntryKind::Membership,
+        epoch: 0,
+        ordinal: 0,
+        timestamp_ns: alone.last_timestamp_ns(),
+        rows: Vec::new(),
+        command: vec![1],
+        blocks: Vec::new(),
+        block_count: 0,
+    });
+    let mut member = MemberLog::adopt(alone).unwrap();
+    let (index, segment) = (member.last_index() + 1, member.open_segment());
+    member.append(&[LogEntry { term: 1, index, segment, draft }]).unwrap();
+    drop(member);
+    let is_refused = |words: &str| {
+        let error = Engine::open(on(&disk)).unwrap_err();
+        error.code == ErrorCode::Storage && error.detail.contains(words)
+    };
+    assert!(is_refused("the file vote"));
+    disk.remove("vote").unwrap();
+    assert!(is_refused(&format!("entry {index} names its members")));
 }

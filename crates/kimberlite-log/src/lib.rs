@@ -8,6 +8,7 @@
 //! - [`open`] locks the folder, recovers the log, and visits every committed entry.
 //!   [`open_database`] restores the newest checkpoint and applies only the entries after it.
 //! - [`LogWriter::commit`] makes a group durable with one write and one sync.
+//! - [`MemberLog`] takes its place on a cluster's member, where entries are committed later.
 //! - [`LogReader`] reads the bytes of entries from any thread; [`LogIndex`] finds blocks.
 //! - [`Disk`] is what a log needs of a disk: [`FsDisk`], [`MemoryDisk`] and, with the feature
 //!   `test-disk`, a simulated disk that tears writes and fails.
@@ -29,6 +30,7 @@
 //! - `spare`: the next segment while it is filled with zeroes.
 //! - `reserve`: space for audit and control entries on a full disk.
 //! - `lock`: locked while the log is open.
+//! - `vote`: a member's id and vote. A single node refuses a folder with this file.
 //! - `state-<index>`: the checkpoint at an entry.
 //! - `footer-<level>-<number>`: the index of a segment, or of sixteen footers of the level below.
 //!
@@ -36,14 +38,17 @@
 //! damaged.
 
 mod disk;
+mod entries;
 mod errors;
 mod format;
 mod index;
+mod member;
 mod options;
 mod reader;
 mod recovery;
 mod scan;
 mod space;
+mod uncommitted;
 mod writer;
 
 use std::sync::Arc;
@@ -57,6 +62,7 @@ pub use disk::file_system::FsDisk;
 pub use disk::lock_registry::held_locks;
 pub use disk::memory::MemoryDisk;
 pub use disk::{Disk, DiskFile, DiskLock, Preallocation};
+pub use entries::Entries;
 pub use format::block_location::{
     BlockLocation, decode_block_locations, decode_timestamps, encode_block_locations,
     encode_timestamps,
@@ -65,9 +71,12 @@ pub use format::entry::{
     ENTRY_HEADER_BYTES, EntryDraft, EntryHeader, EntryKind, EntryLocation, EntryView,
     REQUEST_ROW_BYTES, RequestRow,
 };
+pub use format::log_entry::LogEntry;
 pub use format::sequencer::SequencerPosition;
+pub use format::vote::Vote;
 pub use index::state_machine::{Database, StateMachine};
 pub use index::{BlockPage, LogIndex};
+pub use member::MemberLog;
 pub use options::LogOptions;
 pub use reader::LogReader;
 pub use writer::LogWriter;
@@ -129,7 +138,7 @@ fn open_with(
     // An error means that there was no folder yet.
     let before = before.unwrap_or_default();
     let files = Arc::new(OpenFiles::new(disk));
-    let recovered = recovery::recover(&files, &options, &before, machine, database)?;
+    let recovered = recovery::recover(&files, &options, &before, None, machine, database)?;
     let reader = LogReader::new(Arc::clone(&files), recovered.index.clone());
     Ok((LogWriter::new(files, options, lock, recovered), reader))
 }

@@ -1,10 +1,12 @@
 //! Reads committed bytes, from any thread.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_wire::Error;
 
 use crate::disk::open_files::OpenFiles;
+use crate::entries::Entries;
 use crate::errors::{corruption, storage};
 use crate::index::LogIndex;
 
@@ -24,6 +26,12 @@ impl LogReader {
     /// The index of blocks in complete segments.
     pub fn index(&self) -> &LogIndex {
         &self.index
+    }
+
+    /// Reads the entries with these indexes, which must be durable and may not be cut meanwhile.
+    /// Finding the first one reads its segment up to it, so ask for long ranges.
+    pub fn entries(&self, indexes: Range<u64>) -> Result<Entries, Error> {
+        Entries::new(&self.index.segments, indexes)
     }
 
     /// Fills the buffer from a position in a segment. Fails with STORAGE if the disk fails, and

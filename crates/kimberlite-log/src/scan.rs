@@ -43,6 +43,17 @@ impl FileWindow {
         self.file_len
     }
 
+    /// The frame at a position, if an intact one begins there.
+    pub(crate) fn frame(
+        &mut self,
+        position: u64,
+        identity: LogIdentity,
+    ) -> Result<Option<GroupFrame>, Error> {
+        let segment = self.segment;
+        let bytes = self.bytes(position, FRAME_BYTES)?;
+        Ok(bytes.and_then(|bytes| GroupFrame::decode(bytes, position, segment, identity.salt)))
+    }
+
     /// Returns a range of the file; `None` if the file ends before.
     pub(crate) fn bytes(&mut self, position: u64, count: u64) -> Result<Option<&[u8]>, Error> {
         let end = position.saturating_add(count);
@@ -205,9 +216,7 @@ impl SegmentScanner<'_> {
         if header.timestamp_ns < self.cursor.last_timestamp_ns {
             return Err(corruption(segment, position, "an entry is older than the previous one"));
         }
-        self.cursor.next_index += 1;
-        self.cursor.last_timestamp_ns = header.timestamp_ns;
-        self.cursor.sequencer.admit_header(header);
+        self.cursor.advance(header.kind, header.epoch, header.ordinal, header.timestamp_ns);
         let (index, entry_len) = (header.index, header.entry_len);
         (self.visit)(view, EntryLocation { index, segment, position, entry_len })
     }

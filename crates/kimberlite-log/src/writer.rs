@@ -1,5 +1,6 @@
 //! Appends groups of entries to the log, durably.
 
+use std::borrow::Borrow;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use crate::format::group::{self, GroupBuffer, GroupContext, GroupLayout};
 use crate::format::segment::{
     FRAME_BYTES, GroupFrame, LogIdentity, SEAL_BYTES, SEGMENT_HEADER_BYTES, Seal, SegmentHeader,
 };
-use crate::format::segment_summary::LogCursor;
+use crate::format::segment_summary::{LogCursor, SegmentSummary};
 use crate::index::LogIndex;
 use crate::index::segment_indexer::SegmentIndexer;
 use crate::index::state_machine::StateMachine;
@@ -27,6 +28,7 @@ use crate::space::SegmentAllocator;
 use crate::space::fill::zero_fill;
 use crate::space::repairs::{Repair, SegmentRange};
 use crate::space::segment::WritableSegment;
+use crate::uncommitted::UncommittedTail;
 
 /// How often a busy log looks whether its folder is still there.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
@@ -39,12 +41,13 @@ const TERM: u64 = 1;
 #[derive(Debug)]
 pub struct LogWriter {
     identity: LogIdentity,
-    cursor: LogCursor,
-    active: WritableSegment,
-    index: LogIndex,
+    pub(crate) cursor: LogCursor,
+    pub(crate) active: WritableSegment,
+    pub(crate) tail: UncommittedTail,
+    pub(crate) index: LogIndex,
     indexer: Option<Arc<SegmentIndexer>>,
     /// Whether the log ends with a shutdown frame.
-    ends_cleanly: bool,
+    pub(crate) ends_cleanly: bool,
     buffer: GroupBuffer,
     failure: Option<Error>,
     /// The durable entries of the last group, if it was refused.
@@ -52,7 +55,7 @@ pub struct LogWriter {
     in_doubt: bool,
     is_new: bool,
     last_sync: Duration,
-    allocator: SegmentAllocator,
+    pub(crate) allocator: SegmentAllocator,
     /// When the active segment was last seen in the folder.
     seen: Instant,
     /// Declared after the allocator, whose thread must end before the folder is unlocked.
@@ -66,7 +69,7 @@ impl LogWriter {
         lock: Box<dyn DiskLock>,
         recovered: Recovered,
     ) -> LogWriter {
-        let Recovered { identity, cursor, active, index, indexer, .. } = recovered;
+        let Recovered { identity, cursor, active, tail, index, indexer, .. } = recovered;
         let Recovered { ends_cleanly, prepared, is_new, .. } = recovered;
         let mut allocator =
             SegmentAllocator::new(files, options, &active, prepared, indexer.clone());
@@ -81,6 +84,7 @@ impl LogWriter {
             identity,
             cursor,
             active,
+            tail,
             index,
             indexer,
             ends_cleanly,
@@ -177,6 +181,7 @@ impl LogWriter {
         self.mark_clean_shutdown()?;
         self.allocator.stop();
         let is_durable = self.ends_cleanly || self.active.sealed || self.active.end == 0;
+        let machine = machine.filter(|_| self.tail.is_empty());
         if let (Some(indexer), Some(machine), true) = (&self.indexer, machine, is_durable) {
             let header = self.checkpoint_header();
             let body = machine.encode(header.indexed_segments + 1);
@@ -229,14 +234,9 @@ impl LogWriter {
         entries: &[EntryDraft],
         may_use_reserve: bool,
     ) -> Result<Vec<EntryLocation>, Error> {
-        if let Some(e) = &self.failure {
-            return Err(e.clone());
-        }
-        self.look_for_segment().map_err(|error| self.fail(error))?;
+        self.check_writable()?;
         let lens = group::validate(entries, self.cursor.last_timestamp_ns)?;
-        if let Some(indexer) = &self.indexer {
-            indexer.wait_for_backlog(self.active.end);
-        }
+        self.wait_for_indexer();
         (self.durable_prefix, self.in_doubt) = (Vec::new(), false);
         let mut written = self.write_group(entries, &lens, may_use_reserve);
         let nothing_written = self.durable_prefix.is_empty() && !self.in_doubt;
@@ -247,10 +247,13 @@ impl LogWriter {
         {
             written = self.write_group(entries, &lens, may_use_reserve);
         }
-        written.map_err(|error| match error {
-            WriteError::Fatal(e) => self.fail(e),
-            disk_full => disk_full.into_error(),
-        })
+        written.map_err(|error| self.refuse(error))
+    }
+
+    pub(crate) fn wait_for_indexer(&self) {
+        if let Some(indexer) = &self.indexer {
+            indexer.wait_for_backlog(self.active.end);
+        }
     }
 
     fn write_group(
@@ -270,7 +273,7 @@ impl LogWriter {
                 return Ok(());
             }
             let before = locations.len();
-            let written = self.write_layout(entries, layout, &mut locations);
+            let written = self.write_layout(entries, TERM, layout, &mut locations);
             written.inspect_err(|_| locations.truncate(before))
         });
         let group_bytes = lens.iter().map(|len| u64::from(*len)).sum();
@@ -287,9 +290,12 @@ impl LogWriter {
         }
     }
 
-    /// Fails if the active segment is no longer in the folder, because what is written to it would be
-    /// lost with the process.
-    fn look_for_segment(&mut self) -> Result<(), Error> {
+    /// Fails if the log has failed, or if the active segment is missing from the folder, because
+    /// what is written to it would be lost with the process.
+    pub(crate) fn check_writable(&mut self) -> Result<(), Error> {
+        if let Some(e) = &self.failure {
+            return Err(e.clone());
+        }
         if self.seen.elapsed() < LOOK_INTERVAL {
             return Ok(());
         }
@@ -302,7 +308,7 @@ impl LogWriter {
             "{name} is no longer in its folder, which was removed, moved or covered by a mount; \
              what was stored since then can be read until the process ends, so export it first"
         );
-        Err(Error::new(ErrorCode::Storage, detail).without_effect())
+        Err(self.fail(Error::new(ErrorCode::Storage, detail).without_effect()))
     }
 
     /// Decides which entries go into which segment, and makes sure that these segments exist and
@@ -347,9 +353,10 @@ impl LogWriter {
     }
 
     /// Writes the frames of a layout to the active segment, and the segment's header if necessary.
-    fn write_layout(
+    pub(crate) fn write_layout(
         &mut self,
-        entries: &[EntryDraft],
+        entries: &[impl Borrow<EntryDraft>],
+        term: u64,
         layout: &GroupLayout,
         locations: &mut Vec<EntryLocation>,
     ) -> Result<(), WriteError> {
@@ -360,7 +367,8 @@ impl LogWriter {
             salt: self.identity.salt,
             position,
             durable_upto: self.active.end,
-            term: TERM,
+            committed: self.committed(),
+            term,
             first_index,
         };
         let header = self.header_if_missing();
@@ -377,13 +385,18 @@ impl LogWriter {
         };
         self.active.end = position + layout.bytes();
         self.ends_cleanly = false;
-        let written = layout.entries();
-        for (entry, index) in entries[written.clone()].iter().zip(first_index..) {
-            self.cursor.sequencer.admit(entry.kind, index, entry.epoch, entry.ordinal);
+        let written = &entries[layout.entries()];
+        for (entry, location) in written.iter().zip(&locations[locations.len() - written.len()..]) {
+            let entry = entry.borrow();
+            self.tail.add_entry(*location, self.cursor);
+            self.cursor.advance(entry.kind, entry.epoch, entry.ordinal, entry.timestamp_ns);
         }
-        self.cursor.next_index += written.len() as u64;
-        self.cursor.last_timestamp_ns = entries[written.end - 1].timestamp_ns;
         Ok(())
+    }
+
+    /// The committed index that the next frame states.
+    fn committed(&self) -> u64 {
+        self.tail.committed().min(self.cursor.next_index - 1)
     }
 
     /// The header for the active segment, if it has none yet.
@@ -432,7 +445,7 @@ impl LogWriter {
     }
 
     /// Seals the active segment, and goes on with the next one, which exists already.
-    fn start_next_segment(&mut self) -> Result<(), WriteError> {
+    pub(crate) fn start_next_segment(&mut self) -> Result<(), WriteError> {
         if !self.active.sealed {
             self.seal()?;
         }
@@ -459,7 +472,7 @@ impl LogWriter {
             last_timestamp_ns: self.cursor.last_timestamp_ns,
             next_segment: self.allocator.next_number(),
         };
-        let seal = seal.encode(self.active.end, self.identity.salt);
+        let seal = seal.encode(self.active.end, self.committed(), self.identity.salt);
         let (at, parts): (u64, Vec<&[u8]>) = match &header {
             Some(header) => (0, vec![header, &seal]),
             None => (position, vec![&seal]),
@@ -474,11 +487,18 @@ impl LogWriter {
         self.active.end = position + SEAL_BYTES;
         self.active.sealed = true;
         let summary = self.cursor.summary(self.active.first_index, self.active.end);
+        if !self.tail.add_seal(self.active.number, summary, self.cursor) {
+            self.complete_segment(summary);
+        }
+        Ok(())
+    }
+
+    /// Hands a segment whose seal is final to the index.
+    pub(crate) fn complete_segment(&self, summary: SegmentSummary) {
         self.index.segments.add_complete(summary);
         if let Some(indexer) = &self.indexer {
             indexer.update_backlog();
         }
-        Ok(())
     }
 
     /// Proves that the last group was durable: by an empty frame, or by the seal if there is no
@@ -496,7 +516,7 @@ impl LogWriter {
         let frame = GroupFrame {
             segment: self.active.number,
             durable_upto: end,
-            committed: self.cursor.next_index - 1,
+            committed: self.committed(),
             length: 0,
             salt: self.identity.salt,
         };
@@ -508,8 +528,16 @@ impl LogWriter {
         Ok(())
     }
 
+    /// The caller's error for a write that failed. Unless the disk is only full, the log fails.
+    pub(crate) fn refuse(&mut self, error: WriteError) -> Error {
+        match error {
+            WriteError::Fatal(e) => self.fail(e),
+            disk_full => disk_full.into_error(),
+        }
+    }
+
     /// Records the failure, after which the log takes no more entries.
-    fn fail(&mut self, mut e: Error) -> Error {
+    pub(crate) fn fail(&mut self, mut e: Error) -> Error {
         e.detail += "; the database takes no more changes until the server, or the program that \
                      opened the database, is restarted";
         tracing::error!(error = %e, "the log has failed and must be opened again");

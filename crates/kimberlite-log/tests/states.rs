@@ -5,12 +5,13 @@ mod common;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use common::counting::Counting;
 use common::{append, bare};
 use kimberlite_log::{
     Database, Disk, EntryKind, EntryLocation, EntryView, FaultyDisk, LogOptions, LogReader,
     LogWriter, StateMachine, open_database,
 };
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::Error;
 
 const OPTIONS: LogOptions = LogOptions {
     segment_bytes: 4 << 10,
@@ -18,35 +19,6 @@ const OPTIONS: LogOptions = LogOptions {
     index_cache_bytes: 4 << 10,
     ..LogOptions::DEFAULT
 };
-
-/// Counts the entries of the log, and those that it has applied itself.
-#[derive(Default)]
-struct Counting {
-    index: u64,
-    applied: u64,
-}
-
-impl StateMachine for Counting {
-    fn restore(&mut self, checkpoint: &[u8]) -> Result<(), Error> {
-        let bytes = checkpoint.try_into();
-        let bytes = bytes.map_err(|_| Error::new(ErrorCode::Corruption, "not a checkpoint"))?;
-        self.index = u64::from_le_bytes(bytes);
-        Ok(())
-    }
-
-    fn apply(&mut self, entry: &EntryView<'_>, _location: EntryLocation) -> Result<(), Error> {
-        assert_eq!(entry.header().index, self.index + 1, "every entry once, in order");
-        self.index += 1;
-        self.applied += 1;
-        Ok(())
-    }
-
-    fn encode(&self, _first_segment: u64) -> Vec<u8> {
-        self.index.to_le_bytes().to_vec()
-    }
-
-    fn drop_block_locations(&mut self, _upto_segment: u64) {}
-}
 
 #[derive(Default)]
 struct IndexedSegments(Mutex<u64>);

@@ -128,7 +128,10 @@ fn decode(state: &[u8]) -> Result<DecodedCheckpoint, DecodeError> {
     if u16::take(reader)? != VERSION {
         return Err(DecodeError::new("is of another version"));
     }
-    reader.take_bytes()?;
+    if !reader.take_bytes()?.is_empty() {
+        // Without it the log is read, and refused at the entry that names the members.
+        return Err(DecodeError::new("belongs to a cluster"));
+    }
     let sequence = SequencerPosition { epoch: u64::take(reader)?, ordinal: u64::take(reader)? };
     let times = decode_times_of_segments(reader)?;
     let catalogue = decode_catalogue(reader)?;
@@ -331,5 +334,22 @@ impl Producers {
             Ok(())
         })?;
         Ok(producers)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A checkpoint that names members would let a start skip the entry that does.
+    #[test]
+    fn a_clusters_checkpoint_is_not_restored() {
+        let mut machine = EngineStateMachine::new(AppliedState::new().into());
+        let mut checkpoint = machine.encode(1);
+        machine.restore(&checkpoint).unwrap();
+        let mut members = Vec::new();
+        put_bytes(b"members", &mut members);
+        checkpoint.splice(2..10, members);
+        assert!(machine.restore(&checkpoint).unwrap_err().detail.contains("cluster"));
     }
 }

@@ -52,7 +52,8 @@ impl EngineStateMachine {
     }
 
     /// Applies one entry, which [`EngineStateMachine::publish`] makes visible. An error means that
-    /// the log holds what no sequencer writes: CORRUPTION, or VERSION_MISMATCH.
+    /// the log holds what no sequencer writes: CORRUPTION, VERSION_MISMATCH, or STORAGE for the
+    /// log of a cluster.
     pub(crate) fn apply<R>(&mut self, entry: EntryToApply<'_, R>) -> Result<(), Error>
     where
         R: Iterator<Item = RequestRow>,
@@ -76,7 +77,14 @@ impl EngineStateMachine {
         match entry.kind {
             EntryKind::Command => self.apply_command(entry.command, index, timestamp_ns),
             EntryKind::Append => self.apply_append(entry),
-            _ => Ok(()),
+            EntryKind::Membership => {
+                let detail = format!(
+                    "this log belongs to a cluster (entry {index} names its members); opened alone, \
+                     it would diverge from the other members, so connect to the cluster instead"
+                );
+                Err(Error::new(ErrorCode::Storage, detail))
+            }
+            EntryKind::Blank | EntryKind::Begin | EntryKind::Time => Ok(()),
         }
     }
 

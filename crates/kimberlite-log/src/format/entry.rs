@@ -220,7 +220,7 @@ impl RequestRow {
 }
 
 impl EntryHeader {
-    fn decode(bytes: &[u8]) -> Result<EntryHeader, EntryError> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<EntryHeader, EntryError> {
         let bytes =
             bytes.get(..ENTRY_HEADER_BYTES).ok_or(EntryError::Damaged("an entry is truncated"))?;
         if bytes[..4] != ENTRY_MAGIC {

@@ -6,6 +6,8 @@ pub(crate) const LOCK: &str = "lock";
 pub(crate) const SPARE: &str = "spare";
 /// Space reserved for audit and control entries on a full disk. Never holds entries.
 pub(crate) const RESERVE: &str = "reserve";
+/// Exists only in the folder of a cluster's member.
+pub(crate) const VOTE: &str = "vote";
 /// The suffix of a file that is still being written.
 const UNFINISHED: &str = ".unfinished";
 
@@ -48,10 +50,11 @@ pub(crate) fn unfinished(name: &str) -> String {
     format!("{name}{UNFINISHED}")
 }
 
-/// Whether this is the name of a checkpoint or footer that was never finished.
+/// Whether this is the name of a checkpoint, footer or vote that was never finished.
 pub(crate) fn is_unfinished(name: &str) -> bool {
-    name.strip_suffix(UNFINISHED)
-        .is_some_and(|name| checkpoint_index(name).is_some() || footer_number(name).is_some())
+    name.strip_suffix(UNFINISHED).is_some_and(|name| {
+        name == VOTE || checkpoint_index(name).is_some() || footer_number(name).is_some()
+    })
 }
 
 /// Whether a folder with a file of this name holds a database, or the remains of one.

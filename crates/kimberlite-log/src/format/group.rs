@@ -3,6 +3,7 @@
 //! Frames, headers, rows and small blocks are copied into a reusable buffer; large blocks are
 //! written from where they are, without a copy.
 
+use std::borrow::Borrow;
 use std::ops::Range;
 
 use kimberlite_wire::block::BlockHeader;
@@ -23,10 +24,13 @@ const SEPARATE_PART_BYTES: usize = 32 << 10;
 const RETAINED_BYTES: usize = 1 << 20;
 
 /// Validates drafts before anything is written; returns the lengths of the entries.
-pub(crate) fn validate(entries: &[EntryDraft], last_timestamp_ns: u64) -> Result<Vec<u32>, Error> {
+pub(crate) fn validate(
+    entries: &[impl Borrow<EntryDraft>],
+    last_timestamp_ns: u64,
+) -> Result<Vec<u32>, Error> {
     let mut lens = Vec::with_capacity(entries.len());
     let mut last = last_timestamp_ns;
-    for (number, entry) in entries.iter().enumerate() {
+    for (number, entry) in entries.iter().map(Borrow::borrow).enumerate() {
         validate_parts(number, entry)?;
         if entry.timestamp_ns < last {
             return Err(invalid_draft(
@@ -110,6 +114,12 @@ impl GroupLayout {
         GroupLayout { frames }
     }
 
+    /// Gives each entry a frame of its own, so that the log can be cut after any of them.
+    pub(crate) fn frame_each(lens: &[u32], entries: Range<usize>) -> GroupLayout {
+        let frame = |number| (number..number + 1, padded(u64::from(lens[number])));
+        GroupLayout { frames: entries.map(frame).collect() }
+    }
+
     /// The bytes that an entry of this length takes in a frame of its own.
     pub(crate) fn least_bytes(len: u32) -> u64 {
         FRAME_BYTES + padded(u64::from(len))
@@ -138,6 +148,8 @@ pub(crate) struct GroupContext {
     pub position: u64,
     /// The position up to which the segment is durable.
     pub durable_upto: u64,
+    /// The last entry that is known to be committed.
+    pub committed: u64,
     pub term: u64,
     /// The index of the layout's first entry.
     pub first_index: u64,
@@ -166,7 +178,7 @@ impl GroupBuffer {
     pub(crate) fn fill(
         &mut self,
         head: &[u8],
-        entries: &[EntryDraft],
+        entries: &[impl Borrow<EntryDraft>],
         layout: &GroupLayout,
         context: &GroupContext,
         locations: &mut Vec<EntryLocation>,
@@ -182,7 +194,7 @@ impl GroupBuffer {
             let frame = GroupFrame {
                 segment: context.segment,
                 durable_upto: context.durable_upto,
-                committed: context.first_index.saturating_sub(1),
+                committed: context.committed,
                 // A frame holds one entry of a bounded length or a bounded sum.
                 length: *content as u32,
                 salt: context.salt,
@@ -190,7 +202,7 @@ impl GroupBuffer {
             self.copied.extend_from_slice(&frame.encode());
             position += FRAME_BYTES;
             for number in range.clone() {
-                let entry = &entries[number];
+                let entry = entries[number].borrow();
                 entry.encode_head(context.term, index, &mut self.copied);
                 if entry.blocks.len() < SEPARATE_PART_BYTES {
                     self.copied.extend_from_slice(&entry.blocks);
@@ -217,10 +229,10 @@ impl GroupBuffer {
     }
 
     /// The parts, which must be written one after the other.
-    pub(crate) fn parts<'a>(&'a self, entries: &'a [EntryDraft]) -> Vec<&'a [u8]> {
+    pub(crate) fn parts<'a>(&'a self, entries: &'a [impl Borrow<EntryDraft>]) -> Vec<&'a [u8]> {
         let bytes = |part: &WritePart| match part {
             WritePart::Copied(range) => &self.copied[range.clone()],
-            WritePart::Blocks(number) => &entries[*number].blocks[..],
+            WritePart::Blocks(number) => &entries[*number].borrow().blocks[..],
         };
         self.parts.iter().map(bytes).collect()
     }

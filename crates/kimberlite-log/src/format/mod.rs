@@ -1,4 +1,4 @@
-//! The bytes on disk: segments, groups, entries, footers and checkpoints, and the names of files.
+//! The bytes on disk: segments, groups, entries, footers, checkpoints, votes, and file names.
 //! Everything here works on buffers; nothing opens a file. Users of the crate see what `lib.rs`
 //! exports of it. Every byte that is read back is covered by a checksum or must be zero.
 
@@ -9,6 +9,8 @@ pub(crate) mod entry;
 pub(crate) mod file_names;
 pub(crate) mod footer;
 pub(crate) mod group;
+pub(crate) mod log_entry;
 pub(crate) mod segment;
 pub(crate) mod segment_summary;
 pub(crate) mod sequencer;
+pub(crate) mod vote;

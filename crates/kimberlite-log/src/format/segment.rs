@@ -157,11 +157,16 @@ pub(crate) struct Seal {
 
 impl Seal {
     /// Encodes the seal with its frame, for a segment that is durable up to `durable_upto`.
-    pub(crate) fn encode(&self, durable_upto: u64, salt: u32) -> [u8; SEAL_BYTES as usize] {
+    pub(crate) fn encode(
+        &self,
+        durable_upto: u64,
+        committed: u64,
+        salt: u32,
+    ) -> [u8; SEAL_BYTES as usize] {
         let frame = GroupFrame {
             segment: self.segment,
             durable_upto,
-            committed: self.last_index,
+            committed,
             length: SEAL_BODY_BYTES,
             salt,
         };
@@ -214,7 +219,7 @@ mod tests {
         let seal =
             Seal { segment: 3, first_index: 4, last_index: 9, last_timestamp_ns, next_segment };
         let (header_bytes, frame_bytes) = (header.encode(), frame.encode());
-        let seal_bytes = seal.encode(640, 5);
+        let seal_bytes = seal.encode(640, seal.last_index, 5);
         assert_eq!(SegmentHeader::decode(&header_bytes), Ok(header));
         assert_eq!(GroupFrame::decode(&frame_bytes, 64, 3, 5), Some(frame));
         assert_eq!(Seal::decode(&seal_bytes[40..]), Some(seal));

@@ -1,6 +1,7 @@
 //! What the log keeps in memory for each complete segment: 48 bytes for about 64 MiB.
 
 use super::bytes::u64_at;
+use super::entry::EntryKind;
 use super::sequencer::SequencerPosition;
 
 /// The end of the log so far, while it is read or written.
@@ -20,6 +21,13 @@ impl LogCursor {
         last_timestamp_ns: 0,
         sequencer: SequencerPosition { epoch: 0, ordinal: 0 },
     };
+
+    /// Moves past the next entry.
+    pub(crate) fn advance(&mut self, kind: EntryKind, epoch: u64, ordinal: u64, timestamp_ns: u64) {
+        self.sequencer.admit(kind, self.next_index, epoch, ordinal);
+        self.next_index += 1;
+        self.last_timestamp_ns = timestamp_ns;
+    }
 
     /// The summary of the segment that ends here, `end` being the byte after its seal.
     pub(crate) fn summary(&self, first_index: u64, end: u64) -> SegmentSummary {

@@ -83,6 +83,12 @@ impl SegmentIndex {
         complete.iter().take(upto as usize).copied().collect()
     }
 
+    /// The complete segment that has this entry, or else the first incomplete one.
+    pub(crate) fn segment_to_search(&self, index: u64) -> u64 {
+        let complete = self.complete.read().unwrap_or_else(PoisonError::into_inner);
+        complete.partition_point(|summary| summary.last_index < index) as u64 + 1
+    }
+
     /// The number of complete segments.
     pub(crate) fn complete_count(&self) -> u64 {
         self.complete.read().unwrap_or_else(PoisonError::into_inner).len() as u64

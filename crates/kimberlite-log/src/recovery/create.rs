@@ -19,6 +19,7 @@ use crate::index::state_machine::Database;
 use crate::options::LogOptions;
 use crate::space::segment::WritableSegment;
 use crate::space::{PreparedFiles, first_segment_size};
+use crate::uncommitted::UncommittedTail;
 
 pub(super) fn create(
     files: &Arc<OpenFiles>,
@@ -36,6 +37,7 @@ pub(super) fn create(
     let segments = SegmentIndex::new(files.clone(), identity, cache_bytes, Vec::new(), 0, merged);
     let index = LogIndex { segments: Arc::new(segments) };
     Ok(Recovered {
+        tail: UncommittedTail::ALONE,
         identity,
         cursor: LogCursor::START,
         active,

@@ -1,4 +1,4 @@
-//! What checkpoints and footers prove about the log: how much of it was durable.
+//! What checkpoints, footers and a vote prove about the log: how much of it was committed.
 
 use kimberlite_wire::Error;
 
@@ -8,6 +8,7 @@ use crate::errors::corruption;
 use crate::format::file_names;
 use crate::format::footer::FooterId;
 use crate::format::segment::{LogIdentity, SEGMENT_HEADER_BYTES};
+use crate::format::vote::VoteRecord;
 use crate::index::footer_reader::{DamagedFooter, FooterReader};
 
 /// The least extent of the log, as a file proves it.
@@ -23,13 +24,14 @@ pub(super) struct DurableExtent {
     pub last_index: u64,
 }
 
-/// What the newest checkpoint and the newest footer prove. Without an identity, accepts the footer
-/// of any log.
+/// What the newest checkpoint, the newest footer and a member's vote prove. Without an identity,
+/// accepts the footer of any log.
 pub(super) fn collect(
     files: &OpenFiles,
     listed: &[String],
     identity: Option<LogIdentity>,
     checkpoints: &[StoredCheckpoint],
+    member: Option<&VoteRecord>,
 ) -> Vec<DurableExtent> {
     let mut extents = Vec::new();
     if let Some(StoredCheckpoint { header, .. }) = checkpoints.first() {
@@ -48,6 +50,12 @@ pub(super) fn collect(
     segments.sort_unstable();
     let newest = segments.into_iter().rev().find_map(|number| of_footer(files, identity, number));
     extents.extend(newest);
+    extents.extend(member.map(|member| DurableExtent {
+        source: format!("the file {}", file_names::VOTE),
+        segments: 1,
+        complete: 0,
+        last_index: member.joined_at,
+    }));
     extents
 }
 

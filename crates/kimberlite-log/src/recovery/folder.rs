@@ -4,6 +4,8 @@ use std::io;
 
 use kimberlite_wire::{Error, ErrorCode};
 
+use crate::disk::Disk;
+use crate::errors::storage;
 use crate::format::file_names;
 use crate::options::LogOptions;
 
@@ -23,6 +25,7 @@ pub(crate) fn check(
         // Locking the folder reports what is wrong with it.
         Err(_) => return Ok(()),
     };
+    check_alone(folder, listed)?;
     if listed.iter().any(|name| file_names::is_data(name)) {
         return Ok(());
     }
@@ -52,4 +55,33 @@ pub(crate) fn check(
         return Err(Error::new(ErrorCode::Storage, detail));
     }
     Ok(())
+}
+
+/// Refuses a member's folder to a single node.
+pub(super) fn check_alone(folder: &str, listed: &[String]) -> Result<(), Error> {
+    if !has_vote(listed) {
+        return Ok(());
+    }
+    let detail = format!(
+        "{folder} belongs to a member of a cluster (it has the file vote); opened alone, it would \
+         diverge from the other members, so connect to the cluster instead"
+    );
+    Err(Error::new(ErrorCode::Storage, detail))
+}
+
+/// Refuses any other folder to a member, which would have forgotten its vote there.
+pub(crate) fn check_member(disk: &dyn Disk) -> Result<(), Error> {
+    let folder = disk.description();
+    if has_vote(&disk.list().map_err(|e| storage(format_args!("list {folder}"), &e))?) {
+        return Ok(());
+    }
+    let detail = format!(
+        "{folder} does not belong to a member of a cluster (it lacks the file vote); check the \
+         path, and that its disk is mounted"
+    );
+    Err(Error::new(ErrorCode::Storage, detail))
+}
+
+fn has_vote(listed: &[String]) -> bool {
+    listed.iter().any(|name| name == file_names::VOTE)
 }

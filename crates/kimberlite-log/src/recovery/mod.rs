@@ -1,11 +1,12 @@
 //! Opens a log: restores the newest checkpoint, applies what comes after it, and repairs the end of
-//! the log, or creates a new log. Only `lib.rs` calls it, once for each opening. What was durable
+//! the log, or creates a new log. It is called once for each opening of a log. What was durable
 //! is never cut off: if a part of it is missing or damaged, opening the log fails.
 
 mod checkpoint;
 mod create;
 mod evidence;
 pub(crate) mod folder;
+mod member;
 mod replay;
 mod tail;
 
@@ -23,6 +24,7 @@ use crate::format::segment::{
     FORMAT_VERSION, LogIdentity, SEGMENT_HEADER_BYTES, SegmentHeader, SegmentHeaderError,
 };
 use crate::format::segment_summary::LogCursor;
+use crate::format::vote::VoteRecord;
 use crate::index::LogIndex;
 use crate::index::segment_index::SegmentIndex;
 use crate::index::segment_indexer::SegmentIndexer;
@@ -32,6 +34,7 @@ use crate::scan::SegmentEnd;
 use crate::space::PreparedFiles;
 use crate::space::repairs::{Repair, Repairs};
 use crate::space::segment::WritableSegment;
+use crate::uncommitted::UncommittedTail;
 use checkpoint::RestoredCheckpoint;
 use replay::Replay;
 
@@ -41,6 +44,7 @@ pub(crate) struct Recovered {
     pub identity: LogIdentity,
     pub cursor: LogCursor,
     pub active: WritableSegment,
+    pub tail: UncommittedTail,
     pub index: LogIndex,
     /// `None` without a database, or on a disk without preallocation.
     pub indexer: Option<Arc<SegmentIndexer>>,
@@ -56,16 +60,21 @@ pub(crate) fn recover(
     files: &Arc<OpenFiles>,
     options: &LogOptions,
     before: &[String],
+    member: Option<&VoteRecord>,
     machine: &mut dyn StateMachine,
     database: Option<Arc<dyn Database>>,
 ) -> Result<Recovered, Error> {
     let listed = files.disk().list().map_err(|e| storage("list the log's folder", &e))?;
+    if member.is_none() {
+        // Once more, because the folder may have become a member's before it was locked.
+        folder::check_alone(&files.disk().description(), &listed)?;
+    }
     let mut numbers: Vec<u64> =
         listed.iter().filter_map(|name| file_names::segment_number(name)).collect();
     numbers.sort_unstable();
     if numbers.is_empty() {
         let checkpoints = checkpoint::load_all(files, &listed, None);
-        let extents = evidence::collect(files, &listed, None, &checkpoints);
+        let extents = evidence::collect(files, &listed, None, &checkpoints, member);
         extents.iter().try_for_each(|extent| extent.check_segments(0))?;
         // Not an error, because a crash while the database was created leaves the same files.
         let traces = [file_names::RESERVE, file_names::LOCK];
@@ -83,7 +92,8 @@ pub(crate) fn recover(
             return Err(corruption(expected, 0, "the file is missing, but later segments exist"));
         }
     }
-    let recovery = Recovery { files, options, listed: &listed, count: numbers.len() as u64 };
+    let recovery =
+        Recovery { files, options, listed: &listed, member, count: numbers.len() as u64 };
     recovery.run(machine, database)
 }
 
@@ -108,6 +118,8 @@ struct Recovery<'a> {
     files: &'a Arc<OpenFiles>,
     options: &'a LogOptions,
     listed: &'a [String],
+    /// `None` for a single node.
+    member: Option<&'a VoteRecord>,
     /// The number of segment files.
     count: u64,
 }
@@ -128,7 +140,8 @@ impl Recovery<'_> {
     ) -> Result<Recovered, Error> {
         let identity = self.identity()?;
         let checkpoints = checkpoint::load_all(self.files, self.listed, Some(identity));
-        let extents = evidence::collect(self.files, self.listed, Some(identity), &checkpoints);
+        let extents =
+            evidence::collect(self.files, self.listed, Some(identity), &checkpoints, self.member);
         extents.iter().try_for_each(|extent| extent.check_segments(self.count))?;
         let checkpoint = match &database {
             Some(_) => checkpoint::restore_newest(self.files, checkpoints, machine)?,
@@ -140,16 +153,17 @@ impl Recovery<'_> {
         let index = self.index(identity, checkpoint);
         let missing_footers = self.missing_footers(index.segments.indexed());
         let complete = index.segments.complete_count();
+        let position = checkpoint.map_or(SEGMENT_HEADER_BYTES, |restored| restored.header.position);
+        let mut tail = self.empty_tail(identity, (complete + 1, position), &extents)?;
         let last = self.last_with_header(&identity, complete + 1)?;
         let last_segment = if last > complete {
-            let position =
-                checkpoint.map_or(SEGMENT_HEADER_BYTES, |restored| restored.header.position);
             let mut replay = Replay {
                 recovery: self,
                 identity,
                 index: &index.segments,
                 writes_index: database.is_some(),
                 cursor: &mut cursor,
+                tail: &mut tail,
                 machine,
             };
             replay.run(position, last, &extents)?
@@ -173,7 +187,17 @@ impl Recovery<'_> {
         let indexer =
             segment_indexer(self.options, &index, database, missing_footers, last_checkpoint);
         let is_new = false;
-        Ok(Recovered { identity, cursor, active, index, indexer, ends_cleanly, prepared, is_new })
+        Ok(Recovered {
+            identity,
+            cursor,
+            active,
+            tail,
+            index,
+            indexer,
+            ends_cleanly,
+            prepared,
+            is_new,
+        })
     }
 
     /// Makes the files ready for the writer, and repairs what needs it if there is space.

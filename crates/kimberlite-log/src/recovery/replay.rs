@@ -17,6 +17,7 @@ use crate::index::footer_builder::FooterBuilder;
 use crate::index::segment_index::SegmentIndex;
 use crate::index::state_machine::StateMachine;
 use crate::scan::SegmentScanner;
+use crate::uncommitted::UncommittedTail;
 
 /// The footers of the last complete segments are left to the segment indexer, which makes them
 /// after the log is open.
@@ -30,6 +31,8 @@ pub(super) struct Replay<'a> {
     pub writes_index: bool,
     /// Advances with every entry.
     pub cursor: &'a mut LogCursor,
+    /// Takes the entries that are not committed; the others are applied.
+    pub tail: &'a mut UncommittedTail,
     pub machine: &'a mut dyn StateMachine,
 }
 
@@ -44,14 +47,14 @@ impl Replay<'_> {
     ) -> Result<LastSegment, Error> {
         let mut number = self.index.complete_count() + 1;
         loop {
-            let segment = self.replay_segment(number, position, last)?;
+            let proof = extents.iter().find(|extent| extent.complete >= number);
+            let segment = self.replay_segment(number, position, last, proof.is_some())?;
             if number == last {
                 return Ok(segment);
             }
             if !segment.end.sealed {
                 let why = segment.end.damage.unwrap_or("it ends without a seal");
-                let source = extents.iter().find(|extent| extent.complete >= number);
-                let source = source.map_or("a later segment", |extent| &extent.source);
+                let source = proof.map_or("a later segment", |extent| &extent.source);
                 let why = format!("{why}; {source} proves that it was complete");
                 return Err(corruption(number, segment.end.end, why));
             }
@@ -64,6 +67,7 @@ impl Replay<'_> {
         number: u64,
         position: u64,
         last: u64,
+        is_proven_complete: bool,
     ) -> Result<LastSegment, Error> {
         let from_start = position <= SEGMENT_HEADER_BYTES;
         let recovery = self.recovery;
@@ -76,11 +80,16 @@ impl Replay<'_> {
             && self.index.indexed() + 1 == number;
         let sequencer = self.cursor.sequencer;
         let mut builder = builds_footer.then(|| FooterBuilder::new(number, sequencer));
-        let machine = &mut *self.machine;
+        let (machine, tail, mut before) = (&mut *self.machine, &mut *self.tail, *self.cursor);
         let mut scanner = SegmentScanner {
             identity: self.identity,
             cursor: self.cursor,
             visit: &mut |view, location| {
+                let (header, is_uncommitted) = (view.header(), tail.add_entry(location, before));
+                before.advance(header.kind, header.epoch, header.ordinal, header.timestamp_ns);
+                if is_uncommitted {
+                    return Ok(());
+                }
                 if let Some(builder) = &mut builder {
                     builder.add(view, location)?;
                 }
@@ -88,8 +97,9 @@ impl Replay<'_> {
             },
         };
         let end = scanner.scan(number, &file, position)?;
-        if end.sealed {
-            let summary = self.cursor.summary(first_index, end.end);
+        let summary = self.cursor.summary(first_index, end.end);
+        if end.sealed && (is_proven_complete || !self.tail.add_seal(number, summary, *self.cursor))
+        {
             self.index.add_complete(summary);
             if let Some(builder) = builder {
                 self.write_footer(number, builder, &summary);

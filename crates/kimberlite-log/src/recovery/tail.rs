@@ -16,7 +16,7 @@ use kimberlite_wire::Error;
 use super::{LastSegment, Recovery};
 use crate::disk::DiskFile;
 use crate::errors::{corruption, lock_failed, storage};
-use crate::format::segment::{FRAME_BYTES, FRAME_MAGIC, GroupFrame, LogIdentity};
+use crate::format::segment::{FRAME_MAGIC, LogIdentity};
 use crate::scan::{FileWindow, is_zero};
 use crate::space::repairs::{Repair, Repairs, SegmentRange};
 use crate::space::segment::WritableSegment;
@@ -130,9 +130,7 @@ fn survey(
         let count = (window.file_len() - at).min(SURVEY_BYTES);
         let Some(bytes) = window.bytes(at, count)? else { break };
         for candidate in survey.add(at, bytes) {
-            let count = FRAME_BYTES.min(window.file_len() - candidate);
-            let Some(bytes) = window.bytes(candidate, count)? else { continue };
-            let frame = GroupFrame::decode(bytes, candidate, segment, identity.salt);
+            let frame = window.frame(candidate, *identity)?;
             let durable_upto = frame.map_or(0, |frame| frame.durable_upto);
             if durable_upto > survey.claim.map_or(0, |(largest, _)| largest) {
                 survey.claim = Some((durable_upto, candidate));

@@ -15,8 +15,9 @@ use kimberlite_wire::Error;
 
 use crate::disk::open_files::OpenFiles;
 use crate::disk::{DiskFile, Preallocation};
-use crate::errors::{WriteError, lock_failed};
+use crate::errors::{WriteError, lock_failed, storage};
 use crate::format::file_names;
+use crate::format::segment_summary::SegmentSummary;
 use crate::index::segment_indexer::SegmentIndexer;
 use crate::options::LogOptions;
 use fill::{fill_ahead, zero_fill};
@@ -116,6 +117,23 @@ impl SegmentAllocator {
     pub(crate) fn take_next(&mut self) -> Option<WritableSegment> {
         self.requested = 0;
         self.next.pop_front()
+    }
+
+    /// Replaces the active segment, which is empty again, by the sealed one before it.
+    pub(crate) fn return_to_previous(
+        &mut self,
+        active: &mut WritableSegment,
+        seal: &SegmentSummary,
+    ) -> Result<(), Error> {
+        let number = active.number - 1;
+        let failed = |e| storage(format_args!("open segment {number}"), &e);
+        let file = self.files.segment(number).map_err(failed)?;
+        let len = file.len().map_err(failed)?;
+        file.lock().map_err(|e| lock_failed(&self.files.disk().description(), &e))?;
+        let mut previous = WritableSegment::existing(&self.files, &self.options, number, file, len);
+        (previous.end, previous.first_index, previous.sealed) = (seal.end, seal.first_index, true);
+        self.next.push_front(std::mem::replace(active, previous));
+        Ok(())
     }
 
     /// The number of the segment that follows the active one; 0 if it does not exist yet.

@@ -55,6 +55,15 @@ impl SegmentRange {
     }
 }
 
+/// Syncs a file and has later reads return what the disk stores, where the system can do so.
+pub(crate) fn refresh(file: &dyn DiskFile) -> io::Result<()> {
+    match (file.sync_data(), file.drop_cache(0..file.len()?)) {
+        (Err(e), Ok(())) if is_disk_full(&e) => Ok(()),
+        (synced, Err(e)) if e.kind() == io::ErrorKind::Unsupported => synced,
+        (synced, dropped) => synced.and(dropped),
+    }
+}
+
 impl Repair {
     fn run(&self, disk: &dyn Disk) -> io::Result<()> {
         match self {

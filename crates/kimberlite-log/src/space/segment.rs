@@ -57,9 +57,20 @@ impl WritableSegment {
         if self.sealed { 0 } else { self.size.saturating_sub(self.next_frame() + SEAL_BYTES) }
     }
 
-    /// The size of a segment with space for so many bytes of frames.
+    /// The size of a segment with space for this many bytes of frames.
     pub(crate) fn size_for(frame_bytes: u64) -> u64 {
         SEGMENT_HEADER_BYTES + frame_bytes + SEAL_BYTES
+    }
+
+    /// Makes space for frames of this length even beyond the segment's size, because the leader of
+    /// a cluster decides where a segment ends.
+    pub(crate) fn extend(&mut self, frame_bytes: u64) -> Result<(), WriteError> {
+        let upto = self.next_frame() + frame_bytes + SEAL_BYTES;
+        if upto > self.size {
+            // With space to spare, so that not every write has to wait for zeroes.
+            self.size = upto + upto / 8;
+        }
+        self.grow(upto)
     }
 
     /// Fills the segment with zeroes at least up to `upto`. If the disk is too full for that, the

@@ -1,6 +1,8 @@
 //! Drafts to write, and what recovery has visited, for all tests of the log.
 #![allow(dead_code, reason = "each test program uses a part of it")]
 
+pub mod counting;
+
 use std::sync::Arc;
 
 use kimberlite_log::{

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use kimberlite_log::{
-    EntryDraft, EntryKind, FsDisk, LogOptions, LogReader, LogWriter, MemoryDisk, SequencerPosition,
-    check_folder, decode_block_locations, decode_timestamps, open,
+    EntryDraft, EntryKind, FsDisk, LogEntry, LogOptions, LogReader, LogWriter, MemberLog,
+    MemoryDisk, SequencerPosition, Vote, check_folder, decode_block_locations, decode_timestamps,
+    open,
 };
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -38,6 +39,7 @@ fn log() {
     reads(&mut table, &reader);
     lists(&mut table);
     index(&mut table, &reader);
+    member(&mut table, MemberLog::adopt(writer).expect("adopted"), &reader);
     table.holds("SequencerPosition::admit", "the last numbers", || {
         let last = u64::MAX;
         let mut sequence = SequencerPosition { epoch: last, ordinal: last };
@@ -54,6 +56,10 @@ fn log() {
         ("FaultyDisk::set_capacity", simulated),
         ("FaultyDisk::set_content", simulated),
         ("LogWriter::close_with_checkpoint", "takes every machine"),
+        ("LogEntry::encode", "writes to every buffer"),
+        ("MemberLog::adopt", "takes every writer"),
+        ("MemberLog::close", "takes every machine"),
+        ("MemberLog::open", "needs a database; the log's test `member` gives it wrong folders"),
         ("BlockPage::holds", "compares every number"),
         ("encode_block_locations", "writes every place"),
         ("encode_timestamps", "writes every time"),
@@ -133,6 +139,38 @@ fn reads(t: &mut Table, reader: &LogReader) {
             reader.read_at(segment, position, &mut [0; 8])
         });
     }
+}
+
+/// A member's log, which has one committed entry, takes only what continues it.
+fn member(t: &mut Table, mut log: MemberLog, reader: &LogReader) {
+    let invalid = ErrorCode::InvalidArgument;
+    for (index, segment, words) in [
+        (1, 1, "entry 2 is next"),
+        (u64::MAX, 1, "entry 2 is next"),
+        (2, 0, "from 1 to 65"),
+        (2, u64::MAX, "from 1 to 65"),
+    ] {
+        t.refused("MemberLog::append", "a misplaced entry", invalid, &[words], || {
+            log.append(&[LogEntry { term: 1, index, segment, draft: Arc::new(draft()) }])
+        });
+    }
+    t.refused("MemberLog::cut_after", "a committed entry", invalid, &["up to 1"], || {
+        log.cut_after(0)
+    });
+    t.refused("MemberLog::commit_upto", "a missing entry", invalid, &["is 1"], || {
+        log.commit_upto(2)
+    });
+    log.save_vote(Vote { term: 5, ..Vote::default() }).expect("saved");
+    t.refused("MemberLog::save_vote", "an earlier term", invalid, &["term is 0", "5"], || {
+        log.save_vote(Vote::default())
+    });
+    t.refused("LogReader::entries", "entry 0", invalid, &["from 1"], || reader.entries(0..1));
+    t.refused("LogReader::entries", "too many", ErrorCode::Corruption, &["entry 2"], || {
+        reader.entries(1..u64::MAX)?.collect::<Result<Vec<_>, _>>()
+    });
+    t.refused("LogEntry::decode", "too few bytes", ErrorCode::Corruption, &["truncated"], || {
+        LogEntry::decode(1, b"KMBE")
+    });
 }
 
 /// Invalid lists are not decoded.

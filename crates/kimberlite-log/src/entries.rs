@@ -1,0 +1,95 @@
+//! Reads entries by their index, for members that lack them.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use kimberlite_wire::{Error, ErrorCode};
+
+use crate::errors::{corruption, storage};
+use crate::format::bytes::padded;
+use crate::format::entry::{ENTRY_HEADER_BYTES, EntryHeader, EntryLocation};
+use crate::format::log_entry::LogEntry;
+use crate::format::segment::{FRAME_BYTES, SEGMENT_HEADER_BYTES, Seal};
+use crate::index::segment_index::SegmentIndex;
+use crate::scan::FileWindow;
+
+/// The entries of a range in order, with their checksums checked. Nothing follows an error.
+#[derive(Debug)]
+pub struct Entries {
+    index: Arc<SegmentIndex>,
+    wanted: Range<u64>,
+    segment: u64,
+    window: FileWindow,
+    /// What is left of the current frame; the next frame begins at its end.
+    content: Range<u64>,
+}
+
+impl Entries {
+    pub(crate) fn new(index: &Arc<SegmentIndex>, wanted: Range<u64>) -> Result<Entries, Error> {
+        if wanted.start == 0 {
+            return Err(Error::invalid("the first index is 0; entries are numbered from 1"));
+        }
+        // The segment after the last entry may not exist yet.
+        let segment = if wanted.is_empty() { 1 } else { index.segment_to_search(wanted.start) };
+        Entries::in_segment(index.clone(), wanted, segment)
+    }
+
+    fn in_segment(
+        index: Arc<SegmentIndex>,
+        wanted: Range<u64>,
+        segment: u64,
+    ) -> Result<Entries, Error> {
+        let file = index.files.segment(segment);
+        let file = file.map_err(|e| storage(format_args!("open segment {segment}"), &e))?;
+        let window = FileWindow::new(segment, file)?;
+        let content = SEGMENT_HEADER_BYTES..SEGMENT_HEADER_BYTES;
+        Ok(Entries { index, wanted, segment, window, content })
+    }
+
+    fn find(&mut self, index: u64) -> Result<(LogEntry, EntryLocation), Error> {
+        loop {
+            let (segment, position) = (self.segment, self.content.start);
+            let damaged = |why: &str| corruption(segment, position, why);
+            let missing = || damaged(&format!("entry {index} is missing"));
+            if self.content.is_empty() {
+                let frame =
+                    self.window.frame(position, self.index.identity)?.ok_or_else(missing)?;
+                let start = position + FRAME_BYTES;
+                self.content = start..start + u64::from(frame.length);
+                continue;
+            }
+            let bytes = self.window.bytes(position, self.content.end - position)?;
+            let bytes = bytes.ok_or_else(missing)?;
+            if Seal::is_seal(bytes) {
+                *self = Entries::in_segment(self.index.clone(), self.wanted.clone(), segment + 1)?;
+                continue;
+            }
+            if let Ok(header) = EntryHeader::decode(bytes)
+                && header.index < index
+                && (ENTRY_HEADER_BYTES..=bytes.len()).contains(&(header.entry_len as usize))
+            {
+                self.content.start += padded(header.entry_len.into());
+                continue;
+            }
+            let (entry, len) = LogEntry::decode(segment, bytes).map_err(|e| match e.code {
+                ErrorCode::Corruption => damaged(&e.detail),
+                _ => e,
+            })?;
+            if entry.index != index {
+                return Err(missing());
+            }
+            self.content.start += len as u64;
+            let entry_len = entry.draft.entry_len() as u32;
+            return Ok((entry, EntryLocation { index, segment, position, entry_len }));
+        }
+    }
+}
+
+impl Iterator for Entries {
+    type Item = Result<(LogEntry, EntryLocation), Error>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let index = self.wanted.next()?;
+        Some(self.find(index).inspect_err(|_| self.wanted = 0..0))
+    }
+}

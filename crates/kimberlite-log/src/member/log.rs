@@ -1,0 +1,209 @@
+//! What a member does with its log: vote, append, commit and cut.
+
+use std::sync::Arc;
+
+use kimberlite_wire::{Error, ErrorCode};
+
+use super::cut::cut_after;
+use super::vote_file::VoteFile;
+use crate::disk::Disk;
+use crate::disk::open_files::OpenFiles;
+use crate::errors::{WriteError, lock_failed};
+use crate::format::entry::{EntryDraft, EntryLocation};
+use crate::format::group::{self, GroupLayout};
+use crate::format::log_entry::LogEntry;
+use crate::format::vote::{Vote, VoteRecord};
+use crate::index::state_machine::{Database, StateMachine};
+use crate::options::LogOptions;
+use crate::reader::LogReader;
+use crate::recovery;
+use crate::space::segment::WritableSegment;
+use crate::uncommitted::UncommittedTail;
+use crate::writer::LogWriter;
+
+/// How far the segment of an entry may lie beyond that of the one before. A single node leaves a
+/// segment empty now and then; the bound keeps a wrong number from filling the disk with files.
+const MAX_SEGMENT_STEP: u64 = 64;
+
+/// Writes the log of a cluster's member. After [`MemberLog::failure`] it must be opened again, and
+/// the call that failed may or may not have taken effect.
+#[derive(Debug)]
+pub struct MemberLog {
+    vote_file: VoteFile,
+    writer: LogWriter,
+}
+
+impl MemberLog {
+    /// Makes a single node's log that of a member with a new, random id. Its entries count as
+    /// committed, and only [`MemberLog::open`] opens the folder from now on.
+    pub fn adopt(mut writer: LogWriter) -> Result<MemberLog, Error> {
+        repair(&mut writer)?;
+        let random = getrandom::u64().map_err(|e| {
+            Error::new(ErrorCode::Internal, format!("cannot draw a member's id: {e}"))
+        })?;
+        let (log_id, joined_at) = (writer.log_id(), writer.next_index() - 1);
+        let record =
+            VoteRecord { log_id, member_id: random.max(1), joined_at, vote: Vote::default() };
+        let vote_file = VoteFile::create(writer.index.segments.files.disk(), record)?;
+        writer.tail = UncommittedTail::after(joined_at);
+        Ok(MemberLog { vote_file, writer })
+    }
+
+    /// Opens a member's folder like [`crate::open_database`], but `machine` gets only the entries
+    /// up to [`MemberLog::committed`]. STORAGE if the folder is not a member's.
+    pub fn open(
+        disk: Arc<dyn Disk>,
+        options: LogOptions,
+        machine: &mut dyn StateMachine,
+        database: Arc<dyn Database>,
+    ) -> Result<(MemberLog, LogReader), Error> {
+        options.validate()?;
+        recovery::folder::check_member(&*disk)?;
+        let lock = disk.lock().map_err(|e| lock_failed(&disk.description(), &e))?;
+        let vote_file = VoteFile::open(&*disk)?;
+        let files = Arc::new(OpenFiles::new(disk));
+        let member = Some(&vote_file.record);
+        let recovered = recovery::recover(&files, &options, &[], member, machine, Some(database))?;
+        let reader = LogReader::new(files.clone(), recovered.index.clone());
+        let writer = LogWriter::new(files, options, lock, recovered);
+        Ok((MemberLog { vote_file, writer }, reader))
+    }
+
+    /// The member's id, which is never 0.
+    pub fn member_id(&self) -> u64 {
+        self.vote_file.record.member_id
+    }
+
+    /// The last vote that was saved.
+    pub fn vote(&self) -> Vote {
+        self.vote_file.record.vote
+    }
+
+    /// The index of the last durable entry; 0 without entries.
+    pub fn last_index(&self) -> u64 {
+        self.writer.next_index() - 1
+    }
+
+    /// The lowest segment that the next entry may name.
+    pub fn open_segment(&self) -> u64 {
+        let first_incomplete = self.writer.index.segments.complete_count() + 1;
+        self.writer.tail.last_segment().unwrap_or(first_incomplete)
+    }
+
+    /// The last entry that is known to be committed. It may be an earlier one after a restart,
+    /// because it reaches the disk only with later frames.
+    pub fn committed(&self) -> u64 {
+        self.writer.tail.committed()
+    }
+
+    /// The error after which the log takes no more changes.
+    pub fn failure(&self) -> Option<&Error> {
+        self.writer.failure()
+    }
+
+    /// Makes a vote durable. INVALID_ARGUMENT for one of an earlier term.
+    pub fn save_vote(&mut self, vote: Vote) -> Result<(), Error> {
+        self.writer.check_writable()?;
+        let (term, least) = (vote.term, self.vote().term);
+        if term < least {
+            return Err(Error::invalid(format!("term is {term}; it must be at least {least}")));
+        }
+        self.vote_file.save(vote).map_err(|error| self.writer.fail(error))
+    }
+
+    /// Makes entries durable, with one sync for those of one term and segment, and returns their
+    /// locations. INVALID_ARGUMENT unless they continue the log. If the disk is full, the first ones
+    /// may have been added all the same: [`MemberLog::last_index`] says how many.
+    pub fn append(&mut self, entries: &[LogEntry]) -> Result<Vec<EntryLocation>, Error> {
+        self.writer.check_writable()?;
+        self.check_continuation(entries)?;
+        let drafts: Vec<&EntryDraft> = entries.iter().map(|entry| &*entry.draft).collect();
+        let lens = group::validate(&drafts, self.writer.last_timestamp_ns())?;
+        // A crash or a shutdown may have left a seal that the leader did not ask for.
+        self.cut_after(self.last_index())?;
+        self.writer.wait_for_indexer();
+        let mut locations = Vec::with_capacity(entries.len());
+        for run in entries.chunk_by(|a, b| (a.term, a.segment) == (b.term, b.segment)) {
+            let layout =
+                GroupLayout::frame_each(&lens, locations.len()..locations.len() + run.len());
+            let writer = &mut self.writer;
+            allocate(writer, run[0].segment, layout.bytes())
+                .and_then(|()| writer.write_layout(&drafts, run[0].term, &layout, &mut locations))
+                .map_err(|error| writer.refuse(error))?;
+            writer.allocator.prepare_ahead(&writer.active, layout.bytes());
+        }
+        Ok(locations)
+    }
+
+    fn check_continuation(&self, entries: &[LogEntry]) -> Result<(), Error> {
+        let mut least = self.open_segment();
+        for (&LogEntry { index, segment, .. }, next) in entries.iter().zip(self.last_index() + 1..)
+        {
+            if index != next {
+                return Err(Error::invalid(format!("index is {index}, but entry {next} is next")));
+            }
+            let most = least + MAX_SEGMENT_STEP;
+            if !(least..=most).contains(&segment) {
+                return Err(Error::invalid(format!(
+                    "the segment of entry {index} is {segment}; it must be from {least} to {most}"
+                )));
+            }
+            least = segment;
+        }
+        Ok(())
+    }
+
+    /// Notes that the entries up to this one are committed. The database must have applied them,
+    /// because their segments may be indexed from now on. INVALID_ARGUMENT beyond the last entry.
+    pub fn commit_upto(&mut self, index: u64) -> Result<(), Error> {
+        self.writer.check_writable()?;
+        let last = self.last_index();
+        if index > last {
+            return Err(Error::invalid(format!("index is {index}, but the last entry is {last}")));
+        }
+        if index > self.committed() {
+            // The next shutdown frame has something new to say.
+            self.writer.ends_cleanly = false;
+            for summary in self.writer.tail.commit(index) {
+                self.writer.complete_segment(summary);
+                self.writer.allocator.index_segments();
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the entries after this one, durably. INVALID_ARGUMENT if one of them is committed.
+    pub fn cut_after(&mut self, index: u64) -> Result<(), Error> {
+        let committed = self.committed();
+        if index < committed {
+            return Err(Error::invalid(format!(
+                "index is {index}, but entries up to {committed} are committed and cannot be cut"
+            )));
+        }
+        repair(&mut self.writer)?;
+        cut_after(&mut self.writer, index).map_err(|error| self.writer.fail(error))
+    }
+
+    /// Marks a clean shutdown and releases the folder. If all entries are committed, it writes a
+    /// checkpoint of `machine`, which must have applied them.
+    pub fn close(self, machine: Option<&dyn StateMachine>) -> Result<(), Error> {
+        self.writer.close_with_checkpoint(machine)
+    }
+}
+
+/// Finishes what a full disk has left undone at the end of the log.
+fn repair(writer: &mut LogWriter) -> Result<(), Error> {
+    writer.check_writable()?;
+    writer.allocator.run_repairs().map_err(|error| writer.refuse(error))
+}
+
+/// Makes a segment the active one, with space for frames of this length.
+fn allocate(writer: &mut LogWriter, segment: u64, frame_bytes: u64) -> Result<(), WriteError> {
+    while writer.active.number < segment {
+        if writer.allocator.queued_mut(0).is_none() {
+            writer.allocator.add_segment(WritableSegment::size_for(0), false)?;
+        }
+        writer.start_next_segment()?;
+    }
+    writer.active.extend(frame_bytes)
+}

@@ -1,0 +1,66 @@
+//! What the recovery of a member's log adds to that of a single node.
+
+use kimberlite_wire::{Error, ErrorCode};
+
+use super::Recovery;
+use super::evidence::DurableExtent;
+use crate::errors::storage;
+use crate::format::segment::{FRAME_BYTES, LogIdentity, SEGMENT_HEADER_BYTES};
+use crate::scan::FileWindow;
+use crate::space::repairs::refresh;
+use crate::uncommitted::UncommittedTail;
+
+impl Recovery<'_> {
+    /// Finds out which entries are committed, before those from this byte of this segment on are
+    /// read. CORRUPTION if a member's vote belongs to another log.
+    pub(super) fn empty_tail(
+        &self,
+        identity: LogIdentity,
+        from: (u64, u64),
+        extents: &[DurableExtent],
+    ) -> Result<UncommittedTail, Error> {
+        let Some(member) = self.member else { return Ok(UncommittedTail::ALONE) };
+        if member.log_id != identity.log_id {
+            let detail = "the file vote and the segments beside it belong to different databases; \
+                          replace this member by a new one";
+            return Err(Error::new(ErrorCode::Corruption, detail));
+        }
+        self.refresh_end()?;
+        let proven = extents.iter().map(|extent| extent.last_index);
+        Ok(UncommittedTail::after(proven.fold(self.last_committed(identity, from)?, u64::max)))
+    }
+
+    /// Makes the last segments read as the disk has them. After an interrupted cut the system may
+    /// show zeroes where the disk has a frame, which would come back behind a later cut.
+    fn refresh_end(&self) -> Result<(), Error> {
+        for number in (1..=self.count).rev() {
+            let refreshed = refresh(&*self.open(number)?);
+            refreshed.map_err(|e| storage(format_args!("sync segment {number}"), &e))?;
+            if self.header(number)?.is_ok() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// The committed index in the last frame from this byte of this segment on; 0 without frames.
+    fn last_committed(
+        &self,
+        identity: LogIdentity,
+        (first, start): (u64, u64),
+    ) -> Result<u64, Error> {
+        for number in (first..=self.count).rev() {
+            let mut window = FileWindow::new(number, self.open(number)?)?;
+            let mut position = if number == first { start } else { SEGMENT_HEADER_BYTES };
+            let mut committed = None;
+            while let Some(frame) = window.frame(position, identity)? {
+                committed = Some(frame.committed);
+                position += FRAME_BYTES + u64::from(frame.length);
+            }
+            if let Some(committed) = committed {
+                return Ok(committed);
+            }
+        }
+        Ok(0)
+    }
+}
