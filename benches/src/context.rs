@@ -4,11 +4,8 @@ use std::path::PathBuf;
 
 use kimberlite_client::{Config, blocking};
 
-use crate::server::Server;
+use crate::server::{Server, TOKEN};
 use crate::{Arguments, Failure, stats};
-
-/// The token of every measured server.
-pub const TOKEN: &str = "bench-token";
 
 /// The context of an experiment.
 pub struct BenchContext {

@@ -84,7 +84,10 @@ fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let experiment = arguments.experiment;
     let context = BenchContext::new(arguments);
-    match experiment.run(&context).and_then(|report| report.finish(&context, experiment)) {
+    match experiment
+        .run(&context)
+        .and_then(|report| report.finish(&context, &experiment.to_string()))
+    {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {experiment}: {error}");

@@ -1,7 +1,6 @@
 //! Collects an experiment's text, tables and plots, and writes them into the report's folder.
 
 use crate::context::BenchContext;
-use crate::experiment::Experiment;
 use crate::plot::Plot;
 use crate::table::Table;
 use crate::{Failure, stats};
@@ -34,7 +33,7 @@ impl Report {
     }
 
     /// Writes the report. With `--check`, fails if a figure exceeds its ceiling.
-    pub fn finish(&self, context: &BenchContext, experiment: Experiment) -> Result<(), Failure> {
+    pub fn finish(&self, context: &BenchContext, experiment: &str) -> Result<(), Failure> {
         let arguments = &context.arguments;
         let rounds = match arguments.rounds {
             1 => "One round".to_string(),

@@ -4,8 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::context::TOKEN;
 use crate::{Failure, stats};
+
+/// The token of every measured server.
+pub const TOKEN: &str = "bench-token";
 
 /// The time limit for a start, which may have to scan a large log.
 const START_TIMEOUT: Duration = Duration::from_secs(300);

@@ -23,16 +23,22 @@ const STREAM: &str = "history";
 const FAULTS: [Fault; 4] = [Fault::Kill, Fault::Cut, Fault::CutInside, Fault::Pause];
 
 /// The options of a history test.
+#[derive(clap::Args)]
 pub struct HistoryTest {
     /// The program `kimberlite-server`.
+    #[arg(long = "server")]
     pub program: PathBuf,
     /// The folder for its data and for the histories.
+    #[arg(long)]
     pub folder: PathBuf,
     /// The seed for what the clients and the faults choose.
+    #[arg(long, default_value_t = 1)]
     pub seed: u64,
     /// The clients' commands; ADDRESS TOKEN STREAM CLIENT CALLS SEED OUT are appended.
+    #[arg(long = "client", required = true)]
     pub clients: Vec<String>,
     /// The number of calls per client.
+    #[arg(long, default_value_t = 300)]
     pub calls: u64,
 }
 
@@ -99,9 +105,12 @@ fn connect(address: &str) -> Result<Client, Error> {
 }
 
 /// The arguments of the Rust client of a history.
+#[derive(clap::Args)]
 pub struct HistoryClient {
     /// The server's address.
     pub address: String,
+    /// Unused; the clients of all languages take the same arguments.
+    pub token: String,
     /// The stream's name.
     pub stream: String,
     /// The client's number in the history.

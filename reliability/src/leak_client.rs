@@ -29,6 +29,7 @@ pub enum Leak {
 }
 
 /// The program's arguments.
+#[derive(clap::Args)]
 pub struct LeakClient {
     /// The address of the database.
     pub address: String,
@@ -41,6 +42,7 @@ pub struct LeakClient {
     /// The number of connects, without the warm-up.
     pub connects: u64,
     /// What to leak on purpose.
+    #[arg(long)]
     pub leak: Option<Leak>,
 }
 

@@ -21,20 +21,27 @@ const EXTRA_FILES_OR_THREADS: usize = 8;
 const SETTLING: Duration = Duration::from_secs(2);
 
 /// The options of the leak test.
+#[derive(clap::Args)]
 pub struct LeakTest {
     /// The program `kimberlite-server`; without it, only the embedded database is tested.
+    #[arg(long = "server")]
     pub program: Option<PathBuf>,
     /// The folder for data.
+    #[arg(long)]
     pub folder: PathBuf,
     /// Name and command of each client program, as NAME=COMMAND.
+    #[arg(long = "client", required = true)]
     pub clients: Vec<String>,
     /// The number of calls per program.
+    #[arg(long, default_value_t = 100_000)]
     pub calls: u64,
     /// The number of connects per program.
+    #[arg(long, default_value_t = 1_000)]
     pub connects: u64,
     /// The allowed growth of resident memory in KiB, from the second quarter of a phase to its
     /// last. Allocators keep and return pages by the MiB; 2,048 KiB over half of 100,000 calls are
     /// 42 bytes per call.
+    #[arg(long, default_value_t = 2_048)]
     pub more_kib: u64,
 }
 

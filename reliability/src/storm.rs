@@ -37,20 +37,28 @@ pub enum Fault {
 }
 
 /// The options of a storm.
+#[derive(clap::Args)]
 pub struct StormOptions {
     /// The program `kimberlite-server`.
+    #[arg(long = "server")]
     pub program: PathBuf,
     /// The folder for its data, port file and log.
+    #[arg(long)]
     pub folder: PathBuf,
     /// The seed of all random choices; timing still differs between runs.
+    #[arg(long, default_value_t = 1)]
     pub seed: u64,
     /// The faults to choose from.
+    #[arg(long, value_delimiter = ',', default_value = "kill")]
     pub faults: Vec<Fault>,
-    /// The number of rounds; `None` for as many as `duration` allows.
+    /// The number of rounds; without it, as many as --minutes allows.
+    #[arg(long)]
     pub rounds: Option<u64>,
-    /// The time limit.
-    pub duration: Duration,
+    /// The time limit in minutes.
+    #[arg(long, default_value_t = 60)]
+    pub minutes: u64,
     /// The longest load before and after a fault, in milliseconds.
+    #[arg(long, default_value_t = 400)]
     pub load_ms: u64,
 }
 
@@ -61,7 +69,8 @@ pub fn run(options: &StormOptions) -> Result<String, String> {
     let mut environment = Environment::new(&options.program, &options.folder)?;
     let mut memory = MemoryHistory::default();
     let mut round = 0;
-    while options.rounds.is_none_or(|rounds| round < rounds) && start.elapsed() < options.duration {
+    let limit = Duration::from_secs(options.minutes * 60);
+    while options.rounds.is_none_or(|rounds| round < rounds) && start.elapsed() < limit {
         round += 1;
         let fault = *random.pick(&options.faults);
         environment

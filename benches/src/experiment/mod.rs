@@ -39,16 +39,7 @@ pub enum Experiment {
 
 impl fmt::Display for Experiment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Experiment::Base => "base",
-            Experiment::Load => "load",
-            Experiment::Clients => "clients",
-            Experiment::Sizes => "sizes",
-            Experiment::Streams => "streams",
-            Experiment::Sql => "sql",
-            Experiment::Sdks => "sdks",
-            Experiment::Logs => "logs",
-        })
+        f.write_str(clap::ValueEnum::to_possible_value(self).ok_or(fmt::Error)?.get_name())
     }
 }
 

@@ -3,11 +3,11 @@
 
 use std::process::Command;
 
-use crate::context::{BenchContext, TOKEN};
+use crate::context::BenchContext;
 use crate::coprocess::Coprocess;
 use crate::figures::median;
 use crate::report::Report;
-use crate::server::Server;
+use crate::server::{Server, TOKEN};
 use crate::table::Table;
 use crate::{Failure, context};
 
