@@ -4,15 +4,16 @@ mod page;
 mod peers;
 mod programs;
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use clap::ValueEnum;
 
-use crate::process::{cargo, command, lines, quiet, run, shown, target};
-use programs::Programs;
+use crate::files;
+use crate::process::{
+    cargo, cmd, lines, name_of, or_all, path_with, quiet, run, shown, target, words,
+};
 
 /// No experiment takes nearly as long. One that hangs must not keep the others from running.
 const LIMIT: Duration = Duration::from_secs(40 * 60);
@@ -40,21 +41,9 @@ pub enum Experiment {
     All,
 }
 
-const EACH: [Experiment; 8] = [
-    Experiment::Base,
-    Experiment::Load,
-    Experiment::Clients,
-    Experiment::Sizes,
-    Experiment::Streams,
-    Experiment::Sql,
-    Experiment::Sdks,
-    Experiment::Logs,
-];
-
-impl fmt::Display for Experiment {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let value = self.to_possible_value();
-        f.write_str(value.as_ref().map_or("", |value| value.get_name()))
+impl Experiment {
+    fn each() -> impl Iterator<Item = Experiment> {
+        Experiment::value_variants().iter().copied().filter(|one| *one != Experiment::All)
     }
 }
 
@@ -85,42 +74,27 @@ pub struct Options {
     check: bool,
 }
 
-impl Options {
-    /// The experiments to run, each once.
-    fn chosen(&self) -> Vec<Experiment> {
-        let all = self.experiments.is_empty() || self.experiments.contains(&Experiment::All);
-        EACH.into_iter()
-            .filter(|one| match self.check {
-                true => *one == Experiment::Sdks,
-                false => all || self.experiments.contains(one),
-            })
-            .collect()
-    }
-}
-
 /// Builds, measures and prints; with `--write` also writes the pages. An experiment that fails does not
 /// stop the others; the error at the end names it.
 pub fn run_all(root: &Path, options: &Options) -> Result<(), String> {
     println!("building releases (the first time takes minutes)");
-    let mut build = cargo(root, ["build", "--release"]);
-    for package in ["kimberlite-ffi", "kimberlite-server", "kimberlite-bench"] {
-        build.args(["--package", package]);
-    }
-    run(&mut build)?;
+    let packages =
+        words!("--package kimberlite-ffi --package kimberlite-server --package kimberlite-bench");
+    run(cargo(root, words!("build --release {packages...}")))?;
     let own = |folder: &PathBuf| folder.join("kimberlite-bench");
     let folder = options.folder.as_ref().map_or_else(|| target(root).join("bench"), own);
     // The folder is this command's own. Databases of earlier runs would slow the servers' start.
-    let _ = std::fs::remove_dir_all(&folder);
-    let out = folder.join("out");
-    std::fs::create_dir_all(&out).map_err(|e| format!("{}: {e}", out.display()))?;
+    let folder = files::fresh(folder)?;
+    files::create(&folder.join("out"))?;
     let mut failed = Vec::new();
     let peers = options.peers.then(|| peers::build(root)).transpose().unwrap_or_else(|error| {
         failed.push(format!("peers: {error}"));
         None
     });
-    for experiment in options.chosen() {
-        let bench = Bench { root, options, folder: &folder, out: &out, peers: peers.as_deref() };
-        if let Err(error) = bench.run(experiment) {
+    let named = if options.check { &[Experiment::Sdks] } else { or_all(&options.experiments) };
+    let is_chosen = |one: &Experiment| named.contains(one) || named.contains(&Experiment::All);
+    for experiment in Experiment::each().filter(is_chosen).map(|one| name_of(&one)) {
+        if let Err(error) = measure(root, options, &experiment, &folder, peers.as_deref()) {
             eprintln!("error: {experiment}: {error}");
             failed.push(format!("{experiment}: {error}"));
         }
@@ -128,74 +102,49 @@ pub fn run_all(root: &Path, options: &Options) -> Result<(), String> {
     if failed.is_empty() { Ok(()) } else { Err(failed.join("\n")) }
 }
 
-/// What the experiments share.
-struct Bench<'a> {
-    root: &'a Path,
-    options: &'a Options,
-    folder: &'a Path,
-    out: &'a Path,
-    peers: Option<&'a Path>,
+fn measure(
+    root: &Path,
+    options: &Options,
+    experiment: &str,
+    folder: &Path,
+    peers: Option<&Path>,
+) -> Result<(), String> {
+    println!("--- {experiment}");
+    let (built, out) = (target(root).join("release"), folder.join("out"));
+    let (made_by, rounds) =
+        (made_by(root, experiment, peers.is_some()), options.rounds.to_string());
+    let mut bench = cmd!("{built}/kimberlite-bench {experiment} --folder {folder} --out {out}");
+    bench.args(words!("--built {built} --made-by {made_by} --rounds {rounds}"));
+    bench.args(options.quick.then_some("--quick")).args(options.check.then_some("--check"));
+    if let Some(program) = peers {
+        bench.arg("--peers").arg(program).env("PATH", path_with(&[peers::tools(root)], &[])?);
+    }
+    if experiment == "sdks" {
+        programs::add(root, folder, &mut bench)?;
+    }
+    let succeeded = lines(&mut bench, LIMIT, |line| println!("{line}"))?;
+    let text = files::read(&out.join(format!("{experiment}.md"))).unwrap_or_default();
+    println!("\n{text}");
+    if !succeeded {
+        return Err(format!("{} failed", shown(&bench)));
+    }
+    if options.write { page::write(root, &out, experiment, &text) } else { Ok(()) }
 }
 
-impl Bench<'_> {
-    fn run(&self, experiment: Experiment) -> Result<(), String> {
-        println!("--- {experiment}");
-        let mut bench = self.command(experiment);
-        if experiment == Experiment::Sdks {
-            Programs::build(self.root, self.folder)?.give(&mut bench);
-        }
-        let succeeded = lines(&mut bench, LIMIT, |line| println!("{line}"))?;
-        let page = self.out.join(format!("{experiment}.md"));
-        let text = std::fs::read_to_string(&page).unwrap_or_default();
-        println!("\n{text}");
-        if !succeeded {
-            return Err(format!("{} failed", shown(&bench)));
-        }
-        if self.options.write {
-            page::write(self.root, self.out, experiment, &text)
-        } else {
-            Ok(())
-        }
-    }
-
-    fn command(&self, experiment: Experiment) -> Command {
-        let built = target(self.root).join("release");
-        let mut bench = command(built.join("kimberlite-bench"), [experiment.to_string()]);
-        bench.arg("--folder").arg(self.folder).arg("--out").arg(self.out);
-        bench.arg("--built").arg(&built).args(["--made-by", &self.made_by(experiment)]);
-        bench.args(["--rounds", &self.options.rounds.to_string()]);
-        for (given, flag) in [(self.options.quick, "--quick"), (self.options.check, "--check")] {
-            if given {
-                bench.arg(flag);
-            }
-        }
-        if let Some(program) = self.peers {
-            bench.arg("--peers").arg(program).env("PATH", peers::path(self.root));
-        }
-        bench
-    }
-
-    /// The command, the sources and the machine that the figures come from.
-    fn made_by(&self, experiment: Experiment) -> String {
-        let peers = if self.peers.is_some() { " --peers" } else { "" };
-        let output = |program: &str, words: &[&str]| {
-            let mut command = command(program, words);
-            quiet(command.current_dir(self.root)).unwrap_or_default().trim().to_string()
-        };
-        let commit = output("git", &["rev-parse", "--short", "HEAD"]);
-        // Pages do not count: each experiment before this one may have written its figures there.
-        let words =
-            ["status", "--porcelain", "--untracked-files=no", "--", ".", ":!docs", ":!*.md"];
-        let changed = output("git", &words);
-        let changed = if changed.is_empty() { "" } else { " and changes" };
-        let date = output("date", &["-u", "+%F"]);
-        let info = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-        let model = info.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
-        let model = model.map_or_else(String::new, |(_, name)| format!(" of {name}"));
-        let cores = std::thread::available_parallelism().map_or(0, |count| count.get());
-        format!(
-            "`cargo xtask bench {experiment}{peers}` at {commit}{changed}, {date}, {cores} \
-             cores{model}"
-        )
-    }
+/// The command, the sources and the machine that the figures come from.
+fn made_by(root: &Path, experiment: &str, with_peers: bool) -> String {
+    let peers = if with_peers { " --peers" } else { "" };
+    let output = |mut c: Command| quiet(c.current_dir(root)).unwrap_or_default().trim().to_string();
+    let commit = output(cmd!("git rev-parse --short HEAD"));
+    // Pages do not count: each experiment before this one may have written its figures there.
+    let changed = output(cmd!("git status --porcelain --untracked-files=no -- . :!docs :!*.md"));
+    let changed = if changed.is_empty() { "" } else { " and changes" };
+    let date = output(cmd!("date -u +%F"));
+    let info = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let model = info.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
+    let model = model.map_or_else(String::new, |(_, name)| format!(" of {name}"));
+    let cores = std::thread::available_parallelism().map_or(0, |count| count.get());
+    format!(
+        "`cargo xtask bench {experiment}{peers}` at {commit}{changed}, {date}, {cores} cores{model}"
+    )
 }

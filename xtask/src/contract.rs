@@ -1,14 +1,14 @@
-//! The contract, spec/api.toml, as the emitters see it.
+//! The contract, spec/api.toml, as the templates see it.
 
 use std::collections::HashSet;
 use std::path::Path;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::files;
 
 /// The whole contract.
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Contract {
     pub protocol: Protocol,
@@ -28,7 +28,7 @@ pub struct Contract {
     pub options: Vec<ClientOption>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Protocol {
     pub version: u16,
@@ -37,7 +37,7 @@ pub struct Protocol {
     pub abi_version: u32,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Operation {
     pub name: String,
@@ -47,13 +47,11 @@ pub struct Operation {
     pub doc: String,
     pub request: Vec<Field>,
     pub response: Vec<Field>,
-    #[serde(default)]
     pub request_payload: Option<String>,
-    #[serde(default)]
     pub response_payload: Option<String>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Struct {
     pub name: String,
@@ -61,7 +59,7 @@ pub struct Struct {
     pub fields: Vec<Field>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Field {
     pub name: String,
@@ -77,7 +75,7 @@ fn first_version() -> u16 {
     1
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Enum {
     pub name: String,
@@ -85,16 +83,14 @@ pub struct Enum {
     /// Whether SDKs show it; the others exist only on the wire.
     pub public: bool,
     /// What its constants are called in the C ABI; none where C never sees it.
-    #[serde(default)]
     pub c_prefix: Option<String>,
     /// The C type of those.
-    #[serde(default)]
     pub c_type: Option<String>,
     pub values: Vec<EnumValue>,
 }
 
 /// A number that two sides must agree on, beside enums, errors, limits and options.
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Constant {
     pub name: String,
@@ -108,7 +104,7 @@ pub struct Constant {
 }
 
 /// Who needs a constant.
-#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub enum Part {
     /// Every SDK.
@@ -137,7 +133,7 @@ fn number<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<u64, D::E
     }
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct EnumValue {
     pub name: String,
@@ -145,7 +141,7 @@ pub struct EnumValue {
     pub doc: String,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ErrorSpec {
     pub name: String,
@@ -156,7 +152,7 @@ pub struct ErrorSpec {
     pub remedy: String,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Limit {
     pub name: String,
@@ -164,18 +160,15 @@ pub struct Limit {
     pub doc: String,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClientOption {
     pub name: String,
     #[serde(rename = "type")]
     pub kind: String,
     pub default: toml::Value,
-    #[serde(default)]
     pub minimum: Option<u64>,
-    #[serde(default)]
     pub maximum: Option<u64>,
-    #[serde(default)]
     pub unit: Option<String>,
     pub doc: String,
 }
@@ -200,18 +193,15 @@ impl Contract {
     }
 
     fn check(&self) -> Result<(), String> {
-        unique("operation number", self.operations.iter().map(|o| o.number.to_string()))?;
-        unique("operation name", self.operations.iter().map(|o| o.name.clone()))?;
-        unique("error number", self.errors.iter().map(|e| e.number.to_string()))?;
-        unique("error name", self.errors.iter().map(|e| e.name.clone()))?;
-        unique("constant", self.constants.iter().map(|c| c.name.clone()))?;
-        unique("limit", self.limits.iter().map(|l| l.name.clone()))?;
-        unique("option", self.options.iter().map(|o| o.name.clone()))?;
+        unique("operation number", self.operations.iter().map(|o| o.number))?;
+        unique("operation name", self.operations.iter().map(|o| &o.name))?;
+        unique("error number", self.errors.iter().map(|e| e.number))?;
+        unique("error name", self.errors.iter().map(|e| &e.name))?;
+        unique("constant", self.constants.iter().map(|c| &c.name))?;
+        unique("limit", self.limits.iter().map(|l| &l.name))?;
+        unique("option", self.options.iter().map(|o| &o.name))?;
         for e in &self.enums {
-            unique(
-                &format!("number in {}", e.name),
-                e.values.iter().map(|v| v.number.to_string()),
-            )?;
+            unique(&format!("number in {}", e.name), e.values.iter().map(|v| v.number))?;
         }
         self.check_c()?;
         for error in &self.errors {
@@ -280,40 +270,12 @@ impl Contract {
     }
 }
 
-fn unique(what: &str, items: impl Iterator<Item = String>) -> Result<(), String> {
+fn unique(what: &str, items: impl Iterator<Item: std::fmt::Display>) -> Result<(), String> {
     let mut seen = HashSet::new();
     for item in items {
-        if !seen.insert(item.clone()) {
+        if !seen.insert(item.to_string()) {
             return Err(format!("duplicate {what}: {item}"));
         }
     }
     Ok(())
-}
-
-/// `stream_id` or `STREAM_NOT_FOUND` as `StreamId` or `StreamNotFound`.
-pub fn pascal(name: &str) -> String {
-    name.split('_')
-        .map(|word| {
-            let lower = word.to_lowercase();
-            let mut letters = lower.chars();
-            letters
-                .next()
-                .map(|c| c.to_uppercase().collect::<String>() + letters.as_str())
-                .unwrap_or_default()
-        })
-        .collect()
-}
-
-/// `NonPHI` or `Int64` as `NON_PHI` or `INT64`.
-pub fn screaming(name: &str) -> String {
-    let mut out = String::new();
-    let mut previous_lower = false;
-    for c in name.chars() {
-        if c.is_uppercase() && previous_lower {
-            out.push('_');
-        }
-        previous_lower = c.is_lowercase();
-        out.extend(c.to_uppercase());
-    }
-    out
 }

@@ -4,9 +4,11 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::process::{self, command, exists, quiet, run, target};
+use crate::process::{
+    self, Arguments, cmd, command, exists, path_with, quiet, run, search_path, target, words,
+};
 use crate::python;
-use crate::targets::{self, Target};
+use crate::targets::Target;
 
 const DEBIAN_CARGO: &str = "/usr/bin/cargo";
 /// Its packages.
@@ -20,23 +22,13 @@ const ZIG: [&str; 2] = ["ziglang==0.17.1", "cargo-zigbuild==0.24.0"];
 const GLIBC: &str = "2.17";
 
 /// The platform that is built for and tried on another: Linux on arm64, on x86-64.
-const EMULATED: &str = "aarch64-unknown-linux-gnu";
+pub const EMULATED: &str = "aarch64-unknown-linux-gnu";
 
 /// What runs its programs, and where its C library lies.
 pub const EMULATOR: [&str; 3] = ["qemu-aarch64-static", "-L", "/usr/aarch64-linux-gnu"];
 
 /// Whether this machine is one where that is done.
 pub const TESTS: bool = cfg!(all(target_os = "linux", target_env = "gnu", target_arch = "x86_64"));
-
-/// The platform that is tried there.
-pub fn tested() -> Result<Target, String> {
-    targets::named(EMULATED)
-}
-
-/// Whether there is a compiler for it.
-pub fn can_compile() -> bool {
-    !TESTS || is_ready(EMULATED)
-}
 
 /// Whether the emulator and its C library are there.
 pub fn can_emulate() -> bool {
@@ -49,27 +41,26 @@ pub fn is_ready(triple: &str) -> bool {
 }
 
 pub fn has_target(triple: &str) -> bool {
-    let installed = quiet(&mut command("rustup", ["target", "list", "--installed"]));
+    let installed = quiet(cmd!("rustup target list --installed"));
     installed.is_ok_and(|list| list.lines().any(|line| line == triple))
 }
 
 /// What links for WebAssembly. Rustup's toolchain brings one; Debian's rustc has none of its own, and
 /// its /usr/bin/rust-lld leads into a package that may be missing.
 pub fn wasm_linker() -> Option<PathBuf> {
-    let libraries = quiet(&mut command("rustc", ["--print", "target-libdir"])).ok()?;
+    let libraries = quiet(cmd!("rustc --print target-libdir")).ok()?;
     let own = Path::new(libraries.trim()).parent()?.join("bin/rust-lld");
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let on_path = std::env::split_paths(&path).map(|folder| folder.join("rust-lld"));
+    let on_path = search_path().into_iter().map(|folder| folder.join("rust-lld"));
     std::iter::once(own).chain(on_path).find(|program| program.is_file())
 }
 
 /// Cargo for another target, with a folder of its own: another compiler's artifacts would be thrown
 /// away at every change between the two. Programs are looked for in `tools` first.
-pub fn cargo<const N: usize>(
+pub fn cargo(
     root: &Path,
     triple: &str,
     mut tools: Vec<PathBuf>,
-    arguments: [&str; N],
+    arguments: impl Arguments,
 ) -> Result<Command, String> {
     let mut cargo = if has_target(triple) {
         process::cargo(root, arguments)
@@ -85,9 +76,7 @@ pub fn cargo<const N: usize>(
         debian.env_remove("RUSTUP_TOOLCHAIN").env_remove("RUSTC").env_remove("CARGO");
         debian
     };
-    tools.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
-    let path = std::env::join_paths(tools).map_err(|e| format!("PATH: {e}"))?;
-    cargo.env("PATH", path).env("CARGO_TARGET_DIR", folder(root));
+    cargo.env("PATH", path_with(&tools, &[])?).env("CARGO_TARGET_DIR", folder(root));
     Ok(cargo)
 }
 
@@ -109,12 +98,9 @@ pub fn library(root: &Path, target: &Target, profile: &str) -> Result<PathBuf, S
     }
     println!("building the C library for {triple}, profile {profile}");
     let tools = python::install(root, &ZIG)?;
-    let (subject, glibc) = ("kimberlite-ffi", format!("{triple}.{GLIBC}"));
-    let arguments = ["zigbuild", "--locked", "--profile", profile, "--package", subject, "--lib"];
+    let arguments = words!("zigbuild --locked --profile {profile} --package kimberlite-ffi --lib");
     let mut build = cargo(root, triple, vec![tools], arguments)?;
-    build
-        .args(["--target", &glibc])
-        .env(format!("CARGO_PROFILE_{}_STRIP", profile.to_uppercase()), "symbols");
-    run(&mut build)?;
+    build.env(format!("CARGO_PROFILE_{}_STRIP", profile.to_uppercase()), "symbols");
+    run(build.args(words!("--target {triple}.{GLIBC}")))?;
     Ok(folder(root).join(triple).join(profile).join(&target.library))
 }

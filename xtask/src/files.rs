@@ -2,9 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::process::{command, quiet};
-
-fn named(path: &Path) -> impl Fn(std::io::Error) -> String + '_ {
+/// Puts the path before an error.
+pub fn named(path: &Path) -> impl Fn(std::io::Error) -> String + '_ {
     move |error| format!("{}: {error}", path.display())
 }
 
@@ -37,7 +36,7 @@ pub fn fresh(folder: PathBuf) -> Result<PathBuf, String> {
 
 /// The files in a folder whose names end so.
 pub fn inside(folder: &Path, end: &str) -> Result<Vec<PathBuf>, String> {
-    let entries = std::fs::read_dir(folder).map_err(|e| format!("{}: {e}", folder.display()))?;
+    let entries = std::fs::read_dir(folder).map_err(named(folder))?;
     let mut found: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
     found.retain(|path| path.to_string_lossy().ends_with(end));
     found.sort();
@@ -63,14 +62,4 @@ pub fn below(folder: &Path, end: &str, skipped: &[&str]) -> Vec<PathBuf> {
     found.retain(|path| path.to_string_lossy().ends_with(end));
     found.sort();
     found
-}
-
-/// Copies a library without the names that only debuggers read. This machine's `strip` cannot read
-/// those of other platforms, which are built without such names.
-pub fn copy_stripped(from: &Path, to: &Path) -> Result<(), String> {
-    copy(from, to)?;
-    if cfg!(target_os = "linux") {
-        let _ = quiet(command("strip", ["--strip-unneeded"]).arg(to));
-    }
-    Ok(())
 }

@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, PoisonError};
 
-use serde::Deserialize;
+use clap::Parser;
 
 use crate::files;
-use crate::process::{cargo, command, quiet, run};
+use crate::process::{cargo, cmd, command, quiet, run, target, words};
 use crate::tools::{self, host, nightly};
 use stats::Stats;
 
@@ -27,7 +27,7 @@ const MAX_SEED_BYTES: u64 = 4096;
 const MAX_SEEDS: usize = 250;
 
 /// What the command line asks for.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Parser)]
 pub struct Options {
     /// The targets; all by default.
     pub targets: Vec<String>,
@@ -46,16 +46,6 @@ pub struct Options {
     /// Replaces fuzz/seeds by the inputs that add coverage.
     #[arg(long, conflicts_with = "injected")]
     pub minimise: bool,
-}
-
-#[derive(Deserialize)]
-struct Manifest {
-    bin: Vec<Bin>,
-}
-
-#[derive(Deserialize)]
-struct Bin {
-    name: String,
 }
 
 /// Everything that running a target needs.
@@ -102,28 +92,21 @@ pub fn run_all(root: &Path, options: &Options) -> Result<(), String> {
 
 /// The part `fuzz` of the tests: the seeds on stable Rust, then every target for a minute.
 pub fn test(root: &Path) -> Result<(), String> {
-    let manifest = "fuzz/Cargo.toml";
-    let arguments =
-        ["test", "--quiet", "--manifest-path", manifest, "--no-default-features", "--locked"];
+    let tests =
+        words!("test --quiet --manifest-path fuzz/Cargo.toml --no-default-features --locked");
     // What the crates stand on is there already, from the parts before this one.
-    let target = crate::process::target(root);
-    run(cargo(root, arguments).env("CARGO_TARGET_DIR", target))?;
-    let options = Options {
-        targets: Vec::new(),
-        seconds: 60,
-        jobs: 2,
-        injected: false,
-        replay: None,
-        minimise: false,
-    };
-    run_all(root, &options)
+    run(cargo(root, tests).env("CARGO_TARGET_DIR", target(root)))?;
+    run_all(root, &Options::parse_from(["fuzz"]))
 }
 
 /// The targets that were asked for, as fuzz/Cargo.toml lists them.
 fn targets(root: &Path, wanted: &[String]) -> Result<Vec<String>, String> {
     let text = files::read(&root.join("fuzz/Cargo.toml"))?;
-    let manifest: Manifest = toml::from_str(&text).map_err(|e| e.to_string())?;
-    let known: Vec<String> = manifest.bin.into_iter().map(|bin| bin.name).collect();
+    let manifest: toml::Table = toml::from_str(&text).map_err(|e| e.to_string())?;
+    let programs =
+        manifest.get("bin").and_then(|bin| bin.as_array()).ok_or("fuzz/ has no targets")?;
+    let names = programs.iter().filter_map(|bin| bin.get("name")?.as_str());
+    let known: Vec<String> = names.map(String::from).collect();
     if let Some(unknown) = wanted.iter().find(|name| !known.contains(name)) {
         return Err(format!("unknown target {unknown:?}; known are {}", known.join(", ")));
     }
@@ -139,7 +122,7 @@ impl Fuzzer {
         let own = || folder.join("target");
         let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(own, PathBuf::from);
         // By itself it builds each crate in one unit, so that large ones keep a core idle.
-        let mut build = command(tool, ["fuzz", "build", "--codegen-units", "16"]);
+        let mut build = cmd!("{tool} fuzz build --codegen-units 16");
         if injected {
             build.args(["--features", "injected"]);
         }
@@ -189,14 +172,9 @@ impl Fuzzer {
         let log = artifacts.join("last-run.log");
         let file = std::fs::File::create(&log).map_err(|e| format!("{}: {e}", log.display()))?;
         let mut program = self.program(target);
-        program
-            .args([format!("-max_total_time={seconds}"), "-print_final_stats=1".to_string()])
-            .arg(format!("-artifact_prefix={}/", artifacts.display()))
-            .arg(&corpus)
-            .arg(self.seeds(target))
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(file);
+        program.arg(format!("-max_total_time={seconds}")).arg("-print_final_stats=1");
+        program.args(words!("-artifact_prefix={artifacts}/ {corpus}")).arg(self.seeds(target));
+        program.stdin(Stdio::null()).stdout(Stdio::null()).stderr(file);
         let status = program.status().map_err(|e| format!("{target}: {e}"))?;
         let text = std::fs::read(&log).map_err(|e| format!("{}: {e}", log.display()))?;
         let text = String::from_utf8_lossy(&text);
@@ -229,9 +207,7 @@ impl Fuzzer {
         let (corpus, _) = self.folders(target)?;
         let merged = files::fresh(self.target.join("minimised").join(target))?;
         let seeds = self.seeds(target);
-        let mut program = self.program(target);
-        program.arg("-set_cover_merge=1").args([&merged, &seeds, &corpus]);
-        quiet(&mut program)?;
+        quiet(self.program(target).args(words!("-set_cover_merge=1 {merged} {seeds} {corpus}")))?;
         let small = |path: &PathBuf| {
             path.metadata().is_ok_and(|about| about.len() <= MAX_SEED_BYTES && about.is_file())
         };

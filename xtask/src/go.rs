@@ -1,13 +1,11 @@
 //! The Go SDK: how its programs are run with the native library of this build, and what is tested.
 
-pub mod package;
-
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::process::{self, quiet, run, shown, target};
-use crate::{files, sdk, targets};
+use crate::process::{Arguments, cmd, command, quiet, run, shown, target, words};
+use crate::{files, native, targets};
 
 /// The lowest Go that the module claims, and the newest that it was tried with.
 const VERSIONS: [&str; 2] = ["go1.23.12", "go1.27.5"];
@@ -16,14 +14,14 @@ const STATICCHECK: &str = "honnef.co/go/tools/cmd/staticcheck@v0.8.2";
 
 /// Whether there is a Go that fetches the version that a module asks for.
 pub fn is_ready() -> bool {
-    let version = quiet(&mut process::command("go", ["env", "GOVERSION"])).unwrap_or_default();
+    let version = quiet(cmd!("go env GOVERSION")).unwrap_or_default();
     let minor = version.trim().strip_prefix("go1.").and_then(|rest| rest.split('.').next());
     minor.and_then(|minor| minor.parse::<u32>().ok()).is_some_and(|minor| minor >= 21)
 }
 
 /// Go without cgo and with nothing of ours.
-pub fn plain<const N: usize>(folder: &Path, arguments: [&str; N]) -> Command {
-    let mut command = process::command("go", arguments);
+pub fn plain(folder: &Path, arguments: impl Arguments) -> Command {
+    let mut command = command("go", arguments);
     command.current_dir(folder).env("CGO_ENABLED", "0").env_remove("KIMBERLITE_LIBRARY");
     command
 }
@@ -38,10 +36,9 @@ pub fn build(root: &Path, folder: &str, source: &str, name: &str) -> Result<Path
 /// Style, the checkers, every system's build, and the tests: without cgo, with the race detector, and
 /// with the lowest and the newest Go.
 pub fn test(root: &Path) -> Result<(), String> {
-    let [package, examples, benches, packaging] =
-        ["sdks/go", "examples/go", "benches/go", "packaging/go"].map(|name| root.join(name));
-    let mut gofmt = process::command("gofmt", ["-l"]);
-    let unformatted = quiet(gofmt.args([&package, &examples, &benches, &packaging]))?;
+    let folders = ["sdks/go", "examples/go", "benches/go", "packaging/go"].map(|f| root.join(f));
+    let unformatted = quiet(cmd!("gofmt -l").args(&folders))?;
+    let [package, examples, benches, _] = folders;
     if !unformatted.is_empty() {
         return Err(format!("not formatted; run gofmt -w on:\n{unformatted}"));
     }
@@ -53,8 +50,7 @@ pub fn test(root: &Path) -> Result<(), String> {
     check(plain(root, ["install", STATICCHECK]).env("GOBIN", &tools))?;
     let lint = |folder: &Path, what: &str| {
         check(&mut plain(folder, ["vet", what]))?;
-        let mut checker = process::command(tools.join("staticcheck"), ["-checks", "all", what]);
-        check(checker.current_dir(folder))
+        check(cmd!("{tools}/staticcheck -checks all {what}").current_dir(folder))
     };
     lint(&package, "./...")?;
     lint(&benches, "./...")?;
@@ -69,10 +65,10 @@ pub fn test(root: &Path) -> Result<(), String> {
         println!("--- {system}");
         run(plain(&package, ["build", "."]).env("GOOS", system))?;
     }
-    sdk::build_library(root)?;
+    native::build_library(root)?;
     check(&mut plain(&package, ["test", "-count=1", "./..."]))?;
     // The detector needs cgo; the library is called in the same way. It takes memory of its own.
-    let race = ["test", "-count=1", "-race", "-skip=Leaks|Examples", "./..."];
+    let race = words!("test -count=1 -race -skip=Leaks|Examples ./...");
     check(plain(&package, race).env("CGO_ENABLED", "1"))?;
     VERSIONS.into_iter().try_for_each(|version| other_version(&package, version))
 }

@@ -1,10 +1,11 @@
 //! What is needed beside Rust: whether it is here, and which packages of Debian bring it.
 
+use std::collections::HashSet;
 use std::path::Path;
 use std::process::Stdio;
 
-use crate::process::{command, exists, quiet, run, shown};
-use crate::{csharp, go, sdk, typescript, wasm};
+use crate::process::{cmd, command, exists, quiet, run};
+use crate::{csharp, go, native, typescript, wasm};
 
 /// Something that must be installed.
 pub struct Need {
@@ -18,82 +19,51 @@ pub const fn need(what: &'static str, package: &'static str, present: fn() -> bo
     Need { what, package, present }
 }
 
-impl Need {
-    /// How a message names it.
-    pub fn label(&self) -> String {
-        format!("{} (Debian: {})", self.what, self.package)
-    }
-}
-
 /// What a language's programs are built and run with.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Toolchain {
-    C,
-    Cpp,
-    Python,
-    Go,
-    Node,
-    Java,
-    Dotnet,
-    Wasm,
+pub type Toolchain = &'static [Need];
+
+/// The labels of what is not here.
+pub fn missing<'a>(needs: impl IntoIterator<Item = &'a Need>) -> Vec<String> {
+    let missing = needs.into_iter().filter(|need| !(need.present)());
+    missing.map(|need| format!("{} (Debian: {})", need.what, need.package)).collect()
 }
 
-impl Toolchain {
-    /// What it consists of.
-    pub const fn needs(self) -> &'static [Need] {
-        match self {
-            Toolchain::C => C,
-            Toolchain::Cpp => CPP,
-            Toolchain::Python => PYTHON,
-            Toolchain::Go => GO,
-            Toolchain::Node => NODE,
-            Toolchain::Java => JAVA,
-            Toolchain::Dotnet => DOTNET,
-            Toolchain::Wasm => WASM,
-        }
-    }
-
-    /// What of it is not here.
-    pub fn missing(self) -> Vec<&'static Need> {
-        self.needs().iter().filter(|need| !(need.present)()).collect()
-    }
-}
-
-const C: &[Need] = &[
-    need("a C compiler", "gcc", || exists(&sdk::cc())),
+pub const C: Toolchain = &[
+    need("a C compiler", "gcc", || exists(&native::cc())),
     need("the C library's headers", "libc6-dev", || has_header("stdio.h")),
 ];
 
-const CPP: &[Need] = &[need("a C++ compiler", "g++", || exists("g++") && exists("c++"))];
+pub const CPP: Toolchain = &[need("a C++ compiler", "g++", || exists("g++") && exists("c++"))];
 
-const PYTHON: &[Need] = &[
+pub const PYTHON: Toolchain = &[
     need("Python 3.9 or newer", "python3", || exists("python3") || exists("python")),
     need("Python's venv module", "python3-venv", || {
         let python = if exists("python3") { "python3" } else { "python" };
-        quiet(&mut command(python, ["-c", "import ensurepip, venv"])).is_ok()
+        quiet(command(python, ["-c", "import ensurepip, venv"])).is_ok()
     }),
 ];
 
-const GO: &[Need] = &[need(
+pub const GO: Toolchain = &[need(
     "Go 1.21 or newer, which fetches the version that it needs (or: https://go.dev/dl)",
     "golang-go",
     go::is_ready,
 )];
 
-const NODE: &[Need] = &[need("Node 18 or newer, with npm", "nodejs npm", typescript::is_ready)];
+pub const NODE: Toolchain =
+    &[need("Node 18 or newer, with npm", "nodejs npm", typescript::is_ready)];
 
-const JAVA: &[Need] = &[
+pub const JAVA: Toolchain = &[
     need("a JDK of Java 17 or newer", "default-jdk-headless", || exists("javac")),
     need("Maven", "maven", || exists("mvn")),
 ];
 
-const DOTNET: &[Need] = &[need(
+pub const DOTNET: Toolchain = &[need(
     "the SDK of .NET Core 3.1, or npm and pip, which fetch it",
     "npm python3-pip",
     csharp::is_ready,
 )];
 
-const WASM: &[Need] = &[need(
+pub const WASM: Toolchain = &[need(
     "Rust for WebAssembly (or: rustup target add wasm32-unknown-unknown)",
     "rustc-web cargo-web rust-web-src rust-web-llvm",
     wasm::is_ready,
@@ -103,49 +73,38 @@ const WASM: &[Need] = &[need(
 pub fn has_header(name: &str) -> bool {
     // The preprocessor also takes C++ headers, if the language is given.
     let language = if name.ends_with(".hpp") || name.starts_with("gmock") { "c++" } else { "c" };
-    let mut compiler = command(sdk::cc(), ["-E", "-x", language, "-include", name, "-"]);
+    let mut compiler = command(native::cc(), ["-E", "-x", language, "-include", name, "-"]);
     compiler.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     compiler.status().is_ok_and(|status| status.success())
 }
 
 /// Whether this process may change the machine.
-pub fn is_root() -> bool {
-    quiet(&mut command("id", ["-u"])).is_ok_and(|id| id.trim() == "0")
+fn is_root() -> bool {
+    quiet(cmd!("id -u")).is_ok_and(|id| id.trim() == "0")
 }
 
 /// Installs what is missing of these, where apt-get is there and may; else the error lists it.
 pub fn install(root: &Path, needs: impl IntoIterator<Item = &'static Need>) -> Result<(), String> {
-    let missing: Vec<&Need> = needs.into_iter().filter(|need| !(need.present)()).collect();
+    let mut seen = HashSet::new();
+    let distinct = needs.into_iter().filter(|need| seen.insert(need.what));
+    let missing: Vec<&Need> = distinct.filter(|need| !(need.present)()).collect();
     if missing.is_empty() {
         return Ok(());
     }
     let mut packages: Vec<&str> = missing.iter().flat_map(|need| need.package.split(' ')).collect();
     packages.sort_unstable();
     packages.dedup();
+    let names = packages.join(" ");
     if exists("apt-get") && is_root() {
-        println!("installing {}", packages.join(" "));
-        apt(root, &["update", "--quiet=2"])?;
-        let mut arguments = vec!["install", "--yes", "--quiet=2", "--no-install-recommends"];
-        arguments.extend(&packages);
-        apt(root, &arguments)?;
+        println!("installing {names}");
+        let install = cmd!("apt-get install --yes --quiet=2 --no-install-recommends {packages...}");
+        for mut apt in [cmd!("apt-get update --quiet=2"), install] {
+            run(apt.current_dir(root).env("DEBIAN_FRONTEND", "noninteractive"))?;
+        }
     }
-    let missing: Vec<String> = missing
-        .iter()
-        .filter(|need| !(need.present)())
-        .map(|need| format!("  {}", need.label()))
-        .collect();
+    let missing = self::missing(missing).join("\n  ");
     if missing.is_empty() {
         return Ok(());
     }
-    Err(format!(
-        "missing:\n{}\nOn Debian and Ubuntu: sudo apt-get install {}",
-        missing.join("\n"),
-        packages.join(" ")
-    ))
-}
-
-fn apt(root: &Path, arguments: &[&str]) -> Result<(), String> {
-    let mut apt = command("apt-get", arguments);
-    apt.current_dir(root).env("DEBIAN_FRONTEND", "noninteractive");
-    run(&mut apt).map_err(|e| format!("{}: {e}", shown(&apt)))
+    Err(format!("missing:\n  {missing}\nOn Debian and Ubuntu: sudo apt-get install {names}"))
 }

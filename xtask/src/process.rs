@@ -1,5 +1,6 @@
 //! Runs other programs, so that a failure names the command that failed.
 
+use std::borrow::BorrowMut;
 use std::ffi::{OsStr, OsString};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -7,19 +8,40 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-/// A command whose text form can be shown.
-pub fn command<I, S>(program: impl AsRef<OsStr>, arguments: I) -> Command
-where
-    I: IntoIterator<Item = S>,
-    S: AsRef<OsStr>,
-{
+/// The words of a line, as xshell splits it: `{name}` is a variable, which stays one word whatever it
+/// holds, and `{names...}` a list of words. No shell runs.
+macro_rules! words {
+    ($line:literal) => {{
+        let shell = xshell::Shell::new().expect("the current folder exists");
+        $crate::process::words_of(&xshell::cmd!(shell, $line).into())
+    }};
+}
+
+/// The [`command`] that a line of [`words!`] spells.
+macro_rules! cmd {
+    ($line:literal) => {{
+        let words = $crate::process::words!($line);
+        $crate::process::command(&words[0], &words[1..])
+    }};
+}
+
+pub(crate) use {cmd, words};
+
+/// The program and its arguments.
+pub fn words_of(command: &Command) -> Vec<OsString> {
+    std::iter::once(command.get_program()).chain(command.get_args()).map(OsString::from).collect()
+}
+
+/// A command that does not find the libraries of this program's own build.
+pub fn command(program: impl AsRef<OsStr>, arguments: impl Arguments) -> Command {
     let mut command = Command::new(program);
-    command.args(arguments);
-    if let Some(path) = library_path() {
-        command.env("LD_LIBRARY_PATH", path);
-    }
+    command.args(arguments).envs(library_path().map(|path| ("LD_LIBRARY_PATH", path)));
     command
 }
+
+/// A list of texts or paths.
+pub trait Arguments: IntoIterator<Item: AsRef<OsStr>> {}
+impl<T: IntoIterator<Item: AsRef<OsStr>>> Arguments for T {}
 
 /// Where programs find libraries, without the folders of this program's own build: Cargo adds them,
 /// and a program would load that build's library instead of the one that it was linked against.
@@ -30,11 +52,7 @@ fn library_path() -> Option<OsString> {
 }
 
 /// Cargo, as the one that runs this program, in the repository.
-pub fn cargo<I, S>(root: &Path, arguments: I) -> Command
-where
-    I: IntoIterator<Item = S>,
-    S: AsRef<OsStr>,
-{
+pub fn cargo(root: &Path, arguments: impl Arguments) -> Command {
     let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = command(program, arguments);
     command.current_dir(root);
@@ -79,6 +97,11 @@ pub fn name_of(value: &impl clap::ValueEnum) -> String {
     value.to_possible_value().map(|value| value.get_name().to_string()).unwrap_or_default()
 }
 
+/// The values that the command line names, or all where it names none.
+pub fn or_all<T: clap::ValueEnum>(named: &[T]) -> &[T] {
+    if named.is_empty() { T::value_variants() } else { named }
+}
+
 /// How a user would type it.
 pub fn shown(command: &Command) -> String {
     let program = Path::new(command.get_program());
@@ -91,7 +114,8 @@ pub fn shown(command: &Command) -> String {
 }
 
 /// Runs it with its output visible.
-pub fn run(command: &mut Command) -> Result<(), String> {
+pub fn run(mut command: impl BorrowMut<Command>) -> Result<(), String> {
+    let command = command.borrow_mut();
     let status = command.status().map_err(|e| format!("{}: {e}", shown(command)))?;
     if status.success() { Ok(()) } else { Err(format!("{} ended with {status}", shown(command))) }
 }
@@ -113,11 +137,10 @@ pub fn lines(
     let output = child.stdout.take().ok_or_else(|| format!("{name}: no standard output"))?;
     let (sender, receiver) = mpsc::channel();
     let reader = std::thread::spawn(move || {
-        for line in BufReader::new(output).lines().map_while(Result::ok) {
-            if sender.send(line).is_err() {
-                break;
-            }
-        }
+        let _ = BufReader::new(output)
+            .lines()
+            .map_while(Result::ok)
+            .try_for_each(|line| sender.send(line));
     });
     loop {
         match receiver.recv_timeout(limit.saturating_sub(start.elapsed())) {
@@ -127,10 +150,8 @@ pub fn lines(
                 // It may end by itself at this moment; then there is nothing to stop.
                 let _ = child.kill();
                 let _ = child.wait();
-                return Err(format!(
-                    "{name} took longer than {} s and was stopped",
-                    limit.as_secs()
-                ));
+                let seconds = limit.as_secs();
+                return Err(format!("{name} took longer than {seconds} s and was stopped"));
             }
         }
     }
@@ -150,7 +171,8 @@ pub fn output(command: &mut Command) -> Result<(bool, String), String> {
 }
 
 /// Runs it silently; its output appears in the error.
-pub fn quiet(command: &mut Command) -> Result<String, String> {
+pub fn quiet(mut command: impl BorrowMut<Command>) -> Result<String, String> {
+    let command = command.borrow_mut();
     let output =
         command.stdin(Stdio::null()).output().map_err(|e| format!("{}: {e}", shown(command)))?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -163,10 +185,19 @@ pub fn quiet(command: &mut Command) -> Result<String, String> {
 
 /// Whether a program of this name stands in the path.
 pub fn exists(program: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|folder| {
-        folder.join(program).is_file() || folder.join(format!("{program}.exe")).is_file()
-    })
+    let names = [program.to_string(), format!("{program}.exe")];
+    search_path().iter().any(|folder| names.iter().any(|name| folder.join(name).is_file()))
+}
+
+/// The folders of PATH.
+pub fn search_path() -> Vec<PathBuf> {
+    std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).collect()
+}
+
+/// PATH with more folders before and behind its own.
+pub fn path_with(before: &[PathBuf], behind: &[PathBuf]) -> Result<OsString, String> {
+    std::env::join_paths([before, &search_path(), behind].concat())
+        .map_err(|e| format!("PATH: {e}"))
 }
 
 /// The folder of everything that is built and installed here.

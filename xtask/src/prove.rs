@@ -3,13 +3,13 @@
 
 mod threads;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use clap::Subcommand;
 
-use crate::process::{command, output, run, target};
-use crate::{files, python, sdk};
+use crate::process::{cmd, output, run, target, words};
+use crate::{files, native, python};
 
 /// What to prove.
 #[derive(Subcommand)]
@@ -74,20 +74,18 @@ pub enum Proof {
 pub fn run_proof(root: &Path, proof: &Proof) -> Result<(), String> {
     match proof {
         Proof::Kill { rounds, seed } => {
-            storm(root, &["--faults", "kill", "--rounds", &rounds.to_string()], *seed)
+            run(harness(root, "storm", &format!("--seed {seed} --faults kill --rounds {rounds}"))?)
         }
         Proof::Storm { minutes, rounds, seed } => {
-            let minutes = minutes.to_string();
-            let rounds = rounds.map(|rounds| rounds.to_string());
             let faults = "kill,restart,cut,cut-inside,swallow,sleep,pause";
-            let mut arguments =
-                vec!["--faults", faults, "--minutes", &minutes, "--load-ms", "1000"];
-            if let Some(rounds) = &rounds {
-                arguments.extend(["--rounds", rounds]);
-            }
-            storm(root, &arguments, *seed)
+            let flags =
+                format!("--seed {seed} --faults {faults} --minutes {minutes} --load-ms 1000");
+            let rounds = rounds.map(|rounds| format!(" --rounds {rounds}")).unwrap_or_default();
+            run(harness(root, "storm", &(flags + &rounds))?)
         }
-        Proof::Leaks { calls, connects, more_kib } => leaks(root, *calls, *connects, *more_kib),
+        Proof::Leaks { calls, connects, more_kib } => {
+            leaks(root, &format!("--calls {calls} --connects {connects} --more-kib {more_kib}"))
+        }
         Proof::Schedules { rounds, seed } => threads::schedules(root, *rounds, *seed),
         Proof::Threads => threads::sanitize(root),
         Proof::History { calls, seed } => history(root, *calls, *seed),
@@ -105,71 +103,49 @@ pub fn test(root: &Path) -> Result<(), String> {
     run_proof(root, &Proof::Leaks { calls: 2_000, connects: 60, more_kib: 8_192 })
 }
 
-fn storm(root: &Path, arguments: &[&str], seed: u64) -> Result<(), String> {
-    let program = build(root)?;
-    let server = sdk::build_server(root)?;
-    let folder = files::fresh(target(root).join("prove").join("storm"))?;
-    let mut storm = command(program, ["storm", "--server"]);
-    storm.arg(server).arg("--folder").arg(&folder).args(["--seed", &seed.to_string()]);
-    run(storm.args(arguments))
+/// kimberlite-reliability with one of its tasks, a server and an empty folder.
+fn harness(root: &Path, task: &str, flags: &str) -> Result<Command, String> {
+    let program = native::build_program(root, "kimberlite-reliability")?;
+    let server = native::build_server(root)?;
+    let folder = files::fresh(target(root).join("prove").join(task))?;
+    let flags = flags.split(' ');
+    Ok(cmd!("{program} {task} --server {server} --folder {folder} {flags...}"))
 }
 
-/// The programs of the leak test: each language is a row, its name and its command.
-fn callers(root: &Path, rust: &Path) -> Result<Vec<(&'static str, String)>, String> {
-    let source = root.join("reliability/clients/leaks.c");
-    let c = sdk::compile_c(root, &[source], "leaks", &[])?;
-    let python = python::command(root)?.get_program().to_string_lossy().into_owned();
-    let script = root.join("reliability/clients/leaks.py");
-    Ok(vec![
-        ("rust", format!("{} caller", rust.display())),
-        ("c", c.display().to_string()),
-        ("python", format!("{python} {}", script.display())),
-        ("python-asyncio", format!("{python} {} --asyncio", script.display())),
-    ])
-}
-
-fn leaks(root: &Path, calls: u64, connects: u64, more_kib: u64) -> Result<(), String> {
+/// The commands of a task's clients in C and Python, whose environment the harness gets.
+fn clients(root: &Path, task: &str, harness: &mut Command) -> Result<[String; 2], String> {
     python::install_tools(root)?;
-    let program = build(root)?;
-    let server = sdk::build_server(root)?;
-    let folder = files::fresh(target(root).join("prove").join("leaks"))?;
-    let mut leaks = Command::new(&program);
-    leaks.envs(python::command(root)?.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    leaks.arg("leaks").arg("--server").arg(server).arg("--folder").arg(&folder);
-    leaks.args(["--calls", &calls.to_string(), "--connects", &connects.to_string()]);
-    leaks.args(["--more-kib", &more_kib.to_string()]);
-    for (name, command) in callers(root, &program)? {
-        leaks.args(["--client", &format!("{name}={command}")]);
-    }
-    run(&mut leaks)
+    let source = root.join("reliability/clients").join(task);
+    let c = native::compile_c(root, &[source.with_extension("c")], task, &[])?;
+    let python = python::command(root)?;
+    harness.envs(python.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    // These clients inherit the whole search path for libraries, which `cmd!` narrows.
+    harness.envs(std::env::var_os("LD_LIBRARY_PATH").map(|path| ("LD_LIBRARY_PATH", path)));
+    let python = format!("{} {}.py", python.get_program().display(), source.display());
+    Ok([c.display().to_string(), python])
+}
+
+fn leaks(root: &Path, flags: &str) -> Result<(), String> {
+    let mut leaks = harness(root, "leaks", flags)?;
+    let [c, python] = clients(root, "leaks", &mut leaks)?;
+    let callers = [
+        format!("rust={} caller", leaks.get_program().display()),
+        format!("c={c}"),
+        format!("python={python}"),
+        format!("python-asyncio={python} --asyncio"),
+    ];
+    run(leaks.args(callers.iter().flat_map(|caller| ["--client", caller])))
 }
 
 fn history(root: &Path, calls: u64, seed: u64) -> Result<(), String> {
-    python::install_tools(root)?;
-    let program = build(root)?;
-    let server = sdk::build_server(root)?;
-    let source = root.join("reliability/clients/history.c");
-    let c = sdk::compile_c(root, &[source], "history", &[])?;
-    let python = python::command(root)?;
-    let script = root.join("reliability/clients/history.py");
-    let python_client = format!("{} {}", python.get_program().to_string_lossy(), script.display());
-    let rust_client = format!("{} client", program.display());
-    let folder = files::fresh(target(root).join("prove").join("history"))?;
-
-    let mut history = Command::new(&program);
-    for (name, value) in python.get_envs() {
-        history.env(name, value.unwrap_or_default());
+    let mut history = harness(root, "history", &format!("--calls {calls} --seed {seed}"))?;
+    let [c, python] = clients(root, "history", &mut history)?;
+    for client in [format!("{} client", history.get_program().display()), c, python] {
+        history.args(words!("--client {client} --client {client}"));
     }
-    history.arg("history").arg("--server").arg(server).arg("--folder").arg(&folder);
-    history.args(["--calls", &calls.to_string(), "--seed", &seed.to_string()]);
-    for client in [rust_client, c.display().to_string(), python_client] {
-        history.args(["--client", &client, "--client", &client]);
-    }
-    run(&mut history)?;
-    let files = (0..6).map(|number| folder.join(format!("client-{number}.jsonl")));
-    let mut check = go(root);
-    check.args(["run", "."]).args(files);
-    let (well, text) = output(&mut check)?;
+    run(history)?;
+    let files = (0..6).map(|n| target(root).join(format!("prove/history/client-{n}.jsonl")));
+    let (well, text) = output(go(root).args(["run", "."]).args(files))?;
     print!("{text}");
     if well { Ok(()) } else { Err(format!("seed {seed}: the history is not linearizable")) }
 }
@@ -179,8 +155,4 @@ fn go(root: &Path) -> Command {
     let mut go = Command::new("go");
     go.current_dir(root.join("reliability/history"));
     go
-}
-
-fn build(root: &Path) -> Result<PathBuf, String> {
-    sdk::build_program(root, "kimberlite-reliability")
 }

@@ -7,9 +7,9 @@ use std::time::Instant;
 
 use clap::ValueEnum;
 
-use crate::needs::{Need, Toolchain};
-use crate::process::{again, cargo, name_of, run, shown, target};
-use crate::sdk::{PROFILE, build, build_server, compile_c, library_name};
+use crate::native::{PROFILE, build, build_server, compile_c, library_name};
+use crate::needs;
+use crate::process::{again, cargo, name_of, or_all, run, shown, target, words};
 use crate::server::{Certificate, Server, Setup, Token};
 use crate::{cpp, csharp, files, go, java, python, typescript};
 
@@ -31,17 +31,16 @@ pub enum Language {
 
 impl Language {
     /// What is not here of the tools that build and run it.
-    fn missing(self) -> Vec<&'static Need> {
-        let own = match self {
-            Language::Rust | Language::C => Toolchain::C,
-            Language::Python => Toolchain::Python,
-            Language::Go => Toolchain::Go,
-            Language::Typescript => Toolchain::Node,
-            Language::Java => Toolchain::Java,
-            Language::Cpp => Toolchain::Cpp,
-            Language::Csharp => Toolchain::Dotnet,
-        };
-        own.missing()
+    fn missing(self) -> Vec<String> {
+        needs::missing(match self {
+            Language::Rust | Language::C => needs::C,
+            Language::Python => needs::PYTHON,
+            Language::Go => needs::GO,
+            Language::Typescript => needs::NODE,
+            Language::Java => needs::JAVA,
+            Language::Cpp => needs::CPP,
+            Language::Csharp => needs::DOTNET,
+        })
     }
 
     /// Compiles its program; the command's arguments will be ADDRESS [TOKEN CA_FILE].
@@ -69,12 +68,11 @@ impl Language {
                 typescript::build_examples(root)?;
                 typescript::example(root, "quickstart")
             }
-            Language::Java => {
-                java::prepare(root)?;
-                java::example(root, "Quickstart")
+            Language::Java => java::example(root, "Quickstart")?,
+            Language::Cpp => {
+                Command::new(cpp::build(root, "examples/cpp/quickstart.cpp", "cpp-quickstart")?)
             }
-            Language::Cpp => Command::new(cpp::build_example(root, "quickstart")?),
-            Language::Csharp => csharp::example(root, &csharp::examples(root)?, "Quickstart")?,
+            Language::Csharp => csharp::example(root, "Quickstart")?,
         })
     }
 }
@@ -82,9 +80,8 @@ impl Language {
 /// Shows a first database working, in Rust, then the languages that are named and those that are found
 /// here where none is; ends with those that were left out, and what they need.
 pub fn run_programs(root: &Path, named: &[Language]) -> Result<(), String> {
-    let wanted = if named.is_empty() { Language::value_variants() } else { named };
     let (present, left_out): (Vec<Language>, Vec<Language>) =
-        wanted.iter().partition(|language| language.missing().is_empty());
+        or_all(named).iter().partition(|language| language.missing().is_empty());
     let start = Instant::now();
     let folder = files::fresh(target(root).join("quickstart"))?;
     if present.contains(&Language::Rust) {
@@ -97,8 +94,7 @@ pub fn run_programs(root: &Path, named: &[Language]) -> Result<(), String> {
         start.elapsed().as_secs_f64()
     );
     for language in &left_out {
-        let needs: Vec<String> = language.missing().iter().map(|need| need.label()).collect();
-        println!("left out: {}, which needs {}", name_of(language), needs.join(", "));
+        println!("left out: {}, which needs {}", name_of(language), language.missing().join(", "));
     }
     println!("next: README.md, docs/guides, and the programs themselves in examples/");
     if named.is_empty() || left_out.is_empty() {
@@ -117,7 +113,7 @@ fn run_first(root: &Path, folder: &Path) -> Result<(), String> {
 }
 
 fn build_rust(root: &Path) -> Result<PathBuf, String> {
-    run(&mut cargo(root, ["build", "--package", "kimberlite", "--example", "quickstart"]))?;
+    run(cargo(root, words!("build --package kimberlite --example quickstart")))?;
     Ok(target(root).join("debug/examples/quickstart"))
 }
 
@@ -126,7 +122,8 @@ fn run_languages(root: &Path, folder: &Path, languages: &[Language]) -> Result<u
     step("building the C library and kimberlite-server (the first time takes some minutes)");
     // Not quiet, so that there is something to see meanwhile.
     run(build(root, PROFILE).args(["--lib", "--bin", "kimberlite-server"]))?;
-    let (certificate, ca_file) = certificate(folder)?;
+    let certificate = Certificate::create(folder)?;
+    let ca_file = certificate.certificate_file.clone();
     step("starting kimberlite-server over TLS with a certificate made just now");
     let server = start_server(root, folder, certificate)?;
     let address = server.address.replace("127.0.0.1", "localhost");
@@ -150,18 +147,6 @@ fn step(what: &str) {
 fn show(command: &mut Command) -> Result<(), String> {
     println!("$ {}", shown(command).replace(TOKEN, "TOKEN"));
     run(command).map_err(|e| e.replace(TOKEN, "TOKEN"))
-}
-
-/// A certificate for localhost, which is its own authority: server files and the clients' CA file.
-pub fn certificate(folder: &Path) -> Result<(Certificate, PathBuf), String> {
-    let names = vec!["localhost".to_string(), "127.0.0.1".to_string()];
-    let made =
-        rcgen::generate_simple_self_signed(names).map_err(|e| format!("certificate: {e}"))?;
-    let certificate_file = folder.join("server.pem");
-    let key_file = folder.join("server.key");
-    files::write(&certificate_file, &made.cert.pem())?;
-    files::write(&key_file, &made.signing_key.serialize_pem())?;
-    Ok((Certificate { certificate_file: certificate_file.clone(), key_file }, certificate_file))
 }
 
 fn start_server(root: &Path, folder: &Path, certificate: Certificate) -> Result<Server, String> {

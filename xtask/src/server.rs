@@ -1,6 +1,5 @@
 //! A kimberlite-server of our own for tests and the quickstart: its own process, on a free port.
 
-use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -26,6 +25,20 @@ pub struct Token {
 pub struct Certificate {
     pub certificate_file: PathBuf,
     pub key_file: PathBuf,
+}
+
+impl Certificate {
+    /// A certificate for localhost, which is its own authority and so the clients' CA file too.
+    pub fn create(folder: &Path) -> Result<Certificate, String> {
+        let names = vec!["localhost".to_string(), "127.0.0.1".to_string()];
+        let made =
+            rcgen::generate_simple_self_signed(names).map_err(|e| format!("certificate: {e}"))?;
+        let certificate_file = folder.join("server.pem");
+        let key_file = folder.join("server.key");
+        files::write(&certificate_file, &made.cert.pem())?;
+        files::write(&key_file, &made.signing_key.serialize_pem())?;
+        Ok(Certificate { certificate_file, key_file })
+    }
 }
 
 /// What a server is started with.
@@ -81,7 +94,6 @@ pub struct Server {
     child: Child,
     /// host:port.
     pub address: String,
-    log: PathBuf,
 }
 
 impl Server {
@@ -102,12 +114,12 @@ impl Server {
             .stderr(errors)
             .spawn()
             .map_err(|e| format!("{}: {e}", process::shown(&command)))?;
-        let mut server = Server { child, address: String::new(), log };
-        server.address = server.wait(&port_file)?;
+        let mut server = Server { child, address: String::new() };
+        server.address = server.wait(&port_file, &log)?;
         Ok(server)
     }
 
-    fn wait(&mut self, port_file: &Path) -> Result<String, String> {
+    fn wait(&mut self, port_file: &Path, log: &Path) -> Result<String, String> {
         let start = Instant::now();
         loop {
             let text = std::fs::read_to_string(port_file).unwrap_or_default();
@@ -120,15 +132,10 @@ impl Server {
             }
             let ended = self.child.try_wait().map_err(|e| e.to_string())?;
             if ended.is_some() || start.elapsed() > START_TIMEOUT {
-                return Err(format!("kimberlite-server does not start:\n{}", self.log()));
+                return Err(format!("kimberlite-server does not start:\n{}", files::read(log)?));
             }
             std::thread::sleep(Duration::from_millis(10));
         }
-    }
-
-    /// What it logged so far.
-    pub fn log(&self) -> String {
-        std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 }
 
@@ -138,9 +145,4 @@ impl Drop for Server {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
-}
-
-/// The tokens that scenarios and quickstart use, by name.
-pub fn texts(tokens: &[Token]) -> HashMap<String, String> {
-    tokens.iter().map(|token| (token.name.to_string(), token.text.clone())).collect()
 }

@@ -1,12 +1,12 @@
 //! The platforms of packaging/targets.toml: the one closed list that builds, packages, loaders and the
 //! documentation read.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 const TEXT: &str = include_str!("../../packaging/targets.toml");
 
 /// A platform.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Target {
     /// Rust's name.
@@ -26,8 +26,13 @@ pub struct Target {
     pub state: State,
 }
 
+/// The npm package with the addon of the platform that Node calls so.
+pub fn addon_package(node: &str) -> String {
+    format!("@kimberlite/client-{node}")
+}
+
 /// What was done with the library of a platform.
-#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
     Ran,

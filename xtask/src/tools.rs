@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::process::{cargo, command, exists, quiet, run, target};
+use crate::process::{cargo, cmd, command, exists, quiet, run, target, words};
 
 /// The program of exactly this version, installed where it is not there; `settings` are the
 /// environment that it is built with.
@@ -16,12 +16,12 @@ pub fn installed(
     let folder = target(root).join("tools");
     let program = folder.join("bin").join(format!("{name}{}", std::env::consts::EXE_SUFFIX));
     let word = name.trim_start_matches("cargo-");
-    let found = quiet(&mut command(&program, [word, "--version"])).unwrap_or_default();
+    let found = quiet(cmd!("{program} {word} --version")).unwrap_or_default();
     if found.split_whitespace().nth(1) == Some(version) {
         return Ok(program);
     }
     println!("installing {name} {version} below {}", folder.display());
-    let mut install = cargo(root, ["install", name, "--locked", "--force", "--quiet"]);
+    let mut install = cargo(root, words!("install {name} --locked --force --quiet"));
     install.args(["--version", version, "--root"]).arg(&folder);
     run(install.envs(settings.iter().copied()))?;
     Ok(program)
@@ -45,10 +45,10 @@ pub fn host() -> Result<String, String> {
     if !exists("rustup") {
         return Err(missing("rustup is not in the path".to_string()));
     }
-    let ask = || quiet(&mut command("rustup", ["run", &name, "rustc", "-vV"]));
+    let ask = || quiet(cmd!("rustup run {name} rustc -vV"));
     let about = ask().or_else(|_| {
-        let install = ["toolchain", "install", &name, "--profile", "minimal"];
-        run(&mut command("rustup", install)).and_then(|()| ask()).map_err(missing)
+        let install = words!("toolchain install {name} --profile minimal");
+        run(command("rustup", install)).and_then(|()| ask()).map_err(missing)
     })?;
     let host = about.lines().find_map(|line| line.strip_prefix("host: "));
     host.map(str::to_string).ok_or_else(|| "rustc -vV does not name its host".to_string())

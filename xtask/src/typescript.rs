@@ -4,17 +4,17 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::files;
-use crate::process::{command, exists, quiet, run, target};
-use crate::sdk::{self, PROFILE};
+use crate::native::{self, PROFILE};
+use crate::process::{Arguments, cmd, command, exists, quiet, run, target};
 
 fn package(root: &Path) -> PathBuf {
     root.join("sdks/typescript")
 }
 
 /// npm in a folder, without the questions that it would ask.
-pub fn npm(folder: &Path, arguments: &[&str]) -> Command {
+pub fn npm(folder: &Path, arguments: impl Arguments) -> Command {
     let program = if cfg!(windows) { "npm.cmd" } else { "npm" };
-    let mut npm = command(program, ["--no-audit", "--no-fund", "--loglevel=error"]);
+    let mut npm = cmd!("{program} --no-audit --no-fund --loglevel=error");
     npm.current_dir(folder).args(arguments);
     npm
 }
@@ -22,7 +22,7 @@ pub fn npm(folder: &Path, arguments: &[&str]) -> Command {
 /// A script of a folder's package.json.
 pub fn script(folder: &Path, name: &str) -> Command {
     println!("--- {}: npm run {name}", folder.display());
-    npm(folder, &["run", name])
+    npm(folder, ["run", name])
 }
 
 /// Installs what the SDK is built and checked with.
@@ -38,13 +38,13 @@ pub fn install(package: &Path) -> Result<(), String> {
         return Ok(());
     }
     println!("installing the packages of {}", package.join("package-lock.json").display());
-    quiet(&mut npm(package, &["ci"])).map(|_| ())
+    quiet(npm(package, ["ci"])).map(|_| ())
 }
 
 /// Builds the addon; returns it under the name by which Node knows addons.
 pub fn build_addon(root: &Path, profile: &str) -> Result<PathBuf, String> {
-    run(sdk::build(root, profile).args(["--package", "kimberlite-node", "--lib"]))?;
-    let library = sdk::library_name().replace("_ffi", "_node");
+    run(native::build(root, profile).args(["--package", "kimberlite-node", "--lib"]))?;
+    let library = native::library_name().replace("_ffi", "_node");
     let built = target(root).join(if profile == "dev" { "debug" } else { profile }).join(library);
     let addon = target(root).join("typescript").join(profile).join("kimberlite.node");
     let new = addon.with_extension("new");
@@ -57,28 +57,28 @@ pub fn build_addon(root: &Path, profile: &str) -> Result<PathBuf, String> {
 /// Compiles the package, and its tests with the scenario runner.
 pub fn compile(root: &Path) -> Result<(), String> {
     install_tools(root)?;
-    run(&mut script(&package(root), "build"))
+    run(script(&package(root), "build"))
 }
 
-/// Node with the addon that was built here; its first argument is a program below sdks/typescript.
-pub fn scenario_runner(root: &Path, file: &Path) -> Result<Command, String> {
+/// Builds the scenario runner and the addon that it loads.
+pub fn scenario_runner(root: &Path) -> Result<Command, String> {
     let addon = build_addon(root, PROFILE)?;
     compile(root)?;
     let mut node = command("node", [package(root).join("build/scenarios/run.mjs")]);
-    node.arg(file).env("KIMBERLITE_NODE_ADDON", addon);
+    node.env("KIMBERLITE_NODE_ADDON", addon);
     Ok(node)
 }
 
 /// Compiles the examples, for which the package has to be compiled; returns the programs' folder.
 pub fn build_examples(root: &Path) -> Result<PathBuf, String> {
-    run(&mut script(&package(root), "examples"))?;
+    run(script(&package(root), "examples"))?;
     Ok(root.join("examples/typescript/dist"))
 }
 
 /// An example, to be run with further arguments.
 pub fn example(root: &Path, name: &str) -> Command {
     let program = root.join("examples/typescript/dist").join(name).with_extension("js");
-    let mut node = command("node", [program]);
+    let mut node = cmd!("node {program}");
     let addon = target(root).join("typescript").join(PROFILE).join("kimberlite.node");
     node.env("KIMBERLITE_NODE_ADDON", addon);
     node
@@ -90,7 +90,7 @@ pub fn test(root: &Path) -> Result<(), String> {
     install_tools(root)?;
     // The first one also compiles the package, which the others look at.
     for name in ["test", "test:runtimes", "types", "format", "examples", "lint", "docs"] {
-        run(&mut script(&package(root), name))?;
+        run(script(&package(root), name))?;
     }
     run_examples(root)
 }
@@ -109,7 +109,7 @@ fn run_examples(root: &Path) -> Result<(), String> {
 /// Whether the installed Node is one that the package claims.
 pub fn is_ready() -> bool {
     exists("npm")
-        && quiet(&mut command("node", ["--version"])).is_ok_and(|version| {
+        && quiet(cmd!("node --version")).is_ok_and(|version| {
             let major = version.trim_start_matches('v').split('.').next().unwrap_or_default();
             major.parse::<u32>().is_ok_and(|major| major >= 18)
         })

@@ -6,8 +6,8 @@ use std::process::Command;
 
 use crate::cross;
 use crate::files;
-use crate::process::{command, quiet, run, target};
-use crate::sdk::build_server;
+use crate::native::build_server;
+use crate::process::{cmd, command, quiet, run, search_path, target, words};
 use crate::server::{Server, Setup, Token};
 use crate::typescript::{self, script};
 
@@ -18,6 +18,9 @@ const PROFILE: &str = "small";
 
 /// The token of the examples' servers.
 const TOKEN: &str = "wasm-token";
+
+/// The package.json of a project of ES modules.
+pub const MODULE_MANIFEST: &str = "{ \"private\": true, \"type\": \"module\" }\n";
 
 fn package(root: &Path) -> PathBuf {
     root.join("sdks/wasm")
@@ -31,16 +34,14 @@ pub fn is_ready() -> bool {
 /// The browser of the tests: Chromium, or what KIMBERLITE_CHROMIUM names.
 pub fn browser() -> Option<PathBuf> {
     let named = std::env::var_os("KIMBERLITE_CHROMIUM").map(PathBuf::from);
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let known = std::env::split_paths(&path).flat_map(|folder| {
-        ["chromium", "chromium-browser", "google-chrome"].map(|n| folder.join(n))
-    });
+    let names = ["chromium", "chromium-browser", "google-chrome"];
+    let known = search_path().into_iter().flat_map(|folder| names.map(|name| folder.join(name)));
     named.into_iter().chain(known).find(|program| program.is_file())
 }
 
 /// Builds the module; returns its path.
 fn build_module(root: &Path) -> Result<PathBuf, String> {
-    let arguments = ["build", "--locked", "--package", "kimberlite-wasm", "--target", TARGET];
+    let arguments = words!("build --locked --package kimberlite-wasm --target {TARGET}");
     let mut build = cross::cargo(root, TARGET, Vec::new(), arguments)?;
     run(build.args(["--profile", PROFILE]))?;
     Ok(cross::folder(root).join(TARGET).join(PROFILE).join("kimberlite_wasm.wasm"))
@@ -67,39 +68,33 @@ pub fn stand_in(root: &Path, programs: &Path, end: &str) -> Result<PathBuf, Stri
     for from in files::inside(programs, end)? {
         files::copy(&from, &to.join(from.file_name().unwrap_or_default()))?;
     }
-    let module = "{ \"private\": true, \"type\": \"module\" }\n";
-    files::write(&all.join("package.json"), module)?;
+    files::write(&all.join("package.json"), MODULE_MANIFEST)?;
     let client = files::fresh(all.join("node_modules/@kimberlite/client"))?;
-    files::write(&client.join("package.json"), module)?;
-    let own = package(root).join("dist/index.js");
-    files::write(
-        &client.join("index.js"),
-        &format!("export * from {:?};\n", own.display().to_string()),
-    )?;
+    files::write(&client.join("package.json"), MODULE_MANIFEST)?;
+    let own = package(root).join("dist/index.js").display().to_string();
+    files::write(&client.join("index.js"), &format!("export * from {own:?};\n"))?;
     Ok(to)
 }
 
 /// Node as new as the package needs it: older ones have no WebSocket.
 pub fn node(root: &Path) -> Result<PathBuf, String> {
-    let arguments = ["run", "node", "--", "-p", "process.execPath"];
-    let printed = quiet(&mut typescript::npm(&package(root), &arguments))?;
+    let printed =
+        quiet(typescript::npm(&package(root), words!("run node -- -p process.execPath")))?;
     Ok(printed.lines().last().unwrap_or_default().into())
 }
 
 /// The runner of `@kimberlite/client`.
-pub fn scenario_runner(root: &Path, file: &Path) -> Result<Command, String> {
+pub fn scenario_runner(root: &Path) -> Result<Command, String> {
     compile(root)?;
     typescript::compile(root)?;
     let runner = stand_in(root, &root.join("sdks/typescript/build/scenarios"), ".mjs")?;
-    let mut node = command(node(root)?, [runner.join("run.mjs")]);
-    node.arg(file);
-    Ok(node)
+    Ok(command(node(root)?, [runner.join("run.mjs")]))
 }
 
 /// Compiles the tests, the page of examples/wasm, and the programs that open it in Chromium.
 fn build_tests(root: &Path) -> Result<PathBuf, String> {
     typescript::install(&package(root))?;
-    run(&mut script(&package(root), "build:test"))?;
+    run(script(&package(root), "build:test"))?;
     Ok(package(root).join("build"))
 }
 
@@ -119,7 +114,7 @@ fn run_examples(root: &Path) -> Result<(), String> {
         println!("--- example {name}");
         let server = start_server(root)?;
         let program = examples.join(name).with_extension("js");
-        quiet(command(&node, [program]).args([&server.address, TOKEN]))?;
+        quiet(cmd!("{node} {program}").args([&server.address, TOKEN]))?;
     }
     Ok(())
 }
@@ -143,15 +138,10 @@ pub fn test(root: &Path) -> Result<(), String> {
     run_examples(root)
 }
 
-/// Installs the package in a new project, and opens the quickstart there in Chromium.
-pub fn test_package(root: &Path, package: &Path, folder: &Path) -> Result<(), String> {
-    let project = folder.join("wasm");
-    let module = "{ \"private\": true, \"type\": \"module\" }\n";
-    files::write(&project.join("package.json"), module)?;
-    quiet(typescript::npm(&project, &["install", "--prefer-offline"]).arg(package))?;
-    files::copy(&root.join("examples/wasm/quickstart.html"), &project.join("quickstart.html"))?;
-    let open = build_tests(root)?.join("programs/open.mjs");
+/// Opens a page of a project in Chromium, with a server of its own.
+pub fn open_page(root: &Path, project: &Path, page: &str) -> Result<(), String> {
+    let tests = build_tests(root)?;
     let server = start_server(root)?;
-    let page = format!("quickstart.html?address={}&token={TOKEN}", server.address);
-    run(&mut command(node(root)?, [open, project, page.into()]))
+    let (node, address) = (node(root)?, &server.address);
+    run(cmd!("{node} {tests}/programs/open.mjs {project} {page}?address={address}&token={TOKEN}"))
 }

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use super::Experiment;
+use crate::files;
 
 /// The folder of the pages with all figures and of their plots.
 const FOLDER: &str = "docs/benchmarks";
@@ -12,27 +12,24 @@ const QUOTING: [&str; 2] = ["README.md", "docs/BENCHMARKS.md"];
 
 /// Replaces the figures of the experiment everywhere and copies its plots. Nothing is written unless
 /// every page fits.
-pub fn write(root: &Path, out: &Path, experiment: Experiment, text: &str) -> Result<(), String> {
-    let read =
-        |name: &str| std::fs::read_to_string(root.join(name)).map_err(|e| format!("{name}: {e}"));
-    let experiment = experiment.to_string();
+pub fn write(root: &Path, out: &Path, experiment: &str, text: &str) -> Result<(), String> {
+    let read = |name: &str| files::read(&root.join(name));
     let own = format!("{FOLDER}/{experiment}.md");
-    let measured = replace(&read(&own)?, "measured", &experiment, |_| Ok(text.trim().to_owned()))
+    let measured = replace(&read(&own)?, "measured", experiment, |_| Ok(text.trim().to_owned()))
         .map_err(|e| format!("{own}: {e}"))?;
     let mut pages = vec![(own, measured)];
     for name in QUOTING {
         let page = read(name)?;
-        if page.contains(&mark("quoted", &experiment)) {
-            let quoting = replace(&page, "quoted", &experiment, |old| quote(old, text));
+        if page.contains(&mark("quoted", experiment)) {
+            let quoting = replace(&page, "quoted", experiment, |old| quote(old, text));
             pages.push((name.to_owned(), quoting.map_err(|e| format!("{name}: {e}"))?));
         }
     }
     for plot in plots_of(text) {
-        let to = root.join(FOLDER).join(plot);
-        std::fs::copy(out.join(plot), to).map_err(|e| format!("{plot}: {e}"))?;
+        files::copy(&out.join(plot), &root.join(FOLDER).join(plot))?;
     }
     for (name, page) in pages {
-        std::fs::write(root.join(&name), page).map_err(|e| format!("{name}: {e}"))?;
+        files::write(&root.join(&name), &page)?;
         println!("wrote the figures of {experiment} into {name}");
     }
     Ok(())
@@ -127,11 +124,10 @@ mod tests {
     /// changes nothing.
     #[test]
     fn writes_every_page_or_none() {
-        let root = std::env::temp_dir().join(format!("kimberlite-bench-{}", std::process::id()));
-        let out = root.join("out");
-        std::fs::create_dir_all(&out).unwrap();
-        std::fs::create_dir_all(root.join(FOLDER)).unwrap();
-        std::fs::write(out.join("p.svg"), "plot").unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let (root, out) = (folder.path(), folder.path().join("out"));
+        files::create(&root.join(FOLDER)).unwrap();
+        files::write(&out.join("p.svg"), "plot").unwrap();
         let page = |name: &str| root.join(name);
         let quoting = "<!-- quoted:load -->\n| b | 1 |\n<!-- /quoted -->\n";
         std::fs::write(page("README.md"), "no figures").unwrap();
@@ -139,36 +135,36 @@ mod tests {
         let own = page("docs/benchmarks/load.md");
         std::fs::write(&own, "<!-- measured:load -->\n<!-- /measured -->\n").unwrap();
 
-        write(&root, &out, Experiment::Load, &format!("{TEXT}\n\n![p](p.svg)")).unwrap();
+        write(root, &out, "load", &format!("{TEXT}\n\n![p](p.svg)")).unwrap();
         let measured = std::fs::read_to_string(&own).unwrap();
         assert!(measured.contains("| a | 3 |"));
         let quoted = std::fs::read_to_string(page("docs/BENCHMARKS.md")).unwrap();
         assert_eq!(quoted, "<!-- quoted:load -->\n\n| b | 4 |\n\n<!-- /quoted -->\n");
         assert!(page("docs/benchmarks/p.svg").is_file());
 
-        write(&root, &out, Experiment::Load, "| a | 5 |").unwrap_err();
+        write(root, &out, "load", "| a | 5 |").unwrap_err();
         assert_eq!(std::fs::read_to_string(&own).unwrap(), measured);
-        std::fs::remove_dir_all(&root).unwrap();
     }
 
     /// Each experiment has its page, and every quoted row is one of its figures.
     #[test]
     fn pages_hold_the_figures_that_are_quoted() {
         let root = crate::root();
-        for experiment in super::super::EACH {
+        for experiment in crate::bench::Experiment::each().map(|one| crate::process::name_of(&one))
+        {
             let page = std::fs::read_to_string(root.join(format!("{FOLDER}/{experiment}.md")));
             let page = page.unwrap();
             let mut text = String::new();
-            replace(&page, "measured", &experiment.to_string(), |figures| {
+            replace(&page, "measured", &experiment, |figures| {
                 text = figures.to_owned();
                 Ok(String::new())
             })
             .unwrap();
             for name in QUOTING {
                 let quoting = std::fs::read_to_string(root.join(name)).unwrap();
-                if quoting.contains(&mark("quoted", &experiment.to_string())) {
+                if quoting.contains(&mark("quoted", &experiment)) {
                     let renew = |old: &str| quote(old, &text);
-                    let renewed = replace(&quoting, "quoted", &experiment.to_string(), renew);
+                    let renewed = replace(&quoting, "quoted", &experiment, renew);
                     assert!(renewed.unwrap() == quoting, "{name} quotes other figures");
                 }
             }

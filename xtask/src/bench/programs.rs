@@ -4,140 +4,70 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::process::{command, quiet, run, target};
-use crate::quickstart::certificate;
+use crate::process::{cmd, quiet, run, target, words};
 use crate::server::Certificate;
-use crate::{csharp, go, java, python, sdk, typescript, wasm};
+use crate::{csharp, go, java, native, python, typescript, wasm};
 
-/// Everything that is built and found for it.
-pub struct Programs {
-    /// Name, program with its arguments, and the empty one.
-    sdks: Vec<(&'static str, String, String)>,
-    cold_start: String,
-    certificate: Certificate,
-    library: PathBuf,
-    stripped: PathBuf,
-    python_path: PathBuf,
-    addon: PathBuf,
-    page: String,
-}
-
-impl Programs {
-    /// Compiles the C programs, strips the library and sets the Python environment up.
-    pub fn build(root: &Path, folder: &Path) -> Result<Programs, String> {
-        let built = target(root).join("release");
-        let library = built.join(sdk::library_name());
-        let stripped = folder.join(sdk::library_name());
-        quiet(command("strip", ["--strip-unneeded", "-o"]).arg(&stripped).arg(&library))?;
-        let cold = compile(root, &built, folder, "cold_start", &["-ldl"])?;
-        let c = compile(root, &built, folder, "sdk", &["-lkimberlite_ffi"])?;
-        let cpp = compile_cpp(root, &built, folder)?;
-        let empty_c = compile(root, &built, folder, "empty", &[])?;
-        // It holds pyarrow, whose batches are measured too.
-        python::install_tools(root)?;
-        let interpreter = python::plain(root)?;
-        let interpreter = interpreter.get_program().to_string_lossy().into_owned();
-        let script =
-            |name: &str| format!("{interpreter} {}", root.join("benches").join(name).display());
-        let (work, empty) = (script("sdk.py"), script("runtime.py"));
-        let addon = typescript::build_addon(root, "release")?;
-        typescript::compile(root)?;
-        let node = |name: &str| {
-            let program = root.join("sdks/typescript/build/benches").join(name);
-            format!("node --expose-gc {}", program.display())
-        };
-        let page = wasm::page_program(root)?;
-        let wasm_programs = root.join("sdks/typescript/build/benches");
-        let wasm_programs = wasm::stand_in(root, &wasm_programs, ".mjs")?;
-        let new_node = wasm::node(root)?;
-        let wasm_node = |name: &str| {
-            format!("{} --expose-gc {}", new_node.display(), wasm_programs.join(name).display())
-        };
-        let text = |path: PathBuf| path.display().to_string();
-        let go = |name: &str| go::build(root, "benches/go", &format!("./{name}"), name).map(text);
-        let java = java::bench_program(root, folder)?;
-        let csharp = csharp::bench_program(root)?;
-        let sdks = vec![
-            ("rust", text(built.join("throughput")), text(built.join("empty"))),
-            ("c", text(c), text(empty_c.clone())),
-            ("cpp", text(cpp), text(empty_c)),
-            ("python", work.clone(), empty.clone()),
-            ("typescript", node("sdk.mjs"), node("empty.mjs")),
-            ("python-asyncio", format!("{work} --asyncio"), format!("{empty} --asyncio")),
-            ("go", go("sdk")?, go("empty")?),
-            // It does nothing until it is asked for work.
-            ("java", java.clone(), java.clone()),
-            ("java-async", format!("{java} --async"), java),
-            // So does it.
-            ("csharp", csharp.clone(), csharp),
-            ("wasm", wasm_node("sdk.mjs"), wasm_node("empty.mjs")),
-        ];
-        Ok(Programs {
-            sdks,
-            cold_start: format!("{} {}", cold.display(), library.display()),
-            certificate: certificate(folder)?.0,
-            library,
-            stripped,
-            python_path: root.join("sdks/python/src"),
-            addon,
-            page,
-        })
+/// Builds them in `folder`, and names them to kimberlite-bench.
+pub fn add(root: &Path, folder: &Path, bench: &mut Command) -> Result<(), String> {
+    let text = |path: PathBuf| path.display().to_string();
+    let built = target(root).join("release");
+    let library = built.join(native::library_name());
+    let stripped = folder.join(native::library_name());
+    quiet(cmd!("strip --strip-unneeded -o {stripped} {library}"))?;
+    let compile = |mut compiler: Command, source: &str, name: &str, libraries: &[&str]| {
+        compiler.args(words!("{root}/benches/{source} -o {folder}/{name}"));
+        run(compiler.args(words!("-L {built} -Wl,-rpath,{built} {libraries...}")))?;
+        Ok::<_, String>(text(folder.join(name)))
+    };
+    let (cc, ffi) = (native::cc(), root.join("crates/kimberlite-ffi"));
+    let c11 = || cmd!("{cc} -std=c11 -D_POSIX_C_SOURCE=200809L -O2 -I {ffi}");
+    let cpp17 = cmd!("c++ -std=c++17 -O2 -pthread -I {ffi} -I {root}/sdks/cpp/include");
+    let cold = compile(c11(), "cold_start.c", "cold_start", &["-ldl"])?;
+    let c = compile(c11(), "sdk.c", "sdk", &["-lkimberlite_ffi"])?;
+    let cpp = compile(cpp17, "sdk.cpp", "sdk-cpp", &["-lkimberlite_ffi"])?;
+    let empty_c = compile(c11(), "empty.c", "empty", &[])?;
+    // It holds pyarrow, whose batches are measured too.
+    python::install_tools(root)?;
+    let interpreter = text(python::interpreter(root)?);
+    let script = |name: &str| format!("{interpreter} {}/benches/{name}", root.display());
+    let (work, empty) = (script("sdk.py"), script("runtime.py"));
+    let addon = typescript::build_addon(root, "release")?;
+    typescript::compile(root)?;
+    let scripts = root.join("sdks/typescript/build/benches");
+    let node = |name: &str| format!("node --expose-gc {}", text(scripts.join(name)));
+    let page = wasm::page_program(root)?;
+    let copies = wasm::stand_in(root, &scripts, ".mjs")?;
+    let new_node = text(wasm::node(root)?);
+    let wasm_node = |name: &str| format!("{new_node} --expose-gc {}", text(copies.join(name)));
+    let go = |name: &str| go::build(root, "benches/go", &format!("./{name}"), name).map(text);
+    let java = java::bench_program(root, folder)?;
+    let csharp = csharp::bench_program(root)?;
+    // The name, the program with its arguments, and the empty program.
+    let sdks = [
+        ("rust", text(built.join("throughput")), text(built.join("empty"))),
+        ("c", c, empty_c.clone()),
+        ("cpp", cpp, empty_c),
+        ("python", work.clone(), empty.clone()),
+        ("typescript", node("sdk.mjs"), node("empty.mjs")),
+        ("python-asyncio", format!("{work} --asyncio"), format!("{empty} --asyncio")),
+        ("go", go("sdk")?, go("empty")?),
+        // It does nothing until it is asked for work.
+        ("java", java.clone(), java.clone()),
+        ("java-async", format!("{java} --async"), java),
+        // So does it.
+        ("csharp", csharp.clone(), csharp),
+        ("wasm", wasm_node("sdk.mjs"), wasm_node("empty.mjs")),
+    ];
+    for (name, work, empty) in sdks {
+        bench.args(words!("--sdk {name}={work} --empty {name}={empty}"));
     }
-
-    /// Tells kimberlite-bench of them.
-    pub fn give(&self, bench: &mut Command) {
-        bench.env("KIMBERLITE_LIBRARY", &self.library).env("PYTHONPATH", &self.python_path);
-        bench.env("KIMBERLITE_NODE_ADDON", &self.addon);
-        for (name, work, empty) in &self.sdks {
-            bench.args(["--sdk", &format!("{name}={work}")]);
-            bench.args(["--empty", &format!("{name}={empty}")]);
-        }
-        bench.args(["--page", &self.page]);
-        bench.env("KIMBERLITE_CHROMIUM", wasm::browser().unwrap_or_default());
-        bench.args(["--cold-start", &self.cold_start]).arg("--library").arg(&self.stripped);
-        let Certificate { certificate_file, key_file } = &self.certificate;
-        bench.arg("--tls").arg(certificate_file).arg(key_file);
-    }
-}
-
-fn compile(
-    root: &Path,
-    built: &Path,
-    folder: &Path,
-    name: &str,
-    libraries: &[&str],
-) -> Result<PathBuf, String> {
-    let program = folder.join(name);
-    let mut compiler = command(sdk::cc(), ["-std=c11", "-D_POSIX_C_SOURCE=200809L", "-O2"]);
-    compiler
-        .arg("-I")
-        .arg(root.join("crates/kimberlite-ffi"))
-        .arg(root.join("benches").join(format!("{name}.c")))
-        .arg("-o")
-        .arg(&program)
-        .arg("-L")
-        .arg(built)
-        .arg(format!("-Wl,-rpath,{}", built.display()))
-        .args(libraries);
-    run(&mut compiler)?;
-    Ok(program)
-}
-
-fn compile_cpp(root: &Path, built: &Path, folder: &Path) -> Result<PathBuf, String> {
-    let program = folder.join("sdk-cpp");
-    let mut compiler = command("c++", ["-std=c++17", "-O2", "-pthread"]);
-    compiler
-        .arg("-I")
-        .arg(root.join("crates/kimberlite-ffi"))
-        .arg("-I")
-        .arg(root.join("sdks/cpp/include"))
-        .arg(root.join("benches/sdk.cpp"))
-        .arg("-o")
-        .arg(&program)
-        .arg("-L")
-        .arg(built)
-        .arg(format!("-Wl,-rpath,{}", built.display()))
-        .arg("-lkimberlite_ffi");
-    run(&mut compiler)?;
-    Ok(program)
+    let cold_start = format!("{cold} {}", library.display());
+    let Certificate { certificate_file, key_file } = Certificate::create(folder)?;
+    bench.args(words!("--page {page} --cold-start {cold_start} --library {stripped}"));
+    bench.args(words!("--tls {certificate_file} {key_file}"));
+    bench.env("KIMBERLITE_LIBRARY", library).env("PYTHONPATH", root.join("sdks/python/src"));
+    bench.env("KIMBERLITE_NODE_ADDON", addon);
+    bench.env("KIMBERLITE_CHROMIUM", wasm::browser().unwrap_or_default());
+    Ok(())
 }

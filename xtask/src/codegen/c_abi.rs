@@ -1,15 +1,18 @@
-//! The C ABI as the emitters see it: its functions, structs and other types, read from the header
+//! The C ABI as the templates see it: its functions, structs and other types, read from the header
 //! that cbindgen makes of kimberlite-ffi. This reads what cbindgen writes, not C at large: anything
 //! else is an error that names it.
 
+use serde::{Deserialize, Serialize};
+
 /// What the header declares; each list in the order of names.
-#[derive(Default)]
+#[derive(Clone, Serialize, Default)]
 pub struct Abi {
     pub functions: Vec<Function>,
     pub layouts: Vec<Layout>,
     pub named_types: Vec<NamedType>,
 }
 
+#[derive(Clone, Serialize)]
 pub struct Function {
     pub name: String,
     /// The C declaration on one line.
@@ -20,12 +23,14 @@ pub struct Function {
     pub arguments: Vec<Argument>,
 }
 
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Argument {
     pub name: String,
     pub kind: CType,
 }
 
 /// A struct or union whose fields callers read or write, as it lies on a 64-bit machine.
+#[derive(Clone, Serialize)]
 pub struct Layout {
     pub name: String,
     pub doc: String,
@@ -36,6 +41,7 @@ pub struct Layout {
     align: u64,
 }
 
+#[derive(Clone, Serialize)]
 pub struct LayoutField {
     pub name: String,
     /// The C declaration, such as `uint8_t head[32]`.
@@ -51,6 +57,7 @@ pub struct LayoutField {
 }
 
 /// A type without fields: a handle, a callback, or a number with a name of its own.
+#[derive(Clone, Serialize)]
 pub struct NamedType {
     pub name: String,
     pub declaration: String,
@@ -60,7 +67,7 @@ pub struct NamedType {
 }
 
 /// A type of the C ABI.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CType {
     Void,
     Bool,
@@ -228,7 +235,7 @@ impl Abi {
     }
 
     /// What a type is where it stands without a pointer.
-    fn value(&self, name: &str) -> Option<CType> {
+    pub fn value(&self, name: &str) -> Option<CType> {
         Some(match name {
             "void" => CType::Void,
             "bool" => CType::Bool,

@@ -86,6 +86,7 @@ pub fn broken(version: &str, baseline: &str, facts: &BTreeMap<String, String>) -
 }
 
 /// The baselines of spec/abi: each version with its text, the oldest first.
+#[derive(Clone)]
 pub struct Baselines(Vec<(String, String)>);
 
 impl Baselines {

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use serde_yaml_ng::Value as Yaml;
 
-use crate::contract::{Contract, pascal};
+use super::spelling::error_in;
+use crate::contract::{Contract, ErrorSpec};
 use crate::files;
 use crate::scenario::file;
 
@@ -29,33 +30,23 @@ pub fn check(root: &Path, contract: &Contract) -> Result<(), String> {
     for operation in contract.operations.iter().filter(|o| !shown.contains(&o.name)) {
         missing.push(format!("operation {}: no scenario shows it", operation.name));
     }
-    for error in &contract.errors {
-        let proven = match error.proof.as_str() {
-            "scenario" => expected.contains(&error.name),
-            "c" => {
-                let name = if error.number == 0 {
-                    "KMB_OK".into()
-                } else {
-                    format!("KMB_ERR_{}", error.name)
-                };
-                c_tests.iter().any(|text| mentions(text, &name))
-            }
-            "fault" => {
-                let name = format!("ErrorCode::{}", pascal(&error.name));
-                rust_tests.iter().any(|text| mentions(text, &name))
-            }
+    for ErrorSpec { name, proof, .. } in &contract.errors {
+        let unnamed = |tests: &[String], language: &str| {
+            let name = error_in(name, language);
+            let named = tests.iter().any(|text| mentions(text, &name));
+            (!named).then(|| format!("no {language} test names {name}"))
+        };
+        let wanted = match proof.as_str() {
+            "scenario" if expected.contains(name) => None,
+            "scenario" => Some(format!("no scenario has expected_error: {name}")),
+            "c" => unnamed(&c_tests, "C"),
+            "fault" => unnamed(&rust_tests, "Rust"),
             _ => {
-                println!("pending: the proof of {} in a cluster", error.name);
-                true
+                println!("pending: the proof of {name} in a cluster");
+                None
             }
         };
-        if !proven {
-            let (name, proof) = (&error.name, &error.proof);
-            let wanted = match proof.as_str() {
-                "scenario" => format!("no scenario has expected_error: {name}"),
-                "c" => format!("no test of the C ABI names KMB_ERR_{name}"),
-                _ => format!("no Rust test names ErrorCode::{}", pascal(name)),
-            };
+        if let Some(wanted) = wanted {
             missing.push(format!("error {name}, whose proof is {proof:?}: {wanted}"));
         }
     }

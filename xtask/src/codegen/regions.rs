@@ -10,8 +10,10 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{Sources, docs};
-use crate::contract::{Contract, pascal};
+use heck::ToUpperCamelCase;
+
+use super::templates::Templates;
+use crate::contract::Contract;
 use crate::files;
 
 /// Every page that may hold such parts: Markdown outside of what is built or generated.
@@ -20,11 +22,14 @@ pub fn pages(root: &Path) -> Vec<PathBuf> {
 }
 
 /// The page with its parts filled in.
-pub fn fill(root: &Path, sources: &Sources, text: &str) -> Result<String, String> {
-    let text = replace(text, "generated", |name| {
-        docs::region(sources, name).ok_or_else(|| format!("unknown table {name:?}"))
-    })?;
-    let contract = &sources.contract;
+pub fn fill(
+    root: &Path,
+    contract: &Contract,
+    templates: &Templates,
+    text: &str,
+) -> Result<String, String> {
+    let text =
+        replace(text, "generated", |name| templates.render(&format!("tables/{name}.md"), ()))?;
     let mut described = Vec::new();
     let text = replace(&text, "error", |name| {
         described.push(name.to_string());
@@ -70,7 +75,7 @@ fn blocks(root: &Path, name: &str) -> Result<String, String> {
 
 /// A guide's program as its language names files: where a file is called like its class, by that.
 fn program_name(folder: &str, guide: &str) -> String {
-    if ["java", "csharp"].contains(&folder) { pascal(guide) } else { guide.into() }
+    if ["java", "csharp"].contains(&folder) { guide.to_upper_camel_case() } else { guide.into() }
 }
 
 /// One program, or a part of it, as a block of code.

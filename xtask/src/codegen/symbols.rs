@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::c_abi::Abi;
+use crate::native;
 use crate::process;
-use crate::sdk;
 
 /// Compares the exported symbols of the library in `folder` with the header's functions.
 pub fn check(abi: &Abi, folder: &Path) -> Result<(), String> {
-    let library = folder.join(sdk::library_name());
+    let library = folder.join(native::library_name());
     let arguments: &[&str] =
         if cfg!(target_os = "macos") { &["-gU"] } else { &["--dynamic", "--defined-only"] };
     let text = process::quiet(process::command("nm", arguments).arg(&library))?;

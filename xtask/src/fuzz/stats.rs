@@ -19,29 +19,25 @@ pub struct Stats {
 impl Stats {
     /// Reads what a run printed.
     pub fn read(text: &str, found: Option<String>) -> Stats {
-        let last = |mark: &str| {
-            let value = text.lines().rev().find_map(|line| {
+        let find = |mark: &str| {
+            text.lines().rev().find_map(|line| {
                 let (_, rest) = line.split_once(mark)?;
                 let rest = rest.trim_start();
                 let digits = rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len());
                 rest[..digits].parse::<u64>().ok()
-            });
-            value.unwrap_or(0)
+            })
         };
+        let last = |mark| find(mark).unwrap_or(0);
         // A run that ends early prints no final count; its last line of progress has one.
         let progress = text.lines().rev().find_map(|line| {
             let (count, _) = line.strip_prefix('#')?.split_once(|c: char| !c.is_ascii_digit())?;
             count.parse::<u64>().ok()
         });
-        let seconds = text.lines().rev().find_map(|line| {
-            let (_, rest) = line.split_once("runs in ")?;
-            rest.split(' ').next()?.parse::<u64>().ok()
-        });
         let executions = last("stat::number_of_executed_units:").max(progress.unwrap_or(0));
         let rate = last("stat::average_exec_per_sec:");
         Stats {
             executions,
-            seconds: seconds.unwrap_or_else(|| executions.checked_div(rate).unwrap_or(0)),
+            seconds: find("runs in ").or(executions.checked_div(rate)).unwrap_or(0),
             edges: last("cov: "),
             corpus: last("corp: "),
             peak_mb: last("stat::peak_rss_mb:").max(last("rss: ")),

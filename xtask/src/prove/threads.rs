@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::process::{cargo, command, output, quiet, run, target};
+use crate::process::{cargo, cmd, output, quiet, run, target, words};
 use crate::tools::{host, nightly};
 
 /// The crates whose threads meet by hand.
@@ -11,18 +11,12 @@ const BY_HAND: [&str; 3] = ["kimberlite-engine", "kimberlite-client", "kimberlit
 
 /// The tests that run under the thread sanitizer, by package: whose threads work together, in this
 /// process or over sockets, and whose own times allow for ten times the work.
-const SANITIZED: [(&str, &[&str]); 5] = [
-    ("kimberlite-log", &["--test", "log"]),
-    (
-        "kimberlite-engine",
-        &["--test", "append_read", "--test", "subscribe", "--test", "query_threads"],
-    ),
-    ("kimberlite-server", &["--lib", "--test", "operations", "--test", "admin"]),
-    (
-        "kimberlite-client",
-        &["--lib", "--test", "embedded", "--test", "operations", "--test", "threads"],
-    ),
-    ("kimberlite-ffi", &["--lib", "--test", "threads"]),
+const SANITIZED: [(&str, &str); 5] = [
+    ("kimberlite-log", "--test log"),
+    ("kimberlite-engine", "--test append_read --test subscribe --test query_threads"),
+    ("kimberlite-server", "--lib --test operations --test admin"),
+    ("kimberlite-client", "--lib --test embedded --test operations --test threads"),
+    ("kimberlite-ffi", "--lib --test threads"),
 ];
 
 /// The options of the sanitizer. Threads that serve the whole process are not
@@ -57,14 +51,13 @@ pub fn schedules(root: &Path, rounds: u64, seed: u64) -> Result<(), String> {
 /// Runs tests under the thread sanitizer, with a standard library that is built for it.
 pub fn sanitize(root: &Path) -> Result<(), String> {
     let (toolchain, host) = (nightly(), host()?);
-    quiet(&mut command("rustup", ["component", "add", "rust-src", "--toolchain", &toolchain]))?;
+    quiet(cmd!("rustup component add rust-src --toolchain {toolchain}"))?;
     let suppressions = root.join("reliability/sanitizer.supp");
     for (package, tests) in SANITIZED {
-        println!("--- {package} {}", tests.join(" "));
+        println!("--- {package} {tests}");
         let mut sanitized = Command::new("cargo");
-        sanitized.current_dir(root).args(["test", "--locked", "-Zbuild-std", "--target", &host]);
-        sanitized.args(["--package", package]).args(tests);
-        sanitized.args(["--", "--test-threads", "2"]);
+        sanitized.args(words!("test --locked -Zbuild-std --target {host} --package {package}"));
+        sanitized.args(tests.split(' ')).args(words!("-- --test-threads 2")).current_dir(root);
         // Cargo's own variables name the stable toolchain that runs this program.
         sanitized.env("RUSTUP_TOOLCHAIN", &toolchain).env_remove("CARGO").env_remove("RUSTC");
         sanitized.env("RUSTFLAGS", "-Zsanitizer=thread");

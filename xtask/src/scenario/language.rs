@@ -2,6 +2,8 @@
 //!
 //! The table drives validation and rendering; test-fixtures/README.md explains it.
 
+use Kind::*;
+
 /// What stands behind a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -38,28 +40,23 @@ pub struct Shape {
     pub results: &'static [Key],
 }
 
-const TEXTS: Kind = Kind::List(&Kind::Text);
-const NUMBERS: Kind = Kind::List(&Kind::Number);
-const EVENTS: Kind = Kind::List(&Kind::Data);
-const VALUES: Kind = Kind::List(&Kind::Value);
-const ROWS: Kind = Kind::List(&VALUES);
-const TENANTS: Kind = Kind::List(&Kind::Tenant);
+const TEXTS: Kind = List(&Text);
+const NUMBERS: Kind = List(&Number);
+const EVENTS: Kind = List(&Data);
+const VALUES: Kind = List(&Value);
+const ROWS: Kind = List(&VALUES);
+const TENANTS: Kind = List(&Tenant);
 
 /// Arguments that every operation takes.
-pub const COMMON: &[Key] = &[("client", Kind::Text), ("timeout_ms", Kind::Number)];
+pub const COMMON: &[Key] = &[("client", Text), ("timeout_ms", Number)];
 
 /// Result fields of a step that failed.
-pub const FAILURE: &[Key] =
-    &[("error", Kind::Text), ("error_detail", Kind::Text), ("error_retryable", Kind::Bool)];
+pub const FAILURE: &[Key] = &[("error", Text), ("error_detail", Text), ("error_retryable", Bool)];
 
-const APPENDED: &[Key] = &[
-    ("first_offset", Kind::Number),
-    ("count", Kind::Number),
-    ("timestamp_ns", Kind::Number),
-    ("position", Kind::Number),
-];
+const APPENDED: &[Key] =
+    &[("first_offset", Number), ("count", Number), ("timestamp_ns", Number), ("position", Number)];
 
-const PAGE: &[Key] = &[("count", Kind::Number), ("offsets", NUMBERS), ("events", EVENTS)];
+const PAGE: &[Key] = &[("count", Number), ("offsets", NUMBERS), ("events", EVENTS)];
 
 /// Every operation.
 pub const OPERATIONS: &[Shape] = &[
@@ -67,45 +64,41 @@ pub const OPERATIONS: &[Shape] = &[
         name: "connect",
         shows: "hello",
         arguments: &[
-            ("tenant", Kind::Tenant),
-            ("token", Kind::Token),
+            ("tenant", Tenant),
+            ("token", Token),
             ("addresses", TEXTS),
-            ("options", Kind::Options),
+            ("options", Options),
         ],
         results: &[],
     },
-    Shape { name: "close", shows: "", arguments: &[("subscription", Kind::Text)], results: &[] },
+    Shape { name: "close", shows: "", arguments: &[("subscription", Text)], results: &[] },
     Shape {
         name: "create_stream",
         shows: "create_stream",
-        arguments: &[("name", Kind::Text), ("data_class", Kind::DataClass)],
-        results: &[("stream_id", Kind::Number)],
+        arguments: &[("name", Text), ("data_class", DataClass)],
+        results: &[("stream_id", Number)],
     },
     Shape {
         name: "append",
         shows: "append",
-        arguments: &[
-            ("stream", Kind::Stream),
-            ("events", EVENTS),
-            ("expected_offset", Kind::Number),
-        ],
+        arguments: &[("stream", Stream), ("events", EVENTS), ("expected_offset", Number)],
         results: APPENDED,
     },
     Shape {
         name: "open_producer",
         shows: "open_producer",
         arguments: &[],
-        results: &[("producer_id", Kind::Number)],
+        results: &[("producer_id", Number)],
     },
     Shape {
         name: "append_with_key",
         shows: "append",
         arguments: &[
-            ("stream", Kind::Stream),
+            ("stream", Stream),
             ("events", EVENTS),
-            ("expected_offset", Kind::Number),
-            ("producer_id", Kind::Number),
-            ("sequence", Kind::Number),
+            ("expected_offset", Number),
+            ("producer_id", Number),
+            ("sequence", Number),
         ],
         results: APPENDED,
     },
@@ -113,14 +106,14 @@ pub const OPERATIONS: &[Shape] = &[
         name: "read",
         shows: "read",
         arguments: &[
-            ("stream", Kind::Stream),
-            ("from_offset", Kind::Number),
-            ("max_events", Kind::Number),
-            ("max_bytes", Kind::Number),
-            ("min_position", Kind::Number),
+            ("stream", Stream),
+            ("from_offset", Number),
+            ("max_events", Number),
+            ("max_bytes", Number),
+            ("min_position", Number),
         ],
         results: &[
-            ("count", Kind::Number),
+            ("count", Number),
             ("offsets", NUMBERS),
             ("events", EVENTS),
             ("timestamps", NUMBERS),
@@ -129,85 +122,77 @@ pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "read_all",
         shows: "read",
-        arguments: &[
-            ("stream", Kind::Stream),
-            ("from_offset", Kind::Number),
-            ("page_events", Kind::Number),
-        ],
+        arguments: &[("stream", Stream), ("from_offset", Number), ("page_events", Number)],
         results: PAGE,
     },
     Shape {
         name: "subscribe",
         shows: "subscribe",
-        arguments: &[
-            ("stream", Kind::Stream),
-            ("from_offset", Kind::Number),
-            ("subscription", Kind::Text),
-        ],
+        arguments: &[("stream", Stream), ("from_offset", Number), ("subscription", Text)],
         results: &[],
     },
     Shape {
         name: "next",
         shows: "subscribe",
-        arguments: &[("subscription", Kind::Text), ("wanted", Kind::Number)],
+        arguments: &[("subscription", Text), ("wanted", Number)],
         results: PAGE,
     },
     Shape {
         name: "query",
         shows: "query",
         arguments: &[
-            ("sql", Kind::Text),
+            ("sql", Text),
             ("params", VALUES),
             ("times", NUMBERS),
-            ("at_position", Kind::Number),
-            ("at_timestamp_ns", Kind::Number),
-            ("min_position", Kind::Number),
+            ("at_position", Number),
+            ("at_timestamp_ns", Number),
+            ("min_position", Number),
         ],
         results: &[
-            ("rows", Kind::Number),
+            ("rows", Number),
             ("values", ROWS),
             ("times", ROWS),
             ("columns", TEXTS),
-            ("position", Kind::Number),
+            ("position", Number),
         ],
     },
     Shape {
         name: "verify",
         shows: "verify",
-        arguments: &[("stream", Kind::Stream)],
-        results: &[("valid", Kind::Bool), ("count", Kind::Number), ("head", Kind::Data)],
+        arguments: &[("stream", Stream)],
+        results: &[("valid", Bool), ("count", Number), ("head", Data)],
     },
     Shape {
         name: "list_streams",
         shows: "list_streams",
         arguments: &[],
-        results: &[("count", Kind::Number), ("names", TEXTS)],
+        results: &[("count", Number), ("names", TEXTS)],
     },
     Shape {
         name: "stream_info",
         shows: "stream_info",
-        arguments: &[("stream", Kind::Stream), ("name", Kind::Text)],
+        arguments: &[("stream", Stream), ("name", Text)],
         results: &[
-            ("stream_id", Kind::Number),
-            ("name", Kind::Text),
-            ("data_class", Kind::Text),
-            ("next_offset", Kind::Number),
-            ("data_bytes", Kind::Number),
-            ("created_ns", Kind::Number),
-            ("last_timestamp_ns", Kind::Number),
-            ("head", Kind::Data),
+            ("stream_id", Number),
+            ("name", Text),
+            ("data_class", Text),
+            ("next_offset", Number),
+            ("data_bytes", Number),
+            ("created_ns", Number),
+            ("last_timestamp_ns", Number),
+            ("head", Data),
         ],
     },
     Shape {
         name: "create_tenant",
         shows: "create_tenant",
-        arguments: &[("tenant", Kind::Tenant)],
+        arguments: &[("tenant", Tenant)],
         results: &[],
     },
     Shape {
         name: "delete_tenant",
         shows: "delete_tenant",
-        arguments: &[("tenant", Kind::Tenant)],
+        arguments: &[("tenant", Tenant)],
         results: &[],
     },
     Shape {

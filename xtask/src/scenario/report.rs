@@ -61,19 +61,12 @@ fn closing(line: &str) -> Option<(String, Counts)> {
 
 /// A table of all runners' counts.
 pub fn table(reports: &[(String, Report)]) -> String {
-    let head = ["SDK", "backend", "executed", "steps", "checks", "failed"];
-    let mut rows = vec![head.map(String::from)];
+    let mut text = String::from("SDK            backend    executed   steps  checks  failed\n");
     for (sdk, report) in reports {
-        for (backend, c) in &report.backends {
-            let numbers = [c.executed, c.steps, c.checks, c.failed].map(|n| n.to_string());
-            let [executed, steps, checks, failed] = numbers;
-            rows.push([sdk.to_string(), backend.clone(), executed, steps, checks, failed]);
+        for (backend, Counts { executed, steps, checks, failed }) in &report.backends {
+            text +=
+                &format!("{sdk:14} {backend:9} {executed:>9} {steps:>7} {checks:>7} {failed:>7}\n");
         }
-    }
-    let mut text = String::new();
-    for row in rows {
-        let [sdk, backend, executed, steps, checks, failed] = row;
-        text += &format!("{sdk:14} {backend:9} {executed:>9} {steps:>7} {checks:>7} {failed:>7}\n");
     }
     text
 }

@@ -11,11 +11,10 @@ use serde_json::Value as Json;
 use super::Plan;
 use super::render::ServerPlace;
 use super::report::{self, Report};
-use clap::ValueEnum;
-
+use super::runners::Sdk;
+use crate::native;
 use crate::process;
-use crate::sdk::{self, Sdk};
-use crate::server::{self, Server, Setup, Token};
+use crate::server::{Server, Setup, Token};
 
 /// A tenant that no scenario uses; the token `stranger` belongs to it.
 const STRANGERS_TENANT: u64 = 1;
@@ -40,16 +39,14 @@ pub struct ScenarioOptions {
 /// Runs the scenarios, prints the table and fails on any failure or difference.
 pub fn run(root: &Path, options: &ScenarioOptions, mutate: bool) -> Result<(), String> {
     let plan = Plan::load(root, options.file.as_deref(), mutate)?;
-    let sdks =
-        if options.sdks.is_empty() { Sdk::value_variants().to_vec() } else { options.sdks.clone() };
-    let server_program = sdk::build_server(root)?;
+    let server_program = native::build_server(root)?;
     let mut reports = Vec::new();
     let mut wrong = Vec::new();
     let (built, runners) = sync_channel(1);
     std::thread::scope(|scope| {
         // Compilers leave a core idle, and so do scenarios: the next runner is built beside them.
         scope.spawn(move || {
-            for sdk in sdks {
+            for &sdk in process::or_all(&options.sdks) {
                 let path = folder(root, sdk).join("scenarios.json");
                 let runner = sdk.scenario_runner(root, &path);
                 if built.send((sdk, path, runner)).is_err() {
@@ -131,7 +128,7 @@ fn prepare(plan: &Plan, program: &Path, folder: &Path) -> Result<(Json, Server),
         token("reader", "reader", Some(tenants.clone())),
         token("stranger", "writer", Some(vec![STRANGERS_TENANT])),
     ];
-    let texts = server::texts(&tokens);
+    let texts = tokens.iter().map(|t| (t.name.to_string(), t.text.clone())).collect();
     let setup = Setup { tokens, tenants, data_dir: None, certificate: None };
     let server = Server::start(program, folder, &setup)?;
     let place = ServerPlace { address: server.address.clone(), tokens: texts };

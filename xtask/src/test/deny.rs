@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use crate::process::{command, run};
+use crate::process::{cmd, run, words};
 use crate::tools;
 
 const CARGO_DENY: &str = "0.20.2";
@@ -22,10 +22,10 @@ pub fn check(root: &Path) -> Result<(), String> {
     let tool = tools::installed(root, "cargo-deny", CARGO_DENY, &QUICKLY_BUILT)?;
     for manifest in ["Cargo.toml", "fuzz/Cargo.toml"] {
         println!("{manifest}:");
-        let mut deny = command(&tool, ["--locked", "--config", "deny.toml"]);
+        let mut deny = cmd!("{tool} --locked --config deny.toml");
         // Warnings, such as of two versions of one crate, are many and change nothing.
-        deny.args(["--log-level", "error", "--manifest-path", manifest]);
-        run(deny.args(["check", "licenses", "bans", "sources"]).current_dir(root))?;
+        deny.args(words!("--log-level error --manifest-path {manifest}"));
+        run(deny.args(words!("check licenses bans sources")).current_dir(root))?;
     }
     Ok(())
 }

@@ -7,12 +7,10 @@ mod setup;
 use std::fs::File;
 use std::path::Path;
 use std::process::Stdio;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use clap::ValueEnum;
-
-use crate::process::{command, shown, target};
-use crate::scenario;
+use crate::process::{cmd, or_all, shown, target};
+use crate::{needs, scenario};
 
 use parts::Part;
 
@@ -30,16 +28,9 @@ pub struct Options {
 
 /// Runs the parts, all of them even where one fails, and ends with a table of what happened.
 pub fn run(root: &Path, options: &Options) -> Result<(), String> {
-    let parts = if options.parts.is_empty() {
-        Part::value_variants().to_vec()
-    } else {
-        options.parts.clone()
-    };
-    setup::install(root, &parts)?;
-    if options.halves {
-        return run_halves(root, options, &parts);
-    }
-    run_parts(root, options, &parts)
+    let parts = or_all(&options.parts);
+    needs::install(root, parts.iter().flat_map(setup::needs))?;
+    if options.halves { run_halves(root, options, parts) } else { run_parts(root, options, parts) }
 }
 
 /// Runs the parts that work with the development build in a process beside the others. A compiler
@@ -54,7 +45,7 @@ fn run_halves(root: &Path, options: &Options, parts: &[Part]) -> Result<(), Stri
     let failed = |e: std::io::Error| format!("{}: {e}", path.display());
     let log = File::create(&path).map_err(failed)?;
     let program = std::env::current_exe().map_err(|e| format!("xtask: {e}"))?;
-    let mut other = command(program, ["test"]);
+    let mut other = cmd!("{program} test");
     other.args(beside.iter().map(|part| part.name())).stdin(Stdio::null());
     other.stdout(log.try_clone().map_err(failed)?).stderr(log);
     let mut running = other.spawn().map_err(|e| format!("{}: {e}", shown(&other)))?;
@@ -72,46 +63,28 @@ fn run_halves(root: &Path, options: &Options, parts: &[Part]) -> Result<(), Stri
 }
 
 fn run_parts(root: &Path, options: &Options, parts: &[Part]) -> Result<(), String> {
-    let mut results: Vec<(Part, Duration, Result<(), String>)> = Vec::new();
+    let mut table = String::from("\npart        seconds  result\n");
+    let mut failed = Vec::new();
+    let mut total = 0.0;
     for (i, part) in parts.iter().enumerate() {
-        println!("\n=== {}/{} {}: {}", i + 1, parts.len(), part.name(), part.about());
+        let (name, again) = (part.name(), part.again(&options.scenarios));
+        println!("\n=== {}/{} {name}: {}", i + 1, parts.len(), part.about());
         let start = Instant::now();
         let result = part.run(root, &options.scenarios);
         let seconds = start.elapsed().as_secs_f64();
         match &result {
-            Ok(()) => println!("=== {} passed in {seconds:.0} s", part.name()),
+            Ok(()) => println!("=== {name} passed in {seconds:.0} s"),
             Err(error) => {
                 eprintln!("{error}");
-                println!(
-                    "=== {} FAILED after {seconds:.0} s; again: {}",
-                    part.name(),
-                    part.again(&options.scenarios)
-                );
+                println!("=== {name} FAILED after {seconds:.0} s; again: {again}");
+                // Repeated at the end, because the failure may be thousands of lines above.
+                failed.push(format!("{name}: {error}\n  again: {again}"));
             }
         }
-        results.push((*part, start.elapsed(), result));
-    }
-    summary(&results, options)
-}
-
-fn summary(
-    results: &[(Part, Duration, Result<(), String>)],
-    options: &Options,
-) -> Result<(), String> {
-    println!("\npart        seconds  result");
-    for (part, time, result) in results {
         let word = if result.is_ok() { "passed" } else { "FAILED" };
-        println!("{:10} {:>8.0}  {word}", part.name(), time.as_secs_f64());
+        table += &format!("{name:10} {seconds:>8.0}  {word}\n");
+        total += seconds;
     }
-    let total: Duration = results.iter().map(|(_, time, _)| *time).sum();
-    // Repeated here, because the failure may be thousands of lines above.
-    let failed: Vec<String> = results
-        .iter()
-        .filter_map(|(part, _, result)| Some((part, result.as_ref().err()?)))
-        .map(|(part, error)| {
-            format!("{}: {error}\n  again: {}", part.name(), part.again(&options.scenarios))
-        })
-        .collect();
-    println!("{} parts in {:.0} s, {} failed", results.len(), total.as_secs_f64(), failed.len());
+    println!("{table}{} parts in {total:.0} s, {} failed", parts.len(), failed.len());
     if failed.is_empty() { Ok(()) } else { Err(failed.join("\n")) }
 }

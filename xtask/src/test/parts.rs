@@ -6,7 +6,7 @@ use std::process::Command;
 use clap::ValueEnum;
 
 use super::deny;
-use crate::process::{cargo, name_of, run};
+use crate::process::{cargo, name_of, run, words};
 use crate::scenario::run::ScenarioOptions;
 use crate::{codegen, cpp, csharp, go, java, python, scenario, typescript, wasm};
 
@@ -64,20 +64,10 @@ impl Part {
     }
 
     /// Whether it works with the development build of the crates. The other parts load what
-    /// `sdk::build` makes, and two of them at once would be in each other's way.
+    /// `native::build` makes, and two of them at once would be in each other's way.
     pub const fn is_of_development(self) -> bool {
-        matches!(
-            self,
-            Part::Fmt
-                | Part::Deny
-                | Part::Clippy
-                | Part::Docs
-                | Part::Rust
-                | Part::C
-                | Part::Codegen
-                | Part::Prove
-                | Part::Fuzz
-        )
+        use Part::*;
+        matches!(self, Fmt | Deny | Clippy | Docs | Rust | C | Codegen | Prove | Fuzz)
     }
 
     /// What it shows.
@@ -105,18 +95,17 @@ impl Part {
 
     pub fn run(self, root: &Path, options: &ScenarioOptions) -> Result<(), String> {
         match self {
-            Part::Fmt => run(&mut cargo(root, ["fmt", "--all", "--check"])),
+            Part::Fmt => run(cargo(root, ["fmt", "--all", "--check"])),
             Part::Deny => deny::check(root),
             Part::Codegen => codegen::check(root),
-            Part::Clippy => run(cargo(root, ["clippy", "--quiet", "--workspace", "--all-targets"])
-                .args(["--locked", "--", "-D", "warnings"])),
+            Part::Clippy => run(cargo(root, words!("clippy --quiet --workspace --all-targets"))
+                .args(words!("--locked -- -D warnings"))),
             Part::Docs => {
-                let mut doc =
-                    cargo(root, ["doc", "--quiet", "--workspace", "--no-deps", "--locked"]);
+                let mut doc = cargo(root, words!("doc --quiet --workspace --no-deps --locked"));
                 run(doc.env("RUSTDOCFLAGS", "-D warnings"))
             }
             Part::Rust => {
-                let mut tests = cargo(root, ["test", "--workspace", "--locked", "--no-fail-fast"]);
+                let mut tests = cargo(root, words!("test --workspace --locked --no-fail-fast"));
                 // The same cases in every run. `cargo test` by itself looks at others each time.
                 let seed = std::env::var("PROPTEST_RNG_SEED").unwrap_or_else(|_| "1".into());
                 tests.env("PROPTEST_RNG_SEED", seed);

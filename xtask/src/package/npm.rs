@@ -1,0 +1,176 @@
+//! The npm packages: `@kimberlite/client`, and beside it one for each platform with the native addon,
+//! of which npm installs the one that fits.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::{Map, Value as Json, json};
+
+use super::contents::readme;
+use crate::files;
+use crate::process::{cmd, quiet, run, words};
+use crate::targets::{self, Target, addon_package};
+use crate::typescript::{self, npm};
+use crate::wasm;
+
+/// What npm needs to know to install the package on this platform alone: Node's names of the system,
+/// the processor and on Linux the C library.
+fn restrictions(target: &Target) -> Map<String, Json> {
+    let libc = |name| if name == "gnu" { "glibc" } else { name };
+    let names = target.node.split('-').zip(["os", "cpu", "libc"]);
+    names.map(|(name, key)| (key.to_string(), json!([libc(name)]))).collect()
+}
+
+/// Makes both packages below `folder`; returns the one of this platform and the main one.
+pub fn pack(root: &Path, profile: &str, folder: &Path) -> Result<Vec<PathBuf>, String> {
+    let addon = typescript::build_addon(root, profile)?;
+    typescript::compile(root)?;
+    let (main, mut manifest) = stage_compiled(root, folder, "typescript")?;
+
+    let own = targets::here()?;
+    let native = stage(root, folder, "typescript-native")?;
+    files::copy(&addon, &native.join("kimberlite.node"))?;
+    let mut platform = json!({
+        "name": addon_package(&own.node),
+        "version": manifest["version"],
+        "description": format!("The native addon of @kimberlite/client for {}", own.node),
+        "license": manifest["license"],
+        "repository": manifest["repository"],
+        "engines": manifest["engines"],
+        "main": "kimberlite.node",
+    });
+    for (key, names) in restrictions(&own) {
+        platform[key] = names;
+    }
+    files::write(&native.join("package.json"), &format!("{platform:#}\n"))?;
+
+    let version = &manifest["version"];
+    let addons: Map<String, Json> = targets::all()?
+        .iter()
+        .map(|target| (addon_package(&target.node), version.clone()))
+        .collect();
+    manifest.insert("optionalDependencies".into(), addons.into());
+    files::write(&main.join("package.json"), &format!("{:#}\n", Json::from(manifest)))?;
+    Ok(vec![pack_one(&native, folder)?, pack_one(&main, folder)?])
+}
+
+/// Makes the package for browsers below `folder`.
+pub fn pack_wasm(root: &Path, folder: &Path) -> Result<PathBuf, String> {
+    wasm::compile(root)?;
+    let (staging, manifest) = stage_compiled(root, folder, "wasm")?;
+    files::write(&staging.join("package.json"), &format!("{:#}\n", Json::from(manifest)))?;
+    pack_one(&staging, folder)
+}
+
+/// A new folder with what was compiled of an SDK and its README; and what its package.json shall say.
+fn stage_compiled(
+    root: &Path,
+    folder: &Path,
+    sdk: &str,
+) -> Result<(PathBuf, Map<String, Json>), String> {
+    let source = root.join("sdks").join(sdk);
+    let text = files::read(&source.join("package.json"))?;
+    let mut manifest: Map<String, Json> = serde_json::from_str(&text).map_err(|e| e.to_string())?;
+    let version = env!("CARGO_PKG_VERSION");
+    if manifest["version"] != version {
+        return Err(format!("sdks/{sdk}/package.json has another version than {version}"));
+    }
+    // What only the repository needs would be noise, or worse a script, for those who install it.
+    manifest.retain(|key, _| !["scripts", "devDependencies"].contains(&key.as_str()));
+    let staging = stage(root, folder, sdk)?;
+    readme(&source, &staging)?;
+    run(cmd!("cp -R {source}/dist {staging}/dist"))?;
+    Ok((staging, manifest))
+}
+
+/// A new folder for what one package holds, with the licence.
+fn stage(root: &Path, folder: &Path, name: &str) -> Result<PathBuf, String> {
+    let staging = files::fresh(folder.join("npm").join(name))?;
+    files::copy(&root.join("LICENSE"), &staging.join("LICENSE"))?;
+    Ok(staging)
+}
+
+fn pack_one(staging: &Path, folder: &Path) -> Result<PathBuf, String> {
+    let printed = quiet(npm(staging, words!("pack --pack-destination {folder}")))?;
+    let name = printed.trim().lines().last().ok_or("npm pack printed no file name")?;
+    Ok(folder.join(name))
+}
+
+/// A new project with these packages.
+fn install(project: PathBuf, packages: &[PathBuf]) -> Result<PathBuf, String> {
+    files::write(&project.join("package.json"), wasm::MODULE_MANIFEST)?;
+    quiet(npm(&project, words!("install --prefer-offline {packages...}")))?;
+    Ok(project)
+}
+
+/// Installs the package for browsers in a new project, and opens the quickstart there in Chromium.
+pub fn test_wasm(root: &Path, packages: &[PathBuf], folder: &Path) -> Result<(), String> {
+    let project = install(folder.join("wasm"), packages)?;
+    files::copy(&root.join("examples/wasm/quickstart.html"), &project.join("quickstart.html"))?;
+    wasm::open_page(root, &project, "quickstart.html")
+}
+
+/// A program without modules, for which bundlers and tracers have to find the addon.
+const COMMONJS: &str = "
+const { Client, DataClass } = require('@kimberlite/client');
+Client.connect({ addresses: ['memory:'], tenantId: 1 }).then(async (client) => {
+  const visits = await client.createStream('visits', DataClass.PHI);
+  console.log('the offset of the first event:', await client.append(visits, ['check-up']));
+  await client.disconnect();
+});
+";
+
+/// Installs the packages in a new project, compiles the quickstart there against the installed types,
+/// and runs it, and a program without modules.
+pub fn test(root: &Path, packages: &[PathBuf], folder: &Path) -> Result<(), String> {
+    let project = install(folder.join("npm"), packages)?;
+    files::copy(&root.join("examples/typescript/quickstart.ts"), &project.join("quickstart.ts"))?;
+    let tsc = root.join("sdks/typescript/node_modules/typescript/bin/tsc");
+    // The types of Node come with the package.
+    let mut tsc = cmd!("node {tsc} --types node --strict --module nodenext --target es2022");
+    run(tsc.args(words!("--lib es2022,esnext.disposable quickstart.ts")).current_dir(&project))?;
+    files::write(&project.join("require.cjs"), COMMONJS)?;
+    for program in ["quickstart.js", "require.cjs"] {
+        println!("--- {program}");
+        let mut node = cmd!("node {program} memory:");
+        run(node.current_dir(&project).env_remove("KIMBERLITE_NODE_ADDON"))?;
+    }
+    test_bundled(root, &project, &folder.join("npm-bundled"))
+}
+
+/// Fails where what collects a program's files for a deployment misses the addon.
+const TRACED: &str = "
+const [program] = process.argv.slice(1);
+require('@vercel/nft').nodeFileTrace([program], { base: '/' }).then(({ fileList }) => {
+  const addon = [...fileList].find((file) => file.endsWith('.node'));
+  if (addon === undefined) throw new Error('no addon is among the files of ' + program);
+  console.log('traced', addon);
+});";
+
+/// Bundles the program into one file, and runs it where no package is installed.
+fn test_bundled(root: &Path, project: &Path, to: &Path) -> Result<(), String> {
+    let program = project.join("require.cjs");
+    let tools = root.join("sdks/typescript");
+    run(cmd!("node -e {TRACED} {program}").current_dir(&tools))?;
+    let mut esbuild = cmd!("{tools}/node_modules/.bin/esbuild {program} --bundle --platform=node");
+    run(esbuild.args(words!("--loader:.node=copy --log-level=warning --outdir={to}")))?;
+    println!("--- the bundled program");
+    run(cmd!("node require.js").current_dir(to).env_remove("KIMBERLITE_NODE_ADDON"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A platform's system, processor and C library get npm's names.
+    #[test]
+    fn addons_are_for_one_platform() {
+        let targets = targets::all().unwrap();
+        let find = |node: &str| targets.iter().find(|target| target.node == node).unwrap();
+        let linux = restrictions(find("linux-x64-gnu"));
+        assert_eq!(Json::from(linux), json!({"os": ["linux"], "cpu": ["x64"], "libc": ["glibc"]}));
+        let musl = restrictions(find("linux-arm64-musl"));
+        assert_eq!(musl["libc"], json!(["musl"]));
+        let windows = restrictions(find("win32-x64"));
+        assert_eq!(Json::from(windows), json!({"os": ["win32"], "cpu": ["x64"]}));
+    }
+}
