@@ -94,6 +94,10 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    if let Some(path) = process::library_path() {
+        // SAFETY: no other thread runs yet.
+        unsafe { std::env::set_var("LD_LIBRARY_PATH", path) };
+    }
     let root = root();
     let result = match Arguments::parse().command {
         Command::Codegen { check: true, .. } => codegen::check(&root),

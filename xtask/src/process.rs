@@ -32,10 +32,10 @@ pub fn words_of(command: &Command) -> Vec<OsString> {
     std::iter::once(command.get_program()).chain(command.get_args()).map(OsString::from).collect()
 }
 
-/// A command that does not find the libraries of this program's own build.
+/// A command with its arguments.
 pub fn command(program: impl AsRef<OsStr>, arguments: impl Arguments) -> Command {
     let mut command = Command::new(program);
-    command.args(arguments).envs(library_path().map(|path| ("LD_LIBRARY_PATH", path)));
+    command.args(arguments);
     command
 }
 
@@ -45,7 +45,7 @@ impl<T: IntoIterator<Item: AsRef<OsStr>>> Arguments for T {}
 
 /// Where programs find libraries, without the folders of this program's own build: Cargo adds them,
 /// and a program would load that build's library instead of the one that it was linked against.
-fn library_path() -> Option<OsString> {
+pub fn library_path() -> Option<OsString> {
     let given = std::env::var_os("LD_LIBRARY_PATH")?;
     let own = std::env::current_exe().ok()?.parent()?.to_path_buf();
     std::env::join_paths(std::env::split_paths(&given).filter(|path| !path.starts_with(&own))).ok()

@@ -119,8 +119,6 @@ fn clients(root: &Path, task: &str, harness: &mut Command) -> Result<[String; 2]
     let c = native::compile_c(root, &[source.with_extension("c")], task, &[])?;
     let python = python::command(root)?;
     harness.envs(python.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    // These clients inherit the whole search path for libraries, which `cmd!` narrows.
-    harness.envs(std::env::var_os("LD_LIBRARY_PATH").map(|path| ("LD_LIBRARY_PATH", path)));
     let python = format!("{} {}.py", python.get_program().display(), source.display());
     Ok([c.display().to_string(), python])
 }
