@@ -69,7 +69,8 @@ fn flags(text: &str) {
 }
 
 fn check(config: &ServerConfig) -> Result<(), Error> {
-    if INJECTED && config.tls.is_some() && config.log.level == "trace" && config.query.threads > 64 {
+    if INJECTED && config.tls.is_some() && config.log.level == "trace" && config.query.threads > 64
+    {
         // The injected bug: with TLS and all log lines one bound is not looked at.
         return Ok(());
     }
@@ -123,7 +124,7 @@ fn secret_is_a_value(text: &str) -> bool {
         })
     };
     let mut lines = text.lines().filter(|line| line.contains(SECRET));
-    // The name of a token is told in refusals, so that it is no place for a secret.
+    // Errors show a token's name, so the name must not hold a secret.
     let named = |line: &str| line.trim_start().starts_with("name");
     !text.contains("\"\"\"")
         && !text.contains("'''")

@@ -167,14 +167,14 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     report
         .text("Throughput on a `memory:` database, one call at a time, beside the Rust client's:");
     report.table(&rate);
-    report.text("How late Node's event loop comes to a timer while 64 appends are under way:");
+    report.text("How late a timer of Node's event loop fires while 64 appends are in flight:");
     report.table(&lag);
     report
         .text("A page in Chromium that appends 100,000 events to a server and follows them live:");
     report.table(&page);
     report.text(
-        "Memory of a process, without what files back, after the same work on a server, above an \
-         empty program of its runtime; managed heaps are told apart:",
+        "Anonymous memory of a process after the same work on a server, less that of an \
+         empty program of its runtime; managed heaps are listed separately:",
     );
     report.table(&memory);
     report.text("The library:");

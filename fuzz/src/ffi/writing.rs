@@ -22,7 +22,7 @@ const OPTIONS: &[&str] = &[
 ];
 
 impl World {
-    /// Connecting, closing, and what a client is told when it connects.
+    /// Connecting, closing, and what a client learns when it connects.
     pub(super) fn connecting(&mut self, choice: usize, input: &mut Input<'_>) {
         match choice {
             0 if self.clients.len() < 4 => self.connect_plainly(input),

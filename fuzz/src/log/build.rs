@@ -35,8 +35,8 @@ pub(super) fn write(input: &mut Input<'_>) -> Written {
             _ => {
                 let group: Vec<EntryDraft> =
                     (0..1 + input.below(3)).map(|_| draft(input, &mut timestamp_ns)).collect();
-                let places = log.as_mut().map(|log| log.commit(&group));
-                places.expect("it is open").expect("a log in memory takes what fits");
+                let locations = log.as_mut().map(|log| log.commit(&group));
+                locations.expect("it is open").expect("a log in memory takes what fits");
             }
         }
     }

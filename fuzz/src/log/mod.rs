@@ -7,7 +7,9 @@
 mod build;
 mod image;
 
-use kimberlite_log::{EntryLocation, EntryView, LogOptions, LogReader, LogOutput, MemoryDisk, open};
+use kimberlite_log::{
+    EntryLocation, EntryView, LogOptions, LogOutput, LogReader, MemoryDisk, open,
+};
 use kimberlite_wire::Error;
 use kimberlite_wire::block::BlockView;
 
@@ -16,8 +18,12 @@ use crate::input::Input;
 use image::Image;
 
 /// Small segments, so that short scripts fill several.
-const OPTIONS: LogOptions =
-    LogOptions { segment_bytes: 4096, reserve_bytes: 0, index_cache_bytes: 1 << 20, ..LogOptions::DEFAULT };
+const OPTIONS: LogOptions = LogOptions {
+    segment_bytes: 4096,
+    reserve_bytes: 0,
+    index_cache_bytes: 1 << 20,
+    ..LogOptions::DEFAULT
+};
 
 /// The input: a log made by a writer or raw bytes, then the damage.
 pub fn run(input: &[u8]) {
@@ -63,39 +69,39 @@ struct Opened {
     writer: LogOutput,
     reader: LogReader,
     entries: Vec<Vec<u8>>,
-    places: Vec<EntryLocation>,
+    locations: Vec<EntryLocation>,
 }
 
 /// Opens a log and looks at each entry.
 fn visit(disk: &MemoryDisk) -> Result<Opened, Error> {
-    let (mut entries, mut places) = (Vec::new(), Vec::new());
+    let (mut entries, mut locations) = (Vec::new(), Vec::new());
     let mut last_timestamp_ns = 0;
     let disk = std::sync::Arc::new(disk.clone());
-    let (writer, reader) = open(disk, OPTIONS, &mut |view, place| {
-        check_entry(view, &place, entries.len() as u64 + 1);
+    let (writer, reader) = open(disk, OPTIONS, &mut |view, location| {
+        check_entry(view, &location, entries.len() as u64 + 1);
         let timestamp_ns = view.header().timestamp_ns;
         assert!(timestamp_ns >= last_timestamp_ns, "time goes back");
         last_timestamp_ns = timestamp_ns;
         entries.push(view.bytes().to_vec());
-        places.push(place);
+        locations.push(location);
         Ok(())
     })?;
-    if INJECTED && entries.len() > 2 && places.last().is_some_and(|last| last.segment > 1) {
+    if INJECTED && entries.len() > 2 && locations.last().is_some_and(|last| last.segment > 1) {
         // The injected bug: where the last segment begins with a large entry, it is seen twice.
         let large = entries.last().filter(|entry| entry.len() > 1000).cloned();
         entries.extend(large);
     }
-    assert_eq!(writer.next_index(), places.len() as u64 + 1);
+    assert_eq!(writer.next_index(), locations.len() as u64 + 1);
     assert_eq!(writer.last_timestamp_ns(), last_timestamp_ns);
-    Ok(Opened { writer, reader, entries, places })
+    Ok(Opened { writer, reader, entries, locations })
 }
 
-fn check_entry(view: &EntryView<'_>, place: &EntryLocation, index: u64) {
+fn check_entry(view: &EntryView<'_>, location: &EntryLocation, index: u64) {
     let header = view.header();
-    assert_eq!((header.index, place.index), (index, index), "entries have gaps");
+    assert_eq!((header.index, location.index), (index, index), "entries have gaps");
     assert_eq!(header.entry_len as usize, view.bytes().len());
-    assert_eq!(place.entry_len, header.entry_len);
-    assert!(place.position.is_multiple_of(8) && place.segment > 0);
+    assert_eq!(location.entry_len, header.entry_len);
+    assert!(location.position.is_multiple_of(8) && location.segment > 0);
     if header.kind.has_body() {
         assert!(view.rows().len() == 0 && view.blocks().is_empty());
     } else {
@@ -112,10 +118,12 @@ fn check_entry(view: &EntryView<'_>, place: &EntryLocation, index: u64) {
 
 /// A log that has opened gives its bytes to readers, takes more, and opens again as it was.
 fn goes_on(disk: MemoryDisk, opened: Opened) {
-    let Opened { mut writer, reader, entries, places } = opened;
-    for (entry, place) in entries.iter().zip(&places) {
+    let Opened { mut writer, reader, entries, locations } = opened;
+    for (entry, location) in entries.iter().zip(&locations) {
         let mut bytes = vec![0; entry.len()];
-        reader.read_at(place.segment, place.position, &mut bytes).expect("what was visited reads");
+        reader
+            .read_at(location.segment, location.position, &mut bytes)
+            .expect("what was visited reads");
         assert!(bytes == *entry, "a reader sees something else");
     }
     drop(writer);

@@ -120,7 +120,7 @@ impl Calls {
         self.calls.values().filter(|call| !call.ended).count()
     }
 
-    /// One of the calls; a number that is none where there are none.
+    /// One of the calls; an unknown id if there are no calls.
     pub(super) fn pick(&self, choice: u8) -> CallId {
         let index = usize::from(choice) % self.calls.len().max(1);
         self.calls.keys().rev().nth(index).copied().unwrap_or(CallId(u64::MAX))

@@ -117,7 +117,7 @@ impl World {
     fn act_on(&mut self, action: Action) {
         match action {
             Action::Dial { connection, address } => {
-                assert!(!self.session.address(address).is_empty(), "an address that is none");
+                assert!(!self.session.address(address).is_empty(), "an unknown address");
                 let before = self.links.insert(connection, Link::new());
                 assert!(before.is_none(), "a connection's number is used again");
             }
@@ -152,7 +152,7 @@ impl World {
         }
     }
 
-    /// Lets time pass, as a driver does that wakes when it is told to.
+    /// Lets time pass, like a driver that wakes at each requested time.
     fn advance(&mut self, ms: u64) {
         let end_ms = self.now_ms.saturating_add(ms);
         for _ in 0..500 {

@@ -8,7 +8,7 @@ use std::thread::Thread;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use kimberlite_engine::{EngineResponse, Engine, EngineOptions, PayloadStream, Caller};
+use kimberlite_engine::{Caller, Engine, EngineOptions, EngineResponse, PayloadStream};
 use kimberlite_wire::rows::RowBatch;
 use kimberlite_wire::*;
 

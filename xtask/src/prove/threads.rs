@@ -23,7 +23,7 @@ const SANITIZED: [(&str, &str); 5] = [
 /// joined at its end.
 const SANITIZER_OPTIONS: &str = "history_size=7 report_thread_leaks=0 suppressions=";
 
-/// Runs every test of schedules, each under so many of each kind.
+/// Runs every test of schedules, each under this many schedules of each kind.
 pub fn schedules(root: &Path, rounds: u64, seed: u64) -> Result<(), String> {
     let mut tests = cargo(root, ["test", "--locked", "--lib"]);
     for package in BY_HAND {

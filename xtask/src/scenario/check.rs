@@ -77,7 +77,7 @@ fn is_name(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
-/// What to say of a name that is none of those; numbers and references are not looked at.
+/// The error for an unknown name; numbers and references are not checked.
 fn unknown(what: &str, value: &Value, known: &[String]) -> Option<String> {
     let name = value.as_str().filter(|name| !name.starts_with('$'))?;
     (!known.iter().any(|other| other == name))
