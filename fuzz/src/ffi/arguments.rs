@@ -18,6 +18,7 @@ pub(super) struct Arena {
     bytes: Vec<Box<[u8]>>,
     words: Vec<Box<[u32]>>,
     params: Vec<Box<[KmbQueryParam]>>,
+    #[allow(clippy::vec_box, reason = "calls hold their addresses while the list grows")]
     options: Vec<Box<KmbCallOptions>>,
 }
 

@@ -89,7 +89,7 @@ impl World {
         }
         if keep && !completion.result.is_null() {
             let result = completion.result;
-            let kept = match completion.kind {
+            match completion.kind {
                 KMB_COMPLETION_CONNECT => self.clients.push(result.cast()),
                 KMB_COMPLETION_READ_PAGE | KMB_COMPLETION_READER_NEXT => {
                     self.pages.push(result.cast());
@@ -100,9 +100,8 @@ impl World {
                 KMB_COMPLETION_QUERY_CURSOR => self.cursors.push(result.cast()),
                 KMB_COMPLETION_SUBSCRIBE => self.subscriptions.push(result.cast()),
                 _ => return unsafe { kmb_completion_free(completion) },
-            };
+            }
             completion.result = std::ptr::null_mut();
-            kept
         }
         unsafe {
             kmb_completion_free(completion);

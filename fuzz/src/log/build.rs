@@ -24,7 +24,7 @@ pub(super) fn write(input: &mut Input<'_>) -> Written {
     for _ in 0..input.below(12) {
         match input.below(8) {
             0 => {
-                let ended = log.take().map_or(Ok(()), kimberlite_log::LogOutput::close);
+                let ended = log.take().map_or(Ok(()), kimberlite_log::LogWriter::close);
                 ended.expect("a log in memory closes");
                 log = Some(writer(&disk));
             }
@@ -54,7 +54,7 @@ pub(super) fn write(input: &mut Input<'_>) -> Written {
     Written { image, entries }
 }
 
-fn writer(disk: &MemoryDisk) -> kimberlite_log::LogOutput {
+fn writer(disk: &MemoryDisk) -> kimberlite_log::LogWriter {
     let opened = open(Arc::new(disk.clone()), OPTIONS, &mut |_, _| Ok(()));
     opened.expect("what was written opens").0
 }

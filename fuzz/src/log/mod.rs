@@ -8,7 +8,7 @@ mod build;
 mod image;
 
 use kimberlite_log::{
-    EntryLocation, EntryView, LogOptions, LogOutput, LogReader, MemoryDisk, open,
+    EntryLocation, EntryView, LogOptions, LogReader, LogWriter, MemoryDisk, open,
 };
 use kimberlite_wire::Error;
 use kimberlite_wire::block::BlockView;
@@ -29,7 +29,7 @@ const OPTIONS: LogOptions = LogOptions {
 pub fn run(input: &[u8]) {
     let mut input = Input::new(input);
     let mode = input.u8();
-    if mode % 4 == 0 {
+    if mode.is_multiple_of(4) {
         let image = Image::raw(&mut input);
         open_anything(&image);
         return;
@@ -66,7 +66,7 @@ fn open_anything(image: &Image) {
 
 /// A log that was opened, and its entries' bytes.
 struct Opened {
-    writer: LogOutput,
+    writer: LogWriter,
     reader: LogReader,
     entries: Vec<Vec<u8>>,
     locations: Vec<EntryLocation>,

@@ -24,7 +24,7 @@ const RUNS: u32 = 5000;
 /// A small database and who asks it.
 pub(super) struct Database {
     engine: Engine,
-    askers: [Arc<Caller>; 4],
+    callers: [Arc<Caller>; 4],
     before: [Vec<StreamInfo>; 2],
     runs: u32,
 }
@@ -53,13 +53,13 @@ impl Database {
         .expect("a database in memory opens");
         engine.ensure_tenant(1).expect("tenant 1");
         engine.ensure_tenant(2).expect("tenant 2");
-        let askers = [
+        let callers = [
             engine.caller("reader", 1, Role::Reader, false),
             engine.caller("admin", 1, Role::Admin, false),
             engine.caller("root", 1, Role::Admin, true),
             engine.caller("other", 2, Role::Admin, false),
         ];
-        let mut database = Database { engine, askers, before: Default::default(), runs: 0 };
+        let mut database = Database { engine, callers, before: Default::default(), runs: 0 };
         database.fill();
         database.before = [database.streams(1), database.streams(3)];
         database
@@ -116,7 +116,7 @@ impl Database {
 
     fn call(&self, who: usize, request: Request, payload: Bytes) -> Result<EngineResponse, Error> {
         let timeout = Some(Duration::from_secs(10));
-        block_on(self.engine.handle(&self.askers[who], request, payload, timeout))
+        block_on(self.engine.handle(&self.callers[who], request, payload, timeout, false))
     }
 
     fn streams(&self, who: usize) -> Vec<StreamInfo> {

@@ -76,7 +76,7 @@ fn ask(
             let told = is_foreign(sql.as_bytes());
             let names = columns.iter().map(|column| column.name.as_bytes());
             assert!(told || !names.into_iter().any(is_foreign), "a foreign name in {sql}");
-            let foreign = rows.iter().flatten().any(|value| is_foreign_value(value));
+            let foreign = rows.iter().flatten().any(is_foreign_value);
             assert!(told || !foreign, "foreign data is visible: {sql}");
         }
         Err(e) => {

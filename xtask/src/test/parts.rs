@@ -6,7 +6,7 @@ use std::process::Command;
 use clap::ValueEnum;
 
 use super::deny;
-use crate::process::{cargo, name_of, run, words};
+use crate::process::{cargo, name_of, run, target, words};
 use crate::scenario::run::ScenarioOptions;
 use crate::{codegen, cpp, csharp, go, java, python, scenario, typescript, wasm};
 
@@ -95,11 +95,21 @@ impl Part {
 
     pub fn run(self, root: &Path, options: &ScenarioOptions) -> Result<(), String> {
         match self {
-            Part::Fmt => run(cargo(root, ["fmt", "--all", "--check"])),
+            Part::Fmt => {
+                run(cargo(root, words!("fmt --all --check")))?;
+                run(cargo(root, words!("fmt --manifest-path fuzz/Cargo.toml --check")))
+            }
             Part::Deny => deny::check(root),
             Part::Codegen => codegen::check(root),
-            Part::Clippy => run(cargo(root, words!("clippy --quiet --workspace --all-targets"))
-                .args(words!("--locked -- -D warnings"))),
+            Part::Clippy => {
+                let (clippy, target) =
+                    (words!("clippy --quiet --all-targets --locked"), target(root));
+                run(cargo(root, &clippy).args(words!("--workspace -- -D warnings")))?;
+                // The fuzz targets are a workspace of their own, which no other quick part compiles.
+                let fuzz = words!("--manifest-path fuzz/Cargo.toml --no-default-features");
+                run(cargo(root, &clippy)
+                    .args(words!("--target-dir {target} {fuzz...} -- -D warnings")))
+            }
             Part::Docs => {
                 let mut doc = cargo(root, words!("doc --quiet --workspace --no-deps --locked"));
                 run(doc.env("RUSTDOCFLAGS", "-D warnings"))
