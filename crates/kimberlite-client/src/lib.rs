@@ -18,6 +18,7 @@ mod config;
 mod flow_control;
 #[cfg(target_family = "wasm")]
 pub mod host;
+mod log_subscriber;
 pub mod process;
 mod query;
 mod read;
@@ -40,6 +41,7 @@ pub use kimberlite_wire::{
     AppendKey, ClientOptions, Column, DataClass, Error, ErrorCode, EventBatch, Role, StreamInfo,
     Value, ValueType, VerifyResponse, constant, limit,
 };
+pub use log_subscriber::LogSubscriber;
 pub use query::cursor::RowCursor;
 pub use query::from_row::{ColumnRef, FromCell, FromRow};
 pub use query::packed_cells::PackedCells;

@@ -3,13 +3,10 @@
 
 use std::collections::VecDeque;
 use std::ffi::{c_char, c_void};
-use std::fmt::Write as _;
 use std::sync::{OnceLock, PoisonError};
 
+use kimberlite_client::LogSubscriber;
 use kimberlite_wire::{Error, ErrorCode, LogLevel};
-use tracing::field::{Field, Visit};
-use tracing::subscriber::Interest;
-use tracing::{Event, Level, Metadata, Subscriber, span};
 
 use crate::boundary::boundary;
 use crate::detail::KmbDetail;
@@ -81,68 +78,10 @@ struct LogState {
 
 static LOG: Log = Log::new();
 
-fn number(level: Level) -> LogLevel {
-    match level {
-        Level::ERROR => LogLevel::Error,
-        Level::WARN => LogLevel::Warn,
-        Level::INFO => LogLevel::Info,
-        Level::DEBUG => LogLevel::Debug,
-        Level::TRACE => LogLevel::Trace,
-    }
-}
-
-/// Receives the log lines of the crates below, for the whole process.
-struct LogSubscriber;
-
-impl Subscriber for LogSubscriber {
-    fn register_callsite(&self, _metadata: &'static Metadata<'static>) -> Interest {
-        // The level can change at any time, so it is checked for each line.
-        Interest::sometimes()
-    }
-
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        number(*metadata.level()).number() <= LOG.max_level.load(Ordering::Relaxed)
-    }
-
-    fn new_span(&self, _span: &span::Attributes<'_>) -> span::Id {
-        span::Id::from_u64(1)
-    }
-
-    fn record(&self, _span: &span::Id, _values: &span::Record<'_>) {}
-
-    fn record_follows_from(&self, _span: &span::Id, _follows: &span::Id) {}
-
-    fn event(&self, event: &Event<'_>) {
-        let metadata = event.metadata();
-        let mut message = LogMessage::default();
-        event.record(&mut message);
-        let LogMessage { mut text, fields } = message;
-        text.push_str(&fields);
-        let target = metadata.target().to_string();
-        LOG.push(LogLine { level: number(*metadata.level()), target, message: text });
-    }
-
-    fn enter(&self, _span: &span::Id) {}
-
-    fn exit(&self, _span: &span::Id) {}
-}
-
-/// A line's text, and its fields behind it.
-#[derive(Default)]
-struct LogMessage {
-    text: String,
-    fields: String,
-}
-
-impl Visit for LogMessage {
-    fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
-        // Writing to a string does not fail.
-        let _ = match field.name() {
-            "message" => write!(self.text, "{value:?}"),
-            name => write!(self.fields, " {name}={value:?}"),
-        };
-    }
-}
+const SUBSCRIBER: LogSubscriber = LogSubscriber {
+    max_level: || LOG.max_level.load(Ordering::Relaxed),
+    write: |level, target, message| LOG.push(LogLine { level, target: target.into(), message }),
+};
 
 impl Log {
     const fn new() -> Log {
@@ -259,8 +198,7 @@ pub(crate) fn stop() {
 
 fn subscribe() -> Result<(), Error> {
     static SUBSCRIBED: OnceLock<bool> = OnceLock::new();
-    match SUBSCRIBED.get_or_init(|| tracing::subscriber::set_global_default(LogSubscriber).is_ok())
-    {
+    match SUBSCRIBED.get_or_init(|| tracing::subscriber::set_global_default(SUBSCRIBER).is_ok()) {
         true => Ok(()),
         false => Err(Error::invalid(
             "the program already has a global `tracing` subscriber, which gets the log lines",
