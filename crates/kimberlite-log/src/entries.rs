@@ -11,7 +11,7 @@ use crate::format::entry::{ENTRY_HEADER_BYTES, EntryHeader, EntryLocation};
 use crate::format::log_entry::LogEntry;
 use crate::format::segment::{FRAME_BYTES, SEGMENT_HEADER_BYTES, Seal};
 use crate::index::segment_index::SegmentIndex;
-use crate::scan::FileWindow;
+use crate::scan::{FileWindow, is_zero};
 
 /// The entries of a range in order, with their checksums checked. Nothing follows an error.
 #[derive(Debug)]
@@ -52,6 +52,10 @@ impl Entries {
             let damaged = |why: &str| corruption(segment, position, why);
             let missing = || damaged(&format!("entry {index} is missing"));
             if self.content.is_empty() {
+                let is_unwritten = self.window.bytes(position, FRAME_BYTES)?.is_none_or(is_zero);
+                if is_unwritten && segment > self.index.complete_count() {
+                    return Err(Error::invalid(format!("the log ends before entry {index}")));
+                }
                 let frame =
                     self.window.frame(position, self.index.identity)?.ok_or_else(missing)?;
                 let start = position + FRAME_BYTES;

@@ -101,18 +101,27 @@ impl MemberLog {
         self.writer.failure()
     }
 
-    /// Makes a vote durable. INVALID_ARGUMENT for one of an earlier term.
+    /// Makes a vote durable. INVALID_ARGUMENT for one of an earlier term, and for a second
+    /// candidate in one term, unless that one was elected instead of the first.
     pub fn save_vote(&mut self, vote: Vote) -> Result<(), Error> {
         self.writer.check_writable()?;
-        let (term, least) = (vote.term, self.vote().term);
+        let saved = self.vote();
+        let (term, least) = (vote.term, saved.term);
         if term < least {
             return Err(Error::invalid(format!("term is {term}; it must be at least {least}")));
+        }
+        let may_change = saved.candidate == 0 || (vote.is_elected && !saved.is_elected);
+        if term == least && vote.candidate != saved.candidate && !may_change {
+            return Err(Error::invalid(format!(
+                "candidate is {}, but the vote of term {term} went to {}",
+                vote.candidate, saved.candidate
+            )));
         }
         self.vote_file.save(vote).map_err(|error| self.writer.fail(error))
     }
 
     /// Makes entries durable, with one sync for those of one term and segment, and returns their
-    /// locations. INVALID_ARGUMENT unless they continue the log. If the disk is full, the first ones
+    /// locations. INVALID_ARGUMENT unless indexes and segments continue the log; terms are for Raft to check. If the disk is full, the first ones
     /// may have been added all the same: [`MemberLog::last_index`] says how many.
     pub fn append(&mut self, entries: &[LogEntry]) -> Result<Vec<EntryLocation>, Error> {
         self.writer.check_writable()?;

@@ -160,12 +160,17 @@ fn member(t: &mut Table, mut log: MemberLog, reader: &LogReader) {
     t.refused("MemberLog::commit_upto", "a missing entry", invalid, &["is 1"], || {
         log.commit_upto(2)
     });
-    log.save_vote(Vote { term: 5, ..Vote::default() }).expect("saved");
+    for (first, second, is_elected) in [(7, 8, false), (8, 9, true)] {
+        log.save_vote(Vote { term: 5, candidate: first, is_elected }).expect("saved");
+        t.refused("MemberLog::save_vote", "a second candidate", invalid, &["term 5"], || {
+            log.save_vote(Vote { term: 5, candidate: second, is_elected })
+        });
+    }
     t.refused("MemberLog::save_vote", "an earlier term", invalid, &["term is 0", "5"], || {
         log.save_vote(Vote::default())
     });
     t.refused("LogReader::entries", "entry 0", invalid, &["from 1"], || reader.entries(0..1));
-    t.refused("LogReader::entries", "too many", ErrorCode::Corruption, &["entry 2"], || {
+    t.refused("LogReader::entries", "too many", invalid, &["entry 2"], || {
         reader.entries(1..u64::MAX)?.collect::<Result<Vec<_>, _>>()
     });
     t.refused("LogEntry::decode", "too few bytes", ErrorCode::Corruption, &["truncated"], || {
