@@ -677,6 +677,13 @@ const COLUMNS: [(&str, OperandKind); 17] = [
     ("data_class", OperandKind::Label),
 ];
 
+/// The times in seconds. Each has a counterpart in nanoseconds, with `_ns` after the name.
+pub(super) fn columns_in_seconds() -> impl Iterator<Item = &'static str> {
+    let times =
+        COLUMNS.iter().filter(|(_, kind)| matches!(kind, OperandKind::Time { nanos: false }));
+    times.map(|(name, _)| *name)
+}
+
 /// The names of a table's columns.
 fn names_of(schema: &'static CStr) -> impl Iterator<Item = &'static str> {
     let columns = schema.to_str().ok().and_then(|schema| schema.split_once('('));
@@ -702,6 +709,9 @@ mod tests {
                 let is_known = !matches!(column(name), OperandKind::Name);
                 assert!(is_known || name.starts_with("kimberlite_"), "COLUMNS lacks {name}");
             }
+        }
+        for name in columns_in_seconds().map(|name| format!("{name}_ns")) {
+            assert!(matches!(column(&name), OperandKind::Time { nanos: true }), "add {name}");
         }
     }
 }

@@ -7,12 +7,9 @@ use std::ops::Range;
 
 use kimberlite_wire::Error;
 
-use super::operands::{OperandKind, StatementTokens};
+use super::operands::{OperandKind, StatementTokens, columns_in_seconds};
 use super::rewriter::{ComparisonKind, ComparisonRewriter};
 use crate::sql::values::{ParsedTime, TimeForm, is_time_of_day};
-
-/// The columns in seconds. Each has a counterpart in nanoseconds, with `_ns` after the name.
-const SECONDS: [&str; 3] = ["timestamp", "created", "last_timestamp"];
 
 const DAY_NS: i128 = 86_400_000_000_000;
 
@@ -263,7 +260,7 @@ impl ComparisonRewriter<'_, '_> {
     /// quotes, and no subquery stands in place of its table.
     pub(super) fn is_plain_column(&self, range: &Range<usize>) -> bool {
         let Some(last) = range.end.checked_sub(1) else { return false };
-        SECONDS.iter().any(|name| self.statement.is_word(last, name))
+        columns_in_seconds().any(|name| self.statement.is_word(last, name))
             && self.statement.reads_tables_only
             && (range.len() == 1 || self.statement.is(last - 1, "."))
     }

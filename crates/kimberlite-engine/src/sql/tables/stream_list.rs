@@ -25,7 +25,8 @@ impl StreamListTable {
 impl VirtualTable for StreamListTable {
     type Cursor = StreamListCursor;
 
-    // `column` knows each by its place here, so new ones come last.
+    // `column` knows each by its number here, so new ones come last. `COLUMNS` in
+    // rewrite/operands.rs says how each is compared.
     const SCHEMA: &'static CStr = c"CREATE TABLE x(id INTEGER, name TEXT, data_class TEXT, \
         next_offset INTEGER, created INTEGER, last_timestamp INTEGER, data_bytes INTEGER, \
         head BLOB, created_ns INTEGER HIDDEN, last_timestamp_ns INTEGER HIDDEN)";
