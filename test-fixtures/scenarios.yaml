@@ -424,7 +424,7 @@ scenarios:
       - query: {sql: "SELECT text FROM s WHERE id = ?", params: [2], expected_values: [[c]]}
 
   - name: query_json_of_any_event
-    doc: Events that are but a number are read as written, and one that is no JSON answers NULL.
+    doc: Events that are only a number are read as written, and one that is not JSON answers NULL.
     setup: [{create_stream: {name: s, data_class: NonPHI}}, {append: {stream: s, events: ["98.6", "3123", plain, '{"id": "7"}', '{"id": 7}']}}]
     steps:
       - query: {sql: "SELECT data ->> '$' FROM s WHERE id < 3", expected_values: [[98.6], [3123], [null]]}

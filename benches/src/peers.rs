@@ -19,7 +19,8 @@ pub fn postgres(context: &BenchContext) -> Result<Option<Coprocess>, Failure> {
     Coprocess::start(&words).map(Some)
 }
 
-/// Lets this many clients append single events to it; returns events per second and their latencies.
+/// Lets this many clients append single events to it; returns events per second and their
+/// latencies.
 pub fn appends(
     peer: &mut Coprocess,
     clients: usize,

@@ -1069,7 +1069,7 @@ typedef struct {
 #define KMB_ERR_TENANT_NOT_FOUND 10
 
 /**
- * The server does not know this token.
+ * The token is missing or unknown.
  */
 #define KMB_ERR_AUTH_FAILED 11
 

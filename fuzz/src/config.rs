@@ -111,7 +111,7 @@ fn refused(error: &Error, text: &str) {
     assert!(keeps, "a text of the file is repeated: {error}");
 }
 
-/// Whether the secret stands in the file as a plain text value, and nowhere else.
+/// Whether the secret is in the file as a plain text value, and nowhere else.
 fn secret_is_a_value(text: &str) -> bool {
     let is_value = |line: &str| {
         line.split_once('=').is_some_and(|(key, value)| {

@@ -7,7 +7,7 @@ use kimberlite_wire::{Error, ErrorCode, FrameKind, limit};
 use crate::INJECTED;
 use crate::input::Input;
 
-/// Where the checksum stands in a header.
+/// Where the checksum is in a header.
 const CRC_AT: usize = 28;
 
 /// The input: how to make the stream, the bound, how to cut it, then the stream or its frames.
@@ -172,7 +172,7 @@ fn next(decoder: &mut FrameDecoder) -> Result<Option<Frame>, Error> {
     Ok(frame)
 }
 
-/// A frame's bytes, encoded anew.
+/// A frame's bytes, encoded again.
 fn bytes_of(frame: &Frame) -> Vec<u8> {
     let header = &frame.header;
     let mut out = Vec::new();

@@ -94,7 +94,7 @@ impl<'a> Input<'a> {
         taken
     }
 
-    /// A short text; what is no UTF-8 is replaced.
+    /// A short text; what is not UTF-8 is replaced.
     pub fn text(&mut self) -> String {
         String::from_utf8_lossy(self.short()).into_owned()
     }

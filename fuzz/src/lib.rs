@@ -1,7 +1,7 @@
 //! What the fuzz targets do with an input: one module a target, each with a `run` that returns
 //! where every promise held and panics where one did not.
 //!
-//! The functions stand in a library so that the seeds are also replayed on stable Rust, by
+//! The functions are in a library so that the seeds are also replayed on stable Rust, by
 //! `tests/replay.rs`. README.md tells how to run, extend and trust them.
 
 pub mod blocks;

@@ -32,7 +32,7 @@ pub fn run(input: &[u8]) {
     }
 }
 
-/// Whether structs stand in lists inside the message: they may grow, each in its own place.
+/// Whether structs are in lists inside the message: they may grow, each in its own place.
 fn has_lists(choice: u8, operation: Operation) -> bool {
     let of_structs = [Operation::Query, Operation::ListStreams, Operation::StreamInfo];
     usize::from(choice) % KINDS.len() == 1 && of_structs.contains(&operation)

@@ -62,7 +62,7 @@ const (
 	ErrQueryExecution ErrorCode = 9
 	// ErrTenantNotFound: The tenant does not exist. Create the tenant, or check its number.
 	ErrTenantNotFound ErrorCode = 10
-	// ErrAuthFailed: The server does not know this token. Check the token.
+	// ErrAuthFailed: The token is missing or unknown. Check the token.
 	ErrAuthFailed ErrorCode = 11
 	// ErrTimeout: The deadline passed before the call was done. Give the call more time. An append
 	// may still have happened: settle it with its key.
@@ -139,7 +139,7 @@ func (c ErrorCode) text() (name, message string) {
 	case ErrTenantNotFound:
 		return "TENANT_NOT_FOUND", "The tenant does not exist."
 	case ErrAuthFailed:
-		return "AUTH_FAILED", "The server does not know this token."
+		return "AUTH_FAILED", "The token is missing or unknown."
 	case ErrTimeout:
 		return "TIMEOUT", "The deadline passed before the call was done."
 	case ErrInternal:

@@ -55,8 +55,8 @@ pub struct Options {
     /// How many rounds to run; tables show their median.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// Writes the figures and plots of each experiment into docs/benchmarks, and those that README.md
-    /// and docs/BENCHMARKS.md quote into these.
+    /// Writes the figures and plots of each experiment into docs/benchmarks, and those that
+    /// README.md and docs/BENCHMARKS.md quote into these.
     #[arg(long)]
     write: bool,
     /// The folder to work in; choose it on the disk that you want to measure.
@@ -74,8 +74,8 @@ pub struct Options {
     check: bool,
 }
 
-/// Builds, measures and prints; with `--write` also writes the pages. An experiment that fails does not
-/// stop the others; the error at the end names it.
+/// Builds, measures and prints; with `--write` also writes the pages. An experiment that fails does
+/// not stop the others; the error at the end names it.
 pub fn run_all(root: &Path, options: &Options) -> Result<(), String> {
     println!("building releases (the first time takes minutes)");
     let packages =

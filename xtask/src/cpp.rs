@@ -12,7 +12,8 @@ pub fn build(root: &Path, source: &str, name: &str) -> Result<PathBuf, String> {
     native::compile(root, "c++", &[root.join(source)], name, &more)
 }
 
-/// The reference, style and clang-tidy; the tests with each compiler and sanitizer, and the examples.
+/// The reference, style and clang-tidy; the tests with each compiler and sanitizer, and the
+/// examples.
 pub fn test(root: &Path) -> Result<(), String> {
     native::build_library(root)?;
     let step = |program: &str, arguments: &[&str]| {

@@ -45,8 +45,8 @@ pub fn has_target(triple: &str) -> bool {
     installed.is_ok_and(|list| list.lines().any(|line| line == triple))
 }
 
-/// What links for WebAssembly. Rustup's toolchain brings one; Debian's rustc has none of its own, and
-/// its /usr/bin/rust-lld leads into a package that may be missing.
+/// What links for WebAssembly. Rustup's toolchain brings one; Debian's rustc has none of its own,
+/// and its /usr/bin/rust-lld leads into a package that may be missing.
 pub fn wasm_linker() -> Option<PathBuf> {
     let libraries = quiet(cmd!("rustc --print target-libdir")).ok()?;
     let own = Path::new(libraries.trim()).parent()?.join("bin/rust-lld");

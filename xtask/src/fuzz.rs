@@ -94,7 +94,7 @@ pub fn run_all(root: &Path, options: &Options) -> Result<(), String> {
 pub fn test(root: &Path) -> Result<(), String> {
     let tests =
         words!("test --quiet --manifest-path fuzz/Cargo.toml --no-default-features --locked");
-    // What the crates stand on is there already, from the parts before this one.
+    // The parts before this one have compiled the dependencies already.
     run(cargo(root, tests).env("CARGO_TARGET_DIR", target(root)))?;
     run_all(root, &Options::parse_from(["fuzz"]))
 }

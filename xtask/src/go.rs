@@ -33,8 +33,8 @@ pub fn build(root: &Path, folder: &str, source: &str, name: &str) -> Result<Path
     Ok(program)
 }
 
-/// Style, the checkers, every system's build, and the tests: without cgo, with the race detector, and
-/// with the lowest and the newest Go.
+/// Style, the checkers, every system's build, and the tests: without cgo, with the race detector,
+/// and with the lowest and the newest Go.
 pub fn test(root: &Path) -> Result<(), String> {
     let folders = ["sdks/go", "examples/go", "benches/go", "packaging/go"].map(|f| root.join(f));
     let unformatted = quiet(cmd!("gofmt -l").args(&folders))?;
@@ -73,8 +73,8 @@ pub fn test(root: &Path) -> Result<(), String> {
     VERSIONS.into_iter().try_for_each(|version| other_version(&package, version))
 }
 
-/// Runs the tests with another Go, which the one that is here fetches. Where it cannot be had it is left
-/// out with a word, or, where CI is set, fails.
+/// Runs the tests with another Go, which the one that is here fetches. Where it cannot be had it is
+/// left out with a word, or, where CI is set, fails.
 fn other_version(package: &Path, version: &str) -> Result<(), String> {
     println!("--- {version}");
     match quiet(plain(package, ["version"]).env("GOTOOLCHAIN", version)) {

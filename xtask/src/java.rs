@@ -98,8 +98,8 @@ pub fn example(root: &Path, name: &str) -> Result<Command, String> {
 }
 
 /// Compiles benches/Sdk.java against the release's library; returns the command that starts it. The
-/// heap has a fixed size and is touched from the start, so that what grows is native memory. It runs on
-/// the newest Java, because older ones cannot be lent pages.
+/// heap has a fixed size and is touched from the start, so that what grows is native memory. It
+/// runs on the newest Java, because older ones cannot be lent pages.
 pub fn bench_program(root: &Path, folder: &Path) -> Result<String, String> {
     run(maven(root, "release")?.args(["--quiet", "compile"]))?;
     let classes = package(root).join("target/classes");

@@ -49,8 +49,8 @@ enum Command {
         #[arg(long, conflicts_with = "check")]
         freeze: bool,
     },
-    /// Shows a first database working, then the same program in each language that is installed here,
-    /// embedded and over TLS.
+    /// Shows a first database working, then the same program in each language that is installed
+    /// here, embedded and over TLS.
     Quickstart {
         /// The languages to run; by default all whose tools are installed.
         languages: Vec<quickstart::Language>,
@@ -64,7 +64,8 @@ enum Command {
         /// The build profile.
         #[arg(long, default_value = "release")]
         profile: String,
-        /// Another platform whose library the Go module and the NuGet package hold too, by Rust's name.
+        /// Another platform whose library the Go module and the NuGet package hold too, by Rust's
+        /// name.
         #[arg(long = "target", value_parser = targets::named)]
         others: Vec<targets::Target>,
     },
@@ -77,8 +78,8 @@ enum Command {
     },
     /// Fuzzes decoders, state machines and the engine; requires a nightly toolchain.
     Fuzz(fuzz::Options),
-    /// Builds what the npm scripts of sdks/wasm need of Rust: the server, and the module, whose path
-    /// it prints.
+    /// Builds what the npm scripts of sdks/wasm need of Rust: the server, and the module, whose
+    /// path it prints.
     Wasm,
     /// Writes the scenarios, on embedded databases only, for a runner that you start yourself.
     Scenarios {
@@ -127,7 +128,8 @@ fn main() -> ExitCode {
 
 /// The repository's folder: the parent of xtask's.
 fn root() -> PathBuf {
-    // Cargo says where it runs xtask, which another clone with the same target folder may have built.
+    // Cargo says where it runs xtask, which another clone with the same target folder may have
+    // built.
     let folder = std::env::var_os("CARGO_MANIFEST_DIR");
     let folder = folder.map_or_else(|| env!("CARGO_MANIFEST_DIR").into(), PathBuf::from);
     folder.parent().map(Path::to_path_buf).unwrap_or_default()

@@ -27,7 +27,7 @@ pub fn build(root: &Path, profile: &str) -> Command {
     build
 }
 
-/// Builds the C library; returns the folder that it stands in.
+/// Builds the C library; returns the folder that it is in.
 pub fn build_library(root: &Path) -> Result<PathBuf, String> {
     run(build(root, PROFILE).arg("--lib"))?;
     Ok(target(root).join(PROFILE))

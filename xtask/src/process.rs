@@ -8,8 +8,8 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-/// The words of a line, as xshell splits it: `{name}` is a variable, which stays one word whatever it
-/// holds, and `{names...}` a list of words. No shell runs.
+/// The words of a line, as xshell splits it: `{name}` is a variable, which stays one word whatever
+/// it holds, and `{names...}` a list of words. No shell runs.
 macro_rules! words {
     ($line:literal) => {{
         let shell = xshell::Shell::new().expect("the current folder exists");
@@ -183,7 +183,7 @@ pub fn quiet(mut command: impl BorrowMut<Command>) -> Result<String, String> {
     Err(format!("{} ended with {}\n{text}{errors}", shown(command), output.status))
 }
 
-/// Whether a program of this name stands in the path.
+/// Whether a program of this name is on PATH.
 pub fn exists(program: &str) -> bool {
     let names = [program.to_string(), format!("{program}.exe")];
     search_path().iter().any(|folder| names.iter().any(|name| folder.join(name).is_file()))

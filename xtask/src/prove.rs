@@ -35,8 +35,8 @@ pub enum Proof {
         #[arg(long, default_value_t = 1)]
         seed: u64,
     },
-    /// Programs in every language make calls and connects without end: memory, files and threads may
-    /// not grow.
+    /// Programs in Rust, C and Python make many calls and connections: memory, files and threads
+    /// may not grow.
     Leaks {
         /// How many calls each makes on each backend.
         #[arg(long, default_value_t = 100_000)]

@@ -1,5 +1,5 @@
-//! `cargo xtask quickstart`: shows a first database working, then the same program in each language that
-//! is found here, on an embedded database and against a server over TLS.
+//! `cargo xtask quickstart`: shows a first database working, then the same program in each language
+//! that is found here, on an embedded database and against a server over TLS.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -77,8 +77,8 @@ impl Language {
     }
 }
 
-/// Shows a first database working, in Rust, then the languages that are named and those that are found
-/// here where none is; ends with those that were left out, and what they need.
+/// Shows a first database working, in Rust, then the languages that are named and those that are
+/// found here where none is; ends with those that were left out, and what they need.
 pub fn run_programs(root: &Path, named: &[Language]) -> Result<(), String> {
     let (present, left_out): (Vec<Language>, Vec<Language>) =
         or_all(named).iter().partition(|language| language.missing().is_empty());

@@ -1,5 +1,5 @@
-//! The platforms of packaging/targets.toml: the one closed list that builds, packages, loaders and the
-//! documentation read.
+//! The platforms of packaging/targets.toml: the one closed list that builds, packages, loaders and
+//! the documentation read.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,5 @@
-//! The TypeScript package: its addon, and the scripts of its package.json, which build and check it.
+//! The TypeScript package: its addon, and the scripts of its package.json, which build and check
+//! it.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -47,7 +47,8 @@ fn build_module(root: &Path) -> Result<PathBuf, String> {
     Ok(cross::folder(root).join(TARGET).join(PROFILE).join("kimberlite_wasm.wasm"))
 }
 
-/// `cargo xtask wasm`: builds what the package's scripts need of Rust, and prints the module's path.
+/// `cargo xtask wasm`: builds what the package's scripts need of Rust, and prints the module's
+/// path.
 pub fn prepare(root: &Path) -> Result<(), String> {
     build_server(root)?;
     println!("{}", build_module(root)?.display());
@@ -60,8 +61,8 @@ pub fn compile(root: &Path) -> Result<(), String> {
     run(script(&package(root), "build").env("KIMBERLITE_WASM_MODULE", build_module(root)?))
 }
 
-/// Copies programs that were written for `@kimberlite/client` to a place where they find this package
-/// under that name; returns the folder.
+/// Copies programs that were written for `@kimberlite/client` to a place where they find this
+/// package under that name; returns the folder.
 pub fn stand_in(root: &Path, programs: &Path, end: &str) -> Result<PathBuf, String> {
     let all = target(root).join("wasm/typescript");
     let to = files::fresh(all.join(programs.file_name().unwrap_or_default()))?;

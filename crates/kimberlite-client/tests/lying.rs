@@ -134,7 +134,7 @@ fn info(next_offset: u64, head: [u8; 32]) -> Reply {
 }
 
 fn broken<T: std::fmt::Debug>(result: Result<T, Error>, what: &str) {
-    let e = result.expect_err("a lie is no result");
+    let e = result.expect_err("a lie must fail");
     assert_eq!(e.code, ErrorCode::Protocol, "{e}");
     assert!(e.detail.contains(what), "{e}");
 }

@@ -146,7 +146,8 @@ impl Engine {
     pub fn probe(&self) -> BoxFuture<'static, Result<(), Error>> {
         let writes = self.inner.writes.clone();
         // The job passes the queue like every write, but only expires producers that are due. Any
-        // result, even an error, shows that the thread works, so a full disk does not fail the check.
+        // result, even an error, shows that the thread works, so a full disk does not fail the
+        // check.
         let operation = WriteOperation::ExpireProducers;
         Box::pin(async move { writes.run_on_commit_thread(operation, None).await.map(drop) })
     }

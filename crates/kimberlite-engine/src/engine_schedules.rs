@@ -71,7 +71,7 @@ impl TestDatabase {
         }
     }
 
-    /// A thread that appends so many times, or until the engine is closed.
+    /// A thread that appends this many times, or until the engine is closed.
     fn appender(&self, appends: usize) -> JoinHandle<Vec<u64>> {
         let database = self.clone();
         thread::spawn(move || {

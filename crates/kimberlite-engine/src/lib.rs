@@ -4,8 +4,8 @@
 //! them, writes them to the log in groups, applies them and responds once they are durable. Reads
 //! look at the applied state alone and take no part in that.
 //!
-//! Each folder uses only those after it: `query`, `read`, `pool`, `commit`, `audit`, `queue`, `sql`,
-//! `state`. `engine.rs` stands above them all.
+//! Each folder uses only those after it: `query`, `read`, `pool`, `commit`, `audit`, `queue`,
+//! `sql`, `state`. `engine.rs` stands above them all.
 #![deny(unsafe_code)]
 
 mod audit;

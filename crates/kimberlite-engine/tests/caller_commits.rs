@@ -10,8 +10,8 @@ use std::task::{Context, Waker};
 use kimberlite_engine::EngineOptions;
 use support::*;
 
-/// If a call may block its thread and the queue is empty, its append is durable before the future is
-/// first polled. For other calls the commit thread commits.
+/// If a call may block its thread and the queue is empty, its append is durable before the future
+/// is first polled. For other calls the commit thread commits.
 #[test]
 fn a_thread_that_may_block_commits_by_itself() {
     let folder = tempfile::tempdir().unwrap();

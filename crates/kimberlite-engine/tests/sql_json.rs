@@ -361,7 +361,7 @@ proptest! {
                 let wanted = theirs.as_ref().map(|rows| {
                     rows.iter().map(|row| match &row[0] {
                         types::Value::Text(kind) => Value::String(kind.clone()),
-                        other => panic!("{other:?} is no type"),
+                        other => panic!("{other:?} is not a type"),
                     }).collect::<Vec<_>>()
                 });
                 prop_assert_eq!(ours, wanted, "{} of {:?}", sql, events);

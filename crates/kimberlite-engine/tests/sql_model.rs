@@ -107,8 +107,8 @@ fn condition() -> impl Strategy<Value = Condition> {
 }
 
 impl Condition {
-    /// Whether it compares a time with a malformed one or one of the other column's unit, which only
-    /// SQLite accepts.
+    /// Whether it compares a time with a malformed one or one of the other column's unit, which
+    /// only SQLite accepts.
     fn is_refused(&self) -> bool {
         // A pattern may match the digits of a number.
         let is_time = self.key.starts_with("timestamp") && self.operator != "LIKE";

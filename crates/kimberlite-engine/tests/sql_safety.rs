@@ -305,7 +305,9 @@ fn rows_are_bounded() {
         batches.push(batch);
         batches.len() < 3
     };
-    prepared(&snapshot, sql).run(&mut sink, &AtomicBool::new(false)).expect("stopping is no error");
+    prepared(&snapshot, sql)
+        .run(&mut sink, &AtomicBool::new(false))
+        .expect("stopping is not an error");
     assert_eq!(batches.len(), 3);
     for batch in &batches {
         assert!((60_000..140_000).contains(&batch.len()), "{} bytes", batch.len());

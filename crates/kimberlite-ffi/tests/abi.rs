@@ -65,8 +65,8 @@ fn version_is_the_package_version() {
 }
 
 /// The header compiles, the library exports what it declares, and the C tests pass, against
-/// databases in this process; `cargo xtask test` runs them under Valgrind, with AddressSanitizer and
-/// against a server too.
+/// databases in this process; `cargo xtask test` runs them under Valgrind, with AddressSanitizer
+/// and against a server too.
 #[test]
 #[cfg(target_os = "linux")]
 fn c_tests_pass() {

@@ -76,7 +76,7 @@ pub use format::sequencer::SequencerPosition;
 pub use format::vote::Vote;
 pub use index::state_machine::{Database, StateMachine};
 pub use index::{BlockPage, LogIndex};
-pub use member::MemberLog;
+pub use member::log::MemberLog;
 pub use options::LogOptions;
 pub use reader::LogReader;
 pub use writer::LogWriter;
@@ -110,8 +110,8 @@ pub fn open_database(
     open_with(disk, options, machine, Some(database))
 }
 
-/// Checks whether [`open`] would find a log in the folder, whose files it may use, or may create one
-/// there. Changes nothing, and a log may be open. STORAGE says what is wrong.
+/// Checks whether [`open`] would find a log in the folder, whose files it may use, or may create
+/// one there. Changes nothing, and a log may be open. STORAGE says what is wrong.
 pub fn check_folder(disk: &dyn Disk, options: &LogOptions) -> Result<(), Error> {
     let (folder, listed) = (disk.description(), disk.list());
     recovery::folder::check(&folder, options, &listed)?;

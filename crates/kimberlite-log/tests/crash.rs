@@ -287,7 +287,7 @@ fn the_rest_of_a_torn_group_never_comes_back() {
     disk.fail_at(probe.operations() - 1, DiskFault::Crash);
     log.writer.commit(&torn).expect_err("the power fails at the sync");
     let disk = disk.power_cycle(UnsyncedWrites::Sectors(!1));
-    let mut log = open_log(Arc::new(disk.clone()), options).expect("a torn tail is no damage");
+    let mut log = open_log(Arc::new(disk.clone()), options).expect("a torn tail is not damage");
     assert_eq!(log.entries.len(), 2);
     first.push(append(3, 900_000));
     log.writer.commit(&first[2..]).expect("a healthy disk");

@@ -283,7 +283,7 @@ fn drafts_that_cannot_be_read_back_are_refused() -> Result<(), Error> {
     }
     assert_eq!(disk.operations(), operations);
     assert_eq!(log.writer.commit(&[]), Ok(Vec::new()));
-    assert_eq!(disk.operations(), operations, "an empty group is no write");
+    assert_eq!(disk.operations(), operations, "an empty group writes nothing");
     assert_eq!(log.writer.commit(&[good])?[0].index, 2);
     Ok(())
 }

@@ -23,7 +23,7 @@ enum Step {
     PowerCycle(UnsyncedWrites),
     /// A fault occurs after this many more operations.
     Arm(u64, DiskFault),
-    /// Only so many bytes are free; `None` removes the limit.
+    /// Only this many bytes are free; `None` removes the limit.
     Space(Option<u64>),
 }
 
@@ -163,8 +163,8 @@ fn live(disk: FaultyDisk, segment_bytes: u64, reserve_bytes: u64, steps: &[Step]
     life.open();
 }
 
-/// After a failed sync, a full disk that copies on write has no space to write the last group again:
-/// opening the log must not show a group that only the system's cache has.
+/// After a failed sync, a full disk that copies on write has no space to write the last group
+/// again: opening the log must not show a group that only the system's cache has.
 #[test]
 fn a_group_that_the_disk_lost_is_not_recovered() {
     let steps = [

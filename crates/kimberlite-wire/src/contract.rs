@@ -562,7 +562,7 @@ pub enum ErrorCode {
     QueryExecution = 9,
     /// The tenant does not exist. Create the tenant, or check its number.
     TenantNotFound = 10,
-    /// The server does not know this token. Check the token.
+    /// The token is missing or unknown. Check the token.
     AuthFailed = 11,
     /// The deadline passed before the call was done. Give the call more time. An append may still have happened: settle it with its key.
     Timeout = 12,
@@ -729,7 +729,7 @@ impl ErrorCode {
             ErrorCode::QuerySyntax => "The SQL statement is not valid.",
             ErrorCode::QueryExecution => "The SQL statement failed while it ran.",
             ErrorCode::TenantNotFound => "The tenant does not exist.",
-            ErrorCode::AuthFailed => "The server does not know this token.",
+            ErrorCode::AuthFailed => "The token is missing or unknown.",
             ErrorCode::Timeout => "The deadline passed before the call was done.",
             ErrorCode::Internal => "Kimberlite has an internal error.",
             ErrorCode::ClusterUnavailable => {

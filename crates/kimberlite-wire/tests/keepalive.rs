@@ -53,7 +53,7 @@ fn connected() -> (Session, ConnectionId) {
     (session, connection)
 }
 
-/// When it drops a connection that stays silent after an append of so many bytes.
+/// When it drops a connection that stays silent after an append of this many bytes.
 fn dropped_after_ms(payload_bytes: usize) -> u64 {
     let (mut session, connection) = connected();
     let request = AppendRequest {

@@ -30,7 +30,7 @@ pub(super) unsafe fn check_text(text: *const c_char, len: usize) {
     assert!(!text.is_null());
     let bytes = unsafe { std::slice::from_raw_parts(text.cast::<u8>(), len + 1) };
     assert_eq!(bytes[len], 0, "no NUL behind a text");
-    assert!(std::str::from_utf8(&bytes[..len]).is_ok(), "a text is no UTF-8");
+    assert!(std::str::from_utf8(&bytes[..len]).is_ok(), "a text is not UTF-8");
 }
 
 /// Looks at a list of streams and frees it.

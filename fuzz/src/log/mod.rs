@@ -1,8 +1,8 @@
 //! The log: what a writer left, or what never was a log, damaged at will and opened again.
 //!
 //! Without mended checksums a log that opens holds a prefix of what was written, byte for byte;
-//! with them whatever it holds must still be whole and in order. Either way it must take further entries
-//! and open once more as it was.
+//! with them whatever it holds must still be whole and in order. Either way it must take further
+//! entries and open once more as it was.
 
 mod build;
 mod image;
@@ -132,7 +132,7 @@ fn goes_on(disk: MemoryDisk, opened: Opened) {
     writer = again.writer;
     let timestamp_ns = writer.last_timestamp_ns();
     let more = [build::command(timestamp_ns, b"more"), build::append(timestamp_ns, &[b"data"])];
-    // A forged log may stand at the end of what numbers can count; it must refuse, not panic.
+    // A forged log may be at the end of what numbers can count; it must refuse, not panic.
     if writer.next_index() > u64::MAX - 10 {
         return;
     }

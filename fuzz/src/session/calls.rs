@@ -8,7 +8,7 @@ use kimberlite_wire::session::{Answer, Call, CallId, CallKind, ConnectionId};
 use kimberlite_wire::{AppendKey, Error, ErrorCode, EventBatch, FrameKind, Operation, Request};
 
 use super::MAX_RESPONSE_BYTES;
-use super::links::Link;
+use super::connections::Connection;
 
 /// A copy of a request that was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ struct Started {
     ended: bool,
 }
 
-/// Every call so far. A call's tag stands in its request, so that the server's side knows whose it
+/// Every call so far. A call's tag is in its request, so that the server's side knows whose it
 /// is; tags count up like the calls do.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
@@ -215,7 +215,7 @@ impl Calls {
         &mut self,
         connection: ConnectionId,
         frame: &Frame,
-        links: &BTreeMap<ConnectionId, Link>,
+        connections: &BTreeMap<ConnectionId, Connection>,
     ) {
         if frame.header.kind != FrameKind::Request {
             return;
@@ -227,7 +227,7 @@ impl Calls {
         let key = match &request {
             Request::Append(append) => {
                 self.check_acked_below(id, append);
-                self.check_lane(append.stream_id, connection, links);
+                self.check_append_queue(append.stream_id, connection, connections);
                 Some(AppendKey { producer_id: append.producer_id, sequence: append.sequence })
             }
             _ => None,
@@ -274,18 +274,18 @@ impl Calls {
     }
 
     /// A stream's appends under way are all on one connection.
-    fn check_lane(
+    fn check_append_queue(
         &self,
         stream_id: u64,
         connection: ConnectionId,
-        links: &BTreeMap<ConnectionId, Link>,
+        connections: &BTreeMap<ConnectionId, Connection>,
     ) {
         let open = self.calls.iter().filter(|(id, call)| {
             !call.ended && call.stream_id == Some(stream_id) && !self.ending.contains_key(id)
         });
         for copy in open.flat_map(|(_, call)| &call.copies).filter(|copy| copy.fate == Fate::Open) {
             let elsewhere = copy.connection != connection
-                && links.get(&copy.connection).is_some_and(|link| !link.is_gone());
+                && connections.get(&copy.connection).is_some_and(|peer| !peer.is_gone());
             assert!(!elsewhere, "a stream's appends go two ways at once");
         }
     }

@@ -7,7 +7,7 @@
 //! that somebody may still ask for; a tick does all that is due.
 
 mod calls;
-mod links;
+mod connections;
 mod script;
 
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use kimberlite_wire::{ClientOptions, ErrorCode};
 use crate::INJECTED;
 use crate::input::Input;
 use calls::Calls;
-use links::Link;
+use connections::Connection;
 
 /// More actions after one input than this would be a session that never rests.
 const MAX_ACTIONS: usize = 20_000;
@@ -44,7 +44,7 @@ struct World {
     /// Whether to say what happens, for whoever looks into a finding.
     traced: bool,
     closed: bool,
-    links: BTreeMap<ConnectionId, Link>,
+    connections: BTreeMap<ConnectionId, Connection>,
     calls: Calls,
     next_producer: u64,
 }
@@ -76,7 +76,7 @@ impl World {
             steps: 0,
             traced: std::env::var_os("KIMBERLITE_FUZZ_TRACE").is_some(),
             closed: false,
-            links: BTreeMap::new(),
+            connections: BTreeMap::new(),
             calls: Calls::default(),
             next_producer: 0,
         }
@@ -118,23 +118,23 @@ impl World {
         match action {
             Action::Dial { connection, address } => {
                 assert!(!self.session.address(address).is_empty(), "an unknown address");
-                let before = self.links.insert(connection, Link::new());
+                let before = self.connections.insert(connection, Connection::new());
                 assert!(before.is_none(), "a connection's number is used again");
             }
             Action::Send { connection, pieces } => {
-                let link = self.links.get_mut(&connection).expect("it was dialled");
-                assert!(link.is_open(), "something is sent on a connection that is not open");
-                for frame in link.take(&pieces) {
-                    self.calls.sent(connection, &frame, &self.links);
-                    if let Some(link) = self.links.get_mut(&connection) {
-                        link.ask(frame);
+                let peer = self.connections.get_mut(&connection).expect("it was dialled");
+                assert!(peer.is_open(), "something is sent on a connection that is not open");
+                for frame in peer.take(&pieces) {
+                    self.calls.sent(connection, &frame, &self.connections);
+                    if let Some(peer) = self.connections.get_mut(&connection) {
+                        peer.ask(frame);
                     }
                 }
             }
             Action::Drop { connection } => {
-                let link = self.links.get_mut(&connection).expect("it was dialled");
-                assert!(!link.is_gone(), "a connection is dropped twice");
-                link.close();
+                let peer = self.connections.get_mut(&connection).expect("it was dialled");
+                assert!(!peer.is_gone(), "a connection is dropped twice");
+                peer.close();
                 self.calls.lost(connection);
             }
             Action::Answer { call, .. } => self.calls.answered(call),
@@ -173,8 +173,8 @@ impl World {
     }
 
     fn disconnect(&mut self, id: ConnectionId, error: kimberlite_wire::Error) {
-        if let Some(link) = self.links.get_mut(&id).filter(|link| !link.is_gone()) {
-            link.close();
+        if let Some(peer) = self.connections.get_mut(&id).filter(|peer| !peer.is_gone()) {
+            peer.close();
             self.calls.lost(id);
             self.session.disconnected(id, error, self.now_ms);
             self.act();
@@ -196,8 +196,8 @@ impl World {
         self.session.close(self.now_ms);
         self.session.tick(self.now_ms + 1);
         assert!(self.session.poll_action().is_none());
-        let gone = |link: &Link| link.is_gone();
-        assert!(self.links.values().all(gone), "a connection survives the close");
+        let gone = |peer: &Connection| peer.is_gone();
+        assert!(self.connections.values().all(gone), "a connection survives the close");
     }
 
     /// The id of one of the calls so far.

@@ -6,7 +6,7 @@ use kimberlite_wire::session::{Call, CallKind, ConnectionId};
 use kimberlite_wire::*;
 
 use super::World;
-use super::links::{frame, response};
+use super::connections::{frame, response};
 use crate::input::Input;
 
 impl World {
@@ -97,16 +97,20 @@ impl World {
 
     /// A connection that is being dialled opens, or does not.
     fn dialled(&mut self, input: &mut Input<'_>) {
-        let dialing: Vec<ConnectionId> =
-            self.links.iter().filter(|(_, link)| link.is_dialing()).map(|(id, _)| *id).collect();
+        let dialing: Vec<ConnectionId> = self
+            .connections
+            .iter()
+            .filter(|(_, peer)| peer.is_dialing())
+            .map(|(id, _)| *id)
+            .collect();
         let Some(id) = dialing.get(input.below(dialing.len())).copied() else { return };
         let choice = input.u8();
         if choice >= 224 {
             let error = Error::new(ErrorCode::ConnectionFailed, "refused");
             return self.disconnect(id, error);
         }
-        if let Some(link) = self.links.get_mut(&id) {
-            link.open();
+        if let Some(peer) = self.connections.get_mut(&id) {
+            peer.open();
         }
         self.session.connected(id, self.now_ms);
         self.act();
@@ -132,32 +136,32 @@ impl World {
         };
         let mut body = Vec::new();
         welcome.encode(&mut body);
-        if let Some(link) = self.links.get_mut(&id) {
-            link.welcomed = true;
+        if let Some(peer) = self.connections.get_mut(&id) {
+            peer.welcomed = true;
         }
         self.say(id, &response(1, Operation::Hello.number(), flag::END, &body, &[]), input);
     }
 
     fn cut(&mut self, input: &mut Input<'_>) {
-        let Some(id) = self.some_link(input) else { return };
+        let Some(id) = self.some_connection(input) else { return };
         let code = ErrorCode::ALL[input.below(ErrorCode::ALL.len())];
         let mut error = Error::new(code, "cut");
         error.retry_after_ms = input.number() as u32;
         self.disconnect(id, error);
     }
 
-    fn some_link(&self, input: &mut Input<'_>) -> Option<ConnectionId> {
+    fn some_connection(&self, input: &mut Input<'_>) -> Option<ConnectionId> {
         let open: Vec<ConnectionId> =
-            self.links.iter().filter(|(_, link)| link.is_open()).map(|(id, _)| *id).collect();
+            self.connections.iter().filter(|(_, peer)| peer.is_open()).map(|(id, _)| *id).collect();
         open.get(input.below(open.len())).copied()
     }
 
     /// A server answers one of its requests: rightly, in part, or with an error.
     fn answer(&mut self, input: &mut Input<'_>) {
-        let Some(id) = self.some_link(input) else { return };
-        let Some(link) = self.links.get(&id) else { return };
-        let choice = input.below(link.asked.len());
-        let Some(asked) = link.asked.get(choice) else { return };
+        let Some(id) = self.some_connection(input) else { return };
+        let Some(peer) = self.connections.get(&id) else { return };
+        let choice = input.below(peer.asked.len());
+        let Some(asked) = peer.asked.get(choice) else { return };
         let (request_id, operation) = (asked.request_id, asked.operation);
         if operation == Operation::Hello {
             return self.welcome(id, input);
@@ -182,7 +186,7 @@ impl World {
 
     /// A server says something by itself, or something senseless.
     fn speak(&mut self, input: &mut Input<'_>) {
-        let Some(id) = self.some_link(input) else { return };
+        let Some(id) = self.some_connection(input) else { return };
         let bytes = match input.below(4) {
             0 => {
                 let leader = format!("server{}:5432", input.below(5));
@@ -220,9 +224,11 @@ impl World {
     }
 
     fn receive(&mut self, id: ConnectionId, bytes: &[u8]) {
-        let Some(link) = self.links.get_mut(&id).filter(|link| link.is_open()) else { return };
+        let Some(peer) = self.connections.get_mut(&id).filter(|peer| peer.is_open()) else {
+            return;
+        };
         // What the client will understand as an answer's end is one, whoever meant it so.
-        for (request_id, code) in link.tell(bytes) {
+        for (request_id, code) in peer.tell(bytes) {
             self.calls.answer_sent(id, request_id, code);
         }
         self.session.received(id, bytes, self.now_ms);

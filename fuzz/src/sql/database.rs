@@ -18,7 +18,8 @@ use super::FOREIGN;
 pub(super) const ROWS: usize = 400;
 const MEMORY_BYTES: u64 = 8 << 20;
 const TIMEOUT_MS: u64 = 150;
-/// Statements over health data leave audit records behind: the database is made anew after so many.
+/// Statements over health data leave audit records behind: the database is replaced after this
+/// many.
 const RUNS: u32 = 5000;
 
 /// A small database and who asks it.

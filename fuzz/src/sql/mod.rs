@@ -100,7 +100,7 @@ fn is_foreign_value(value: &Value) -> bool {
     }
 }
 
-/// Whether the other tenant's mark stands in these bytes. It is compared by a checksum: libFuzzer
+/// Whether the other tenant's mark is in these bytes. It is compared by a checksum: libFuzzer
 /// learns what bytes are compared with, and would write the mark into statements.
 fn is_foreign(bytes: &[u8]) -> bool {
     let mark = crc32c::crc32c(FOREIGN.as_bytes());

@@ -244,7 +244,7 @@ export class TenantNotFoundError extends KimberliteError {
   }
 }
 
-/** The server does not know this token. Check the token. */
+/** The token is missing or unknown. Check the token. */
 export class AuthFailedError extends KimberliteError {
   declare readonly code: 'AUTH_FAILED';
 
@@ -254,7 +254,7 @@ export class AuthFailedError extends KimberliteError {
       name: 'AuthFailedError',
       code: 'AUTH_FAILED',
       number: 11,
-      meaning: "The server does not know this token.",
+      meaning: "The token is missing or unknown.",
       retryable: false,
     };
     super(kind, detail, facts);

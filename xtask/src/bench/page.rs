@@ -1,5 +1,5 @@
-//! Puts an experiment's figures into `docs/benchmarks/<experiment>.md`, and copies the rows that other
-//! pages quote into those.
+//! Puts an experiment's figures into `docs/benchmarks/<experiment>.md`, and copies the rows that
+//! other pages quote into those.
 
 use std::path::Path;
 
@@ -10,8 +10,8 @@ const FOLDER: &str = "docs/benchmarks";
 /// The pages that quote rows, between `<!-- quoted:EXPERIMENT -->` and `<!-- /quoted -->`.
 const QUOTING: [&str; 2] = ["README.md", "docs/BENCHMARKS.md"];
 
-/// Replaces the figures of the experiment everywhere and copies its plots. Nothing is written unless
-/// every page fits.
+/// Replaces the figures of the experiment everywhere and copies its plots. Nothing is written
+/// unless every page fits.
 pub fn write(root: &Path, out: &Path, experiment: &str, text: &str) -> Result<(), String> {
     let read = |name: &str| files::read(&root.join(name));
     let own = format!("{FOLDER}/{experiment}.md");
@@ -44,7 +44,7 @@ fn mark(kind: &str, name: &str) -> String {
     format!("<!-- {kind}:{name} -->\n")
 }
 
-/// Replaces what stands between the marks of this kind and name.
+/// Replaces what is between the marks of this kind and name.
 fn replace(
     page: &str,
     kind: &str,

@@ -1,5 +1,5 @@
-//! What the experiment `sdks` runs beside the Rust client: the work in each language, empty programs
-//! of their runtimes, a cold start, and the stripped library.
+//! What the experiment `sdks` runs beside the Rust client: the work in each language, empty
+//! programs of their runtimes, a cold start, and the stripped library.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

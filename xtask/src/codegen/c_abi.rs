@@ -222,7 +222,7 @@ impl Abi {
         }
         let known = match starred.len() - name.len() {
             0 => self.value(kind),
-            // The last star makes the pointer; what stands before it is what it points to.
+            // The last star makes the pointer; what is before it is what it points to.
             stars => {
                 let target = format!("{kind} {}", &starred[..stars - 1]);
                 self.is_known(&target).then(|| CType::Pointer(target.trim_end().into()))
@@ -234,7 +234,7 @@ impl Abi {
         Ok((name.into(), kind))
     }
 
-    /// What a type is where it stands without a pointer.
+    /// What a type is where it is without a pointer.
     pub fn value(&self, name: &str) -> Option<CType> {
         Some(match name {
             "void" => CType::Void,
@@ -267,7 +267,7 @@ pub fn summary(doc: &str) -> String {
     doc.split("\n\n").next().unwrap_or_default().replace('\n', " ")
 }
 
-/// The header without what stands between `#if` and `#endif`, but for the guard around all of it:
+/// The header without what is between `#if` and `#endif`, but for the guard around all of it:
 /// that is Arrow's, or for C++ only.
 fn without_conditions(header: &str) -> String {
     let mut kept = String::new();

@@ -5,8 +5,8 @@ use std::path::Path;
 /// The header below the repository.
 pub const PATH: &str = "crates/kimberlite-ffi/kimberlite-ffi.h";
 
-/// The text of the header. cbindgen follows the crate's modules from lib.rs, and functions stand by
-/// name, so that nothing changes where a file is renamed or moved.
+/// The text of the header. cbindgen follows the crate's modules from lib.rs, and functions are
+/// sorted by name, so that nothing changes where a file is renamed or moved.
 pub fn emit(root: &Path) -> Result<String, String> {
     let crate_dir = root.join("crates/kimberlite-ffi");
     let config = cbindgen::Config::from_file(crate_dir.join("cbindgen.toml"))?;

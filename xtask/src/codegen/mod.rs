@@ -1,4 +1,4 @@
-//! `cargo xtask codegen`: writes from the contract and the source of the C ABI what stands in each
+//! `cargo xtask codegen`: writes from the contract and the source of the C ABI what is in each
 //! language, fills the generated parts of the documentation, and with `--check` proves that every
 //! file is up to date and that nothing that was released has changed.
 //!
@@ -79,7 +79,7 @@ fn outputs(root: &Path, sources: &Sources) -> Result<Vec<(String, String)>, Stri
             outputs.push((format!("{folder}/{path}"), text));
         }
     }
-    // Java wants a file for each public class.
+    // Java needs a file for each public class.
     for e in contract.failures() {
         let class = spelling::error_in(&e.name, "Java");
         let text = templates.render("java/Exception.java", context! { e, class })?;

@@ -3,9 +3,9 @@
 //! `<!-- error:NAME -->` and `<!-- /error -->`, and code cut from programs that tests run between
 //! `<!-- cut:FILE -->` and `<!-- /cut -->`.
 //!
-//! A cut takes the whole program, or what stands between its lines that contain `cut-begin` and
-//! `cut-end`; with `FILE#NAME`, between `cut-begin NAME` and `cut-end`. `<!-- blocks:GUIDE#NAME -->`
-//! to `<!-- /blocks -->` cuts that part out of the program `GUIDE` of every language that has
+//! A cut takes the whole program, or what is between its lines that contain `cut-begin` and
+//! `cut-end`; with `FILE#NAME`, between `cut-begin NAME` and `cut-end`. `<!-- blocks:GUIDE#NAME
+//! -->` to `<!-- /blocks -->` cuts that part out of the program `GUIDE` of every language that has
 //! examples, so that a new language adds its programs and no page.
 
 use std::path::{Path, PathBuf};
@@ -94,7 +94,7 @@ fn about_error(contract: &Contract, name: &str) -> Result<String, String> {
     Ok(format!("Number {}, {retryable}. {} {}\n", error.number, error.message, error.remedy))
 }
 
-/// Replaces what stands between `<!-- KIND:NAME -->` and `<!-- /KIND -->`. Code that shows such marks
+/// Replaces what is between `<!-- KIND:NAME -->` and `<!-- /KIND -->`. Code that shows such marks
 /// stays as it is: a mark begins its line.
 fn replace(
     text: &str,
@@ -126,7 +126,8 @@ fn cut(program: &str, part: Option<&str>) -> Option<String> {
     };
     let lines: Vec<&str> = program.lines().collect();
     let Some(start) = lines.iter().position(|line| begins(line)) else {
-        // Go's programs share a folder here, for which they have this line; elsewhere it hides them.
+        // Go's programs share a folder here, for which they have this line; elsewhere it hides
+        // them.
         let alone = program.strip_prefix("//go:build example\n\n").unwrap_or(program);
         return part.is_none().then(|| alone.to_string());
     };
@@ -165,7 +166,7 @@ fn language(file: &str) -> &'static str {
 mod tests {
     use super::*;
 
-    /// What stands between two marks is replaced; other lines, and marks inside a line, are not.
+    /// What is between two marks is replaced; other lines, and marks inside a line, are not.
     #[test]
     fn replaces_between_marks() {
         let text = "a\n<!-- cut:x -->\nold\n<!-- /cut -->\n`<!-- cut:y -->` in a sentence\n";
@@ -177,7 +178,8 @@ mod tests {
         assert!(replace("<!-- cut:x -->\n", "cut", |_| Ok(String::new())).is_err());
     }
 
-    /// A cut is the whole program, its marked part without the common indent, or the part of a name.
+    /// A cut is the whole program, its marked part without the common indent, or the part of a
+    /// name.
     #[test]
     fn cuts_programs() {
         let program = "use x;\nfn main() {\n    // cut-begin\n    a();\n      b();\n    // cut-end\n    // cut-begin more\n    c();\n    // cut-end\n}\n";

@@ -66,7 +66,7 @@ pub fn java_text(text: &str) -> String {
     marked_up(text, |code| format!("{{@code {code}}}"))
 }
 
-/// The text as XML or HTML; `code` writes what stands between backticks.
+/// The text as XML or HTML; `code` writes what is between backticks.
 fn marked_up(text: &str, code: fn(&str) -> String) -> String {
     text.split('`').zip([escaped, code].iter().cycle()).map(|(part, write)| write(part)).collect()
 }

@@ -13,8 +13,8 @@ pub struct Scalar {
     csharp: &'static str,
 }
 
-/// An address is a number, so that no garbage collector takes the library's memory for its own. C#'s
-/// `bool` would have to be converted.
+/// An address is a number, so that no garbage collector takes the library's memory for its own.
+/// C#'s `bool` would have to be converted.
 pub fn scalar(kind: &CType) -> Result<Scalar, String> {
     let [python, ctypes, format, go, csharp] = match kind {
         CType::Void => ["None", "None", "", "", "void"],
@@ -132,8 +132,8 @@ fn union_of<'a>(abi: &'a Abi, field: &LayoutField) -> Option<&'a Layout> {
     abi.layout_named(name).filter(|inner| inner.is_union)
 }
 
-/// How Python's `struct` packs a layout: a name and a format for each member of a union inside it, or
-/// one format without a name.
+/// How Python's `struct` packs a layout: a name and a format for each member of a union inside it,
+/// or one format without a name.
 pub fn struct_formats(abi: &Abi, layout: &str) -> Result<Vec<Vec<String>>, String> {
     let layout = abi.layout_named(layout).ok_or("unknown struct")?;
     let Some(union) = layout.fields.iter().find_map(|field| union_of(abi, field)) else {

@@ -1,5 +1,5 @@
-//! The C++ package: the C package's tree with the headers and what CMake, pkg-config, Conan and vcpkg
-//! need to find them.
+//! The C++ package: the C package's tree with the headers and what CMake, pkg-config, Conan and
+//! vcpkg need to find them.
 
 use std::path::Path;
 use std::process::Command;

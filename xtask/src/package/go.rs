@@ -50,8 +50,8 @@ fn copy_sources(root: &Path, module: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Adds a platform's library, without the names that only debuggers read, and the file that embeds it
-/// there.
+/// Adds a platform's library, without the names that only debuggers read, and the file that embeds
+/// it there.
 fn embed(module: &Path, target: &Target, library: &Path) -> Result<(), String> {
     let platform = target.go.as_deref().ok_or("Go programs cannot load this library")?;
     let platform = platform.replace('/', "_");
@@ -67,8 +67,8 @@ fn embed(module: &Path, target: &Target, library: &Path) -> Result<(), String> {
     write(&folder.join(format!("embedded_{platform}.go")), &text)
 }
 
-/// Uses the module from a new one, through a proxy of files, and runs the quickstart there; the same for
-/// `others`, whose programs an emulator runs.
+/// Uses the module from a new one, through a proxy of files, and runs the quickstart there; the
+/// same for `others`, whose programs an emulator runs.
 pub fn test(root: &Path, folder: &Path, others: &[Target]) -> Result<(), String> {
     let project = folder.join("go");
     let source = root.join("examples/go/quickstart.go");
@@ -82,9 +82,10 @@ pub fn test(root: &Path, folder: &Path, others: &[Target]) -> Result<(), String>
             .env("GOARCH", architecture)
             .env("GOPROXY", format!("file://{},{}", proxy(root).display(), usual.trim()))
             .env("GONOSUMDB", MODULE)
-            // Its own cache: a module of the same version may be in the usual one, from an earlier build.
+            // Its own cache: a module of the same version may be in the usual one, from an earlier
+            // build.
             .env("GOMODCACHE", project.join("modules"))
-            // Go remembers what files a version of a module has, and this one was just made anew.
+            // Go remembers what files a version of a module has, and this one was just made again.
             .env("GODEBUG", "goindex=0")
             .env("GOFLAGS", "-modcacherw"))
     };

@@ -53,8 +53,8 @@ const PROJECT: &str = r#"<project xmlns="http://maven.apache.org/POM/4.0.0">
 </project>
 "#;
 
-/// Installs the jars into a repository that never saw them, builds the quickstart in a new project, and
-/// runs it with the jar as a module.
+/// Installs the jars into a repository that never saw them, builds the quickstart in a new project,
+/// and runs it with the jar as a module.
 pub fn test(root: &Path, jar: &Path, folder: &Path) -> Result<(), String> {
     let repository = folder.join("maven-repository");
     let maven = |what: &str| {

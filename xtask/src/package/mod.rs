@@ -1,7 +1,8 @@
 //! `cargo xtask package`: what users install, made from this machine's build.
 //!
-//! Each language's file packs its package and tries it in a project that knows nothing of our sources;
-//! the archives for C and the command are made here. Others call only the functions of this file.
+//! Each language's file packs its package and tries it in a project that knows nothing of our
+//! sources; the archives for C and the command are made here. Others call only the functions of
+//! this file.
 
 mod contents;
 mod cpp;
@@ -63,8 +64,8 @@ impl Package {
 /// What the library may come to in a package, with the names of its functions in it.
 const MAX_LIBRARY_BYTES: u64 = 10_000_000;
 
-/// Installs what the packages are made with, makes them, all where none is named, and ends with those
-/// for which something is missing.
+/// Installs what the packages are made with, makes them, all where none is named, and ends with
+/// those for which something is missing.
 pub fn prepare_and_make(
     root: &Path,
     packages: &[Package],

@@ -1,5 +1,5 @@
-//! The npm packages: `@kimberlite/client`, and beside it one for each platform with the native addon,
-//! of which npm installs the one that fits.
+//! The npm packages: `@kimberlite/client`, and beside it one for each platform with the native
+//! addon, of which npm installs the one that fits.
 
 use std::path::{Path, PathBuf};
 
@@ -12,8 +12,8 @@ use crate::targets::{self, Target, addon_package};
 use crate::typescript::{self, npm};
 use crate::wasm;
 
-/// What npm needs to know to install the package on this platform alone: Node's names of the system,
-/// the processor and on Linux the C library.
+/// What npm needs to know to install the package on this platform alone: Node's names of the
+/// system, the processor and on Linux the C library.
 fn restrictions(target: &Target) -> Map<String, Json> {
     let libc = |name| if name == "gnu" { "glibc" } else { name };
     let names = target.node.split('-').zip(["os", "cpu", "libc"]);
@@ -61,7 +61,8 @@ pub fn pack_wasm(root: &Path, folder: &Path) -> Result<PathBuf, String> {
     pack_one(&staging, folder)
 }
 
-/// A new folder with what was compiled of an SDK and its README; and what its package.json shall say.
+/// A new folder with what was compiled of an SDK and its README; and what its package.json shall
+/// say.
 fn stage_compiled(
     root: &Path,
     folder: &Path,
@@ -119,8 +120,8 @@ Client.connect({ addresses: ['memory:'], tenantId: 1 }).then(async (client) => {
 });
 ";
 
-/// Installs the packages in a new project, compiles the quickstart there against the installed types,
-/// and runs it, and a program without modules.
+/// Installs the packages in a new project, compiles the quickstart there against the installed
+/// types, and runs it, and a program without modules.
 pub fn test(root: &Path, packages: &[PathBuf], folder: &Path) -> Result<(), String> {
     let project = install(folder.join("npm"), packages)?;
     files::copy(&root.join("examples/typescript/quickstart.ts"), &project.join("quickstart.ts"))?;

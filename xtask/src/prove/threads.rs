@@ -1,4 +1,5 @@
-//! Threads: those that meet by hand under many schedules, and all others under the thread sanitizer.
+//! Runs hand-written synchronisation under many schedules, and all threads under the thread
+//! sanitizer.
 
 use std::path::Path;
 use std::process::Command;
@@ -6,7 +7,7 @@ use std::process::Command;
 use crate::process::{cargo, cmd, output, quiet, run, target, words};
 use crate::tools::{host, nightly};
 
-/// The crates whose threads meet by hand.
+/// The crates with hand-written synchronisation.
 const BY_HAND: [&str; 3] = ["kimberlite-engine", "kimberlite-client", "kimberlite-ffi"];
 
 /// The tests that run under the thread sanitizer, by package: whose threads work together, in this

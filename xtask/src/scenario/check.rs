@@ -1,5 +1,5 @@
-//! What a scenario's values must fit beside their keys: the contract's names, and what earlier steps
-//! saved.
+//! What a scenario's values must fit beside their keys: the contract's names, and what earlier
+//! steps saved.
 
 use std::collections::HashSet;
 

@@ -134,7 +134,7 @@ fn parse_step(step: Mapping) -> Result<Step, String> {
 mod tests {
     use super::*;
 
-    /// The shape that users are promised is accepted as it stands.
+    /// The shape that users are promised is accepted as it is.
     #[test]
     fn accepts_the_promised_shape() {
         let text = r#"

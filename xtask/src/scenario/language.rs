@@ -4,7 +4,7 @@
 
 use Kind::*;
 
-/// What stands behind a key.
+/// The value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Text,
@@ -28,7 +28,7 @@ pub enum Kind {
     List(&'static Kind),
 }
 
-/// A key and what stands behind it.
+/// A key and its value.
 pub type Key = (&'static str, Kind);
 
 /// One operation of the language.

@@ -20,7 +20,7 @@ use render::{Entry, ServerPlace};
 
 use crate::contract::Contract;
 
-/// Where the scenarios stand.
+/// Where the scenarios are.
 pub const FILE: &str = "test-fixtures/scenarios.yaml";
 
 /// What is run: every scenario on each of its backends, or every mutant on its first one.
@@ -82,7 +82,8 @@ impl Plan {
                 mutants.extend(mutate::mutant(&own(&mutants)?, &place));
             }
             for place in mutate::keys(&rendered) {
-                // A runner looks at keys by their places, so that one mutant of each kind is enough.
+                // A runner looks at keys by their places, so that one mutant of each kind is
+                // enough.
                 if misspelt.insert(place.kind()) {
                     mutants.extend(mutate::misspelt(&own(&mutants)?, &place));
                 }

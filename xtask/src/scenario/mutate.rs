@@ -71,7 +71,7 @@ impl Place {
     }
 }
 
-/// The places of a rendered entry where a key could stand that nobody knows.
+/// The places of a rendered entry where an unknown key can be inserted.
 pub fn keys(entry: &Json) -> Vec<Place> {
     let mut places = vec![Place::Entry];
     for (i, step) in entry["steps"].as_array().into_iter().flatten().enumerate() {
@@ -79,7 +79,7 @@ pub fn keys(entry: &Json) -> Vec<Place> {
         for (operation, keys) in step.as_object().into_iter().flatten() {
             places.push(Place::Arguments(i, operation.clone()));
             for (key, value) in keys.as_object().into_iter().flatten() {
-                // What a step expects is compared as it stands, so that no runner looks into it.
+                // What a step expects is compared as it is, so that no runner looks into it.
                 let items = value.as_array().filter(|_| ["events", "params"].contains(&&**key));
                 for (at, item) in items.into_iter().flatten().enumerate() {
                     let form = item.as_object().and_then(|form| form.keys().next());

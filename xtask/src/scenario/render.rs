@@ -25,7 +25,7 @@ fn base(index: u64) -> u64 {
     (index + 1) * TENANTS_EACH
 }
 
-/// Where the server stands and which token belongs to which name.
+/// The server's address, and the token of each name.
 pub struct ServerPlace {
     pub address: String,
     pub tokens: HashMap<String, String>,
@@ -181,7 +181,7 @@ impl Renderer<'_> {
     }
 }
 
-/// A value as it stands: numbers, texts, truth values, null.
+/// A value as it is: numbers, texts, truth values, null.
 fn plain(value: &Yaml) -> Result<Json, String> {
     match value {
         Yaml::Null => Ok(Json::Null),

@@ -1,7 +1,7 @@
-//! Dependencies: cargo-deny finds licences, sources and bans to be as deny.toml wants them.
+//! Dependencies: cargo-deny checks licences, sources and bans against deny.toml.
 //!
-//! Advisories are left to the hosted workflow: they need a database from the network, and would make
-//! a test fail that passed before.
+//! Advisories are left to the hosted workflow: they need a database from the network, and would
+//! make a test fail that passed before.
 
 use std::path::Path;
 

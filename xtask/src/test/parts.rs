@@ -105,7 +105,8 @@ impl Part {
                 let (clippy, target) =
                     (words!("clippy --quiet --all-targets --locked"), target(root));
                 run(cargo(root, &clippy).args(words!("--workspace -- -D warnings")))?;
-                // The fuzz targets are a workspace of their own, which no other quick part compiles.
+                // The fuzz targets are a workspace of their own, which no other quick part
+                // compiles.
                 let fuzz = words!("--manifest-path fuzz/Cargo.toml --no-default-features");
                 run(cargo(root, &clippy)
                     .args(words!("--target-dir {target} {fuzz...} -- -D warnings")))
@@ -119,7 +120,8 @@ impl Part {
                 // The same cases in every run. `cargo test` by itself looks at others each time.
                 let seed = std::env::var("PROPTEST_RNG_SEED").unwrap_or_else(|_| "1".into());
                 tests.env("PROPTEST_RNG_SEED", seed);
-                // This one is for those who run `cargo test`: the part for C does the same, and more.
+                // This one is for those who run `cargo test`: the part for C does the same, and
+                // more.
                 run(tests.args(["--", "--skip", "c_tests_pass"]))
             }
             Part::Wasm => wasm::test(root),

@@ -276,7 +276,9 @@ fn refuse_file_name(event: &str) -> CliResult<()> {
         "is the name of a file"
     } else {
         if has_extension(event) && !event.contains(char::is_whitespace) && !event.contains("://") {
-            note(&format!("{event:?} is no file here, and is appended as text; --text omits this"));
+            note(&format!(
+                "there is no file {event:?}, so it is appended as text; --text hides this note"
+            ));
         }
         return Ok(());
     };

@@ -111,7 +111,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     if let Some(name) = args.output.as_ref().filter(|path| is_workbook_name(path)) {
         let name = name.display().to_string();
         let name = escape::text(&name);
-        output::note(&format!("{name} is no workbook: spreadsheets open it as FILE.csv"));
+        output::note(&format!("{name} is not a workbook: spreadsheets open it as FILE.csv"));
     }
     let style = args.style();
     let work = async |client: Client| {

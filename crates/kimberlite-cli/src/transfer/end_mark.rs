@@ -1,5 +1,5 @@
-//! Leaves out the end mark of DOS: a last byte 0x1A, which laboratory devices and old programs still
-//! write behind their text.
+//! Leaves out the end mark of DOS: a last byte 0x1A, which laboratory devices and old programs
+//! still write behind their text.
 
 use std::io::{self, BufRead, BufReader, Read};
 

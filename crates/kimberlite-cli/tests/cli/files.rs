@@ -270,7 +270,7 @@ fn marks_within_a_file() {
     assert!(output.contains(&format!("; {lines} events, ")), "{output}");
 }
 
-/// A byte order mark between the parts of a file that was put together is no part of an event.
+/// A byte order mark between the parts of a file that was put together is not part of an event.
 #[test]
 fn marks_between_parts() {
     let home = Home::new();
@@ -284,7 +284,7 @@ fn marks_between_parts() {
     }
 }
 
-/// The lines of a document are no events, and could not be deleted. Lines that are complete
+/// The lines of a document are not events, and could not be deleted. Lines that are complete
 /// documents stay events, and so does everything with an explicit format.
 #[test]
 fn documents_are_not_lines() {

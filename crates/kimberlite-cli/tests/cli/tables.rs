@@ -118,7 +118,7 @@ fn blanks_in_column_names() {
 }
 
 /// Files that were put together from several repeat the column names, and the byte order mark
-/// before them. Those rows are no events, and a note names them.
+/// before them. Those rows are not events, and a note names them.
 #[test]
 fn column_names_are_repeated() {
     let home = Home::new();

@@ -113,10 +113,10 @@ fn misread(written: &str) -> Option<String> {
         let inner = redacted(written);
         let path = ["embedded", "file"].iter().find_map(|scheme| after_scheme(&inner, scheme));
         let right = path.map_or(inner.clone(), |path| format!("embedded:{}", after_slashes(path)));
-        return Some(format!("has an address behind embedded:; write {right}"));
+        return Some(format!("has another address after `embedded:`; write {right}"));
     }
     let (_, parameters) = written.split_once('?')?;
-    let why = "has parameters, which no folder has; leave out the ? and what follows, and pass \
+    let why = "has parameters, but takes only a folder; leave out the ? and what follows, and pass \
                options by their names";
     parameters.contains('=').then(|| why.to_string())
 }

@@ -3,7 +3,7 @@
 //! Every block is checked before any event of it is returned: its checksums, its stream, and that
 //! it continues the one before it.
 
-pub(crate) mod block_reader;
+pub(crate) mod block_assembler;
 pub(crate) mod blocks;
 pub(crate) mod page;
 pub(crate) mod pages;

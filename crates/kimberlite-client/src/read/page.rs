@@ -6,7 +6,7 @@ use std::sync::PoisonError;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{Error, limit};
 
-use super::block_reader::check_stream;
+use super::block_assembler::check_stream;
 use super::request::RequestedEvents;
 use crate::backend::Backend;
 use crate::config::CallOptions;

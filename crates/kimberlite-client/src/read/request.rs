@@ -5,7 +5,7 @@ use kimberlite_wire::block::BlockView;
 use kimberlite_wire::session::Answer;
 use kimberlite_wire::{Error, ErrorCode, ReadRequest, Request, Response, limit};
 
-use super::block_reader::{BlockReader, check_stream};
+use super::block_assembler::{BlockAssembler, check_stream};
 use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::types::{StreamId, unexpected_response};
@@ -57,7 +57,7 @@ impl RequestedEvents {
             Response::Read(body) => (body.next_offset, body.position),
             other => return Err(unexpected_response(other)),
         };
-        let mut reader = BlockReader::default();
+        let mut reader = BlockAssembler::default();
         let mut next_offset = None;
         let mut visit = |block: &BlockView<'_>| {
             self.check_block(block, next_offset, end_offset)?;

@@ -16,7 +16,7 @@ use super::PageSource;
 use crate::backend::{Backend, ResponseStream};
 use crate::config::CallOptions;
 use crate::flow_control::{CreditWindow, PageCredit};
-use crate::read::block_reader::BlockReader;
+use crate::read::block_assembler::BlockAssembler;
 use crate::read::page::{Page, PageBuilder};
 use crate::types::{StreamId, unexpected_response};
 use crate::wait::timer::sleep;
@@ -65,7 +65,7 @@ impl BlockIdentity {
 
 struct OpenSubscription {
     response: ResponseStream,
-    blocks: BlockReader,
+    blocks: BlockAssembler,
     /// The block with which the response must begin, because it was delivered before.
     expected: Option<BlockIdentity>,
     builder: PageBuilder,
@@ -117,7 +117,7 @@ impl SubscriptionReceiver {
         let tenant_id = self.backend.tenant_id();
         self.state = ReceiverState::Receiving(Box::new(OpenSubscription {
             response,
-            blocks: BlockReader::default(),
+            blocks: BlockAssembler::default(),
             expected: self.last_block,
             builder: PageBuilder::unbounded(tenant_id, self.stream, self.next_offset),
             page_bytes: 0,
@@ -125,8 +125,8 @@ impl SubscriptionReceiver {
         Ok(())
     }
 
-    /// Subscribes again, after a pause that grows with each failure in a row. It begins with the last
-    /// event that was delivered, which shows whether the stream is still the same.
+    /// Subscribes again, after a pause that grows with each failure in a row. It begins with the
+    /// last event that was delivered, which shows whether the stream is still the same.
     fn resume(&mut self, cause: &Error) {
         let backoff_ms = self.backend.options().reconnect_backoff_ms;
         let pause_ms = match self.failures {

@@ -117,7 +117,7 @@ impl CommitGroup<'_> {
         found.retain(|id| *id != append.producer_id && !self.is_in_use(*id));
         if found.is_empty() {
             let detail = format!(
-                "the log remembers {remembered} outcomes of appends, the most that it may; try \
+                "the log remembers {remembered} outcomes of appends, which is the limit; try \
                  again shortly"
             );
             return Err(overloaded(detail, RETRY_AFTER_MS));

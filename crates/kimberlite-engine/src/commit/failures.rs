@@ -1,5 +1,5 @@
-//! When to log that groups cannot be committed. A full disk lasts, and clients that keep trying must
-//! not fill it with log lines.
+//! When to log that groups cannot be committed. A full disk lasts, and clients that keep trying
+//! must not fill it with log lines.
 
 use std::time::{Duration, Instant};
 

@@ -1,7 +1,8 @@
 //! The threads for work that takes long: queries and verifications.
 //!
-//! Work goes to [`QueryPool`] with a [`Pipe`], which carries its rows and cancels it. Invariant: the
-//! slow readers and endless statements of one tenant hold no thread that another's queries need.
+//! Work goes to [`QueryPool`] with a [`Pipe`], which carries its rows and cancels it. Invariant:
+//! the slow readers and endless statements of one tenant hold no thread that another's queries
+//! need.
 
 mod pipe;
 mod threads;

@@ -202,7 +202,7 @@ fn overloaded(detail: String) -> Error {
 }
 
 impl QueryPool {
-    /// A pool with at most so many active tasks, at least one, and so many slow ones besides.
+    /// A pool with at most this many active tasks, at least one, and this many slow ones besides.
     pub(crate) fn new(max_active: usize, max_slow: usize) -> QueryPool {
         let shared = PoolShared {
             max_active: max_active.max(1),

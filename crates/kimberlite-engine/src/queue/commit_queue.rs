@@ -88,8 +88,8 @@ impl CommitQueue {
         }
         if state.bytes > MAX_QUEUED_BYTES {
             let detail = format!(
-                "{} bytes of requests wait to be committed, more than the {MAX_QUEUED_BYTES} that \
-                 may; try again shortly",
+                "{} bytes of requests wait to be committed, but the limit is {MAX_QUEUED_BYTES}; \
+                 try again shortly",
                 state.bytes
             );
             return Err(errors::overloaded(detail, RETRY_AFTER_MS));

@@ -227,7 +227,7 @@ pub fn integers(snapshot: &Arc<FakeSnapshot>, sql: &str) -> Vec<i64> {
         .into_iter()
         .map(|row| match row[0] {
             Value::Int64(value) => value,
-            ref other => panic!("{sql}: {other:?} is no integer"),
+            ref other => panic!("{sql}: {other:?} is not an integer"),
         })
         .collect()
 }

@@ -791,7 +791,7 @@ int main(int argc, char **argv) {
     return 2;
   }
   if (!cJSON_IsArray(argument(file, "scenarios")) || !only(file, " scenarios ")) {
-    fprintf(stderr, "%s: %s\n", argv[1], failure[0] != 0 ? failure : "scenarios is no list");
+    fprintf(stderr, "%s: %s\n", argv[1], failure[0] != 0 ? failure : "scenarios is not a list");
     return 2;
   }
   cJSON_ArrayForEach(scenario, argument(file, "scenarios")) run_scenario(scenario);

@@ -4,7 +4,7 @@ use super::footer_reader::{DamagedFooter, FooterReader};
 use crate::format::footer::{FooterId, FooterRoot, PageRef, StreamSummary, assemble};
 
 /// Goes through the streams of a footer by id.
-struct StreamCursor<'a> {
+struct MergeCursor<'a> {
     reader: &'a FooterReader<'a>,
     root: &'a FooterRoot,
     next_chunk: usize,
@@ -12,7 +12,7 @@ struct StreamCursor<'a> {
     next: Option<StreamSummary>,
 }
 
-impl StreamCursor<'_> {
+impl MergeCursor<'_> {
     fn advance(&mut self) -> Result<(), DamagedFooter> {
         self.next = self.chunk.next();
         if self.next.is_none() && self.next_chunk < self.root.stream_chunks.len() {
@@ -36,7 +36,7 @@ pub(super) fn merge(
     let mut cursors = Vec::with_capacity(children.len());
     for (root, reader) in children {
         let chunk = Vec::new().into_iter();
-        let mut cursor = StreamCursor { reader, root, next_chunk: 0, chunk, next: None };
+        let mut cursor = MergeCursor { reader, root, next_chunk: 0, chunk, next: None };
         cursor.advance().map_err(|DamagedFooter| root.id)?;
         cursors.push(cursor);
     }

@@ -121,8 +121,9 @@ impl MemberLog {
     }
 
     /// Makes entries durable, with one sync for those of one term and segment, and returns their
-    /// locations. INVALID_ARGUMENT unless indexes and segments continue the log; terms are for Raft to check. If the disk is full, the first ones
-    /// may have been added all the same: [`MemberLog::last_index`] says how many.
+    /// locations. INVALID_ARGUMENT unless indexes and segments continue the log; terms are for Raft
+    /// to check. If the disk is full, the first ones may have been added all the same:
+    /// [`MemberLog::last_index`] says how many.
     pub fn append(&mut self, entries: &[LogEntry]) -> Result<Vec<EntryLocation>, Error> {
         self.writer.check_writable()?;
         self.check_continuation(entries)?;

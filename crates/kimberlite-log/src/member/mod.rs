@@ -1,10 +1,8 @@
 //! The log of a cluster's member, whose last entries are durable before they are committed.
 //!
-//! One thread owns a [`MemberLog`], so votes, entries and cuts reach the disk in one order.
+//! One thread owns a [`log::MemberLog`], so votes, entries and cuts reach the disk in one order.
 //! Invariant: committed entries are never cut, and no state, footer or checkpoint holds any others.
 
 mod cut;
-mod log;
+pub(crate) mod log;
 mod vote_file;
-
-pub use self::log::MemberLog;

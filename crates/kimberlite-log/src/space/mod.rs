@@ -141,9 +141,10 @@ impl SegmentAllocator {
         self.next.front().map_or(0, |segment| segment.number)
     }
 
-    /// Has the next segment filled in step with the active one, after a group of `group_bytes`. Each
-    /// step of filling delays a commit or two. A writer of small groups leaves time for them until
-    /// the active segment is full; one of large groups needs the next segment when it is half full.
+    /// Has the next segment filled in step with the active one, after a group of `group_bytes`.
+    /// Each step of filling delays a commit or two. A writer of small groups leaves time for them
+    /// until the active segment is full; one of large groups needs the next segment when it is half
+    /// full.
     pub(crate) fn prepare_ahead(&mut self, active: &WritableSegment, group_bytes: u64) {
         if self.preallocation != Preallocation::Background || !self.next.is_empty() {
             return;

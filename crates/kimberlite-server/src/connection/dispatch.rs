@@ -220,7 +220,7 @@ impl Connection {
         let lists = matches!(operation, Operation::ListStreams | Operation::ListTenants);
         if lists && self.shared.buffers.is_full() {
             let total = self.shared.buffers.total();
-            let what = format!("connections have buffered {total} bytes, the most that they may");
+            let what = format!("connections have buffered {total} bytes, which is the limit");
             return Err(self.overloaded(ServerLimit::TotalBufferBytes, &what));
         }
         self.shared.request_permit().ok_or_else(|| {
@@ -237,7 +237,7 @@ impl Connection {
             _ => "requests",
         };
         let total = refused.total;
-        let what = format!("{whose} in flight use {total} bytes, the most that they may");
+        let what = format!("{whose} in flight use {total} bytes, which is the limit");
         self.overloaded(refused.limit, &what)
     }
 

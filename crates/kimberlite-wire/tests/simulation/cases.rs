@@ -457,8 +457,8 @@ fn a_refusal_to_the_end_is_retryable() {
     assert_eq!((error.code, error.outcome_unknown), (ErrorCode::Overloaded, None));
 }
 
-/// Shows that nothing is sent for appends that ended because the server refused them a producer, and
-/// that later ones try again.
+/// Shows that nothing is sent for appends that ended because the server refused them a producer,
+/// and that later ones try again.
 #[test]
 fn a_refused_producer_is_requested_once() {
     let mut world = World::new(16, 1, Faults::default());

@@ -84,7 +84,7 @@ class TenantNotFoundError final : public Error {
   explicit TenantNotFoundError(Error error) : Error(std::move(error)) {}
 };
 
-/// The server does not know this token. Check the token.
+/// The token is missing or unknown. Check the token.
 class AuthFailedError final : public Error {
  public:
   /// Made by the library, and by tests.

@@ -119,7 +119,7 @@ enum class ErrorCode : std::uint32_t {
   QueryExecution = 9,
   /// The tenant does not exist. Create the tenant, or check its number.
   TenantNotFound = 10,
-  /// The server does not know this token. Check the token.
+  /// The token is missing or unknown. Check the token.
   AuthFailed = 11,
   /// The deadline passed before the call was done. Give the call more time. An append may still
   /// have happened: settle it with its key.

@@ -160,7 +160,7 @@ namespace Kimberlite.Client
             "The tenant does not exist.";
     }
 
-    /// <summary>The server does not know this token. Check the token.</summary>
+    /// <summary>The token is missing or unknown. Check the token.</summary>
     public sealed class AuthFailedException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -172,7 +172,7 @@ namespace Kimberlite.Client
             : base(failure, "AUTH_FAILED", Meaning) { }
 
         private const string Meaning =
-            "The server does not know this token.";
+            "The token is missing or unknown.";
     }
 
     /// <summary>The deadline passed before the call was done. Give the call more time. An append

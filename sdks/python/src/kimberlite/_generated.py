@@ -304,14 +304,14 @@ class TenantNotFoundError(KimberliteError):
 
 
 class AuthFailedError(KimberliteError):
-    """The server does not know this token.
+    """The token is missing or unknown.
 
     Check the token.
     """
 
     code = 11
     name = "AUTH_FAILED"
-    message = "The server does not know this token."
+    message = "The token is missing or unknown."
     retryable = False
 
 

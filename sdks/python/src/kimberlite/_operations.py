@@ -55,7 +55,7 @@ _U8_MAX: Final = 255
 # while the library copies an append's events, or using a page's bytes in place.
 _LARGE_BYTES: Final = 65536
 
-# What can be iterated over, but is no batch.
+# What can be iterated over, but is not a batch.
 _SINGLE: Final = (bytes, bytearray, memoryview, str)
 
 Data = Union[bytes, bytearray, memoryview]

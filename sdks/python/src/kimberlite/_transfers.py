@@ -78,7 +78,7 @@ class TransferStream:
         return await self.step(operations.stream_info(self.client, self.stream_id, self.timeout_ms))
 
     async def read(self, offset: int, count: int) -> Page:
-        """Reads at most so many events."""
+        """Reads at most this many events."""
         return await self.step(
             operations.read(self.client, self.stream_id, offset, count, 0, self.timeout_ms)
         )

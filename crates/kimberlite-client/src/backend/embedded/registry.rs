@@ -19,7 +19,7 @@ enum DatabaseKey {
     Memory(String),
 }
 
-enum Database {
+enum DatabaseStatus {
     Open {
         engine: Engine,
         clients: usize,
@@ -28,7 +28,8 @@ enum Database {
     Busy,
 }
 
-static DATABASES: LazyLock<Mutex<HashMap<DatabaseKey, Database>>> = LazyLock::new(Mutex::default);
+static DATABASES: LazyLock<Mutex<HashMap<DatabaseKey, DatabaseStatus>>> =
+    LazyLock::new(Mutex::default);
 /// A database was opened or closed.
 static CHANGED: Condvar = Condvar::new();
 
@@ -78,12 +79,12 @@ impl Drop for Lease {
         {
             let mut databases = lock(&DATABASES);
             match databases.get_mut(&key) {
-                Some(Database::Open { clients, .. }) if *clients > 1 => {
+                Some(DatabaseStatus::Open { clients, .. }) if *clients > 1 => {
                     *clients -= 1;
                     return;
                 }
                 // This drops the table's engine under the lock, but `self.engine` keeps it alive.
-                _ => databases.insert(key.clone(), Database::Busy),
+                _ => databases.insert(key.clone(), DatabaseStatus::Busy),
             }
         };
         let busy = BusyDatabase { key: &key, opened: None };
@@ -99,14 +100,14 @@ fn share(key: &DatabaseKey, deadline: Instant) -> Result<Option<Lease>, Error> {
     loop {
         match databases.get_mut(key) {
             None => {
-                databases.insert(key.clone(), Database::Busy);
+                databases.insert(key.clone(), DatabaseStatus::Busy);
                 return Ok(None);
             }
-            Some(Database::Open { engine, clients }) => {
+            Some(DatabaseStatus::Open { engine, clients }) => {
                 *clients += 1;
                 return Ok(Some(Lease { engine: engine.clone(), key: Some(key.clone()) }));
             }
-            Some(Database::Busy) => {
+            Some(DatabaseStatus::Busy) => {
                 let left = deadline.saturating_duration_since(Instant::now());
                 if left.is_zero() {
                     let detail = "the database is being opened or closed by another client";
@@ -131,7 +132,7 @@ impl Drop for BusyDatabase<'_> {
         let mut databases = lock(&DATABASES);
         let before = match self.opened.take() {
             Some(engine) => {
-                databases.insert(self.key.clone(), Database::Open { engine, clients: 1 })
+                databases.insert(self.key.clone(), DatabaseStatus::Open { engine, clients: 1 })
             }
             None => databases.remove(self.key),
         };

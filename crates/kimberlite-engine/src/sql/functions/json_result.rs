@@ -59,8 +59,8 @@ fn return_string(call: &FunctionCall<'_>, value: &[u8]) -> FunctionResult {
     }
 }
 
-/// Returns a number. An integer that does not fit into 64 bits is returned as its text: as a real it
-/// would equal its neighbours.
+/// Returns a number. An integer that does not fit into 64 bits is returned as its text: as a real
+/// it would equal its neighbours.
 fn return_number(call: &FunctionCall<'_>, number: &[u8]) -> FunctionResult {
     let Ok(text) = std::str::from_utf8(number) else { return FunctionResult::Null };
     if is_real(number) {

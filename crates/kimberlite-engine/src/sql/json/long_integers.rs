@@ -7,7 +7,7 @@ use super::scan::{self, is_real};
 /// The fewest digits of such an integer.
 const DIGITS: usize = 19;
 
-/// Whether a text has as many digits in a row. Among so many, one stands at every nineteenth byte.
+/// Whether a text has that many digits in a row. Checking every 19th byte finds any such run.
 pub(crate) fn may_have_some(text: &[u8]) -> bool {
     let is_digit = |byte: &&u8| byte.is_ascii_digit();
     (DIGITS - 1..text.len()).step_by(DIGITS).filter(|at| text[*at].is_ascii_digit()).any(|at| {

@@ -20,7 +20,7 @@ const RESERVED_BYTES: u64 = 512 << 20;
 /// How many bytes a file takes at a time.
 const STEP_BYTES: u64 = 1 << 20;
 
-/// All queries together may use so many times as much as one of them.
+/// All queries together may use this many times as much as one of them.
 const TOTAL_FACTOR: u64 = 2;
 
 /// How long a query without space is advised to wait.
@@ -178,7 +178,7 @@ impl TemporaryFile {
         Ok(())
     }
 
-    /// Shortens the file to so many bytes.
+    /// Shortens the file to this many bytes.
     pub(crate) fn truncate(&mut self, bytes: u64) -> Result<(), Error> {
         self.file.set_len(bytes).map_err(|error| failed("shortened", &error))?;
         self.end = bytes;

@@ -39,8 +39,8 @@ pub(crate) fn change(edits: &mut Edits<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Whether an operand is, or reads as, a number or a time with hours, and only the rows tell what it
-/// is compared with.
+/// Whether an operand is, or reads as, a number or a time with hours, and only the rows tell what
+/// it is compared with.
 fn has_several_forms(side: OperandKind) -> bool {
     match side {
         OperandKind::Text { time, is_number } => is_number || time.is_some_and(|time| !time.is_day),
@@ -145,7 +145,7 @@ impl ComparisonRewriter<'_, '_> {
                 Ok(true)
             }
             (OperandKind::OtherTime, OperandKind::Text { time: Some(_), .. }) => {
-                let what = "is a time in another form than";
+                let what = "is a time in a different format from";
                 let cure = "compare timestamp itself, or date(timestamp)";
                 Err(self.refused(other_range, range, what, cure))
             }
@@ -159,7 +159,7 @@ impl ComparisonRewriter<'_, '_> {
             (OperandKind::Json, OperandKind::Text { .. })
                 if self.is_quoted_json(range, other_range) =>
             {
-                let what = "is no JSON, and never equals";
+                let what = "is not JSON, so it never equals";
                 let cure = "use ->>, which gives a text without its quotes";
                 Err(self.refused(other_range, range, what, cure))
             }

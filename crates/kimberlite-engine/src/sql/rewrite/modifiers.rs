@@ -74,7 +74,7 @@ impl ComparisonRewriter<'_, '_> {
             let Some(text) = statement.constant(range.start) else { continue };
             if !is_modifier(text) {
                 let function = at..at + 1;
-                let what = "is no modifier of";
+                let what = "is not a valid modifier for";
                 let cure = "use '-7 days', '+01:00', 'start of month' or 'localtime', the zone of \
                             the server";
                 return Err(self.refused(range, &function, what, cure));

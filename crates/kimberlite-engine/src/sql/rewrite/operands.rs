@@ -254,7 +254,7 @@ impl<'a> StatementTokens<'a> {
                     self.give_name(inner, OperandKind::Name);
                 }
             }
-            // Most names follow a symbol, and are no aliases.
+            // Most names follow a symbol, and are not aliases.
             let is_behind_symbol =
                 self.tokens[at - 1].kind == TokenKind::Symbol && !self.is(at - 1, ")");
             if is_behind_symbol || self.name(at).is_none() || self.is_boundary(at) {

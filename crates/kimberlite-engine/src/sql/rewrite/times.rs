@@ -38,7 +38,7 @@ impl ComparisonRewriter<'_, '_> {
         match side {
             OperandKind::Time { nanos: other } if nanos != other => {
                 if self.has_known_unit(column) && self.has_known_unit(range) {
-                    let what = "is in another unit than";
+                    let what = "is in a different unit from";
                     let cure = "compare seconds with seconds, or nanoseconds with nanoseconds";
                     return Err(self.refused(range, column, what, cure));
                 }
@@ -202,7 +202,7 @@ impl ComparisonRewriter<'_, '_> {
         Err(self.refused(range, column, what, cure))
     }
 
-    /// Refuses numbers in an operand that are times in another form than a column's. After a
+    /// Refuses numbers in an operand that are times in a different format from a column's. After a
     /// multiplication or division the unit is not known, and in a difference of times anything but
     /// a time in a smaller unit may be a duration.
     fn check_numbers(

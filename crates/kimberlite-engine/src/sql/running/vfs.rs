@@ -49,7 +49,7 @@ fn register() -> bool {
     if OPEN_IN_MEMORY.set(open_in_memory).is_err() {
         return false;
     }
-    let own_bytes = c_int::try_from(size_of::<DiskFile>()).unwrap_or(c_int::MAX);
+    let own_bytes = c_int::try_from(size_of::<VfsFile>()).unwrap_or(c_int::MAX);
     // The other functions give time and randomness.
     let ours = Box::new(ffi::sqlite3_vfs {
         szOsFile: memory.szOsFile.max(own_bytes),
@@ -64,7 +64,7 @@ fn register() -> bool {
 
 /// A file on the disk, as SQLite holds it.
 #[repr(C)]
-struct DiskFile {
+struct VfsFile {
     base: ffi::sqlite3_file,
     file: *mut TemporaryFile,
 }
@@ -108,13 +108,13 @@ unsafe extern "C" fn open(
         // SAFETY: SQLite's arguments go to SQLite's own function, whose file has room.
         return unsafe { open_in_memory(vfs, name, file, flags, out_flags) };
     };
-    let object = DiskFile {
+    let object = VfsFile {
         base: ffi::sqlite3_file { pMethods: METHODS },
         file: Box::into_raw(Box::new(on_disk)),
     };
-    // SAFETY: SQLite gives szOsFile bytes for the file, which hold a DiskFile.
+    // SAFETY: SQLite gives szOsFile bytes for the file, which hold a VfsFile.
     unsafe {
-        file.cast::<DiskFile>().write(object);
+        file.cast::<VfsFile>().write(object);
         if !out_flags.is_null() {
             *out_flags = flags;
         }
@@ -125,7 +125,7 @@ unsafe extern "C" fn open(
 unsafe extern "C" fn close(file: *mut ffi::sqlite3_file) -> c_int {
     // SAFETY: `open` made the file, and SQLite closes it once.
     unsafe {
-        let object = file.cast::<DiskFile>();
+        let object = file.cast::<VfsFile>();
         let inner = std::mem::replace(&mut (*object).file, ptr::null_mut());
         if !inner.is_null() {
             drop(Box::from_raw(inner));
@@ -152,7 +152,7 @@ unsafe fn with(
         return code;
     }
     // SAFETY: see above; the file is not closed yet.
-    let file = unsafe { &mut *(*file.cast::<DiskFile>()).file };
+    let file = unsafe { &mut *(*file.cast::<VfsFile>()).file };
     match catch_unwind(AssertUnwindSafe(|| work(file))) {
         Ok(Ok(code)) => code,
         Ok(Err(error)) => {
@@ -213,7 +213,7 @@ unsafe extern "C" fn file_size(
 ) -> c_int {
     // SAFETY: SQLite passes a file of this file system and a place for the result.
     unsafe {
-        let file = &*(*file.cast::<DiskFile>()).file;
+        let file = &*(*file.cast::<VfsFile>()).file;
         *out = i64::try_from(file.len()).unwrap_or(i64::MAX);
     }
     ffi::SQLITE_OK

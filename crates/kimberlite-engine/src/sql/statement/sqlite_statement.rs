@@ -30,7 +30,7 @@ impl SqliteStatement {
         self.0.is_null()
     }
 
-    /// Whether it has columns, changes nothing as far as SQLite knows, and is no plain EXPLAIN,
+    /// Whether it has columns, changes nothing as far as SQLite knows, and is not a plain EXPLAIN,
     /// whose result contains memory addresses. EXPLAIN QUERY PLAN is harmless.
     pub(super) fn only_reads(&self) -> bool {
         // SAFETY: the statement is not null and not finalized.

@@ -2,7 +2,7 @@
 package com.kimberlite;
 
 /**
- * The server does not know this token.
+ * The token is missing or unknown.
  *
  * <p>Check the token.
  */
@@ -19,6 +19,6 @@ public final class AuthFailedException extends KimberliteException {
     }
 
     AuthFailedException(Failure failure) {
-        super(failure, "AUTH_FAILED", "The server does not know this token.");
+        super(failure, "AUTH_FAILED", "The token is missing or unknown.");
     }
 }

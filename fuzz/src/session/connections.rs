@@ -20,19 +20,19 @@ pub(super) struct Asked {
 
 /// One connection.
 #[derive(Debug)]
-pub(super) struct Link {
+pub(super) struct Connection {
     state: State,
     from_client: FrameDecoder,
-    /// What the client got so far; `None` once it must see that this is no protocol.
+    /// What the client got so far; `None` once it must see that the protocol is violated.
     to_client: Option<FrameDecoder>,
     last_request: u64,
     pub(super) welcomed: bool,
     pub(super) asked: Vec<Asked>,
 }
 
-impl Link {
-    pub(super) fn new() -> Link {
-        Link {
+impl Connection {
+    pub(super) fn new() -> Connection {
+        Connection {
             state: State::Dialing,
             from_client: FrameDecoder::new(20 << 20),
             to_client: Some(FrameDecoder::for_client()),

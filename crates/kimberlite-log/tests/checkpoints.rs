@@ -141,7 +141,7 @@ fn a_start_reads_only_what_comes_after_the_checkpoint() {
 /// Damaging any byte of a checkpoint or footer, or truncating the file there, changes nothing: each
 /// block is found through the index or known to the state machine, and the log goes on.
 #[test]
-fn every_byte_of_states_and_footers_may_be_lost() {
+fn every_byte_of_checkpoints_and_footers_may_be_lost() {
     let disk = FaultyDisk::new(0);
     let (mut writer, _, mut machine) = open_locating(&disk, "an empty disk");
     writer.commit(&[bare(EntryKind::Begin, 0)]).expect("the disk works");

@@ -9,9 +9,9 @@ use crate::types::StreamId;
 
 /// Reads the blocks of a response in order, and checks their checksums.
 #[derive(Default)]
-pub(crate) struct BlockReader(ChunkAssembler);
+pub(crate) struct BlockAssembler(ChunkAssembler);
 
-impl BlockReader {
+impl BlockAssembler {
     /// Calls `visit` with each block that is complete now. An error is final.
     pub(crate) fn feed(
         &mut self,
@@ -84,7 +84,7 @@ mod tests {
     }
 
     fn offsets(chunks: &[&[u8]]) -> Result<Vec<u64>, Error> {
-        let mut reader = BlockReader::default();
+        let mut reader = BlockAssembler::default();
         let mut found = Vec::new();
         for chunk in chunks {
             reader.feed(&Bytes::copy_from_slice(chunk), &mut |block| {
