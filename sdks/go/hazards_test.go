@@ -225,17 +225,22 @@ func TestClientsLeaveNoGoroutines(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if after := runtime.NumGoroutine(); after > before {
-		t.Errorf("%d goroutines remain after closing clients", after-before)
-	}
+	awaitGoroutines(t, before, "closing clients", runtime.Gosched)
 	for range 10 {
 		forget(t)
 	}
-	for attempt := 0; runtime.NumGoroutine() > before; attempt++ {
+	awaitGoroutines(t, before, "collecting clients", runtime.GC)
+}
+
+// awaitGoroutines repeats a step until at most this many goroutines are left. One that has
+// announced its end is still counted until it has returned.
+func awaitGoroutines(t *testing.T, most int, after string, step func()) {
+	t.Helper()
+	for attempt := 0; runtime.NumGoroutine() > most; attempt++ {
 		if attempt == 1_000 {
-			t.Fatalf("%d goroutines remain after collecting clients", runtime.NumGoroutine()-before)
+			t.Fatalf("%d goroutines remain after %s", runtime.NumGoroutine()-most, after)
 		}
-		runtime.GC()
+		step()
 		time.Sleep(5 * time.Millisecond)
 	}
 }
