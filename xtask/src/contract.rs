@@ -47,6 +47,9 @@ pub struct Operation {
     pub doc: String,
     pub request: Vec<Field>,
     pub response: Vec<Field>,
+    /// Only Rust and the command offer it.
+    #[serde(default)]
+    pub for_operators: bool,
     pub request_payload: Option<String>,
     pub response_payload: Option<String>,
 }
@@ -82,6 +85,9 @@ pub struct Enum {
     pub doc: String,
     /// Whether SDKs show it; the others exist only on the wire.
     pub public: bool,
+    /// Only Rust has it.
+    #[serde(default)]
+    pub for_operators: bool,
     /// What its constants are called in the C ABI; none where C never sees it.
     pub c_prefix: Option<String>,
     /// The C type of those.

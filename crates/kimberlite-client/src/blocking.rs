@@ -3,13 +3,16 @@
 
 use std::time::Duration;
 
-use kimberlite_wire::{AppendKey, DataClass, Error, EventBatch, StreamInfo, Value, VerifyResponse};
+use kimberlite_wire::{
+    AppendKey, ClusterChange, ClusterStatusResponse, DataClass, Error, EventBatch, StreamInfo,
+    Value, VerifyResponse,
+};
 
 use crate::config::{At, CallOptions, Config, ExpectedOffset};
 use crate::query::result::QueryResult;
 use crate::read::blocks::Blocks;
 use crate::read::page::Page;
-use crate::types::{Appended, StreamId};
+use crate::types::{Appended, LogEntries, StreamId};
 use crate::wait::block_on::block_on;
 
 /// A blocking client. Clones share everything; it is safe from every thread.
@@ -187,6 +190,32 @@ impl Client {
     /// See [`crate::Client::list_tenants`].
     pub fn list_tenants(&self, options: &CallOptions) -> Result<Vec<u64>, Error> {
         block_on(self.inner.list_tenants(options))
+    }
+
+    /// See [`crate::Client::read_log`].
+    pub fn read_log(
+        &self,
+        from_index: u64,
+        max_bytes: u64,
+        wait_ms: u64,
+        options: &CallOptions,
+    ) -> Result<LogEntries, Error> {
+        block_on(self.inner.read_log(from_index, max_bytes, wait_ms, options))
+    }
+
+    /// See [`crate::Client::cluster_status`].
+    pub fn cluster_status(&self, options: &CallOptions) -> Result<ClusterStatusResponse, Error> {
+        block_on(self.inner.cluster_status(options))
+    }
+
+    /// See [`crate::Client::change_cluster`].
+    pub fn change_cluster(
+        &self,
+        action: ClusterChange,
+        member: &str,
+        options: &CallOptions,
+    ) -> Result<u64, Error> {
+        block_on(self.inner.change_cluster(action, member, options))
     }
 
     /// See [`crate::Client::close`].

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kimberlite_wire::constant::ANY_OFFSET;
 use kimberlite_wire::{
-    AppendKey, AppendRequest, AppendResponse, CreateStreamRequest, CreateTenantRequest, DataClass,
-    DeleteTenantRequest, Error, EventBatch, ListStreamsRequest, ListTenantsRequest,
-    OpenProducerRequest, QueryRequest, Request, Response, StreamInfo, StreamInfoRequest,
-    StreamInfoResponse, SubscribeRequest, Value, VerifyRequest, VerifyResponse,
+    AppendKey, AppendRequest, AppendResponse, ChangeClusterRequest, ClusterChange,
+    ClusterStatusRequest, ClusterStatusResponse, CreateStreamRequest, CreateTenantRequest,
+    DataClass, DeleteTenantRequest, Error, EventBatch, ListStreamsRequest, ListTenantsRequest,
+    OpenProducerRequest, QueryRequest, ReadLogRequest, ReadLogResponse, Request, Response,
+    StreamInfo, StreamInfoRequest, StreamInfoResponse, SubscribeRequest, Value, VerifyRequest,
+    VerifyResponse,
 };
 
 use crate::backend::Backend;
@@ -22,7 +24,7 @@ use crate::read::page::Page;
 use crate::read::pages::Pages;
 use crate::read::verify::{ChainWalk, genesis_of};
 use crate::subscription::Subscription;
-use crate::types::{Appended, StreamId, unexpected_response};
+use crate::types::{Appended, LogEntries, StreamId, unexpected_response};
 
 /// A client of one database and tenant. Clones share everything; it is safe from every thread and
 /// works under any executor. Dropping a call's future cancels the call. Dropping the last clone
@@ -348,6 +350,62 @@ impl Client {
     pub async fn list_tenants(&self, options: &CallOptions) -> Result<Vec<u64>, Error> {
         match self.request(Request::ListTenants(ListTenantsRequest {}), options).await? {
             Response::ListTenants(body) => Ok(body.tenant_ids),
+            other => Err(unexpected_response(&other)),
+        }
+    }
+
+    /// Reads committed entries of the log from an index on, for a backup: about `max_bytes` of them
+    /// (0 for the limit), but at least one. If the first is not committed yet, the database waits
+    /// up to `wait_ms` for it, which should be well within the deadline, and then returns none.
+    /// Needs an admin of all tenants.
+    pub async fn read_log(
+        &self,
+        from_index: u64,
+        max_bytes: u64,
+        wait_ms: u64,
+        options: &CallOptions,
+    ) -> Result<LogEntries, Error> {
+        if from_index == 0 {
+            return Err(Error::invalid("from_index is 0; the log's entries are numbered from 1"));
+        }
+        let request = Request::ReadLog(ReadLogRequest { from_index, max_bytes, wait_ms });
+        let answer = self.backend.call(request, Bytes::new(), options, None).await?;
+        match answer.body {
+            Response::ReadLog(ReadLogResponse { log_id, position }) => {
+                Ok(LogEntries { log_id, position, bytes: answer.payload.concat().into() })
+            }
+            other => Err(unexpected_response(&other)),
+        }
+    }
+
+    /// Describes the cluster as the answering member sees it. Needs an admin of all tenants.
+    /// INVALID_ARGUMENT if the database is not in a cluster.
+    pub async fn cluster_status(
+        &self,
+        options: &CallOptions,
+    ) -> Result<ClusterStatusResponse, Error> {
+        match self.request(Request::ClusterStatus(ClusterStatusRequest {}), options).await? {
+            Response::ClusterStatus(body) => Ok(body),
+            other => Err(unexpected_response(&other)),
+        }
+    }
+
+    /// Adds a member, removes one or hands it the lead, and returns a position at which that has
+    /// happened. `member` is its address for members, or its id in 16 hex digits; for a transfer,
+    /// empty means any other voter. Needs an admin of all tenants. INVALID_ARGUMENT if the database
+    /// is not in a cluster.
+    pub async fn change_cluster(
+        &self,
+        action: ClusterChange,
+        member: &str,
+        options: &CallOptions,
+    ) -> Result<u64, Error> {
+        if member.is_empty() && action != ClusterChange::Transfer {
+            return Err(Error::invalid("member is empty; name its address for members, or its id"));
+        }
+        let request = ChangeClusterRequest { action: action.number(), member: member.to_string() };
+        match self.request(Request::ChangeCluster(request), options).await? {
+            Response::ChangeCluster(body) => Ok(body.position),
             other => Err(unexpected_response(&other)),
         }
     }

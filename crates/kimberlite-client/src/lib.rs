@@ -38,8 +38,9 @@ pub use config::{At, CallOptions, Config, ExpectedOffset};
 pub use kimberlite_wire::block::{BlockView, Hash};
 pub use kimberlite_wire::rows::{RowBatch, ValueRef};
 pub use kimberlite_wire::{
-    AppendKey, ClientOptions, Column, DataClass, Error, ErrorCode, EventBatch, Role, StreamInfo,
-    Value, ValueType, VerifyResponse, constant, limit,
+    AppendKey, ClientOptions, ClusterChange, ClusterStatusResponse, Column, DataClass, Error,
+    ErrorCode, EventBatch, MemberStatus, Role, StreamInfo, Value, ValueType, VerifyResponse,
+    constant, limit,
 };
 pub use log_subscriber::LogSubscriber;
 pub use query::cursor::RowCursor;
@@ -52,6 +53,6 @@ pub use read::page::{Event, Page, trim_page_pool};
 pub use read::pages::Pages;
 pub use read::verify::{VerifiedHead, genesis_of, verify_blocks};
 pub use subscription::Subscription;
-pub use types::{Appended, StreamId};
+pub use types::{Appended, LogEntries, StreamId};
 #[cfg(not(target_family = "wasm"))]
 pub use wait::block_on::block_on;

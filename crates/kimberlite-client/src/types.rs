@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use bytes::Bytes;
 use kimberlite_wire::{Error, Response};
 
 /// The id of a stream within its tenant.
@@ -37,6 +38,29 @@ pub struct Appended {
     pub timestamp_ns: u64,
     /// The position of the append.
     pub position: u64,
+}
+
+/// Committed entries of the log, from [`Client::read_log`](crate::Client::read_log).
+#[derive(Clone, PartialEq, Eq)]
+pub struct LogEntries {
+    /// The identity of the database.
+    pub log_id: [u8; 16],
+    /// The newest position that the database had applied.
+    pub position: u64,
+    /// Whole entries as the log stores them, each after the number of its segment as a
+    /// little-endian `u64`. The client does not check them.
+    pub bytes: Bytes,
+}
+
+impl fmt::Debug for LogEntries {
+    // By hand, so that no log shows events.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LogEntries")
+            .field("log_id", &self.log_id)
+            .field("position", &self.position)
+            .field("bytes", &self.bytes.len())
+            .finish()
+    }
 }
 
 /// PROTOCOL: the response belongs to another operation.

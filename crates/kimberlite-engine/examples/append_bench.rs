@@ -55,7 +55,7 @@ impl Benchmark {
     }
 
     fn call(&self, request: Request) -> EngineResponse {
-        block_on(self.engine.handle(&self.caller, request, Bytes::new(), None, false)).unwrap()
+        block_on(self.engine.handle(&self.caller, request, Bytes::new(), None)).unwrap()
     }
 
     fn stream(&self, name: &str) -> u64 {
@@ -79,7 +79,7 @@ impl Benchmark {
             ..Default::default()
         };
         let (request, payload) = (Request::Append(request), batch.payload().clone());
-        self.engine.handle(&self.caller, request, payload, None, false)
+        self.engine.handle(&self.caller, request, payload, None)
     }
 
     fn appends(&self, name: &str, in_flight: usize, batch: &EventBatch) -> u64 {

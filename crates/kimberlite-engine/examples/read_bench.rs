@@ -43,7 +43,7 @@ struct Benchmark {
 
 impl Benchmark {
     fn call(&self, request: Request, payload: Bytes) -> EngineResponse {
-        block_on(self.engine.handle(&self.caller, request, payload, None, false)).unwrap()
+        block_on(self.engine.handle(&self.caller, request, payload, None)).unwrap()
     }
 
     /// Nanoseconds an event, the best of some rounds.

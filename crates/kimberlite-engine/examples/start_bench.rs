@@ -59,7 +59,7 @@ impl Benchmark {
     }
 
     fn call(&self, request: Request) -> EngineResponse {
-        block_on(self.engine.handle(&self.caller, request, Bytes::new(), None, false)).unwrap()
+        block_on(self.engine.handle(&self.caller, request, Bytes::new(), None)).unwrap()
     }
 
     fn stream(&self, name: &str) -> u64 {
@@ -103,7 +103,7 @@ impl Benchmark {
                     };
                     let payload = batch.payload().clone();
                     let request = Request::Append(request);
-                    pending.push(self.engine.handle(&self.caller, request, payload, None, false));
+                    pending.push(self.engine.handle(&self.caller, request, payload, None));
                 }
             }
             pending.into_iter().for_each(|done| drop(block_on(done).unwrap()));

@@ -8,12 +8,13 @@ use bytes::Bytes;
 use kimberlite_log::{
     Database, Disk, FsDisk, LogOptions, LogReader, LogWriter, MemoryDisk, StateMachine,
 };
-use kimberlite_wire::{Error, ErrorCode, Request, Role};
+use kimberlite_wire::{Error, ErrorCode, Operation, Request, Role};
 
 use crate::audit::AuditRecorder;
 use crate::caller::Caller;
 use crate::clock::CommitClock;
 use crate::commit::{Committer, WritePath, checks};
+use crate::may_block::may_block;
 use crate::options::{EngineOptions, Storage};
 use crate::panics::log_panic;
 use crate::pool::QueryPool;
@@ -208,12 +209,23 @@ impl Engine {
     /// `timeout` bounds waiting and queries. A write that has not begun by then is not made
     /// (TIMEOUT); one that has begun is waited for. Dropping the future cancels reads and queries,
     /// but not a write, which is under way.
+    pub fn handle(
+        &self,
+        caller: &Arc<Caller>,
+        request: Request,
+        payload: Bytes,
+        timeout: Option<Duration>,
+    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
+        self.handle_blocking(caller, request, payload, timeout, may_block())
+    }
+
+    /// [`Engine::handle`] for a thread that may be able to wait for the disk.
     ///
     /// `may_block` lets the engine block this thread for an append: the thread then commits it by
     /// itself if it is small and no other request waits, which saves waking two threads. Such a
     /// call exceeds its deadline by as long as the disk takes. If the disk was slow before, the
     /// commit thread waits for it instead.
-    pub fn handle(
+    pub fn handle_blocking(
         &self,
         caller: &Arc<Caller>,
         request: Request,
@@ -255,6 +267,14 @@ impl Engine {
             Request::ListStreams(request) => ready(read::list_streams(reads, caller, &request)),
             Request::StreamInfo(request) => ready(read::stream_info(reads, caller, &request)),
             Request::ListTenants(_) => ready(read::list_tenants(reads, caller)),
+            Request::ReadLog(_) => {
+                let refusal = Error::invalid("this version of the database cannot read its log");
+                ready(caller.check_admin_of_all(Operation::ReadLog).and(Err(refusal)))
+            }
+            Request::ClusterStatus(_) | Request::ChangeCluster(_) => {
+                let operation = request.operation();
+                ready(caller.check_admin_of_all(operation).and(Err(no_cluster(operation))))
+            }
             Request::Hello(_) => {
                 ready(Err(Error::protocol("hello opens a connection; it is not an operation here")))
             }
@@ -274,6 +294,15 @@ impl Engine {
     pub fn close_error(&self) -> Option<Error> {
         self.inner.writes.close_error.get().cloned()
     }
+}
+
+/// The server of a cluster's member answers the operations about the cluster by itself.
+fn no_cluster(operation: Operation) -> Error {
+    Error::invalid(format!(
+        "{} was refused: this database is not in a cluster. Connect to a server whose \
+         configuration has the section [cluster]",
+        operation.name()
+    ))
 }
 
 /// What the log needs from the engine besides its commits.

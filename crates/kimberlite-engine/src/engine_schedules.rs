@@ -51,7 +51,7 @@ impl TestDatabase {
     }
 
     fn call(&self, request: Request) -> Result<EngineResponse, Error> {
-        block_on(self.engine.handle(&self.caller, request, Bytes::new(), None, false))
+        block_on(self.engine.handle(&self.caller, request, Bytes::new(), None))
     }
 
     /// Appends one event, which this thread may commit, and returns its offset.
@@ -65,7 +65,9 @@ impl TestDatabase {
             ..AppendRequest::default()
         });
         let payload = batch.payload().clone();
-        match block_on(self.engine.handle(&self.caller, request, payload, None, true))?.body {
+        match block_on(self.engine.handle_blocking(&self.caller, request, payload, None, true))?
+            .body
+        {
             Response::Append(body) => Ok(body.first_offset),
             other => panic!("{other:?}"),
         }

@@ -18,6 +18,7 @@ mod engine_schedules;
 mod errors;
 #[allow(unsafe_code)]
 mod heap;
+mod may_block;
 mod options;
 mod panics;
 mod permissions;
@@ -25,6 +26,7 @@ mod pool;
 mod query;
 mod queue;
 mod read;
+mod released;
 mod response;
 #[cfg(all(test, shuttle))]
 #[path = "../../../reliability/schedules.rs"]
@@ -44,5 +46,7 @@ pub use heap::release_free_memory;
 pub use kimberlite_log::held_locks;
 pub use options::{EngineOptions, Storage};
 pub use read::damage::{Damage, DamagedPlace};
+#[allow(deprecated)]
+pub use released::{Answer, Session, blocking};
 pub use response::{BoxFuture, EngineResponse, PayloadStream};
 pub use stats::{CommitStats, Histogram, Load};

@@ -102,6 +102,24 @@ pub(crate) fn check_audit(caller: &Caller, operation: Operation) -> Result<(), E
     Err(Error::new(ErrorCode::PermissionDenied, detail))
 }
 
+impl Caller {
+    /// PERMISSION_DENIED unless the caller is admin of all tenants, as an operation about the whole
+    /// database requires.
+    pub fn check_admin_of_all(&self, operation: Operation) -> Result<(), Error> {
+        if self.is_admin_of_all() {
+            return Ok(());
+        }
+        let detail = format!(
+            "{} needs the role Admin on all tenants; {:?} has {} on tenant {}",
+            operation.name(),
+            self.principal(),
+            self.role().name(),
+            self.tenant_id()
+        );
+        Err(Error::new(ErrorCode::PermissionDenied, detail))
+    }
+}
+
 /// The tenants of which the caller is an admin.
 pub(crate) fn administered(catalogue: &Catalogue, caller: &Caller) -> Result<Vec<u64>, Error> {
     if caller.is_admin_of_all() {

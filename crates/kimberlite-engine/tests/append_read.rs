@@ -223,8 +223,7 @@ fn reads_wait_for_a_position() {
     request.min_position = u64::MAX;
     let timeout = std::time::Duration::from_millis(30);
     let started = std::time::Instant::now();
-    let late =
-        engine.handle(&writer.caller, Request::Read(request), Bytes::new(), Some(timeout), false);
+    let late = engine.handle(&writer.caller, Request::Read(request), Bytes::new(), Some(timeout));
     assert_eq!(code(block_on(late)), ErrorCode::Timeout);
     assert!(started.elapsed() >= timeout);
 }

@@ -44,6 +44,10 @@ const OPERATIONS: [(Operation, Role); 12] = [
     (Operation::DeleteTenant, Role::Admin),
 ];
 
+/// The operations about the whole database.
+const FOR_OPERATORS: [Operation; 3] =
+    [Operation::ReadLog, Operation::ClusterStatus, Operation::ChangeCluster];
+
 /// Two tenants with a stream of every data class, and one deleted tenant.
 struct TestDatabase {
     engine: Engine,
@@ -123,6 +127,14 @@ fn request(operation: Operation, target: Target, (stream_id, name): (u64, String
         }
         Operation::DeleteTenant => {
             Request::DeleteTenant(DeleteTenantRequest { tenant_id: other_tenant })
+        }
+        Operation::ReadLog => {
+            Request::ReadLog(ReadLogRequest { from_index: 1, ..Default::default() })
+        }
+        Operation::ClusterStatus => Request::ClusterStatus(ClusterStatusRequest {}),
+        Operation::ChangeCluster => {
+            let action = ClusterChange::Transfer.number();
+            Request::ChangeCluster(ChangeClusterRequest { action, member: String::new() })
         }
         Operation::Hello => unreachable!("the server handles it"),
     }
@@ -207,11 +219,27 @@ fn every_combination_has_the_expected_result() {
         }
     }
     assert_eq!(checked, 12 * 5 * 5 * 3);
-    let known = Operation::ALL.iter().filter(|o| **o != Operation::Hello);
+    let known =
+        Operation::ALL.iter().filter(|o| **o != Operation::Hello && !FOR_OPERATORS.contains(o));
     assert!(
         known.clone().all(|o| OPERATIONS.iter().any(|(listed, _)| listed == o)),
         "an operation is missing"
     );
+}
+
+/// No role on a single tenant allows an operation about the whole database.
+#[test]
+fn the_whole_database_needs_an_admin_of_all_tenants() {
+    let database = test_database();
+    for operation in FOR_OPERATORS {
+        let request = request(operation, Target::Own, (0, String::new()));
+        for role in Role::ALL {
+            let caller = client(&database.engine, "someone", 1, role);
+            let found = outcome(&caller, request.clone());
+            assert_eq!(found, ErrorCode::PermissionDenied, "{operation:?} {role:?}");
+        }
+        assert_ne!(outcome(&root(&database.engine), request), ErrorCode::PermissionDenied);
+    }
 }
 
 /// Only the tenant's admins and auditors find the audit stream, also by name. What they get is

@@ -158,7 +158,7 @@ fn a_time_slightly_ahead_is_awaited() {
         });
         // A call whose timeout is shorter than the wait fails immediately.
         let soon = Some(Duration::from_secs(1));
-        let refused = block_on(engine.handle(&writer.caller, request, Bytes::new(), soon, false));
+        let refused = block_on(engine.handle(&writer.caller, request, Bytes::new(), soon));
         assert_eq!(refused.unwrap_err().code, ErrorCode::InvalidArgument);
     }
 }
@@ -261,8 +261,7 @@ fn slow_queries_end() {
         let request = QueryRequest { sql: sql.to_string(), ..Default::default() };
         let timeout = Some(Duration::from_millis(50));
         let started = Instant::now();
-        let done =
-            engine.handle(&writer.caller, Request::Query(request), Bytes::new(), timeout, false);
+        let done = engine.handle(&writer.caller, Request::Query(request), Bytes::new(), timeout);
         let outcome = block_on(done).and_then(|response| drain(response.payload.unwrap(), 1000));
         assert_eq!(code(outcome), ErrorCode::Timeout);
         assert!(started.elapsed() < Duration::from_secs(5));

@@ -259,7 +259,6 @@ fn expired_appends_are_not_started() {
         Request::Append(request),
         batch.payload().clone(),
         Some(Duration::ZERO),
-        false,
     );
     assert_eq!(code(block_on(late)), ErrorCode::Timeout);
     assert_eq!(ours.info(stream).unwrap().next_offset, 0);

@@ -294,6 +294,48 @@ impl AtKind {
     }
 }
 
+/// What change_cluster does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[repr(u8)]
+pub enum ClusterChange {
+    /// Adds the server at an address as a member.
+    Add = 1,
+    /// Removes a member for good.
+    Remove = 2,
+    /// Hands the lead to another voter.
+    Transfer = 3,
+}
+
+impl ClusterChange {
+    /// Every value, by number.
+    pub const ALL: [ClusterChange; 3] =
+        [ClusterChange::Add, ClusterChange::Remove, ClusterChange::Transfer];
+
+    /// The value with this number, if there is one.
+    pub const fn from_number(number: u8) -> Option<ClusterChange> {
+        match number {
+            1 => Some(ClusterChange::Add),
+            2 => Some(ClusterChange::Remove),
+            3 => Some(ClusterChange::Transfer),
+            _ => None,
+        }
+    }
+
+    /// Its number.
+    pub const fn number(self) -> u8 {
+        self as u8
+    }
+
+    /// Its name in the contract.
+    pub const fn name(self) -> &'static str {
+        match self {
+            ClusterChange::Add => "Add",
+            ClusterChange::Remove => "Remove",
+            ClusterChange::Transfer => "Transfer",
+        }
+    }
+}
+
 /// The kind of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
@@ -882,6 +924,12 @@ pub enum Operation {
     DeleteTenant = 12,
     /// Lists the tenants on which the token is admin.
     ListTenants = 13,
+    /// Reads committed entries of the log in order, for a backup. Needs an admin of all tenants.
+    ReadLog = 14,
+    /// Describes the cluster as the answering member sees it. Needs an admin of all tenants.
+    ClusterStatus = 15,
+    /// Adds a member, removes one, or hands the lead to another. Needs an admin of all tenants.
+    ChangeCluster = 16,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -899,7 +947,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 13] = [
+    pub const ALL: [Operation; 16] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -913,6 +961,9 @@ impl Operation {
         Operation::CreateTenant,
         Operation::DeleteTenant,
         Operation::ListTenants,
+        Operation::ReadLog,
+        Operation::ClusterStatus,
+        Operation::ChangeCluster,
     ];
 
     /// The operation with this number, if there is one.
@@ -931,6 +982,9 @@ impl Operation {
             11 => Some(Operation::CreateTenant),
             12 => Some(Operation::DeleteTenant),
             13 => Some(Operation::ListTenants),
+            14 => Some(Operation::ReadLog),
+            15 => Some(Operation::ClusterStatus),
+            16 => Some(Operation::ChangeCluster),
             _ => None,
         }
     }
@@ -956,6 +1010,9 @@ impl Operation {
             Operation::CreateTenant => "create_tenant",
             Operation::DeleteTenant => "delete_tenant",
             Operation::ListTenants => "list_tenants",
+            Operation::ReadLog => "read_log",
+            Operation::ClusterStatus => "cluster_status",
+            Operation::ChangeCluster => "change_cluster",
         }
     }
 
@@ -975,6 +1032,9 @@ impl Operation {
             Operation::CreateTenant => Role::Admin,
             Operation::DeleteTenant => Role::Admin,
             Operation::ListTenants => Role::Admin,
+            Operation::ReadLog => Role::Admin,
+            Operation::ClusterStatus => Role::Admin,
+            Operation::ChangeCluster => Role::Admin,
         }
     }
 
@@ -994,6 +1054,9 @@ impl Operation {
             Operation::CreateTenant => SentTwice::Same,
             Operation::DeleteTenant => SentTwice::Same,
             Operation::ListTenants => SentTwice::Read,
+            Operation::ReadLog => SentTwice::Read,
+            Operation::ClusterStatus => SentTwice::Read,
+            Operation::ChangeCluster => SentTwice::Same,
         }
     }
 }

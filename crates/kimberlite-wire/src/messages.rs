@@ -102,6 +102,71 @@ impl Field for StreamInfo {
     }
 }
 
+/// What is known about a member of a cluster.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct MemberStatus {
+    /// Its id, which is shown in 16 hex digits.
+    pub member_id: u64,
+    /// Its address for members.
+    pub address: String,
+    /// Its address for clients.
+    pub client_address: String,
+    /// Whether it counts for the majority; a new member first catches up.
+    pub is_voter: bool,
+    /// Whether the answering member reaches it.
+    pub is_reachable: bool,
+    /// The newest position that it has applied; 0 if unknown.
+    pub position: u64,
+    /// Its server's version; empty if unknown.
+    pub version: String,
+    /// A digest of its configured tokens and tenants, which should be the same on all members; 0 if unknown.
+    pub config_digest: u64,
+    /// How far its clock is ahead of the answering member's.
+    pub clock_offset_ms: i64,
+}
+
+impl MemberStatus {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.member_id.put(out);
+        self.address.put(out);
+        self.client_address.put(out);
+        self.is_voter.put(out);
+        self.is_reachable.put(out);
+        self.position.put(out);
+        self.version.put(out);
+        self.config_digest.put(out);
+        self.clock_offset_ms.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<MemberStatus, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(MemberStatus {
+            member_id: reader.required("member_id")?,
+            address: reader.required("address")?,
+            client_address: reader.required("client_address")?,
+            is_voter: reader.required("is_voter")?,
+            is_reachable: reader.required("is_reachable")?,
+            position: reader.required("position")?,
+            version: reader.required("version")?,
+            config_digest: reader.required("config_digest")?,
+            clock_offset_ms: reader.required("clock_offset_ms")?,
+        })
+    }
+}
+
+impl Field for MemberStatus {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<MemberStatus, DecodeError> {
+        MemberStatus::decode(reader.take_bytes()?)
+    }
+}
+
 /// The body of an error frame.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ErrorBody {
@@ -997,6 +1062,167 @@ impl ListTenantsResponse {
     }
 }
 
+/// Reads committed entries of the log in order, for a backup. Needs an admin of all tenants.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ReadLogRequest {
+    /// The first entry wanted, from 1.
+    pub from_index: u64,
+    /// At most about this many bytes, at least one entry; 0 for the limit `read_bytes`.
+    pub max_bytes: u64,
+    /// How long to wait for the first entry if it is not committed yet; then the answer has none.
+    pub wait_ms: u64,
+}
+
+impl ReadLogRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.from_index.put(out);
+        self.max_bytes.put(out);
+        self.wait_ms.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ReadLogRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ReadLogRequest {
+            from_index: reader.field("from_index")?,
+            max_bytes: reader.field("max_bytes")?,
+            wait_ms: reader.field("wait_ms")?,
+        })
+    }
+}
+
+/// The answer to [`ReadLogRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ReadLogResponse {
+    /// The identity of the database.
+    pub log_id: [u8; 16],
+    /// The newest position that the server has applied.
+    pub position: u64,
+}
+
+impl ReadLogResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.log_id.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ReadLogResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ReadLogResponse {
+            log_id: reader.required("log_id")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Describes the cluster as the answering member sees it. Needs an admin of all tenants.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ClusterStatusRequest {}
+
+impl ClusterStatusRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, _out: &mut Vec<u8>) {}
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ClusterStatusRequest, DecodeError> {
+        let _reader = &mut Reader::new(body);
+        Ok(ClusterStatusRequest {})
+    }
+}
+
+/// The answer to [`ClusterStatusRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ClusterStatusResponse {
+    /// The member that answers.
+    pub member_id: u64,
+    /// The leader; 0 if none is known.
+    pub leader_id: u64,
+    /// The answering member's term, which grows with every election.
+    pub term: u64,
+    /// The newest position that the answering member has applied.
+    pub position: u64,
+    /// Every member, the answering one too.
+    pub members: Vec<MemberStatus>,
+}
+
+impl ClusterStatusResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.member_id.put(out);
+        self.leader_id.put(out);
+        self.term.put(out);
+        self.position.put(out);
+        self.members.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ClusterStatusResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ClusterStatusResponse {
+            member_id: reader.required("member_id")?,
+            leader_id: reader.required("leader_id")?,
+            term: reader.required("term")?,
+            position: reader.required("position")?,
+            members: reader.required("members")?,
+        })
+    }
+}
+
+/// Adds a member, removes one, or hands the lead to another. Needs an admin of all tenants.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ChangeClusterRequest {
+    /// A ClusterChange.
+    pub action: u8,
+    /// The member's address for members, or its id in 16 hex digits. For a transfer, empty means any other voter.
+    pub member: String,
+}
+
+impl ChangeClusterRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.action.put(out);
+        self.member.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ChangeClusterRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ChangeClusterRequest {
+            action: reader.field("action")?,
+            member: reader.field("member")?,
+        })
+    }
+}
+
+/// The answer to [`ChangeClusterRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ChangeClusterResponse {
+    /// A position at which the change has happened.
+    pub position: u64,
+}
+
+impl ChangeClusterResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ChangeClusterResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ChangeClusterResponse { position: reader.required("position")? })
+    }
+}
+
 /// A request's body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -1026,6 +1252,12 @@ pub enum Request {
     DeleteTenant(DeleteTenantRequest),
     /// Lists the tenants on which the token is admin.
     ListTenants(ListTenantsRequest),
+    /// Reads committed entries of the log in order, for a backup. Needs an admin of all tenants.
+    ReadLog(ReadLogRequest),
+    /// Describes the cluster as the answering member sees it. Needs an admin of all tenants.
+    ClusterStatus(ClusterStatusRequest),
+    /// Adds a member, removes one, or hands the lead to another. Needs an admin of all tenants.
+    ChangeCluster(ChangeClusterRequest),
 }
 
 impl Request {
@@ -1045,6 +1277,9 @@ impl Request {
             Request::CreateTenant(_) => Operation::CreateTenant,
             Request::DeleteTenant(_) => Operation::DeleteTenant,
             Request::ListTenants(_) => Operation::ListTenants,
+            Request::ReadLog(_) => Operation::ReadLog,
+            Request::ClusterStatus(_) => Operation::ClusterStatus,
+            Request::ChangeCluster(_) => Operation::ChangeCluster,
         }
     }
 
@@ -1064,6 +1299,9 @@ impl Request {
             Request::CreateTenant(body) => body.encode(out),
             Request::DeleteTenant(body) => body.encode(out),
             Request::ListTenants(body) => body.encode(out),
+            Request::ReadLog(body) => body.encode(out),
+            Request::ClusterStatus(body) => body.encode(out),
+            Request::ChangeCluster(body) => body.encode(out),
         }
     }
 
@@ -1083,6 +1321,9 @@ impl Request {
             Operation::CreateTenant => Request::CreateTenant(CreateTenantRequest::decode(body)?),
             Operation::DeleteTenant => Request::DeleteTenant(DeleteTenantRequest::decode(body)?),
             Operation::ListTenants => Request::ListTenants(ListTenantsRequest::decode(body)?),
+            Operation::ReadLog => Request::ReadLog(ReadLogRequest::decode(body)?),
+            Operation::ClusterStatus => Request::ClusterStatus(ClusterStatusRequest::decode(body)?),
+            Operation::ChangeCluster => Request::ChangeCluster(ChangeClusterRequest::decode(body)?),
         })
     }
 }
@@ -1116,6 +1357,12 @@ pub enum Response {
     DeleteTenant(DeleteTenantResponse),
     /// Lists the tenants on which the token is admin.
     ListTenants(ListTenantsResponse),
+    /// Reads committed entries of the log in order, for a backup. Needs an admin of all tenants.
+    ReadLog(ReadLogResponse),
+    /// Describes the cluster as the answering member sees it. Needs an admin of all tenants.
+    ClusterStatus(ClusterStatusResponse),
+    /// Adds a member, removes one, or hands the lead to another. Needs an admin of all tenants.
+    ChangeCluster(ChangeClusterResponse),
 }
 
 impl Response {
@@ -1135,6 +1382,9 @@ impl Response {
             Response::CreateTenant(_) => Operation::CreateTenant,
             Response::DeleteTenant(_) => Operation::DeleteTenant,
             Response::ListTenants(_) => Operation::ListTenants,
+            Response::ReadLog(_) => Operation::ReadLog,
+            Response::ClusterStatus(_) => Operation::ClusterStatus,
+            Response::ChangeCluster(_) => Operation::ChangeCluster,
         }
     }
 
@@ -1154,6 +1404,9 @@ impl Response {
             Response::CreateTenant(body) => body.encode(out),
             Response::DeleteTenant(body) => body.encode(out),
             Response::ListTenants(body) => body.encode(out),
+            Response::ReadLog(body) => body.encode(out),
+            Response::ClusterStatus(body) => body.encode(out),
+            Response::ChangeCluster(body) => body.encode(out),
         }
     }
 
@@ -1173,6 +1426,13 @@ impl Response {
             Operation::CreateTenant => Response::CreateTenant(CreateTenantResponse::decode(body)?),
             Operation::DeleteTenant => Response::DeleteTenant(DeleteTenantResponse::decode(body)?),
             Operation::ListTenants => Response::ListTenants(ListTenantsResponse::decode(body)?),
+            Operation::ReadLog => Response::ReadLog(ReadLogResponse::decode(body)?),
+            Operation::ClusterStatus => {
+                Response::ClusterStatus(ClusterStatusResponse::decode(body)?)
+            }
+            Operation::ChangeCluster => {
+                Response::ChangeCluster(ChangeClusterResponse::decode(body)?)
+            }
         })
     }
 }

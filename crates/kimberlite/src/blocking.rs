@@ -2,8 +2,8 @@
 //! so that they also work on a runtime's thread.
 
 use kimberlite_client::{
-    AppendKey, At, CallOptions, Config, DataClass, Error, FromRow, Page, QueryResult, StreamId,
-    StreamInfo, VerifyResponse, block_on,
+    AppendKey, At, CallOptions, ClusterChange, ClusterStatusResponse, Config, DataClass, Error,
+    FromRow, LogEntries, Page, QueryResult, StreamId, StreamInfo, VerifyResponse, block_on,
 };
 
 use crate::params::Params;
@@ -165,6 +165,26 @@ impl Client {
     /// See [`crate::Client::list_tenants`].
     pub fn list_tenants(&self) -> Result<Vec<u64>, Error> {
         block_on(self.inner.list_tenants())
+    }
+
+    /// See [`crate::Client::read_log`].
+    pub fn read_log(
+        &self,
+        from_index: u64,
+        max_bytes: u64,
+        wait_ms: u64,
+    ) -> Result<LogEntries, Error> {
+        block_on(self.inner.read_log(from_index, max_bytes, wait_ms))
+    }
+
+    /// See [`crate::Client::cluster_status`].
+    pub fn cluster_status(&self) -> Result<ClusterStatusResponse, Error> {
+        block_on(self.inner.cluster_status())
+    }
+
+    /// See [`crate::Client::change_cluster`].
+    pub fn change_cluster(&self, action: ClusterChange, member: &str) -> Result<u64, Error> {
+        block_on(self.inner.change_cluster(action, member))
     }
 
     /// See [`crate::Client::close`].

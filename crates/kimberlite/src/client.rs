@@ -2,8 +2,9 @@
 
 use kimberlite_client::constant::CLOSE_TIMEOUT_MS;
 use kimberlite_client::{
-    AppendKey, At, CallOptions, Config, DataClass, Error, EventBatch, ExpectedOffset, FromRow,
-    Page, Pages, QueryResult, RowCursor, StreamId, StreamInfo, Subscription, VerifyResponse,
+    AppendKey, At, CallOptions, ClusterChange, ClusterStatusResponse, Config, DataClass, Error,
+    EventBatch, ExpectedOffset, FromRow, LogEntries, Page, Pages, QueryResult, RowCursor, StreamId,
+    StreamInfo, Subscription, VerifyResponse,
 };
 
 use crate::params::Params;
@@ -206,6 +207,28 @@ impl Client {
     /// The tenants for which the token has the role admin.
     pub async fn list_tenants(&self) -> Result<Vec<u64>, Error> {
         self.core.list_tenants(&self.options).await
+    }
+
+    /// Reads committed entries of the log, for a backup: see
+    /// [`kimberlite_client::Client::read_log`]. Needs an admin of all tenants.
+    pub async fn read_log(
+        &self,
+        from_index: u64,
+        max_bytes: u64,
+        wait_ms: u64,
+    ) -> Result<LogEntries, Error> {
+        self.core.read_log(from_index, max_bytes, wait_ms, &self.options).await
+    }
+
+    /// Describes the cluster as the answering member sees it. Needs an admin of all tenants.
+    pub async fn cluster_status(&self) -> Result<ClusterStatusResponse, Error> {
+        self.core.cluster_status(&self.options).await
+    }
+
+    /// Adds a member, removes one or hands it the lead: see
+    /// [`kimberlite_client::Client::change_cluster`]. Needs an admin of all tenants.
+    pub async fn change_cluster(&self, action: ClusterChange, member: &str) -> Result<u64, Error> {
+        self.core.change_cluster(action, member, &self.options).await
     }
 
     /// Closes the client and all its clones; pending calls fail with CLOSED. Waits up to 5 s for

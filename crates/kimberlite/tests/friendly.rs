@@ -86,3 +86,16 @@ fn options_stay_with_their_client() -> Result<(), Error> {
     assert_eq!(impatient.list_streams().expect_err("closed").code, ErrorCode::Closed);
     Ok(())
 }
+
+/// The operations for operators check their arguments, and a database that is not in a cluster says
+/// so.
+#[test]
+fn a_single_node_has_no_cluster() {
+    let client = kimberlite::blocking::Client::connect("memory:").unwrap();
+    let transfer = client.change_cluster(kimberlite::ClusterChange::Transfer, "");
+    for error in [client.cluster_status().unwrap_err(), transfer.unwrap_err()] {
+        assert_eq!(error.code, kimberlite::ErrorCode::InvalidArgument);
+        assert!(error.detail.contains("not in a cluster"), "{error}");
+    }
+    assert!(client.read_log(0, 0, 0).unwrap_err().detail.contains("from_index is 0"));
+}

@@ -117,7 +117,7 @@ impl Database {
 
     fn call(&self, who: usize, request: Request, payload: Bytes) -> Result<EngineResponse, Error> {
         let timeout = Some(Duration::from_secs(10));
-        block_on(self.engine.handle(&self.callers[who], request, payload, timeout, false))
+        block_on(self.engine.handle(&self.callers[who], request, payload, timeout))
     }
 
     fn streams(&self, who: usize) -> Vec<StreamInfo> {

@@ -28,7 +28,12 @@ pub fn check(root: &Path, contract: &Contract) -> Result<(), String> {
     let rust_tests = rust_tests(root);
     let mut missing = Vec::new();
     for operation in contract.operations.iter().filter(|o| !shown.contains(&o.name)) {
-        missing.push(format!("operation {}: no scenario shows it", operation.name));
+        let (name, call) = (&operation.name, format!(".{}(", operation.name));
+        if !operation.for_operators {
+            missing.push(format!("operation {name}: no scenario shows it"));
+        } else if !rust_tests.iter().any(|text| text.contains(&call)) {
+            missing.push(format!("operation {name}: no Rust test calls it"));
+        }
     }
     for ErrorSpec { name, proof, .. } in &contract.errors {
         let unnamed = |tests: &[String], language: &str| {

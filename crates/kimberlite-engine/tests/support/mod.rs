@@ -114,7 +114,7 @@ impl Client {
         request: Request,
         payload: Bytes,
     ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
-        self.engine.handle(&self.caller, request, payload, Some(PATIENCE), self.may_block)
+        self.engine.handle_blocking(&self.caller, request, payload, Some(PATIENCE), self.may_block)
     }
 
     pub fn call(&self, request: Request) -> Result<EngineResponse, Error> {

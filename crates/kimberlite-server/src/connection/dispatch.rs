@@ -268,7 +268,13 @@ impl Connection {
             if let Some(stub) = self.shared.stub.get() {
                 return stub(request, payload);
             }
-            self.shared.engine.handle(&self.caller, request, payload, Some(timeout), may_block)
+            self.shared.engine.handle_blocking(
+                &self.caller,
+                request,
+                payload,
+                Some(timeout),
+                may_block,
+            )
         }))
         .map_err(|_| panic_error())
     }

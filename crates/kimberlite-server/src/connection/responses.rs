@@ -160,7 +160,8 @@ const fn timeout_detail(operation: Operation) -> &'static str {
         Operation::CreateStream
         | Operation::OpenProducer
         | Operation::CreateTenant
-        | Operation::DeleteTenant => {
+        | Operation::DeleteTenant
+        | Operation::ChangeCluster => {
             "the request's deadline passed on the server; the change may still take effect"
         }
         _ => "the request's deadline passed on the server",
@@ -176,7 +177,7 @@ mod tests {
     fn only_changes_may_still_take_effect() {
         for operation in Operation::ALL {
             let name = operation.name();
-            let starts = ["append", "open_", "create_", "delete_"];
+            let starts = ["append", "open_", "create_", "delete_", "change_"];
             let changes = starts.iter().any(|start| name.starts_with(start));
             let detail = timeout_detail(operation);
             assert_eq!(detail.contains("may still take effect"), changes, "{name}");

@@ -45,7 +45,8 @@ pub(super) fn check(request: &Request, response: &Response, is_repeat: bool) -> 
 
 /// Whether the response to an operation may have a payload.
 pub(super) const fn has_payload(operation: Operation) -> bool {
-    matches!(operation, Operation::Read | Operation::Subscribe | Operation::Query)
+    use Operation::{Query, Read, ReadLog, Subscribe};
+    matches!(operation, Read | Subscribe | Query | ReadLog)
 }
 
 /// PROTOCOL.

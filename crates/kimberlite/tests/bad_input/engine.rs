@@ -25,7 +25,7 @@ fn engine() {
     engine.close();
     table.refused("Engine::handle", "a closed engine", ErrorCode::Closed, &["closed"], || {
         let request = Request::ListTenants(ListTenantsRequest {});
-        block_on(engine.handle(&caller, request, Bytes::new(), None, false)).map(drop)
+        block_on(engine.handle(&caller, request, Bytes::new(), None)).map(drop)
     });
     table.finish(&[
         ("Engine::caller", "the backend has checked the caller; handle checks the request"),
@@ -77,8 +77,7 @@ fn requests(t: &mut Table, engine: &Engine, caller: &Arc<Caller>) {
     use ErrorCode::*;
     let create = CreateStreamRequest { name: "s".into(), data_class: 1 };
     let create = Request::CreateStream(create);
-    let answer =
-        block_on(engine.handle(caller, create, Bytes::new(), None, false)).expect("a stream");
+    let answer = block_on(engine.handle(caller, create, Bytes::new(), None)).expect("a stream");
     let Response::CreateStream(CreateStreamResponse { stream_id, .. }) = answer.body else {
         panic!("another answer");
     };
@@ -211,24 +210,33 @@ fn requests(t: &mut Table, engine: &Engine, caller: &Arc<Caller>) {
         for timeout in [None, Some(Duration::MAX)] {
             let (request, payload) = (request.clone(), payload.clone());
             t.refused("Engine::handle", &input, code, words, || {
-                block_on(engine.handle(caller, request, payload, timeout, false)).map(drop)
+                block_on(engine.handle(caller, request, payload, timeout)).map(drop)
             });
         }
     }
     let nobody = engine.caller("", 9, Role::None, false);
     t.refused("Engine::handle", "another tenant", TenantNotFound, &["9"], || {
         let request = Request::OpenProducer(OpenProducerRequest {});
-        block_on(engine.handle(&nobody, request, Bytes::new(), None, false)).map(drop)
+        block_on(engine.handle(&nobody, request, Bytes::new(), None)).map(drop)
     });
     t.refused("Engine::handle", "no role", PermissionDenied, &["Writer", "has None"], || {
         let nobody = engine.caller("bob", 1, Role::None, false);
         let request = Request::OpenProducer(OpenProducerRequest {});
-        block_on(engine.handle(&nobody, request, Bytes::new(), None, false)).map(drop)
+        block_on(engine.handle(&nobody, request, Bytes::new(), None)).map(drop)
+    });
+    t.refused("Engine::handle_blocking", "another tenant", TenantNotFound, &["9"], || {
+        let request = Request::OpenProducer(OpenProducerRequest {});
+        block_on(engine.handle_blocking(&nobody, request, Bytes::new(), None, true)).map(drop)
+    });
+    let words = ["read_log", "all tenants"];
+    t.refused("Caller::check_admin_of_all", "one tenant's admin", PermissionDenied, &words, || {
+        let admin = engine.caller("ann", 1, Role::Admin, false);
+        admin.check_admin_of_all(kimberlite_wire::Operation::ReadLog)
     });
     t.holds("Engine::handle", "the largest numbers of a list, which its limit bounds", || {
         let request = ListStreamsRequest { after_stream_id: u64::MAX, max_streams: u32::MAX };
         let request = Request::ListStreams(request);
-        block_on(engine.handle(caller, request, Bytes::new(), None, false)).is_ok()
+        block_on(engine.handle(caller, request, Bytes::new(), None)).is_ok()
     });
 }
 
@@ -238,7 +246,7 @@ fn statements(t: &mut Table, engine: &Engine, caller: &Arc<Caller>) {
         let request = QueryRequest { sql: sql.into(), ..QueryRequest::default() };
         t.refused("Engine::handle", sql, code, words, || {
             let request = Request::Query(request);
-            block_on(engine.handle(caller, request, Bytes::new(), None, false)).map(drop)
+            block_on(engine.handle(caller, request, Bytes::new(), None)).map(drop)
         });
     };
     query(ErrorCode::QuerySyntax, &["nope"], "SELECT nope FROM s");

@@ -113,6 +113,9 @@ fn calls(t: &mut Table, f: &Clients<'_>, stream: StreamId) {
     refused!(t, f, stream_by_name("nope"), "another name", StreamNotFound, ["nope"]);
     refused!(t, f, create_tenant(0), "tenant 0", InvalidArgument, ["tenant_id is 0"]);
     refused!(t, f, delete_tenant(9), "another tenant", TenantNotFound, ["9"]);
+    refused!(t, f, read_log(0, 0, 0), "entry 0", InvalidArgument, ["from_index is 0"]);
+    let remove = kimberlite::ClusterChange::Remove;
+    refused!(t, f, change_cluster(remove, ""), "nobody", InvalidArgument, ["member is empty"]);
     let (invalid, words) = (ErrorCode::InvalidArgument, ["page_events is 0", "at least 1"]);
     t.refused("Client::pages", "no events", invalid, &words, || {
         block_on(f.client.pages(stream, Offset::START, 0).next())

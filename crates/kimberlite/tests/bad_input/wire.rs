@@ -82,6 +82,9 @@ fn messages(table: &mut Table) {
     cut_short! {
         AppendRequest: [1; 9], "expected_offset";
         AppendResponse: [1; 9], "count";
+        ChangeClusterRequest: [1; 2], "member";
+        ChangeClusterResponse: [1; 7], "position";
+        ClusterStatusResponse: [1; 9], "leader_id";
         Column: [0; 9], "declared_type";
         CreateStreamRequest: [9; 9], "name";
         CreateStreamResponse: [1; 10], "position";
@@ -97,9 +100,12 @@ fn messages(table: &mut Table) {
         ListStreamsRequest: [1; 9], "max_streams";
         ListStreamsResponse: [1; 7], "streams";
         ListTenantsResponse: [1, 0, 0, 0, 0, 0, 0, 0, 1], "tenant_ids";
+        MemberStatus: [1; 9], "address";
         OpenProducerResponse: [1; 9], "position";
         QueryRequest: [1; 7], "sql";
         QueryResponse: [1; 7], "columns";
+        ReadLogRequest: [1; 9], "max_bytes";
+        ReadLogResponse: [1; 17], "position";
         ReadRequest: [1; 33], "min_position";
         ReadResponse: [1; 9], "position";
         StreamInfo: [1; 7], "stream_id";
@@ -116,6 +122,9 @@ fn messages(table: &mut Table) {
     table.holds("ListTenantsRequest::decode", "bytes after its last field", || {
         ListTenantsRequest::decode(&[1, 2, 3]).is_ok()
     });
+    table.holds("ClusterStatusRequest::decode", "bytes after its last field", || {
+        ClusterStatusRequest::decode(&[1, 2, 3]).is_ok()
+    });
     let text = [[2u64.to_le_bytes(), [0xff; 8]].concat(), vec![0; 8]].concat();
     table.refused("CreateStreamRequest::decode", "no UTF-8", NO_CODE, &["name", "UTF-8"], || {
         CreateStreamRequest::decode(&text)
@@ -128,11 +137,14 @@ fn messages(table: &mut Table) {
         if Request::decode(operation, &[]).is_ok_and(|r| {
             r == Request::OpenProducer(OpenProducerRequest {})
                 || r == Request::ListTenants(ListTenantsRequest {})
+                || r == Request::ClusterStatus(ClusterStatusRequest {})
         }) {
             continue;
         }
+        // Its first field is one byte.
+        let body: &[u8] = if operation == Operation::ChangeCluster { &[1, 1] } else { &[255] };
         table.refused("Request::decode", operation.name(), NO_CODE, &["field", "early"], || {
-            Request::decode(operation, &[255])
+            Request::decode(operation, body)
         });
     }
     for operation in Operation::ALL {
@@ -164,6 +176,7 @@ fn numbers(table: &mut Table) {
     }
     unknown! {
         AtKind: 3;
+        ClusterChange: 0;
         CompletionKind: 0;
         DataClass: 3;
         ErrorCode: 4_000_000_000;

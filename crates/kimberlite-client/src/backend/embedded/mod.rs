@@ -153,7 +153,8 @@ impl EmbeddedBackend {
     ) -> Result<(Response, Option<Box<dyn PayloadStream>>), Error> {
         let is_single = matches!(request, Request::Append(_)) && self.numbers.is_single();
         let may_block = is_single && in_blocking_wait();
-        let future = self.engine()?.handle(&self.caller, request, payload, timeout, may_block);
+        let future =
+            self.engine()?.handle_blocking(&self.caller, request, payload, timeout, may_block);
         let response = self.pending.bounded(future, deadline).await??;
         Ok((response.body, response.payload))
     }
