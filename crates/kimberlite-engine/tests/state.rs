@@ -348,7 +348,7 @@ fn assert_missing(disk: &FaultyDisk, segment: usize, about: &str) {
         Ok(_) => panic!("{about}: it opened"),
         Err(error) => {
             assert_eq!(error.code, ErrorCode::Corruption, "{about}: {error}");
-            for words in [format!("segment {segment} "), "restore this file".to_string()] {
+            for words in [format!("segment {segment} "), "FOLDER --from".to_string()] {
                 assert!(error.detail.contains(&words), "{about}: {error}");
             }
         }
@@ -399,7 +399,8 @@ fn missing_segments_are_reported() {
 }
 
 /// Truncated segments and older copies of segments are reported as damage if a checkpoint proves
-/// that there was more.
+/// that there was more. The database opens only if the segment was complete, so that the checkpoint
+/// has all its effects.
 #[test]
 fn truncated_segments_are_reported() {
     let disk = FaultyDisk::new(4);
@@ -415,7 +416,13 @@ fn truncated_segments_are_reported() {
             let truncated = disk.duplicate();
             let bytes = truncated.content(name).expect("it was listed");
             truncated.set_content(name, &bytes[..bytes.len() * part / 100]);
-            assert_missing(&truncated, number, &format!("{part} % of {name}"));
+            let about = format!("{part} % of {name}");
+            if number < segments.len() {
+                Engine::open(on(&truncated.duplicate())).expect(&about);
+                assert_missing(&without(&truncated, &names(&disk, "state-")), number, &about);
+            } else {
+                assert_missing(&truncated, number, &about);
+            }
         }
     }
     // An older copy of the last segment: valid, but without the last events.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
 
-use crate::errors::{corruption, storage};
+use crate::errors::corruption;
 use crate::format::bytes::padded;
 use crate::format::entry::{ENTRY_HEADER_BYTES, EntryHeader, EntryLocation};
 use crate::format::log_entry::LogEntry;
@@ -39,9 +39,7 @@ impl Entries {
         wanted: Range<u64>,
         segment: u64,
     ) -> Result<Entries, Error> {
-        let file = index.files.segment(segment);
-        let file = file.map_err(|e| storage(format_args!("open segment {segment}"), &e))?;
-        let window = FileWindow::new(segment, file)?;
+        let window = FileWindow::new(segment, index.segment_file(segment)?)?;
         let content = SEGMENT_HEADER_BYTES..SEGMENT_HEADER_BYTES;
         Ok(Entries { index, wanted, segment, window, content })
     }

@@ -5,7 +5,7 @@ use std::io;
 
 use kimberlite_wire::{Error, ErrorCode};
 
-use crate::format::file_names;
+use crate::damage::SegmentDamage;
 
 /// Why something could not be written.
 #[derive(Debug)]
@@ -65,14 +65,16 @@ pub(crate) fn in_doubt(what: impl Display, error: &io::Error) -> Error {
     Error::new(ErrorCode::Storage, detail)
 }
 
+/// PERMISSION_DENIED: the log was opened read-only.
+pub(crate) fn read_only() -> Error {
+    let detail = "the database is open read-only, so nothing was written; open it without \
+                  `--read-only` or `?read_only` to change it";
+    Error::new(ErrorCode::PermissionDenied, detail).without_effect()
+}
+
 /// CORRUPTION at a byte of a segment; the error's value is that position.
 pub(crate) fn corruption(segment: u64, position: u64, why: impl Display) -> Error {
-    let file = file_names::segment(segment);
-    let detail = format!(
-        "segment {segment} (file {file}) is damaged at byte {position}: {why}; restore this file \
-         from a backup, with the database closed"
-    );
-    Error::new(ErrorCode::Corruption, detail).with_value(position)
+    SegmentDamage::new(segment, position, why).error()
 }
 
 /// STORAGE: the folder or a segment could not be locked. `folder` describes the folder.
@@ -90,8 +92,8 @@ pub(crate) fn lock_failed(folder: &str, error: &io::Error) -> Error {
     }
     let mut failed = storage("lock the log's folder", error);
     if matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem) {
-        failed.detail += "; a database is always opened for writing, so open a writable copy of \
-                          the folder to inspect it";
+        failed.detail += "; to read the database without changing it, open it read-only \
+                          (`--read-only`, or `?read_only` after an embedded address)";
     }
     failed
 }

@@ -7,6 +7,8 @@
 //!
 //! - [`open`] locks the folder, recovers the log, and visits every committed entry.
 //!   [`open_database`] restores the newest checkpoint and applies only the entries after it.
+//! - [`open_read_only`] and [`ReadOnlyLog`] take no lock and write nothing.
+//! - [`salvage()`] ends a log before damage that keeps it from opening.
 //! - [`LogWriter::commit`] makes a group durable with one write and one sync.
 //! - [`MemberLog`] takes its place on a cluster's member, where entries are committed later.
 //! - [`LogReader`] reads the bytes of entries from any thread; [`LogIndex`] finds blocks.
@@ -20,7 +22,8 @@
 //!   one on.
 //! - Damage to data that was provably durable is reported as CORRUPTION with segment and byte, and
 //!   never cut off. A missing or truncated segment is damage if anything proves that it existed: a
-//!   checkpoint, a footer, a seal, or a later segment.
+//!   checkpoint, a footer, a seal, or a later segment. Where a checkpoint has the effects of the
+//!   damaged part, the log opens, and only reading that part fails.
 //! - A failed write or sync is final until the log is opened again. A full disk is not: nothing of
 //!   the refused group was written, except for its [`LogWriter::durable_prefix`].
 //!
@@ -31,12 +34,14 @@
 //! - `reserve`: space for audit and control entries on a full disk.
 //! - `lock`: locked while the log is open.
 //! - `vote`: a member's id and vote. A single node refuses a folder with this file.
+//! - `set-aside-<repair>-<name>`: what a repair has taken out of the log.
 //! - `state-<index>`: the checkpoint at an entry.
 //! - `footer-<level>-<number>`: the index of a segment, or of sixteen footers of the level below.
 //!
 //! Checkpoints and footers are made from the segments, and made again if they are missing or
 //! damaged.
 
+mod damage;
 mod disk;
 mod entries;
 mod errors;
@@ -44,6 +49,7 @@ mod format;
 mod index;
 mod member;
 mod options;
+mod read_only;
 mod reader;
 mod recovery;
 mod scan;
@@ -55,6 +61,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
 
+pub use damage::{REPAIR_ADVICE, SegmentDamage};
 #[cfg(any(test, feature = "test-disk"))]
 pub use disk::faulty::{DiskFault, FaultyDisk, UnsyncedWrites};
 pub use disk::file_system::FsDisk;
@@ -78,7 +85,9 @@ pub use index::state_machine::{Database, StateMachine};
 pub use index::{BlockPage, LogIndex};
 pub use member::log::MemberLog;
 pub use options::LogOptions;
+pub use read_only::{ReadOnlyLog, open_read_only};
 pub use reader::LogReader;
+pub use recovery::salvage::{SalvageOptions, SalvageReport, SetAsideFile};
 pub use writer::LogWriter;
 
 use disk::open_files::OpenFiles;
@@ -123,6 +132,22 @@ pub fn check_folder(disk: &dyn Disk, options: &LogOptions) -> Result<(), Error> 
         })?;
     }
     Ok(())
+}
+
+/// Reads all segments and, if damage keeps the log from opening, ends the log before it. This is
+/// what a copy of a running database needs. Whatever the folder has after that end is kept in it
+/// under other names, and reported.
+///
+/// STORAGE if the folder has no log or the log is open; CORRUPTION if the log's beginning is lost,
+/// or if it is a member's, whose end only another member or a backup can give back.
+pub fn salvage(disk: Arc<dyn Disk>, options: SalvageOptions) -> Result<SalvageReport, Error> {
+    // First, because locking would create the folder.
+    recovery::folder::list_existing(&*disk)?;
+    let _lock = disk.lock().map_err(|e| errors::lock_failed(&disk.description(), &e))?;
+    let listed = recovery::folder::list_existing(&*disk)?;
+    let is_member = recovery::folder::has_vote(&listed);
+    let member = is_member.then(|| member::vote_file::read(&*disk)).transpose()?;
+    recovery::salvage::run(&disk, &listed, member.as_ref(), options)
 }
 
 fn open_with(

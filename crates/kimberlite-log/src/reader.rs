@@ -1,10 +1,12 @@
 //! Reads committed bytes, from any thread.
 
+use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_wire::Error;
 
+use crate::damage::SegmentDamage;
 use crate::disk::open_files::OpenFiles;
 use crate::entries::Entries;
 use crate::errors::{corruption, storage};
@@ -16,11 +18,29 @@ use crate::index::LogIndex;
 pub struct LogReader {
     files: Arc<OpenFiles>,
     index: LogIndex,
+    early_end: Option<Arc<SegmentDamage>>,
 }
 
 impl LogReader {
     pub(crate) fn new(files: Arc<OpenFiles>, index: LogIndex) -> LogReader {
-        LogReader { files, index }
+        LogReader { files, index, early_end: None }
+    }
+
+    pub(crate) fn ending_early(self, damage: Option<SegmentDamage>) -> LogReader {
+        LogReader { early_end: damage.map(Arc::new), ..self }
+    }
+
+    /// The damage before which a log that was opened read-only ends, although something proves that
+    /// it went on.
+    pub fn early_end(&self) -> Option<&SegmentDamage> {
+        self.early_end.as_deref()
+    }
+
+    /// The damage that opening and indexing have found, one place for each segment, in order.
+    pub fn damage(&self) -> Vec<SegmentDamage> {
+        let mut damage = self.index.segments.damage();
+        damage.extend(self.early_end().cloned());
+        damage
     }
 
     /// The index of blocks in complete segments.
@@ -35,10 +55,14 @@ impl LogReader {
     }
 
     /// Fills the buffer from a position in a segment. Fails with STORAGE if the disk fails, and
-    /// with CORRUPTION if the segment is too short; does not check the bytes themselves.
+    /// with CORRUPTION if the segment is missing or too short; does not check the bytes themselves.
     pub fn read_at(&self, segment: u64, position: u64, buffer: &mut [u8]) -> Result<(), Error> {
         let read = self.files.segment(segment).and_then(|file| file.read_at(position, buffer));
         let count = read.map_err(|e| {
+            if e.kind() == io::ErrorKind::NotFound && self.index.segments.summary(segment).is_some()
+            {
+                return corruption(segment, position, "the file is missing");
+            }
             storage(
                 format_args!("read {} bytes at {position} of segment {segment}", buffer.len()),
                 &e,

@@ -10,7 +10,7 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use crate::disk::open_files::OpenFiles;
 use crate::disk::{DiskFile, DiskLock};
-use crate::errors::{WriteError, disk_full, in_doubt, is_disk_full, storage};
+use crate::errors::{WriteError, disk_full, in_doubt, is_disk_full, read_only, storage};
 use crate::format::checkpoint::CheckpointHeader;
 use crate::format::entry::{EntryDraft, EntryLocation};
 use crate::format::file_names;
@@ -295,6 +295,9 @@ impl LogWriter {
     pub(crate) fn check_writable(&mut self) -> Result<(), Error> {
         if let Some(e) = &self.failure {
             return Err(e.clone());
+        }
+        if self.index.segments.files.disk().is_read_only() {
+            return Err(read_only());
         }
         if self.seen.elapsed() < LOOK_INTERVAL {
             return Ok(());

@@ -139,6 +139,10 @@ impl Disk for FsDisk {
         Ok(FsFile::shared(private_options().open(self.path(name))?))
     }
 
+    fn open_for_reading(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(FsFile::shared(File::open(self.path(name))?))
+    }
+
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         let file = private_options().create(true).truncate(true).open(self.path(name))?;
         Ok(FsFile::shared(file))

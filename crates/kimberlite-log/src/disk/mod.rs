@@ -11,6 +11,7 @@ mod lock_owner;
 pub(crate) mod lock_registry;
 pub(crate) mod memory;
 pub(crate) mod open_files;
+pub(crate) mod read_only;
 
 use std::fmt::Debug;
 use std::io;
@@ -34,6 +35,11 @@ pub trait Disk: Send + Sync + Debug {
     /// Opens an existing file for reading and writing.
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>>;
 
+    /// Opens an existing file that will only be read, which needs no right to write it.
+    fn open_for_reading(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        self.open(name)
+    }
+
     /// Creates an empty file; truncates an existing one.
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>>;
 
@@ -48,6 +54,13 @@ pub trait Disk: Send + Sync + Debug {
 
     /// How segments are filled with zeroes before they are written to.
     fn preallocation(&self) -> Preallocation;
+
+    /// Whether this is the view through which [`crate::open_read_only`] sees a disk. Other disks
+    /// keep the default.
+    #[doc(hidden)]
+    fn is_read_only(&self) -> bool {
+        false
+    }
 }
 
 /// How segments are filled with zeroes before they are written to.

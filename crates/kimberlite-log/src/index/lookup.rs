@@ -60,6 +60,17 @@ impl SegmentIndex {
         })
     }
 
+    /// The page that holds an offset, from the footers of single segments, without those that are
+    /// lost together with their segments.
+    pub(super) fn page_beside_damage(&self, stream_id: u64, offset: u64) -> Option<BlockPage> {
+        let mut footers = (1..=self.indexed()).rev().map(FooterId::of_segment);
+        let found = footers.find_map(|footer| {
+            let lookup = || self.last_in(footer, stream_id, &|key| key.first_offset <= offset);
+            self.with_rebuilds(lookup).ok().flatten()
+        });
+        found.map(|found| found.page).filter(|page| page.holds(stream_id, offset))
+    }
+
     fn last_in(
         &self,
         footer: FooterId,

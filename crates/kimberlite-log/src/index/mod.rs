@@ -18,7 +18,7 @@ pub(crate) mod state_machine;
 
 use std::sync::Arc;
 
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, ErrorCode};
 
 use crate::format::block_location::BlockLocation;
 use crate::format::footer::{FooterId, PageRef};
@@ -80,8 +80,13 @@ impl LogIndex {
                 return Ok(Some(page));
             }
         }
-        let found = self.segments.last_where(stream_id, &|key| key.first_offset <= offset)?;
-        Ok(found.map(|found| found.page).filter(|page| page.holds(stream_id, offset)))
+        match self.segments.last_where(stream_id, &|key| key.first_offset <= offset) {
+            Ok(found) => Ok(found.map(|f| f.page).filter(|page| page.holds(stream_id, offset))),
+            Err(error) if error.code == ErrorCode::Corruption => {
+                self.segments.page_beside_damage(stream_id, offset).map(Some).ok_or(error)
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// The last block of a stream that was visible at a position; `None` if no indexed segment has

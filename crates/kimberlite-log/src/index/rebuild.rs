@@ -10,8 +10,8 @@ use super::footer_merge;
 use super::footer_parts::FooterResult;
 use super::footer_reader::{DamagedFooter, FooterReader, ReadAt};
 use super::segment_index::{SegmentIndex, lock};
+use crate::damage::SegmentDamage;
 use crate::disk::atomic_write::{Throttle, unthrottled, write_atomically};
-use crate::errors::{corruption, storage};
 use crate::format::entry::{EntryLocation, EntryView};
 use crate::format::file_names;
 use crate::format::footer::{FooterId, FooterRoot};
@@ -64,13 +64,19 @@ impl SegmentIndex {
         if !in_memory && self.is_intact(footer) {
             return Ok(());
         }
+        if let Some(damage) = self.damage_of(footer.number) {
+            // Every lookup that passes this footer would read the segment again, in vain.
+            return Err(damage.error());
+        }
         tracing::warn!(segment = footer.number, "rebuilding the footer of a segment");
         let Some(bytes) = self.build(footer.number, &mut unthrottled, &mut |_, _| Ok(()))? else {
             return Ok(());
         };
-        if in_memory || !self.write_footer(footer, &bytes, &mut unthrottled) {
+        let is_read_only = self.files.disk().is_read_only();
+        if in_memory || is_read_only || !self.write_footer(footer, &bytes, &mut unthrottled) {
             let mut unwritten = lock(&self.unwritten);
-            if unwritten.len() >= MAX_UNWRITTEN {
+            // A lookup may need all of them at once, and a read-only log has no other place.
+            if unwritten.len() >= MAX_UNWRITTEN && !is_read_only {
                 unwritten.clear();
             }
             unwritten.insert(footer.number, Arc::new(bytes));
@@ -134,10 +140,7 @@ impl SegmentIndex {
         visit: Visit<'_>,
     ) -> Result<bool, Error> {
         let Some(summary) = self.summary(segment) else { return Ok(false) };
-        let file = self
-            .files
-            .segment(segment)
-            .map_err(|e| storage(format_args!("open segment {segment}"), &e))?;
+        let file = self.segment_file(segment)?;
         let (mut next_yield, mut next_step, mut stopped) = (0, SCAN_STEP_BYTES, false);
         let mut visit = |view: &EntryView<'_>, location: EntryLocation| {
             if location.position >= next_yield {
@@ -168,7 +171,7 @@ impl SegmentIndex {
         let end = end?;
         if !end.sealed || end.end != summary.end {
             let why = end.damage.unwrap_or("it no longer ends where it was sealed");
-            return Err(corruption(segment, end.end, why));
+            return Err(self.note_damage(SegmentDamage::new(segment, end.end, why)));
         }
         Ok(true)
     }

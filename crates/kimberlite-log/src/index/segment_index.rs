@@ -1,11 +1,17 @@
 //! The complete segments of a log, and which footers cover them.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
+use kimberlite_wire::Error;
+
 use super::footer_cache::FooterCache;
+use crate::damage::SegmentDamage;
+use crate::disk::DiskFile;
 use crate::disk::open_files::OpenFiles;
+use crate::errors::storage;
 use crate::format::checkpoint::CheckpointHeader;
 use crate::format::footer::{FooterId, MAX_LEVEL};
 use crate::format::segment::{LogIdentity, SEGMENT_HEADER_BYTES};
@@ -27,6 +33,8 @@ pub(crate) struct SegmentIndex {
     pub(super) rebuilding: Mutex<()>,
     /// Segments' footers that could not be written yet.
     pub(super) unwritten: Mutex<HashMap<u64, Arc<Vec<u8>>>>,
+    /// The first damage that was found in each complete segment.
+    damaged: Mutex<BTreeMap<u64, SegmentDamage>>,
 }
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -55,9 +63,39 @@ impl SegmentIndex {
             indexed: AtomicU64::new(indexed),
             rebuilding: Mutex::default(),
             unwritten: Mutex::default(),
+            damaged: Mutex::default(),
         };
         index.rebuild_roots();
         index
+    }
+
+    /// The file of a segment. CORRUPTION if it was complete and is missing.
+    pub(crate) fn segment_file(&self, segment: u64) -> Result<Arc<dyn DiskFile>, Error> {
+        self.files.segment(segment).map_err(|e| {
+            if e.kind() == io::ErrorKind::NotFound && self.summary(segment).is_some() {
+                return self.note_damage(SegmentDamage::missing(segment));
+            }
+            storage(format_args!("open segment {segment}"), &e)
+        })
+    }
+
+    /// Remembers damage in a complete segment, and logs the first. Returns the caller's error.
+    pub(crate) fn note_damage(&self, damage: SegmentDamage) -> Error {
+        let error = damage.error();
+        lock(&self.damaged).entry(damage.segment).or_insert_with(|| {
+            tracing::error!(%error, "a segment is damaged; the rest of the database stays usable");
+            damage
+        });
+        error
+    }
+
+    /// The damage that is known, in the order of the log.
+    pub(crate) fn damage(&self) -> Vec<SegmentDamage> {
+        lock(&self.damaged).values().cloned().collect()
+    }
+
+    pub(super) fn damage_of(&self, segment: u64) -> Option<SegmentDamage> {
+        lock(&self.damaged).get(&segment).cloned()
     }
 
     /// The last segment that is indexed.

@@ -21,6 +21,25 @@ pub trait StateMachine {
     fn drop_block_locations(&mut self, upto_segment: u64);
 }
 
+/// Accepts every checkpoint and entry, for those who only want to know how far a log goes.
+pub(crate) struct NoState;
+
+impl StateMachine for NoState {
+    fn restore(&mut self, _checkpoint: &[u8]) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn apply(&mut self, _entry: &EntryView<'_>, _location: EntryLocation) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn encode(&self, _first_segment: u64) -> Vec<u8> {
+        Vec::new()
+    }
+
+    fn drop_block_locations(&mut self, _upto_segment: u64) {}
+}
+
 /// The database that opens a log, as seen by the segment indexer.
 pub trait Database: Send + Sync {
     /// A state machine that has applied nothing, for checkpoints.

@@ -5,4 +5,4 @@
 
 mod cut;
 pub(crate) mod log;
-mod vote_file;
+pub(crate) mod vote_file;

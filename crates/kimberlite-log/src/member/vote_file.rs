@@ -38,25 +38,7 @@ impl VoteFile {
         let failed = |e| storage(format_args!("open the file vote in {folder}"), &e);
         let file = disk.open(VOTE).map_err(failed)?;
         refresh(&*file).map_err(failed)?;
-        let mut copies = [None; 2];
-        for (copy, slot) in copies.iter_mut().zip(SLOTS) {
-            let mut bytes = [0; VOTE_RECORD_BYTES];
-            file.read_at(slot, &mut bytes).map_err(failed)?;
-            *copy = VoteRecord::decode(&bytes).map_err(|version| {
-                let detail = format!(
-                    "the file vote in {folder} has format {version}, which this version does not \
-                     support; open it with the version that wrote it or a newer one"
-                );
-                Error::new(ErrorCode::VersionMismatch, detail)
-            })?;
-        }
-        let record = copies[0].or(copies[1]).ok_or_else(|| {
-            let detail = format!(
-                "the file vote in {folder} is damaged; replace this member by a new one, because \
-                 with an older vote it could vote twice"
-            );
-            Error::new(ErrorCode::Corruption, detail)
-        })?;
+        let (record, copies) = read_slots(&*file, &folder)?;
         if let Some(stale) = copies.iter().position(|copy| *copy != Some(record)) {
             write_slot(&*file, SLOTS[stale], &record).map_err(failed)?;
         }
@@ -71,6 +53,42 @@ impl VoteFile {
         self.record = record;
         Ok(())
     }
+}
+
+/// Reads the vote without repairing anything.
+pub(crate) fn read(disk: &dyn Disk) -> Result<VoteRecord, Error> {
+    let folder = disk.description();
+    let file = disk.open(VOTE);
+    let file = file.map_err(|e| storage(format_args!("open the file vote in {folder}"), &e))?;
+    Ok(read_slots(&*file, &folder)?.0)
+}
+
+/// The vote, and what each slot has.
+fn read_slots(
+    file: &dyn DiskFile,
+    folder: &str,
+) -> Result<(VoteRecord, [Option<VoteRecord>; 2]), Error> {
+    let failed = |e| storage(format_args!("read the file vote in {folder}"), &e);
+    let mut copies = [None; 2];
+    for (copy, slot) in copies.iter_mut().zip(SLOTS) {
+        let mut bytes = [0; VOTE_RECORD_BYTES];
+        file.read_at(slot, &mut bytes).map_err(failed)?;
+        *copy = VoteRecord::decode(&bytes).map_err(|version| {
+            let detail = format!(
+                "the file vote in {folder} has format {version}, which this version does not \
+                     support; open it with the version that wrote it or a newer one"
+            );
+            Error::new(ErrorCode::VersionMismatch, detail)
+        })?;
+    }
+    let record = copies[0].or(copies[1]).ok_or_else(|| {
+        let detail = format!(
+            "the file vote in {folder} is damaged; replace this member by a new one, because \
+                 with an older vote it could vote twice"
+        );
+        Error::new(ErrorCode::Corruption, detail)
+    })?;
+    Ok((record, copies))
 }
 
 fn write_slot(file: &dyn DiskFile, slot: u64, record: &VoteRecord) -> io::Result<()> {

@@ -2,15 +2,19 @@
 
 use kimberlite_wire::Error;
 
+use super::Recovery;
+use crate::damage::SegmentDamage;
 use crate::disk::open_files::OpenFiles;
-use crate::errors::{corruption, storage};
+use crate::errors::storage;
 use crate::format::checkpoint::CheckpointHeader;
 use crate::format::file_names;
 use crate::format::segment::{
-    FRAME_BYTES, GroupFrame, LogIdentity, SEAL_BYTES, SEGMENT_HEADER_BYTES, Seal,
+    FRAME_BYTES, GroupFrame, LogIdentity, SEAL_BYTES, SEGMENT_HEADER_BYTES, Seal, SegmentHeader,
 };
+use crate::format::segment_summary::SegmentSummary;
 use crate::index::checkpoint_files;
 use crate::index::state_machine::StateMachine;
+use crate::scan::FileWindow;
 
 /// A checkpoint whose file is intact.
 #[derive(Debug)]
@@ -49,83 +53,146 @@ pub(super) struct RestoredCheckpoint {
     pub header: CheckpointHeader,
     /// The segment whose file name was durable when the last complete one was sealed; 0 for none.
     pub next_segment: u64,
+    /// Complete segments that are missing or too short, or have lost their seal. The checkpoint has
+    /// their effects, so only their events are lost.
+    pub lost: Vec<SegmentDamage>,
 }
 
-/// Restores the newest usable checkpoint. Fails with CORRUPTION if one proves that a segment was
-/// longer than it is.
-pub(super) fn restore_newest(
-    files: &OpenFiles,
-    checkpoints: Vec<StoredCheckpoint>,
-    machine: &mut dyn StateMachine,
-) -> Result<Option<RestoredCheckpoint>, Error> {
-    for checkpoint in checkpoints {
-        checkpoint.check_lengths(files)?;
-        let file = checkpoint.header.file_name();
-        let Some(next_segment) = checkpoint.matching_next_segment(files)? else {
-            // Reading the log from an earlier position reports what is wrong.
-            tracing::warn!(file, "a checkpoint does not match its log");
-            continue;
-        };
-        let body = CheckpointHeader::decode(&checkpoint.bytes).map_or(&[][..], |(_, body)| body);
-        match machine.restore(body) {
-            Ok(()) => {
-                let header = checkpoint.header;
-                return Ok(Some(RestoredCheckpoint { header, next_segment }));
-            }
-            Err(error) => tracing::warn!(%error, file, "cannot restore a checkpoint"),
-        }
-    }
-    Ok(None)
+/// What a segment has where a checkpoint expects its seal.
+enum FoundSeal {
+    Matching {
+        next_segment: u64,
+    },
+    /// The segment is intact, but not the one that the checkpoint was made from.
+    Other,
+    Lost,
 }
 
-impl StoredCheckpoint {
-    fn check_lengths(&self, files: &OpenFiles) -> Result<(), Error> {
-        let header = &self.header;
-        let complete =
-            header.complete.iter().zip(1..).map(|(summary, number)| (number, summary.end));
-        let active =
-            (header.position > SEGMENT_HEADER_BYTES).then_some((header.segment, header.position));
-        for (number, durable) in complete.chain(active) {
-            let len = segment_len(files, number)?;
-            if len < durable {
-                let why = format!(
-                    "the file ends there, but {} proves that {durable} bytes were durable",
-                    header.file_name()
-                );
-                return Err(corruption(number, len, why));
+impl Recovery<'_> {
+    /// Restores the newest checkpoint from which the log can be read on.
+    pub(super) fn restore_newest(
+        &self,
+        checkpoints: Vec<StoredCheckpoint>,
+        machine: &mut dyn StateMachine,
+    ) -> Result<Option<RestoredCheckpoint>, Error> {
+        for StoredCheckpoint { header, bytes } in checkpoints {
+            let file = header.file_name();
+            let Some(restored) = self.match_with_log(header)? else {
+                // Reading the log from an earlier position reports what is wrong.
+                tracing::warn!(file, "a checkpoint does not match its log");
+                continue;
+            };
+            let body = CheckpointHeader::decode(&bytes).map_or(&[][..], |(_, body)| body);
+            match machine.restore(body) {
+                Ok(()) => return Ok(Some(restored)),
+                Err(error) => tracing::warn!(%error, file, "cannot restore a checkpoint"),
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Checks that the log before the checkpoint's position is the one that the checkpoint was made
-    /// from, by the seal of the last complete segment and the shutdown frame. Returns the
-    /// `next_segment` of the seal, or `None` if they do not match.
-    fn matching_next_segment(&self, files: &OpenFiles) -> Result<Option<u64>, Error> {
-        let header = &self.header;
+    /// from, by the shutdown frame and the seal of the last complete segment. If that seal is lost,
+    /// the header of the next segment must continue it.
+    fn match_with_log(
+        &self,
+        header: CheckpointHeader,
+    ) -> Result<Option<RestoredCheckpoint>, Error> {
+        if header.position > SEGMENT_HEADER_BYTES && !self.has_shutdown_frame(&header)? {
+            return Ok(None);
+        }
+        let mut lost = self.missing_or_short(&header)?;
         let mut next_segment = 0;
         if let Some(summary) = header.complete.last() {
             let number = header.segment - 1;
-            let at = summary.end.saturating_sub(SEAL_BYTES);
-            let bytes = read_segment(files, number, at, SEAL_BYTES as usize)?;
-            let frame = GroupFrame::decode(&bytes, at, number, header.identity.salt);
-            let seal = bytes.get(FRAME_BYTES as usize..).and_then(Seal::decode);
-            let Some(seal) = seal.filter(|_| frame.is_some()) else { return Ok(None) };
-            if (seal.segment, seal.first_index, seal.last_index, seal.last_timestamp_ns)
-                != (number, summary.first_index, summary.last_index, summary.last_timestamp_ns)
-            {
-                return Ok(None);
+            match self.find_seal(number, summary, header.identity)? {
+                FoundSeal::Matching { next_segment: next } => next_segment = next,
+                FoundSeal::Lost if self.continues(&header)? => {
+                    let at = summary.end.saturating_sub(SEAL_BYTES);
+                    lost.push(SegmentDamage::new(number, at, "its seal is damaged"));
+                }
+                FoundSeal::Lost | FoundSeal::Other => return Ok(None),
             }
-            next_segment = seal.next_segment;
         }
-        if header.position > SEGMENT_HEADER_BYTES {
-            let at = header.position.saturating_sub(FRAME_BYTES);
-            let bytes = read_segment(files, header.segment, at, FRAME_BYTES as usize)?;
-            let frame = GroupFrame::decode(&bytes, at, header.segment, header.identity.salt);
-            let matches = frame.is_some_and(|f| f.length == 0 && f.committed == header.index);
-            return Ok(matches.then_some(next_segment));
+        Ok(Some(RestoredCheckpoint { header, next_segment, lost }))
+    }
+
+    fn missing_or_short(&self, header: &CheckpointHeader) -> Result<Vec<SegmentDamage>, Error> {
+        let mut lost = Vec::new();
+        for (summary, number) in header.complete.iter().zip(1..) {
+            if !self.numbers.contains(&number) {
+                lost.push(SegmentDamage::missing(number));
+                continue;
+            }
+            let (len, durable) = (segment_len(self.files, number)?, summary.end);
+            if len < durable {
+                let file = header.file_name();
+                let why = format!(
+                    "the file ends there, but {file} proves that {durable} bytes were durable"
+                );
+                lost.push(SegmentDamage::new(number, len, why));
+            }
         }
-        Ok(Some(next_segment))
+        Ok(lost)
+    }
+
+    /// Whether the segment at the checkpoint's position begins where the complete ones end.
+    fn continues(&self, checkpoint: &CheckpointHeader) -> Result<bool, Error> {
+        let CheckpointHeader { identity, segment, .. } = *checkpoint;
+        if !self.numbers.contains(&segment) {
+            return Ok(false);
+        }
+        let first_index = checkpoint.complete.last().map_or(0, |last| last.last_index) + 1;
+        let expected = SegmentHeader { identity, segment, first_index };
+        Ok(self.header(segment)?.is_ok_and(|header| header == expected))
+    }
+
+    fn has_shutdown_frame(&self, header: &CheckpointHeader) -> Result<bool, Error> {
+        if !self.continues(header)? {
+            return Ok(false);
+        }
+        let at = header.position.saturating_sub(FRAME_BYTES);
+        let bytes = read_segment(self.files, header.segment, at, FRAME_BYTES as usize)?;
+        let frame = GroupFrame::decode(&bytes, at, header.segment, header.identity.salt);
+        Ok(frame.is_some_and(|frame| frame.length == 0 && frame.committed == header.index))
+    }
+
+    fn find_seal(
+        &self,
+        number: u64,
+        summary: &SegmentSummary,
+        identity: LogIdentity,
+    ) -> Result<FoundSeal, Error> {
+        if !self.numbers.contains(&number) {
+            return Ok(FoundSeal::Lost);
+        }
+        let at = summary.end.saturating_sub(SEAL_BYTES);
+        let bytes = read_segment(self.files, number, at, SEAL_BYTES as usize)?;
+        let frame = GroupFrame::decode(&bytes, at, number, identity.salt);
+        let Some(seal) = frame.and(bytes.get(FRAME_BYTES as usize..)).and_then(Seal::decode) else {
+            let is_other = self.is_sealed(number, identity)?;
+            return Ok(if is_other { FoundSeal::Other } else { FoundSeal::Lost });
+        };
+        let matches = (seal.segment, seal.first_index, seal.last_index, seal.last_timestamp_ns)
+            == (number, summary.first_index, summary.last_index, summary.last_timestamp_ns);
+        let next_segment = seal.next_segment;
+        Ok(if matches { FoundSeal::Matching { next_segment } } else { FoundSeal::Other })
+    }
+
+    /// Whether the frames of a segment lead to a seal, wherever it is.
+    fn is_sealed(&self, number: u64, identity: LogIdentity) -> Result<bool, Error> {
+        let mut window = FileWindow::new(number, self.open(number)?)?;
+        let mut position = SEGMENT_HEADER_BYTES;
+        while let Some(frame) = window.frame(position, identity)? {
+            let (content, length) = (position + FRAME_BYTES, u64::from(frame.length));
+            if length == SEAL_BYTES - FRAME_BYTES
+                && window.bytes(content, length)?.and_then(Seal::decode).is_some()
+            {
+                return Ok(true);
+            }
+            position = content + length;
+        }
+        Ok(false)
     }
 }
 

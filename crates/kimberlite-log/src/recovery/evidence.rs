@@ -1,10 +1,8 @@
 //! What checkpoints, footers and a vote prove about the log: how much of it was committed.
 
-use kimberlite_wire::Error;
-
 use super::checkpoint::StoredCheckpoint;
+use crate::damage::SegmentDamage;
 use crate::disk::open_files::OpenFiles;
-use crate::errors::corruption;
 use crate::format::file_names;
 use crate::format::footer::FooterId;
 use crate::format::segment::{LogIdentity, SEGMENT_HEADER_BYTES};
@@ -78,26 +76,26 @@ fn of_footer(
 }
 
 impl DurableExtent {
-    /// Fails with CORRUPTION if segments are missing; `count` is the number of existing ones.
-    pub(super) fn check_segments(&self, count: u64) -> Result<(), Error> {
-        if self.segments <= count {
-            return Ok(());
+    /// The segment after the `highest` existing one, if it is missing.
+    pub(super) fn missing_segment(&self, highest: u64) -> Option<SegmentDamage> {
+        if self.segments <= highest {
+            return None;
         }
         let why = format!("the file is missing, but {} proves that it existed", self.source);
-        Err(corruption(count + 1, 0, why))
+        Some(SegmentDamage::new(highest + 1, 0, why))
     }
 
-    /// Fails with CORRUPTION if the log ends too early: at byte `end` of `segment`, after
-    /// `last_index` and this number of complete segments.
-    pub(super) fn check_end(
+    /// The damage if the log ends too early: at byte `end` of `segment`, after `last_index` and
+    /// this number of complete segments.
+    pub(super) fn missing_end(
         &self,
         (segment, end): (u64, u64),
         last_index: u64,
         complete: u64,
         damage: Option<&'static str>,
-    ) -> Result<(), Error> {
+    ) -> Option<SegmentDamage> {
         if self.last_index <= last_index && self.complete <= complete {
-            return Ok(());
+            return None;
         }
         let damage = damage.unwrap_or("a part is missing");
         let why = format!(
@@ -105,6 +103,6 @@ impl DurableExtent {
              durable",
             self.source, self.last_index
         );
-        Err(corruption(segment, end, why))
+        Some(SegmentDamage::new(segment, end, why))
     }
 }

@@ -82,6 +82,18 @@ pub(crate) fn check_member(disk: &dyn Disk) -> Result<(), Error> {
     Err(Error::new(ErrorCode::Storage, detail))
 }
 
-fn has_vote(listed: &[String]) -> bool {
+/// The files of a folder that must have a database, because none may be created.
+pub(crate) fn list_existing(disk: &dyn Disk) -> Result<Vec<String>, Error> {
+    let folder = disk.description();
+    let listed = disk.list().map_err(|e| storage(format_args!("list {folder}"), &e))?;
+    if listed.iter().any(|name| file_names::is_data(name)) {
+        return Ok(listed);
+    }
+    let detail =
+        format!("there is no database in {folder}; check the path, and that its disk is mounted");
+    Err(Error::new(ErrorCode::Storage, detail))
+}
+
+pub(crate) fn has_vote(listed: &[String]) -> bool {
     listed.iter().any(|name| name == file_names::VOTE)
 }

@@ -25,7 +25,9 @@ impl Recovery<'_> {
                           replace this member by a new one";
             return Err(Error::new(ErrorCode::Corruption, detail));
         }
-        self.refresh_end()?;
+        if !self.files.disk().is_read_only() {
+            self.refresh_end()?;
+        }
         let proven = extents.iter().map(|extent| extent.last_index);
         Ok(UncommittedTail::after(proven.fold(self.last_committed(identity, from)?, u64::max)))
     }
@@ -33,7 +35,7 @@ impl Recovery<'_> {
     /// Makes the last segments read as the disk has them. After an interrupted cut the system may
     /// show zeroes where the disk has a frame, which would come back behind a later cut.
     fn refresh_end(&self) -> Result<(), Error> {
-        for number in (1..=self.count).rev() {
+        for &number in self.numbers.iter().rev() {
             let refreshed = refresh(&*self.open(number)?);
             refreshed.map_err(|e| storage(format_args!("sync segment {number}"), &e))?;
             if self.header(number)?.is_ok() {
@@ -49,7 +51,7 @@ impl Recovery<'_> {
         identity: LogIdentity,
         (first, start): (u64, u64),
     ) -> Result<u64, Error> {
-        for number in (first..=self.count).rev() {
+        for &number in self.numbers.range(first..).rev() {
             let mut window = FileWindow::new(number, self.open(number)?)?;
             let mut position = if number == first { start } else { SEGMENT_HEADER_BYTES };
             let mut committed = None;

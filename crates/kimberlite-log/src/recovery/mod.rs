@@ -1,28 +1,31 @@
 //! Opens a log: restores the newest checkpoint, applies what comes after it, and repairs the end of
 //! the log, or creates a new log. It is called once for each opening of a log. What was durable
-//! is never cut off: if a part of it is missing or damaged, opening the log fails.
+//! is never cut off: if a part of it is missing or damaged, opening the log for writing fails,
+//! unless a checkpoint has the effects of that part.
 
 mod checkpoint;
 mod create;
 mod evidence;
 pub(crate) mod folder;
+mod headers;
 mod member;
+pub(crate) mod read_only;
 mod replay;
+pub(crate) mod salvage;
 mod tail;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::Error;
 
+use crate::damage::SegmentDamage;
 use crate::disk::open_files::OpenFiles;
 use crate::disk::{DiskFile, Preallocation};
 use crate::errors::{WriteError, corruption, storage};
 use crate::format::file_names;
 use crate::format::footer::{FooterId, MAX_LEVEL};
-use crate::format::segment::{
-    FORMAT_VERSION, LogIdentity, SEGMENT_HEADER_BYTES, SegmentHeader, SegmentHeaderError,
-};
+use crate::format::segment::{LogIdentity, SEGMENT_HEADER_BYTES};
 use crate::format::segment_summary::LogCursor;
 use crate::format::vote::VoteRecord;
 use crate::index::LogIndex;
@@ -32,10 +35,12 @@ use crate::index::state_machine::{Database, StateMachine};
 use crate::options::LogOptions;
 use crate::scan::SegmentEnd;
 use crate::space::PreparedFiles;
+use crate::space::fill::is_blank;
 use crate::space::repairs::{Repair, Repairs};
 use crate::space::segment::WritableSegment;
 use crate::uncommitted::UncommittedTail;
 use checkpoint::RestoredCheckpoint;
+use evidence::DurableExtent;
 use replay::Replay;
 
 /// A log that is ready to be written to.
@@ -69,13 +74,13 @@ pub(crate) fn recover(
         // Once more, because the folder may have become a member's before it was locked.
         folder::check_alone(&files.disk().description(), &listed)?;
     }
-    let mut numbers: Vec<u64> =
-        listed.iter().filter_map(|name| file_names::segment_number(name)).collect();
-    numbers.sort_unstable();
-    if numbers.is_empty() {
+    let recovery = Recovery::new(files, options, &listed, member);
+    if recovery.numbers.is_empty() {
         let checkpoints = checkpoint::load_all(files, &listed, None);
         let extents = evidence::collect(files, &listed, None, &checkpoints, member);
-        extents.iter().try_for_each(|extent| extent.check_segments(0))?;
+        if let Some(damage) = extents.iter().find_map(|extent| extent.missing_segment(0)) {
+            return Err(damage.error());
+        }
         // Not an error, because a crash while the database was created leaves the same files.
         let traces = [file_names::RESERVE, file_names::LOCK];
         if let Some(file) = traces.into_iter().find(|name| before.iter().any(|b| b == name)) {
@@ -87,13 +92,6 @@ pub(crate) fn recover(
         }
         return create::create(files, options, database);
     }
-    for (expected, number) in (1..).zip(&numbers) {
-        if *number != expected {
-            return Err(corruption(expected, 0, "the file is missing, but later segments exist"));
-        }
-    }
-    let recovery =
-        Recovery { files, options, listed: &listed, member, count: numbers.len() as u64 };
     recovery.run(machine, database)
 }
 
@@ -120,8 +118,22 @@ struct Recovery<'a> {
     listed: &'a [String],
     /// `None` for a single node.
     member: Option<&'a VoteRecord>,
-    /// The number of segment files.
-    count: u64,
+    /// The numbers of the segment files.
+    numbers: BTreeSet<u64>,
+}
+
+/// A log as far as it can be read.
+struct ReadableLog {
+    identity: LogIdentity,
+    cursor: LogCursor,
+    tail: UncommittedTail,
+    index: LogIndex,
+    last: LastSegment,
+    /// The index of the checkpoint that was restored; 0 for none.
+    last_checkpoint: u64,
+    missing_footers: Vec<u64>,
+    /// Set if something proves that the log went on. Only a read-only recovery gets this far then.
+    early_end: Option<SegmentDamage>,
 }
 
 /// The last segment with a header, in which writing continues.
@@ -132,61 +144,29 @@ struct LastSegment {
     end: SegmentEnd,
 }
 
-impl Recovery<'_> {
+impl<'a> Recovery<'a> {
+    fn new(
+        files: &'a Arc<OpenFiles>,
+        options: &'a LogOptions,
+        listed: &'a [String],
+        member: Option<&'a VoteRecord>,
+    ) -> Recovery<'a> {
+        let numbers = listed.iter().filter_map(|name| file_names::segment_number(name));
+        let numbers = numbers.filter(|number| *number > 0).collect();
+        Recovery { files, options, listed, member, numbers }
+    }
+
     fn run(
         &self,
         machine: &mut dyn StateMachine,
         database: Option<Arc<dyn Database>>,
     ) -> Result<Recovered, Error> {
-        let identity = self.identity()?;
-        let checkpoints = checkpoint::load_all(self.files, self.listed, Some(identity));
-        let extents =
-            evidence::collect(self.files, self.listed, Some(identity), &checkpoints, self.member);
-        extents.iter().try_for_each(|extent| extent.check_segments(self.count))?;
-        let checkpoint = match &database {
-            Some(_) => checkpoint::restore_newest(self.files, checkpoints, machine)?,
-            None => None,
-        };
-        let checkpoint = checkpoint.as_ref();
-        let mut cursor = checkpoint.map_or(LogCursor::START, |restored| restored.header.cursor());
-        let last_checkpoint = checkpoint.map_or(0, |restored| restored.header.index);
-        let index = self.index(identity, checkpoint);
-        let missing_footers = self.missing_footers(index.segments.indexed());
-        let complete = index.segments.complete_count();
-        let position = checkpoint.map_or(SEGMENT_HEADER_BYTES, |restored| restored.header.position);
-        let mut tail = self.empty_tail(identity, (complete + 1, position), &extents)?;
-        let last = self.last_with_header(&identity, complete + 1)?;
-        let last_segment = if last > complete {
-            let mut replay = Replay {
-                recovery: self,
-                identity,
-                index: &index.segments,
-                writes_index: database.is_some(),
-                cursor: &mut cursor,
-                tail: &mut tail,
-                machine,
-            };
-            replay.run(position, last, &extents)?
-        } else {
-            self.last_complete(last, &index.segments, checkpoint)?
-        };
-        let end = &last_segment.end;
-        for extent in &extents {
-            let complete = index.segments.complete_count();
-            extent.check_end((last, end.end), cursor.next_index - 1, complete, end.damage)?;
-        }
-        if end.sealed && end.next_segment > self.count {
-            let why = format!(
-                "the file is missing, but the seal of segment {last} proves that it existed \
-                 (copying the files of a running database has the same effect)"
-            );
-            return Err(corruption(end.next_segment, 0, why));
-        }
-        let ends_cleanly = end.ends_cleanly;
-        let (active, prepared) = self.prepare_files(last_segment, &identity)?;
-        let indexer =
-            segment_indexer(self.options, &index, database, missing_footers, last_checkpoint);
-        let is_new = false;
+        let log = self.read(machine, database.is_some())?;
+        let ReadableLog { identity, cursor, tail, index, last, .. } = log;
+        let ends_cleanly = last.end.ends_cleanly;
+        let (active, prepared) = self.prepare_files(last, &identity)?;
+        let (missing_footers, checkpoint) = (log.missing_footers, log.last_checkpoint);
+        let indexer = segment_indexer(self.options, &index, database, missing_footers, checkpoint);
         Ok(Recovered {
             identity,
             cursor,
@@ -196,7 +176,100 @@ impl Recovery<'_> {
             indexer,
             ends_cleanly,
             prepared,
-            is_new,
+            is_new: false,
+        })
+    }
+
+    /// Restores a checkpoint and applies what follows it.
+    fn read(
+        &self,
+        machine: &mut dyn StateMachine,
+        uses_checkpoints: bool,
+    ) -> Result<ReadableLog, Error> {
+        let identity = self.identity()?;
+        let checkpoints = checkpoint::load_all(self.files, self.listed, Some(identity));
+        let extents =
+            evidence::collect(self.files, self.listed, Some(identity), &checkpoints, self.member);
+        let highest = self.numbers.last().copied().unwrap_or(0);
+        let missing = extents.iter().find_map(|extent| extent.missing_segment(highest));
+        let missing = self.tolerate(missing)?;
+        let checkpoint = match uses_checkpoints {
+            true => self.restore_newest(checkpoints, machine)?,
+            false => None,
+        };
+        let checkpoint = checkpoint.as_ref();
+        let mut cursor = checkpoint.map_or(LogCursor::START, |restored| restored.header.cursor());
+        let index = self.index(identity, checkpoint);
+        let missing_footers = self.missing_footers(index.segments.indexed());
+        let complete = index.segments.complete_count();
+        let position = checkpoint.map_or(SEGMENT_HEADER_BYTES, |restored| restored.header.position);
+        let mut tail = self.empty_tail(identity, (complete + 1, position), &extents)?;
+        let (last, after_last) = self.last_with_header(&identity, complete + 1)?;
+        if let (0, Some(damage)) = (last, &after_last) {
+            return Err(damage.error());
+        }
+        let after_last = self.tolerate(after_last)?;
+        let (last, within) = if last > complete {
+            let mut replay = Replay {
+                recovery: self,
+                identity,
+                index: &index.segments,
+                uses_footers: uses_checkpoints,
+                cursor: &mut cursor,
+                tail: &mut tail,
+                machine,
+            };
+            replay.run(position, last, &extents)?
+        } else {
+            (self.last_complete(last, &index.segments, checkpoint)?, None)
+        };
+        let at_end = || self.damage_at_end(&last, &cursor, &index.segments, &extents);
+        let early_end = self.tolerate(within.or(after_last).or(missing).or_else(at_end))?;
+        Ok(ReadableLog {
+            identity,
+            cursor,
+            tail,
+            index,
+            last,
+            last_checkpoint: checkpoint.map_or(0, |restored| restored.header.index),
+            missing_footers,
+            early_end,
+        })
+    }
+
+    /// Fails on damage that ends the log early, unless the log is only read.
+    fn tolerate(&self, damage: Option<SegmentDamage>) -> Result<Option<SegmentDamage>, Error> {
+        match damage {
+            Some(damage) if !self.files.disk().is_read_only() => {
+                Err(damage.refusal(self.member.is_some()))
+            }
+            damage => Ok(damage),
+        }
+    }
+
+    /// What other files, or the last seal, prove to be missing at the end of the log.
+    fn damage_at_end(
+        &self,
+        last: &LastSegment,
+        cursor: &LogCursor,
+        index: &SegmentIndex,
+        extents: &[DurableExtent],
+    ) -> Option<SegmentDamage> {
+        let LastSegment { number, end, .. } = last;
+        let (last_index, complete) = (cursor.next_index - 1, index.complete_count());
+        let (place, why) = match end.sealed {
+            true => ((number + 1, 0), Some(headers::HEADER_DAMAGED)),
+            false => ((*number, end.end), end.damage),
+        };
+        let missing_end =
+            |extent: &DurableExtent| extent.missing_end(place, last_index, complete, why);
+        let lacks_next =
+            end.sealed && end.next_segment > 0 && !self.numbers.contains(&end.next_segment);
+        extents.iter().find_map(missing_end).or_else(|| {
+            let why = format!(
+                "the file is missing, but the seal of segment {number} proves that it existed"
+            );
+            lacks_next.then(|| SegmentDamage::new(end.next_segment, 0, why))
         })
     }
 
@@ -207,9 +280,9 @@ impl Recovery<'_> {
         identity: &LogIdentity,
     ) -> Result<(WritableSegment, PreparedFiles), Error> {
         let mut repairs = Repairs::default();
-        let unused = last.number + 1..=self.count;
+        let unused = self.numbers.range(last.number + 1..);
         let active = self.repair_last(last, identity, &mut repairs)?;
-        let next = unused.map(|number| self.repair_unused(number, identity, &mut repairs));
+        let next = unused.map(|number| self.repair_unused(*number, identity, &mut repairs));
         let next = next.collect::<Result<_, _>>()?;
         self.remove_unfinished();
         // A crash may have come right after a file was renamed, before its name was durable.
@@ -222,13 +295,19 @@ impl Recovery<'_> {
             }
             Err(WriteError::Fatal(error)) => return Err(error),
         }
-        let (spare, reserve) = (self.open_listed(file_names::SPARE), self.reserve());
+        let (spare, reserve) = (self.spare(), self.reserve());
         Ok((active, PreparedFiles { next, spare, reserve, repairs }))
     }
 
     fn open_listed(&self, name: &str) -> Option<Arc<dyn DiskFile>> {
         let is_listed = self.listed.iter().any(|listed| listed == name);
         is_listed.then(|| self.files.disk().open(name).ok()).flatten()
+    }
+
+    /// The spare, if it has only zeroes. A copy of a running database may have caught the file
+    /// while it became a segment; its frames would pass for ours when it becomes that segment here.
+    fn spare(&self) -> Option<Arc<dyn DiskFile>> {
+        self.open_listed(file_names::SPARE).filter(|file| is_blank(&**file, 0).unwrap_or(false))
     }
 
     /// The reserve, if it is large enough; otherwise the writer creates a new one.
@@ -247,6 +326,9 @@ impl Recovery<'_> {
         });
         let (files, cache_bytes) = (self.files.clone(), self.options.index_cache_bytes);
         let segments = SegmentIndex::new(files, identity, cache_bytes, complete, indexed, merged);
+        for damage in checkpoint.iter().flat_map(|restored| &restored.lost) {
+            segments.note_damage(damage.clone());
+        }
         LogIndex { segments: Arc::new(segments) }
     }
 
@@ -286,80 +368,7 @@ impl Recovery<'_> {
         Ok(LastSegment { number, file, first_index: summary.first_index, end })
     }
 
-    /// The log's identity, from the first segment, whose header was durable before the file had its
-    /// name.
-    fn identity(&self) -> Result<LogIdentity, Error> {
-        match self.header(1)? {
-            Ok(header) => Ok(header.identity),
-            Err(e) => Err(header_error(1, e)),
-        }
-    }
-
-    /// The last segment with a header; those before `from` are known to have one.
-    fn last_with_header(&self, identity: &LogIdentity, from: u64) -> Result<u64, Error> {
-        let mut last = from - 1;
-        for number in from..=self.count {
-            match self.header(number)? {
-                Ok(header) => {
-                    if header.identity != *identity || header.segment != number {
-                        return Err(corruption(
-                            number,
-                            0,
-                            "its header is for another segment or log",
-                        ));
-                    }
-                    if last + 1 != number {
-                        let why =
-                            "its header is damaged, but a later segment proves that it was intact";
-                        return Err(corruption(last + 1, 0, why));
-                    }
-                    last = number;
-                }
-                // Except in the first segment, this may be an unfinished write.
-                Err(SegmentHeaderError::Damaged) if number > 1 => {}
-                Err(e) => return Err(header_error(number, e)),
-            }
-        }
-        Ok(last)
-    }
-
     fn open(&self, number: u64) -> Result<Arc<dyn DiskFile>, Error> {
         self.files.segment(number).map_err(|e| storage(format_args!("open segment {number}"), &e))
-    }
-
-    fn header(&self, number: u64) -> Result<Result<SegmentHeader, SegmentHeaderError>, Error> {
-        let mut bytes = [0; SEGMENT_HEADER_BYTES as usize];
-        let read = self.open(number)?.read_at(0, &mut bytes);
-        read.map_err(|e| storage(format_args!("read the header of segment {number}"), &e))?;
-        Ok(SegmentHeader::decode(&bytes))
-    }
-
-    /// The first index of a segment. It must be the next one, or an earlier one if reading resumes
-    /// in the middle of the segment.
-    fn first_index(&self, number: u64, next_index: u64, from_start: bool) -> Result<u64, Error> {
-        let header = self.header(number)?.map_err(|_| header_damaged(number))?;
-        let first = header.first_index;
-        if first == next_index || (!from_start && first < next_index) {
-            return Ok(first);
-        }
-        let why = format!("it begins with entry {first}, but {next_index} is next");
-        Err(corruption(number, 0, why))
-    }
-}
-
-fn header_damaged(number: u64) -> Error {
-    corruption(number, 0, "its header is damaged")
-}
-
-fn header_error(number: u64, error: SegmentHeaderError) -> Error {
-    match error {
-        SegmentHeaderError::Damaged => header_damaged(number),
-        SegmentHeaderError::UnsupportedVersion(version) => {
-            let detail = format!(
-                "segment {number} has format {version}, but this version supports only format \
-                 {FORMAT_VERSION}; open the log with the version that wrote it or a newer one"
-            );
-            Error::new(ErrorCode::VersionMismatch, detail)
-        }
     }
 }

@@ -6,9 +6,9 @@ use kimberlite_wire::Error;
 
 use super::evidence::DurableExtent;
 use super::{LastSegment, Recovery};
+use crate::damage::SegmentDamage;
 use crate::disk::Preallocation;
 use crate::disk::atomic_write::unthrottled;
-use crate::errors::corruption;
 use crate::format::footer::FooterId;
 use crate::format::segment::{LogIdentity, SEGMENT_HEADER_BYTES};
 use crate::format::segment_summary::{LogCursor, SegmentSummary};
@@ -27,8 +27,8 @@ pub(super) struct Replay<'a> {
     pub recovery: &'a Recovery<'a>,
     pub identity: LogIdentity,
     pub index: &'a Arc<SegmentIndex>,
-    /// Whether to write footers and a checkpoint.
-    pub writes_index: bool,
+    /// Whether to use footers, and to write them and a checkpoint where the disk allows it.
+    pub uses_footers: bool,
     /// Advances with every entry.
     pub cursor: &'a mut LogCursor,
     /// Takes the entries that are not committed; the others are applied.
@@ -38,25 +38,26 @@ pub(super) struct Replay<'a> {
 
 impl Replay<'_> {
     /// Reads from a position in the first incomplete segment up to segment `last`, which may end
-    /// anywhere. All earlier ones must be complete.
+    /// anywhere. Stops with its damage in an earlier one that is not complete.
     pub(super) fn run(
         &mut self,
         mut position: u64,
         last: u64,
         extents: &[DurableExtent],
-    ) -> Result<LastSegment, Error> {
+    ) -> Result<(LastSegment, Option<SegmentDamage>), Error> {
         let mut number = self.index.complete_count() + 1;
         loop {
             let proof = extents.iter().find(|extent| extent.complete >= number);
             let segment = self.replay_segment(number, position, last, proof.is_some())?;
             if number == last {
-                return Ok(segment);
+                return Ok((segment, None));
             }
             if !segment.end.sealed {
                 let why = segment.end.damage.unwrap_or("it ends without a seal");
                 let source = proof.map_or("a later segment", |extent| &extent.source);
                 let why = format!("{why}; {source} proves that it was complete");
-                return Err(corruption(number, segment.end.end, why));
+                let damage = SegmentDamage::new(number, segment.end.end, why);
+                return Ok((segment, Some(damage)));
             }
             (number, position) = (number + 1, SEGMENT_HEADER_BYTES);
         }
@@ -73,8 +74,9 @@ impl Replay<'_> {
         let recovery = self.recovery;
         let first_index = recovery.first_index(number, self.cursor.next_index, from_start)?;
         let file = recovery.open(number)?;
-        let builds_footer = self.writes_index
-            && recovery.files.disk().preallocation() != Preallocation::None
+        let disk = recovery.files.disk();
+        let builds_footer = self.uses_footers
+            && disk.preallocation() != Preallocation::None
             && from_start
             && last - number > SEGMENTS_LEFT_TO_INDEXER
             && self.index.indexed() + 1 == number;
@@ -106,6 +108,8 @@ impl Replay<'_> {
                 if last - number == SEGMENTS_LEFT_TO_INDEXER + 1 {
                     self.write_checkpoint(number);
                 }
+            } else if self.uses_footers && disk.is_read_only() {
+                self.use_footer(number);
             }
         }
         Ok(LastSegment { number, file, first_index, end })
@@ -117,6 +121,16 @@ impl Replay<'_> {
         let bytes = builder.finish(summary, self.identity.log_id);
         let footer = FooterId::of_segment(segment);
         if self.index.is_intact(footer) || self.index.write_footer(footer, &bytes, &mut unthrottled)
+        {
+            self.index.set_indexed(segment);
+            self.machine.drop_block_locations(segment);
+        }
+    }
+
+    /// Leaves the blocks of a segment to its footer, if it and all before it have one.
+    fn use_footer(&mut self, segment: u64) {
+        if self.index.indexed() + 1 == segment
+            && self.index.is_intact(FooterId::of_segment(segment))
         {
             self.index.set_indexed(segment);
             self.machine.drop_block_locations(segment);

@@ -13,9 +13,11 @@ use std::sync::Arc;
 
 use kimberlite_wire::Error;
 
+use super::headers::HEADER_DAMAGED;
 use super::{LastSegment, Recovery};
+use crate::damage::SegmentDamage;
 use crate::disk::DiskFile;
-use crate::errors::{corruption, lock_failed, storage};
+use crate::errors::{lock_failed, storage};
 use crate::format::segment::{FRAME_MAGIC, LogIdentity};
 use crate::scan::{FileWindow, is_zero};
 use crate::space::repairs::{Repair, Repairs, SegmentRange};
@@ -57,15 +59,37 @@ impl Recovery<'_> {
     ) -> Result<WritableSegment, Error> {
         let file = self.open(number)?;
         self.lock_segment(&file)?;
-        self.cut(number, &file, 0, Some("its header is damaged"), identity, repairs)?;
+        self.cut(number, &file, 0, Some(HEADER_DAMAGED), identity, repairs)?;
         self.writable(number, file)
+    }
+
+    /// The damage that a frame behind the end of the log proves.
+    pub(super) fn damage_after(
+        &self,
+        last: &LastSegment,
+        identity: &LogIdentity,
+    ) -> Result<Option<SegmentDamage>, Error> {
+        let end = (!last.end.sealed).then_some((last.number, last.end.end, last.end.damage));
+        let unused = self.numbers.range(last.number + 1..);
+        let unused = unused.map(|number| (*number, 0, Some(HEADER_DAMAGED)));
+        for (number, position, damage) in end.into_iter().chain(unused) {
+            let survey = survey(number, &self.open(number)?, position, identity)?;
+            if let Some(damage) = survey.damage(number, position, damage) {
+                return Ok(Some(damage));
+            }
+        }
+        Ok(None)
     }
 
     fn lock_segment(&self, file: &Arc<dyn DiskFile>) -> Result<(), Error> {
         file.lock().map_err(|e| lock_failed(&self.files.disk().description(), &e))
     }
 
-    fn writable(&self, number: u64, file: Arc<dyn DiskFile>) -> Result<WritableSegment, Error> {
+    pub(super) fn writable(
+        &self,
+        number: u64,
+        file: Arc<dyn DiskFile>,
+    ) -> Result<WritableSegment, Error> {
         let len = file.len();
         let len =
             len.map_err(|e| storage(format_args!("get the length of segment {number}"), &e))?;
@@ -84,13 +108,7 @@ impl Recovery<'_> {
         repairs: &mut Repairs,
     ) -> Result<(), Error> {
         let survey = survey(number, file, position, identity)?;
-        if let Some((durable_upto, at)) = survey.claim.filter(|(upto, _)| *upto > position) {
-            let damage = damage.unwrap_or("a group is missing");
-            let why = format!(
-                "{damage}; the frame at byte {at} proves that {durable_upto} bytes were durable"
-            );
-            return Err(corruption(number, position, why));
-        }
+        self.tolerate(survey.damage(number, position, damage))?;
         if let Some(used) = survey.used {
             let range = used.start.max(position)..used.end;
             tracing::warn!(
@@ -142,6 +160,15 @@ fn survey(
 }
 
 impl Survey {
+    /// The damage at the position where the survey began, if a frame proves that it was durable.
+    fn damage(&self, segment: u64, position: u64, why: Option<&str>) -> Option<SegmentDamage> {
+        let (durable_upto, at) = self.claim.filter(|(upto, _)| *upto > position)?;
+        let why = why.unwrap_or("a group is missing");
+        let why =
+            format!("{why}; the frame at byte {at} proves that {durable_upto} bytes were durable");
+        Some(SegmentDamage::new(segment, position, why))
+    }
+
     /// Adds the next bytes; returns the positions where frames may begin.
     fn add(&mut self, at: u64, bytes: &[u8]) -> Vec<u64> {
         if is_zero(bytes) {

@@ -4,6 +4,7 @@ use std::io;
 
 use crate::disk::DiskFile;
 use crate::errors::is_disk_full;
+use crate::scan::is_zero;
 
 /// How much is filled and synced at a time, because a commit may have to wait for it.
 pub(super) const FILL_STEP_BYTES: u64 = 512 << 10;
@@ -36,6 +37,20 @@ pub(super) fn fill_ahead(file: &dyn DiskFile, from: u64, least: u64, size: u64) 
         Err(e) if is_disk_full(&e) && least < ahead => zero_fill(file, from, least).map(|()| least),
         Err(e) => Err(e),
     }
+}
+
+/// Whether a file has only zeroes from a position on.
+pub(crate) fn is_blank(file: &dyn DiskFile, from: u64) -> io::Result<bool> {
+    let (mut at, len) = (from, file.len()?);
+    let mut bytes = vec![0; len.saturating_sub(from).min(FILL_STEP_BYTES) as usize];
+    while at < len {
+        let count = file.read_at(at, &mut bytes)?;
+        if !is_zero(&bytes[..count]) {
+            return Ok(false);
+        }
+        at += bytes.len() as u64;
+    }
+    Ok(true)
 }
 
 /// Reads a range of a file and writes it again unchanged.

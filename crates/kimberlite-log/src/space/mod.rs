@@ -20,7 +20,7 @@ use crate::format::file_names;
 use crate::format::segment_summary::SegmentSummary;
 use crate::index::segment_indexer::SegmentIndexer;
 use crate::options::LogOptions;
-use fill::{fill_ahead, zero_fill};
+use fill::{fill_ahead, is_blank, zero_fill};
 use preparer::{SegmentPreparer, SpareSegment, create_spare};
 use repairs::{Repair, Repairs};
 use segment::WritableSegment;
@@ -204,6 +204,12 @@ impl SegmentAllocator {
     fn add_reserve(&mut self, least: u64, why: Error) -> Result<(), WriteError> {
         match self.reserve.take_if(|_| self.options.reserve_bytes >= least) {
             Some(file) => {
+                // A copy of a running database may have caught the file while it became a segment.
+                let cleared = is_blank(&*file, 0).and_then(|is_blank| match is_blank {
+                    true => Ok(()),
+                    false => zero_fill(&*file, 0, file.len()?),
+                });
+                cleared.map_err(|e| WriteError::new("clear the reserve", &e))?;
                 tracing::warn!("the disk is full: audit and control entries use the reserve");
                 let size = self.options.reserve_bytes;
                 self.name_segment(file_names::RESERVE, SpareSegment { file, size, zeroed: size })

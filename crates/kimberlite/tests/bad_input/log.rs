@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use kimberlite_log::{
     EntryDraft, EntryKind, FsDisk, LogEntry, LogOptions, LogReader, LogWriter, MemberLog,
-    MemoryDisk, SequencerPosition, Vote, check_folder, decode_block_locations, decode_timestamps,
-    open,
+    MemoryDisk, ReadOnlyLog, SequencerPosition, Vote, check_folder, decode_block_locations,
+    decode_timestamps, open,
 };
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -23,6 +23,12 @@ fn log() {
     });
     table.refused("check_folder", "other files", ErrorCode::Storage, &["Cargo.toml"], || {
         check_folder(&FsDisk::new(env!("CARGO_MANIFEST_DIR")), &options)
+    });
+    table.refused("ReadOnlyLog::open", "no log", ErrorCode::Storage, &["no database"], || {
+        ReadOnlyLog::open(Arc::new(MemoryDisk::new()))
+    });
+    table.refused("salvage", "no log", ErrorCode::Storage, &["no database"], || {
+        kimberlite_log::salvage(Arc::new(MemoryDisk::new()), Default::default())
     });
     for segment_bytes in [0, 4095] {
         let words = [&format!("segment_bytes is {segment_bytes}")[..], "4096"];
@@ -63,6 +69,7 @@ fn log() {
         ("BlockPage::holds", "compares every number"),
         ("encode_block_locations", "writes every place"),
         ("encode_timestamps", "writes every time"),
+        ("open_read_only", "refuses what ReadOnlyLog::open, its caller, does"),
         ("segment_file", "takes every number"),
         ("open_database", "refuses what open does; Engine::open, its caller, has rows too"),
     ]);

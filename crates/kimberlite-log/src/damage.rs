@@ -1,0 +1,63 @@
+//! Damage in a segment, and what its errors advise.
+
+use kimberlite_wire::{Error, ErrorCode};
+
+use crate::format::file_names;
+
+/// What every error about damaged data advises.
+pub const REPAIR_ADVICE: &str = "close the database, and take this file from a backup or another \
+                                 member with `kimberlite repair FOLDER --from BACKUP_OR_ADDRESS`";
+
+/// Where a segment is damaged, or that it is missing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SegmentDamage {
+    /// The number of the segment.
+    pub segment: u64,
+    /// The first byte that is known to be bad; 0 for a missing file.
+    pub position: u64,
+    /// What is wrong, and what proves it.
+    pub why: String,
+}
+
+impl std::fmt::Display for SegmentDamage {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let SegmentDamage { segment, position, why } = self;
+        let file = file_names::segment(*segment);
+        write!(f, "segment {segment} (file {file}) is damaged at byte {position}: {why}")
+    }
+}
+
+impl SegmentDamage {
+    pub(crate) fn new(segment: u64, position: u64, why: impl ToString) -> SegmentDamage {
+        SegmentDamage { segment, position, why: why.to_string() }
+    }
+
+    pub(crate) fn missing(segment: u64) -> SegmentDamage {
+        SegmentDamage::new(segment, 0, "the file is missing")
+    }
+
+    /// CORRUPTION for a caller who wanted these bytes; the error's value is the position.
+    pub(crate) fn error(&self) -> Error {
+        self.with_advice(REPAIR_ADVICE)
+    }
+
+    /// CORRUPTION for a log that cannot go on, because no checkpoint has the effects of the lost
+    /// entries. A member may not end its log early: it has told others that it has them.
+    pub(crate) fn refusal(&self, is_member: bool) -> Error {
+        let remedy = match is_member {
+            true => "or replace this member by a new one",
+            false => {
+                "or, if the folder is a copy of a running database, end the log here with \
+                 `kimberlite repair FOLDER`, which keeps what it sets aside"
+            }
+        };
+        self.with_advice(&format!(
+            "take the file from a backup or a member with `kimberlite repair FOLDER --from \
+             BACKUP_OR_ADDRESS`, {remedy}; `--read-only` shows what comes before the damage"
+        ))
+    }
+
+    fn with_advice(&self, advice: &str) -> Error {
+        Error::new(ErrorCode::Corruption, format!("{self}; {advice}")).with_value(self.position)
+    }
+}

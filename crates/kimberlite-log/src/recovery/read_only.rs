@@ -1,0 +1,92 @@
+//! Recovery that changes nothing, and stops at damage instead of failing.
+
+use std::sync::Arc;
+
+use kimberlite_wire::Error;
+
+use super::{ReadableLog, Recovered, Recovery};
+use crate::damage::SegmentDamage;
+use crate::disk::open_files::OpenFiles;
+use crate::errors::storage;
+use crate::format::file_names;
+use crate::format::vote::VoteRecord;
+use crate::index::state_machine::StateMachine;
+use crate::options::LogOptions;
+use crate::scan::SegmentScanner;
+use crate::space::PreparedFiles;
+
+/// Reads a log on a read-only disk. Also returns the damage before which it ends, if it does.
+pub(crate) fn recover(
+    files: &Arc<OpenFiles>,
+    options: &LogOptions,
+    listed: &[String],
+    member: Option<&VoteRecord>,
+    machine: &mut dyn StateMachine,
+) -> Result<(Recovered, Option<SegmentDamage>), Error> {
+    let recovery = Recovery::new(files, options, listed, member);
+    let mut log = recovery.read_to_damage(machine, true)?;
+    if log.early_end.is_some() && recovery.has_grown(&log)? {
+        log.early_end = None;
+    }
+    if let Some(damage) = &log.early_end {
+        let (error, position) = (damage.refusal(member.is_some()), log.cursor.next_index - 1);
+        tracing::error!(%error, position, "the database is shown only up to this position");
+    }
+    let ReadableLog { identity, mut cursor, mut tail, index, last, early_end, .. } = log;
+    // Another process may have written the last group and not synced it yet. Nobody may learn of
+    // entries that a power cut would take back.
+    let synced = last.file.sync_data();
+    synced.map_err(|e| storage(format_args!("wait for segment {}", last.number), &e))?;
+    while let Some(uncommitted) = tail.pop_after(tail.committed()) {
+        cursor = uncommitted.before;
+    }
+    let recovered = Recovered {
+        identity,
+        cursor,
+        active: recovery.writable(last.number, last.file)?,
+        tail,
+        index,
+        indexer: None,
+        ends_cleanly: true,
+        prepared: PreparedFiles::default(),
+        is_new: false,
+    };
+    Ok((recovered, early_end))
+}
+
+impl Recovery<'_> {
+    /// Reads a log on a read-only disk, and looks behind its end for proof of more.
+    pub(super) fn read_to_damage(
+        &self,
+        machine: &mut dyn StateMachine,
+        uses_checkpoints: bool,
+    ) -> Result<ReadableLog, Error> {
+        let mut log = self.read(machine, uses_checkpoints)?;
+        if log.early_end.is_none() {
+            log.early_end = self.damage_after(&log.last, &log.identity)?;
+        }
+        Ok(log)
+    }
+
+    /// Whether the log goes on now where it ended when it was read. Then a writer is at work, and
+    /// what looked like damage was only read too early.
+    fn has_grown(&self, log: &ReadableLog) -> Result<bool, Error> {
+        let last = &log.last;
+        if !last.end.sealed {
+            let (identity, mut cursor) = (log.identity, log.cursor);
+            let mut scanner =
+                SegmentScanner { identity, cursor: &mut cursor, visit: &mut |_, _| Ok(()) };
+            return Ok(scanner.scan(last.number, &last.file, last.end.end)?.end > last.end.end);
+        }
+        let next = last.number + 1;
+        if !self.numbers.contains(&next) {
+            return Ok(self.files.disk().open(&file_names::segment(next)).is_ok());
+        }
+        let header = self.header(next)?.ok();
+        let follows = header.is_some_and(|header| {
+            (header.identity, header.segment, header.first_index)
+                == (log.identity, next, log.cursor.next_index)
+        });
+        Ok(follows)
+    }
+}
