@@ -52,6 +52,7 @@ mod options;
 mod read_only;
 mod reader;
 mod recovery;
+mod released;
 mod scan;
 mod space;
 mod uncommitted;
@@ -88,6 +89,7 @@ pub use options::LogOptions;
 pub use read_only::{ReadOnlyLog, open_read_only};
 pub use reader::LogReader;
 pub use recovery::salvage::{SalvageOptions, SalvageReport, SetAsideFile};
+pub use released::*;
 pub use writer::LogWriter;
 
 use disk::open_files::OpenFiles;

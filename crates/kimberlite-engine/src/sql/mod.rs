@@ -9,6 +9,7 @@
 
 mod functions;
 mod json;
+mod released;
 mod resources;
 mod rewrite;
 mod running;
@@ -20,6 +21,7 @@ mod values;
 
 use rusqlite::ffi;
 
+pub use released::*;
 pub use resources::limits::QueryLimits;
 pub(crate) use resources::shared_memory::QueryMemory;
 pub use resources::shared_memory::SharedMemory;

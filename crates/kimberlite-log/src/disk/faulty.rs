@@ -497,6 +497,10 @@ impl Disk for FaultyDisk {
         Ok(())
     }
 
+    fn preparing(&self) -> Preallocation {
+        self.preallocation()
+    }
+
     fn preallocation(&self) -> Preallocation {
         self.state().preallocation
     }

@@ -160,6 +160,10 @@ impl Disk for FsDisk {
         sync_folder(&self.folder)
     }
 
+    fn preparing(&self) -> Preallocation {
+        self.preallocation()
+    }
+
     fn preallocation(&self) -> Preallocation {
         Preallocation::Background
     }

@@ -92,6 +92,10 @@ impl Disk for MemoryDisk {
         Ok(())
     }
 
+    fn preparing(&self) -> Preallocation {
+        self.preallocation()
+    }
+
     fn preallocation(&self) -> Preallocation {
         Preallocation::None
     }

@@ -53,7 +53,16 @@ pub trait Disk: Send + Sync + Debug {
     fn sync_names(&self) -> io::Result<()>;
 
     /// How segments are filled with zeroes before they are written to.
-    fn preallocation(&self) -> Preallocation;
+    fn preallocation(&self) -> Preallocation {
+        #[allow(deprecated)]
+        self.preparing()
+    }
+
+    /// The released name of [`Disk::preallocation`].
+    #[deprecated(note = "use `preallocation`")]
+    fn preparing(&self) -> Preallocation {
+        Preallocation::Foreground
+    }
 
     /// Whether this is the view through which [`crate::open_read_only`] sees a disk. Other disks
     /// keep the default.

@@ -12,12 +12,14 @@ mod connection;
 mod connections;
 mod payload;
 mod receive;
+mod released;
 mod response_check;
 mod send;
 mod types;
 mod util;
 
 pub use payload::CollectedPayload;
+pub use released::*;
 pub use types::{Action, Answer, Call, CallId, CallKind, ConnectionId, SessionConfig};
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
