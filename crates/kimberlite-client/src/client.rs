@@ -64,7 +64,8 @@ impl Client {
         Ok(self.create_or_find_stream(name, class, options).await?.0)
     }
 
-    /// [`Client::create_stream`], and whether this call created the stream.
+    /// [`Client::create_stream`], and whether this call created the stream. That is `false` too if
+    /// the request was repeated after a lost connection and its first copy had created it.
     pub async fn create_or_find_stream(
         &self,
         name: &str,

@@ -5,7 +5,9 @@ mod common;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
+use std::time::Duration;
 
 use common::{NONE, events};
 use kimberlite_client::blocking::Client;
@@ -17,7 +19,7 @@ use kimberlite_wire::frame::{FrameDecoder, FrameHeader, encode_frame, flag};
 use kimberlite_wire::{
     AppendResponse, ErrorBody, EventBatch, FrameKind, HelloResponse, ListStreamsResponse,
     OpenProducerResponse, Operation, ReadRequest, ReadResponse, Request, Response,
-    StreamInfoResponse, VerifyResponse,
+    StreamInfoResponse, SubscribeResponse, VerifyResponse,
 };
 
 /// The response to a request: flags, body, payload.
@@ -29,19 +31,28 @@ const STREAM: StreamId = StreamId(1);
 /// A client of a server that accepts Hello, opens producers, and sends this reply to other
 /// requests.
 fn client_of(reply_to: impl Fn(&Request) -> Reply + Send + Sync + 'static) -> Client {
+    client_of_members(0, reply_to)
+}
+
+/// The same for a server that says that it is this many members of a cluster.
+fn client_of_members(
+    members: usize,
+    reply_to: impl Fn(&Request) -> Reply + Send + Sync + 'static,
+) -> Client {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
+    let welcome = HelloResponse { members: vec![address.clone(); members], ..welcome() };
     let reply_to: Arc<ReplyTo> = Arc::new(reply_to);
     thread::spawn(move || {
         while let Ok((socket, _)) = listener.accept() {
-            let reply_to = Arc::clone(&reply_to);
-            thread::spawn(move || serve(socket, &*reply_to));
+            let (welcome, reply_to) = (welcome.clone(), Arc::clone(&reply_to));
+            thread::spawn(move || serve(socket, &welcome, &*reply_to));
         }
     });
     Client::connect(Config::new([address]).token("x").timeout_ms(5_000)).expect("it greets")
 }
 
-fn serve(mut socket: TcpStream, reply_to: &ReplyTo) {
+fn serve(mut socket: TcpStream, welcome: &HelloResponse, reply_to: &ReplyTo) {
     let mut decoder = FrameDecoder::new(20 << 20);
     let mut buffer = vec![0; 64 << 10];
     while let Ok(count @ 1..) = socket.read(&mut buffer) {
@@ -54,7 +65,7 @@ fn serve(mut socket: TcpStream, reply_to: &ReplyTo) {
             let request =
                 Request::decode(operation, &frame.body).expect("a client sends valid requests");
             let (flags, body, payload) = match &request {
-                Request::Hello(_) => reply(&Response::Hello(welcome())),
+                Request::Hello(_) => reply(&Response::Hello(welcome.clone())),
                 Request::OpenProducer(_) => reply(&Response::OpenProducer(OpenProducerResponse {
                     producer_id: 5,
                     position: 5,
@@ -266,4 +277,31 @@ fn blocks_from(from_offset: u64, end: u64) -> Vec<u8> {
     let (all, _) = blocks(1, 1, 0..end);
     let (before, _) = blocks(1, 1, 0..from_offset.min(end));
     all[before.len()..].to_vec()
+}
+
+/// A subscription that resumes on a member that lacks its last event waits for that member. It
+/// reports a restored backup if the event stays away, and at once on a single server.
+#[test]
+fn a_lagging_member_is_no_restored_backup() {
+    for (members, refusals, resumes) in [(2, 2, true), (2, u32::MAX, false), (0, 1, false)] {
+        let attempts = AtomicU32::new(0);
+        let client = client_of_members(members, move |_| {
+            let events = |flags, next_offset| {
+                let body = SubscribeResponse { next_offset, position: 9 };
+                (flags, reply(&Response::Subscribe(body)).1, blocks(1, 1, 0..next_offset).0)
+            };
+            match attempts.fetch_add(1, Ordering::SeqCst) {
+                0 => events(flag::END, 1),
+                attempt if attempt <= refusals => error(ErrorCode::OffsetOutOfRange.number()),
+                _ => events(flag::MORE, 2),
+            }
+        });
+        let subscription = client.subscribe(STREAM, 0, &NONE).expect("it begins");
+        let next = || {
+            let page = subscription.next(Some(Duration::from_secs(60))).map_err(|e| e.code)?;
+            Ok(page.expect("a page").events().map(|event| event.offset).collect::<Vec<u64>>())
+        };
+        assert_eq!(next(), Ok(vec![0]));
+        assert_eq!(next(), if resumes { Ok(vec![1]) } else { Err(ErrorCode::OffsetOutOfRange) });
+    }
 }

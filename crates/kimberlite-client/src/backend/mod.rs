@@ -101,6 +101,15 @@ impl Backend {
         !matches!(self.kind, BackendKind::Server(_))
     }
 
+    /// Whether the database has several members.
+    pub(crate) fn is_cluster(&self) -> bool {
+        match &self.kind {
+            BackendKind::Server(server) => server.is_cluster(),
+            #[cfg(feature = "embedded")]
+            BackendKind::Embedded(_) => false,
+        }
+    }
+
     pub(crate) fn log_id(&self) -> [u8; 16] {
         match &self.kind {
             BackendKind::Server(server) => server.log_id(),

@@ -25,6 +25,11 @@ use crate::wait::timer::sleep;
 const PAGE_BYTES: u64 = 1 << 20;
 /// The longest pause between two attempts to resume.
 const MAX_PAUSE_MS: u64 = 2_000;
+/// How often a cluster may say that the stream ends before the subscription does, until that counts
+/// as a restored backup.
+const LAGGING_ATTEMPTS: u32 = 4;
+/// The shortest pause after such a response.
+const LAGGING_PAUSE_MS: u32 = 250;
 
 type Opening = Pin<Box<dyn Future<Output = Result<(Response, ResponseStream), Error>> + Send>>;
 
@@ -40,6 +45,8 @@ pub(super) struct SubscriptionReceiver {
     state: ReceiverState,
     /// Attempts to resume since the last page.
     failures: u32,
+    /// Members in a row that did not have the events that were delivered.
+    lagging: u32,
 }
 
 enum ReceiverState {
@@ -94,6 +101,7 @@ impl SubscriptionReceiver {
             last_block: None,
             state: ReceiverState::Opening(opening),
             failures: 0,
+            lagging: 0,
         }
     }
 
@@ -113,6 +121,7 @@ impl SubscriptionReceiver {
             return Err(unexpected_response(&body));
         };
         self.end_offset = self.end_offset.max(body.next_offset);
+        self.lagging = 0;
         self.credit.restart(Some(response.flow_control()));
         let tenant_id = self.backend.tenant_id();
         self.state = ReceiverState::Receiving(Box::new(OpenSubscription {
@@ -145,6 +154,15 @@ impl SubscriptionReceiver {
             }
             opening.await
         }));
+    }
+
+    /// Whether a refusal to resume may only mean that a member has yet to apply what another one
+    /// delivered. Counts the attempt.
+    fn may_lag(&mut self, error: &Error) -> bool {
+        let is_missing =
+            matches!(error.code, ErrorCode::OffsetOutOfRange | ErrorCode::StreamNotFound);
+        self.lagging += u32::from(is_missing);
+        is_missing && self.lagging <= LAGGING_ATTEMPTS && self.backend.is_cluster()
     }
 
     /// Adds to the page what has arrived. Returns it when it is large enough or nothing more is
@@ -224,6 +242,10 @@ impl PageSource for SubscriptionReceiver {
                         Ok(()) => continue,
                         Err(e) => return Poll::Ready(Err(e)),
                     },
+                    Poll::Ready(Err(e)) if self.may_lag(&e) => {
+                        self.resume(&Error { retry_after_ms: LAGGING_PAUSE_MS, ..e });
+                        continue;
+                    }
                     Poll::Ready(Err(e)) => {
                         if is_temporary(&e) {
                             // This is rare: the attempt lasted as long as a call may.

@@ -1,16 +1,39 @@
 //! The addresses: which to dial next, when, and what became of each.
 
+use super::member_names::Endpoint;
 use super::util::Random;
 use crate::contract::{ErrorCode, limit};
 use crate::error::Error;
 
+/// Where an address comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Origin {
+    Configured,
+    /// A server named it.
+    Learned,
+    /// It is no longer named. Connections know an address by its index, so it keeps its place until
+    /// a new one takes it.
+    Forgotten,
+}
+
 #[derive(Debug)]
 struct Address {
     text: String,
+    origin: Origin,
+    /// It is how the cluster names a member, so no other such address reaches the same server.
+    is_member: bool,
+    /// A search for the leader leaves it out until this time, because it refused the client.
+    rest_until_ms: u64,
     /// It was dialled in this round.
     tried: bool,
     /// Why it is not in use.
     error: Option<Error>,
+}
+
+impl Address {
+    const fn new(text: String, origin: Origin) -> Address {
+        Address { text, origin, is_member: false, rest_until_ms: 0, tried: false, error: None }
+    }
 }
 
 /// The addresses of the database's members. They are dialled in rounds, each address once and the
@@ -18,6 +41,12 @@ struct Address {
 #[derive(Debug)]
 pub(super) struct AddressList {
     addresses: Vec<Address>,
+    /// How many members the cluster has named; 0 for a single server.
+    members: usize,
+    /// The position of the member that named them.
+    members_position: u64,
+    /// The last leader that was named but may not be dialled, and why.
+    ignored_leader: Option<String>,
     preferred: usize,
     /// Rounds in which no server was reached.
     pub(super) failed_rounds: u64,
@@ -31,9 +60,12 @@ pub(super) struct AddressList {
 
 impl AddressList {
     pub(super) fn new(addresses: &[String], backoff_ms: u64, random: Random) -> AddressList {
-        let untried = |text: &String| Address { text: text.clone(), tried: false, error: None };
+        let untried = |text: &String| Address::new(text.clone(), Origin::Configured);
         AddressList {
             addresses: addresses.iter().map(untried).collect(),
+            members: 0,
+            members_position: 0,
+            ignored_leader: None,
             preferred: 0,
             failed_rounds: 0,
             failures: 0,
@@ -51,10 +83,42 @@ impl AddressList {
         self.addresses.len()
     }
 
-    /// The next address to dial in this round.
-    pub(super) fn next_untried(&self) -> Option<usize> {
+    /// Whether the database has several members.
+    pub(super) const fn is_cluster(&self) -> bool {
+        self.members > 1
+    }
+
+    /// The addresses that are left to dial in this round, in order.
+    pub(super) fn untried(&self) -> impl Iterator<Item = usize> {
         let count = self.addresses.len();
-        (0..count).map(|i| (self.preferred + i) % count).find(|i| !self.addresses[*i].tried)
+        let is_left = |address: &Address| !address.tried && address.origin != Origin::Forgotten;
+        let round = (0..count).map(move |i| (self.preferred + i) % count);
+        round.filter(move |i| is_left(&self.addresses[*i]))
+    }
+
+    /// The addresses to ask for the leader: all, or only those by which the cluster names its
+    /// members.
+    pub(super) fn to_search(&self, only_members: bool, now_ms: u64) -> Vec<usize> {
+        let is_asked = |address: &Address| {
+            address.origin != Origin::Forgotten
+                && address.rest_until_ms <= now_ms
+                && (address.is_member || !only_members)
+        };
+        (0..self.addresses.len()).filter(|i| is_asked(&self.addresses[*i])).collect()
+    }
+
+    /// Leaves an address out of searches until a time.
+    pub(super) fn rest(&mut self, index: usize, until_ms: u64) {
+        self.addresses[index].rest_until_ms = until_ms;
+    }
+
+    /// The error of the first address whose error matches.
+    pub(super) fn find_error(&self, matches: impl Fn(&Error) -> bool) -> Option<Error> {
+        self.current().filter_map(|address| address.error.as_ref()).find(|e| matches(e)).cloned()
+    }
+
+    fn current(&self) -> impl Iterator<Item = &Address> {
+        self.addresses.iter().filter(|address| address.origin != Origin::Forgotten)
     }
 
     pub(super) fn set_tried(&mut self, index: usize) {
@@ -119,28 +183,119 @@ impl AddressList {
         self.random.backoff_ms(self.backoff_ms, refusals)
     }
 
-    /// The index of a server that another one named. An unknown server is added, with the scheme of
-    /// the address that named it.
-    pub(super) fn find_or_add(&mut self, name: &str, named_by: usize) -> Option<usize> {
-        let host = |address: &str| address.rsplit("://").next().map(str::to_ascii_lowercase);
-        let wanted = host(name);
-        let known = self.addresses.iter().position(|address| host(&address.text) == wanted);
-        if known.is_some() || self.addresses.len() as u64 >= 2 * limit::ADDRESSES {
-            return known;
+    /// Learns the members that a server at `position` names, and forgets learned addresses that are
+    /// not among them. A member that lags behind the last one may name an outdated list, so it only
+    /// adds. `busy` has the addresses of all connections.
+    pub(super) fn learn_members(
+        &mut self,
+        names: &[String],
+        position: u64,
+        named_by: usize,
+        busy: &[usize],
+    ) {
+        let names = &names[..names.len().min(limit::ADDRESSES as usize)];
+        if position >= self.members_position {
+            (self.members, self.members_position) = (names.len(), position);
+            for address in &mut self.addresses {
+                address.is_member = false;
+                if address.origin == Origin::Learned {
+                    address.origin = Origin::Forgotten;
+                }
+            }
         }
-        let text = match self.text(named_by).split_once("://") {
-            Some((scheme, _)) if !name.contains("://") => format!("{scheme}://{name}"),
-            _ => name.to_string(),
+        // Known ones come first, so that no new one takes the place of one that is still named.
+        for may_add in [false, true] {
+            for name in names {
+                let found = match may_add {
+                    false => self.find(name, named_by),
+                    true => self.find_or_add(name, named_by, busy).ok(),
+                };
+                if let Some(index) = found {
+                    self.addresses[index].is_member = true;
+                }
+            }
+        }
+    }
+
+    /// The index of the leader that a server names; `None` if it may not be dialled.
+    pub(super) fn learn_leader(
+        &mut self,
+        name: &str,
+        named_by: usize,
+        busy: &[usize],
+    ) -> Option<usize> {
+        let found = self.find_or_add(name, named_by, busy);
+        self.ignored_leader = found.err().map(|why| {
+            let shown: String = name.chars().take(100).collect();
+            format!("The leader {shown:?} is not dialled, because {why}; add its address.")
+        });
+        found.ok()
+    }
+
+    /// The index of a known address that a server names.
+    fn find(&mut self, name: &str, named_by: usize) -> Option<usize> {
+        let wanted = Endpoint::of(self.text(named_by)).resolve(name);
+        let serves = |address: &Address| Endpoint::of(&address.text).serves_for(wanted);
+        let index = self.addresses.iter().position(serves)?;
+        let address = &mut self.addresses[index];
+        if address.origin == Origin::Forgotten {
+            address.origin = Origin::Learned;
+        }
+        Some(index)
+    }
+
+    /// The index of an address that a server names, which is added if it is new, or why it is not.
+    fn find_or_add(
+        &mut self,
+        name: &str,
+        named_by: usize,
+        busy: &[usize],
+    ) -> Result<usize, &'static str> {
+        if let Some(index) = self.find(name, named_by) {
+            return Ok(index);
+        }
+        let naming = Endpoint::of(self.text(named_by));
+        let named = naming.resolve(name);
+        if let Some(why) = named.objection(naming) {
+            return Err(why);
+        }
+        let address = Address::new(named.to_string(), Origin::Learned);
+        let is_free = |i: &usize| {
+            self.addresses[*i].origin == Origin::Forgotten && !busy.contains(i) && *i != named_by
         };
-        self.addresses.push(Address { text, tried: false, error: None });
-        Some(self.addresses.len() - 1)
+        if let Some(index) = (0..self.addresses.len()).find(is_free) {
+            self.addresses[index] = address;
+            Ok(index)
+        } else if (self.addresses.len() as u64) < 2 * limit::ADDRESSES {
+            self.addresses.push(address);
+            Ok(self.addresses.len() - 1)
+        } else {
+            Err("the list of addresses is full")
+        }
+    }
+
+    /// CLUSTER_UNAVAILABLE for a call that found a member, but no leader. It names the addresses
+    /// that failed.
+    pub(super) fn no_leader(&self) -> Error {
+        let mut detail = String::from(
+            "No leader was reached: a majority of the members must run and reach each other.",
+        );
+        for address in self.current() {
+            if let Some(error) = &address.error {
+                detail.push_str(&format!(" {}.", describe(&address.text, Some(error))));
+            }
+        }
+        if let Some(ignored) = &self.ignored_leader {
+            detail.push_str(&format!(" {ignored}"));
+        }
+        Error::new(ErrorCode::ClusterUnavailable, detail)
     }
 
     /// The error of a call that found no server. It names each address with its error.
     /// CONNECTION_FAILED if none was ever reached, CLUSTER_UNAVAILABLE afterwards, and OVERLOADED
     /// if a server was reached that has no room, or that lets this client wait after wrong tokens.
     pub(super) fn unreachable(&self, ever_reached: bool) -> Error {
-        let errors = self.addresses.iter().filter_map(|address| address.error.as_ref());
+        let errors = self.current().filter_map(|address| address.error.as_ref());
         let overloaded = errors.filter(|error| error.code == ErrorCode::Overloaded);
         let retry_after_ms = overloaded.map(|error| error.retry_after_ms).min();
         let code = match retry_after_ms {
@@ -148,19 +303,8 @@ impl AddressList {
             None if ever_reached => ErrorCode::ClusterUnavailable,
             None => ErrorCode::ConnectionFailed,
         };
-        let mut detail = String::from("Tried ");
-        for (index, address) in self.addresses.iter().enumerate() {
-            let separator = if index == 0 { "" } else { "; " };
-            let why = match &address.error {
-                Some(error) if error.detail.is_empty() => error.code.message(),
-                Some(error) => &error.detail,
-                None => "no answer yet",
-            };
-            // An error of the system may begin with the address.
-            let text = &address.text;
-            let bare = why.strip_prefix(text.as_str()).and_then(|rest| rest.strip_prefix(": "));
-            detail.push_str(&format!("{separator}{text}: {}", bare.unwrap_or(why)));
-        }
+        let tried = self.current().map(|address| describe(&address.text, address.error.as_ref()));
+        let mut detail = format!("Tried {}", tried.collect::<Vec<String>>().join("; "));
         if self.addresses.is_empty() {
             detail = String::from("No address is configured.");
         }
@@ -168,4 +312,16 @@ impl AddressList {
         error.retry_after_ms = retry_after_ms.unwrap_or(0);
         error
     }
+}
+
+/// An address, and why it is not in use.
+fn describe(address: &str, error: Option<&Error>) -> String {
+    let why = match error {
+        Some(error) if error.detail.is_empty() => error.code.message(),
+        Some(error) => &error.detail,
+        None => "no answer yet",
+    };
+    // An error of the system may begin with the address.
+    let bare = why.strip_prefix(address).and_then(|rest| rest.strip_prefix(": "));
+    format!("{address}: {}", bare.unwrap_or(why))
 }

@@ -9,6 +9,12 @@ use crate::contract::{ErrorCode, SentTwice};
 use crate::error::{AppendKey, Error};
 use crate::messages::{OpenProducerRequest, Request, Response};
 
+/// A member without a leader refuses a write shortly before its timeout. The refusal gets up to
+/// this long to arrive, because the write's outcome is unknown without it.
+const REFUSAL_MARGIN_MS: u64 = 100;
+/// In a cluster the pause before a call is sent again doubles after this many refusals.
+const REFUSALS_PER_DOUBLING: u32 = 4;
+
 /// How far a call is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CallStage {
@@ -41,6 +47,8 @@ pub(super) struct CallState {
     pub(super) request: Request,
     pub(super) bytes: Bytes,
     pub(super) deadline_ms: u64,
+    /// See [`REFUSAL_MARGIN_MS`]; a short call gets less.
+    pub(super) margin_ms: u64,
     pub(super) kind: CallKind,
     pub(super) owner: CallOwner,
     pub(super) stage: CallStage,
@@ -61,7 +69,7 @@ pub(super) struct CallState {
 }
 
 impl CallState {
-    fn new(call: Call, owner: CallOwner, max_response_bytes: u64) -> CallState {
+    fn new(call: Call, owner: CallOwner, max_response_bytes: u64, now_ms: u64) -> CallState {
         let key = match &call.request {
             Request::Append(append) if append.producer_id != 0 => {
                 Some(AppendKey { producer_id: append.producer_id, sequence: append.sequence })
@@ -77,6 +85,7 @@ impl CallState {
             request: call.request,
             bytes: call.payload,
             deadline_ms: call.deadline_ms,
+            margin_ms: (call.deadline_ms.saturating_sub(now_ms) / 8).min(REFUSAL_MARGIN_MS),
             kind: call.kind,
             owner,
             stage: CallStage::Moving,
@@ -102,8 +111,21 @@ impl CallState {
         }
     }
 
+    /// Whether it changes the database, so that only a leader serves it.
+    pub(super) const fn is_write(&self) -> bool {
+        !matches!(self.request.operation().sent_twice(), SentTwice::Read)
+    }
+
+    /// The connection on which it is in flight.
+    pub(super) const fn connection(&self) -> Option<ConnectionId> {
+        match self.stage {
+            CallStage::Sent { connection, .. } => Some(connection),
+            _ => None,
+        }
+    }
+
     /// Whether the server may have carried out the request although no response says so.
-    const fn may_have_happened(&self) -> bool {
+    pub(super) const fn may_have_happened(&self) -> bool {
         self.copy_lost || matches!(self.stage, CallStage::Sent { .. })
     }
 
@@ -152,11 +174,15 @@ impl Session {
     }
 
     /// Adds a call and queues it.
-    pub(super) fn add_call(&mut self, call: Call, owner: CallOwner) -> CallId {
+    pub(super) fn add_call(&mut self, call: Call, owner: CallOwner, now_ms: u64) -> CallId {
         let id = self.next_call_id();
         let max_response_bytes = self.config.options.max_response_bytes;
         self.deadlines.insert((call.deadline_ms, id));
-        self.calls.insert(id.0, CallState::new(call, owner, max_response_bytes));
+        let call = CallState::new(call, owner, max_response_bytes, now_ms);
+        if call.is_write() && owner == CallOwner::Caller {
+            self.leadership.write_began(now_ms);
+        }
+        self.calls.insert(id.0, call);
         self.enqueue(id);
         id
     }
@@ -190,7 +216,7 @@ impl Session {
             deadline_ms: now_ms.saturating_add(self.config.options.timeout_ms),
             kind: CallKind::Collect,
         };
-        self.add_call(call, CallOwner::Session);
+        self.add_call(call, CallOwner::Session, now_ms);
     }
 
     /// Removes a call from its queue. If it was sent, the server is asked to cancel it.
@@ -287,6 +313,9 @@ impl Session {
     fn take(&mut self, id: CallId) -> Option<CallState> {
         let call = self.calls.remove(&id.0)?;
         self.deadlines.remove(&(call.deadline_ms, id));
+        if call.is_write() && call.owner == CallOwner::Caller {
+            self.leadership.write_ended();
+        }
         Some(call)
     }
 
@@ -367,8 +396,17 @@ impl Session {
             return;
         };
         call.refusals += 1;
-        let pause_ms =
-            self.addresses.retry_pause_ms(call.refusals).max(error.retry_after_ms.into());
+        // A member's refusal means that the call belongs elsewhere, not that it came too soon.
+        let is_redirect =
+            self.addresses.is_cluster() && error.code == ErrorCode::ClusterUnavailable;
+        let pause_ms = match call.refusals {
+            1 if is_redirect => 0,
+            many if is_redirect => {
+                self.addresses.retry_pause_ms(many.div_ceil(REFUSALS_PER_DOUBLING))
+            }
+            many => self.addresses.retry_pause_ms(many),
+        };
+        let pause_ms = pause_ms.max(error.retry_after_ms.into());
         let at_ms = now_ms.saturating_add(pause_ms);
         call.refusal = Some(error);
         call.discard_response();
@@ -416,11 +454,15 @@ impl Session {
         let Some(call) = self.calls.get(&id.0) else {
             return Error::new(ErrorCode::Timeout, "");
         };
+        if let Some(error) = self.leaderless_error(id) {
+            return error;
+        }
         if call.key.is_some() && call.may_have_happened() {
-            return Error::new(
-                ErrorCode::Timeout,
-                "The append was sent, but no response came in time.",
-            );
+            let mut detail = String::from("The append was sent, but no response came in time.");
+            if let Some(outage) = self.outage() {
+                detail = format!("{detail} {}", outage.detail);
+            }
+            return Error::new(ErrorCode::Timeout, detail);
         }
         if let (Some(refusal), false) = (&call.refusal, call.may_have_happened()) {
             return refusal.clone();

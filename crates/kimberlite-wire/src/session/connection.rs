@@ -22,6 +22,9 @@ const MAX_ABANDONED: usize = 1024;
 /// While a caller waits, a silent server is pinged after a tenth of the call's time, within these
 /// bounds. That is soon enough to find another connection in time, and rare enough to cost nothing.
 const MAX_SILENCE_MS: (u64, u64) = (100, 1000);
+/// The upper bound for a cluster's member: with the wait for the ping it is about as long as the
+/// other members wait for a silent leader.
+const MAX_MEMBER_SILENCE_MS: u64 = 300;
 
 /// The phases of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +65,11 @@ pub(super) struct Connection {
     pub(super) phase: ConnectionPhase,
     /// When the handshake must be complete.
     pub(super) dial_deadline_ms: u64,
+    pub(super) hello_sent_ms: u64,
+    /// The server is a member of a cluster, so another one can take its place.
+    pub(super) is_to_member: bool,
+    /// A subscription was opened on it.
+    pub(super) has_subscribed: bool,
     pub(super) decoder: FrameDecoder,
     pub(super) requests: IdMap<InFlight>,
     abandoned: usize,
@@ -94,6 +102,9 @@ impl Connection {
             address,
             phase: ConnectionPhase::Dialing,
             dial_deadline_ms,
+            hello_sent_ms: 0,
+            is_to_member: false,
+            has_subscribed: false,
             decoder: FrameDecoder::for_client(),
             requests: IdMap::default(),
             abandoned: 0,
@@ -207,13 +218,20 @@ impl Connection {
         self.requests.insert(request_id, InFlight::Awaited(call));
     }
 
-    pub(super) const fn is_waited_for(&self) -> bool {
-        self.waiting > 0
+    /// Whether silence is a reason to look for another connection: callers wait, or subscribers
+    /// could get their events from another member.
+    pub(super) fn is_watched(&self) -> bool {
+        let is_streaming = self.requests.len() > self.waiting + self.abandoned;
+        self.waiting > 0 || (self.is_to_member && self.has_subscribed && is_streaming)
     }
 
-    /// How long the server may be silent before it is pinged, while callers wait.
+    /// How long the server may be silent before it is pinged, while the connection is watched.
     pub(super) fn max_silence_ms(&self) -> u64 {
         let (least_ms, most_ms) = MAX_SILENCE_MS;
+        if self.waiting == 0 {
+            return most_ms;
+        }
+        let most_ms = if self.is_to_member { MAX_MEMBER_SILENCE_MS } else { most_ms };
         (self.shortest_timeout_ms / 10).clamp(least_ms, most_ms)
     }
 

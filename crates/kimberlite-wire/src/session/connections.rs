@@ -2,6 +2,8 @@
 
 use super::calls::{CallStage, CallState};
 use super::connection::{Connection, ConnectionPhase, InFlight};
+use super::failover::MemberView;
+use super::leadership::MemberRole;
 use super::types::{Action, Answer, CallId, ConnectionId};
 use super::{PendingConnect, Session};
 use crate::contract::{ErrorCode, MINIMUM_PROTOCOL_VERSION, PROTOCOL_VERSION, limit};
@@ -15,6 +17,9 @@ const STAGGER_MS: u64 = 300;
 const MIN_DIAL_MS: u64 = 1000;
 /// A server's hint about the leader is followed at most this often.
 const LEADER_PAUSE_MS: u64 = 1000;
+/// A search for the leader leaves out a member that refused the client for this long, so that it
+/// does not take the client for one that guesses tokens.
+const REFUSED_PAUSE_MS: u64 = 5000;
 
 /// Whether the server refuses this token, tenant or version for good.
 const fn is_final_at_hello(code: ErrorCode) -> bool {
@@ -37,6 +42,7 @@ impl Session {
         while let Some(address) = self.address_to_dial(now_ms) {
             self.start_dial(address, now_ms);
         }
+        self.search(now_ms);
         if self.addresses.len() == 0 && now_ms >= self.addresses.not_before_ms {
             self.round_failed(now_ms);
         }
@@ -49,7 +55,7 @@ impl Session {
     /// The address to dial next, at [`Session::next_dial_ms`].
     fn dial_candidate(&self) -> Option<usize> {
         let Some(in_use) = self.in_use() else {
-            return self.addresses.next_untried();
+            return self.next_untried();
         };
         let dialing = |address: usize| {
             let to_address = |conn: &&Connection| conn.is_dialing() && conn.address == address;
@@ -63,8 +69,18 @@ impl Session {
         (self.grow && planned < pool).then_some(in_use)
     }
 
+    /// The next address to dial in this round. A cluster's member that keeps a Hello waiting needs
+    /// no second one.
+    fn next_untried(&self) -> Option<usize> {
+        self.addresses.untried().find(|address| !self.is_cluster() || !self.is_dialing(*address))
+    }
+
+    pub(super) fn is_dialing(&self, address: usize) -> bool {
+        self.connections.values().any(|conn| conn.is_dialing() && conn.address == address)
+    }
+
     /// The address of the server in use; `None` if every connection is silent or lost.
-    fn in_use(&self) -> Option<usize> {
+    pub(super) fn in_use(&self) -> Option<usize> {
         let mut conns = self.usable.iter().filter_map(|id| self.connections.get(id));
         conns.find(|conn| !conn.suspect).map(|conn| conn.address)
     }
@@ -93,7 +109,7 @@ impl Session {
         (connect_ms / 3).max(MIN_DIAL_MS).min(connect_ms)
     }
 
-    fn start_dial(&mut self, address: usize, now_ms: u64) {
+    pub(super) fn start_dial(&mut self, address: usize, now_ms: u64) {
         self.next_connection += 1;
         let connection = ConnectionId(self.next_connection);
         let deadline_ms = now_ms.saturating_add(self.dial_timeout_ms());
@@ -122,7 +138,7 @@ impl Session {
         });
         conn.max_request_bytes = limit::UNAUTHENTICATED_FRAME_BYTES;
         conn.phase = ConnectionPhase::Greeting;
-        conn.last_received_ms = now_ms;
+        (conn.last_received_ms, conn.hello_sent_ms) = (now_ms, now_ms);
         let timeout_ms = u32::try_from(conn.dial_deadline_ms.saturating_sub(now_ms)).unwrap_or(0);
         match conn.send_request(&hello, &Default::default(), timeout_ms) {
             Ok(_) => {
@@ -140,23 +156,31 @@ impl Session {
         let Some(conn) = self.connections.get_mut(&id) else {
             return;
         };
-        let address = conn.address;
+        let (address, waited_ms) = (conn.address, now_ms.saturating_sub(conn.hello_sent_ms));
         conn.phase = ConnectionPhase::Ready;
+        conn.is_to_member = welcome.members.len() > 1;
         conn.initial_credit = u64::from(welcome.initial_credit_bytes);
         conn.max_request_bytes = match welcome.max_request_bytes {
             0 => limit::REQUEST_FRAME_BYTES,
             bytes => bytes.into(),
         };
-        if self.is_superfluous(address) {
+        let view = self.learn(&welcome, address, waited_ms);
+        if self.in_use().is_some() && self.has_found_leader(address, view.role, now_ms) {
+            self.move_to_leader(address, now_ms);
+        } else if self.is_superfluous(address, view.role) {
             self.connections.remove(&id);
             self.actions.push_back(Action::Drop { connection: id });
-            return;
+            return self.note_superfluous(address, view, now_ms);
         }
+        let is_new_member = self.in_use() != Some(address);
         self.switch_to(address);
+        if !self.is_cluster() || view.role == MemberRole::Leader {
+            self.drop_dials_except(address);
+        }
         self.usable.push(id);
         self.addresses.reached(address);
         self.log_id = Some(welcome.log_id);
-        self.follow_leader(&welcome.leader, address, now_ms);
+        self.adopt(view, is_new_member, now_ms);
         for (call, connect) in std::mem::take(&mut self.connects) {
             self.deadlines.remove(&(connect.deadline_ms, call));
             let body = Response::Hello(welcome.clone());
@@ -194,12 +218,28 @@ impl Session {
 
     /// Whether a new connection to this address is no longer needed, because another one was
     /// faster.
-    fn is_superfluous(&self, address: usize) -> bool {
+    fn is_superfluous(&self, address: usize, role: MemberRole) -> bool {
         match self.in_use() {
             None => false,
             Some(in_use) if in_use != address => self.leader != Some(address),
+            // It was dialled to ask for the leader, or a balancer led it to another member.
+            Some(_) if self.is_cluster() && (role != self.leadership.role || !self.grow) => true,
             // A silent connection was heard again, so the one dialled in its place is not needed.
             Some(_) => self.usable.len() >= self.config.options.pool_connections as usize,
+        }
+    }
+
+    /// Uses what the member said on a connection that is not needed.
+    fn note_superfluous(&mut self, address: usize, view: MemberView, now_ms: u64) {
+        if !self.is_cluster() {
+            return;
+        }
+        if self.in_use() == Some(address) {
+            // Else the pool would dial it again at once.
+            self.addresses.pause(now_ms);
+        }
+        if self.leadership.role != MemberRole::Leader && view.leader.is_some() {
+            self.follow_leader(view.leader.filter(|leader| self.in_use() != Some(*leader)), now_ms);
         }
     }
 
@@ -211,6 +251,9 @@ impl Session {
                 _ => self.drain(id),
             }
         }
+    }
+
+    fn drop_dials_except(&mut self, address: usize) {
         let elsewhere = |conn: &Connection| conn.is_dialing() && conn.address != address;
         let dials: Vec<ConnectionId> = self
             .connections
@@ -225,10 +268,8 @@ impl Session {
     }
 
     /// Notes the leader that a server names, where appends are best sent.
-    pub(super) fn follow_leader(&mut self, leader: &str, named_by: usize, now_ms: u64) {
-        let named = Some(leader).filter(|leader| !leader.is_empty());
-        let found = named.and_then(|leader| self.addresses.find_or_add(leader, named_by));
-        self.leader = found.filter(|found| *found != named_by);
+    pub(super) fn follow_leader(&mut self, leader: Option<usize>, now_ms: u64) {
+        self.leader = leader;
         // If members disagree about their leader, clients must not switch between them all the
         // time.
         if self.leader.is_some() && self.leader_due_ms <= now_ms {
@@ -290,18 +331,26 @@ impl Session {
         let pause_ms = u64::from(error.retry_after_ms);
         let is_final = is_final_at_hello(error.code);
         self.addresses.set_error(address, error.clone());
-        if self.in_use().is_some() {
+        let rest_ms = if is_final { REFUSED_PAUSE_MS } else { pause_ms };
+        self.addresses.rest(address, now_ms.saturating_add(rest_ms));
+        if let Some(in_use) = self.in_use() {
             // The connections in use remain. Only the pool or the switch to the leader is delayed.
             self.leader = self.leader.filter(|leader| *leader != address);
+            if self.is_cluster() && in_use != address {
+                return;
+            }
             self.addresses.pause(now_ms);
-        } else if is_final {
-            self.addresses.round_failed(now_ms);
-            self.needs_connection = false;
-            self.fail_all_waiting(&error);
-        } else if self.addresses.next_untried().is_none()
+        } else if is_final && !self.is_cluster() {
+            self.give_up(&error, now_ms);
+        } else if self.next_untried().is_none()
             && !self.connections.values().any(Connection::is_dialing)
         {
-            self.round_failed(now_ms);
+            // One member's configuration may differ, so a refusal counts when no other is left.
+            let is_refusal = |error: &Error| self.is_cluster() && is_final_at_hello(error.code);
+            match self.addresses.find_error(is_refusal) {
+                Some(refusal) => self.give_up(&refusal, now_ms),
+                None => self.round_failed(now_ms),
+            }
         }
         self.addresses.pause_at_least(now_ms, pause_ms);
     }
@@ -321,7 +370,9 @@ impl Session {
 
     /// Fails everything that waits for a connection, because a server has refused the client for
     /// good.
-    fn fail_all_waiting(&mut self, error: &Error) {
+    fn give_up(&mut self, error: &Error, now_ms: u64) {
+        self.addresses.round_failed(now_ms);
+        self.needs_connection = false;
         for id in self.connects.keys().copied().collect::<Vec<CallId>>() {
             self.fail_connect(id, error.clone());
         }
@@ -365,7 +416,7 @@ impl Session {
             } else {
                 self.suspect(id, now_ms);
             }
-        } else if conn.is_waited_for() {
+        } else if conn.is_watched() {
             self.ping_all(now_ms);
         } else {
             conn.send_ping(now_ms);
@@ -411,6 +462,7 @@ impl Session {
         let address = conn.address;
         if self.usable.contains(&id) {
             self.switch_to(address);
+            self.drop_dials_except(address);
             self.addresses.reached(address);
         }
     }
@@ -442,11 +494,11 @@ impl Session {
         }
         let keepalive_ms = self.config.options.keepalive_ms;
         let (since_ms, pause_ms) = match conn.ping {
-            Some(ping) if conn.is_waited_for() && !conn.suspect => {
+            Some(ping) if conn.is_watched() && !conn.suspect => {
                 (ping.arrived_ms, 2 * conn.max_silence_ms())
             }
             Some(ping) => (ping.arrived_ms, keepalive_ms),
-            None if conn.is_waited_for() => (conn.silent_since_ms, conn.max_silence_ms()),
+            None if conn.is_watched() => (conn.silent_since_ms, conn.max_silence_ms()),
             None => (conn.last_received_ms, keepalive_ms),
         };
         since_ms.saturating_add(pause_ms.min(keepalive_ms))
@@ -460,7 +512,7 @@ impl Session {
     /// When connections next need a tick.
     pub(super) fn connections_wake_ms(&self) -> Option<u64> {
         let check = self.connections.values().map(|conn| self.check_due_ms(conn)).min();
-        check.into_iter().chain(self.next_dial_ms()).min()
+        check.into_iter().chain(self.next_dial_ms()).chain(self.search_due_ms()).min()
     }
 }
 

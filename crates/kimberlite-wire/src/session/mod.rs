@@ -10,6 +10,9 @@ mod append_queues;
 mod calls;
 mod connection;
 mod connections;
+mod failover;
+mod leadership;
+mod member_names;
 mod payload;
 mod receive;
 mod released;
@@ -30,6 +33,7 @@ use self::address_list::AddressList;
 use self::append_queues::AppendQueues;
 use self::calls::{CallOwner, CallState};
 use self::connection::{Connection, ConnectionPhase};
+use self::leadership::Leadership;
 use self::util::{IdMap, Random};
 use crate::contract::ErrorCode;
 use crate::error::Error;
@@ -84,6 +88,7 @@ pub struct Session {
     leader_due_ms: u64,
     /// When a leader was last dialled.
     leader_dialled_ms: Option<u64>,
+    leadership: Leadership,
     log_id: Option<[u8; 16]>,
     welcome: Option<HelloResponse>,
 
@@ -98,6 +103,7 @@ impl Session {
         let random = Random::new(config.seed);
         let backoff_ms = config.options.reconnect_backoff_ms;
         let addresses = AddressList::new(&config.addresses, backoff_ms, random);
+        let leadership = Leadership::new(backoff_ms, Random::new(!config.seed));
         Session {
             config,
             closed: false,
@@ -120,6 +126,7 @@ impl Session {
             leader: None,
             leader_due_ms: 0,
             leader_dialled_ms: None,
+            leadership,
             log_id: None,
             welcome: None,
             actions: VecDeque::new(),
@@ -128,7 +135,7 @@ impl Session {
     }
 
     /// An address by the index in [`Action::Dial`]. Members that a server named follow those of the
-    /// configuration.
+    /// configuration. The index of one that is no longer named may come to mean another.
     pub fn address(&self, index: usize) -> &str {
         self.addresses.text(index)
     }
@@ -213,7 +220,7 @@ impl Session {
             return id;
         }
         self.needs_connection = true;
-        let id = self.add_call(call, CallOwner::Caller);
+        let id = self.add_call(call, CallOwner::Caller, now_ms);
         self.advance(now_ms);
         id
     }

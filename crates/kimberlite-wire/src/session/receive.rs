@@ -85,18 +85,6 @@ impl Session {
         Ok(())
     }
 
-    fn leave_server(&mut self, id: ConnectionId, goaway: &GoawayBody, now_ms: u64) {
-        let Some(address) = self.connections.get(&id).map(|conn| conn.address) else {
-            return;
-        };
-        self.drain(id);
-        if self.usable.is_empty() {
-            self.follow_leader(&goaway.leader, address, now_ms);
-            let next = (address + 1) % self.addresses.len().max(1);
-            self.addresses.prefer(self.leader.take().unwrap_or(next));
-        }
-    }
-
     fn response(&mut self, id: ConnectionId, frame: Frame, now_ms: u64) -> Result<(), Error> {
         let Some(conn) = self.connections.get_mut(&id) else {
             return Ok(());
@@ -120,7 +108,10 @@ impl Session {
             Some(InFlight::Awaited(call) | InFlight::Streaming(call)) => {
                 conn.answered = true;
                 self.addresses.reset_failures();
-                self.call_response(id, call, frame, ends)
+                let served = self.calls.get(&call.0).map(|call| call.request.operation());
+                self.call_response(id, call, frame, ends)?;
+                self.note_served(id, served, now_ms);
+                Ok(())
             }
             Some(InFlight::Abandoned) => Ok(()),
             None if is_error && header.request_id == 0 => {
@@ -149,12 +140,23 @@ impl Session {
             Ok(body) => Error::from_body(body),
             Err(e) => return self.invalid_response(id, e.into()),
         };
-        if error.code == ErrorCode::ClusterUnavailable && self.addresses.len() > 1 {
-            // Another member may be able to serve the call.
-            self.leave_server(connection, &GoawayBody::default(), now_ms);
+        let mut served = self.calls.get(&id.0).map(|call| call.request.operation());
+        if error.code == ErrorCode::ClusterUnavailable {
+            self.leadership.outage = Some(error.clone());
+            if self.addresses.len() > 1 || self.is_cluster() {
+                // Another member may be able to serve the call.
+                self.leave_server(connection, &GoawayBody::default(), now_ms);
+            }
+        }
+        if matches!(
+            error.code,
+            ErrorCode::ClusterUnavailable | ErrorCode::Closed | ErrorCode::Timeout
+        ) {
+            served = None;
         }
         self.left_by_response(id);
         self.refused(id, error, now_ms);
+        self.note_served(connection, served, now_ms);
         Ok(())
     }
 
@@ -201,6 +203,7 @@ impl Session {
                 call.answered = true;
                 self.actions.push_back(Action::Answer { call: id, body });
                 if let Some(conn) = self.connections.get_mut(&connection) {
+                    conn.has_subscribed |= operation == Operation::Subscribe;
                     conn.note_streaming(frame.header.request_id);
                 }
             }

@@ -1,7 +1,7 @@
 //! Decides what is sent when, and on which connection.
 
 use super::Session;
-use super::calls::CallStage;
+use super::calls::{CallStage, CallState};
 use super::connection::ConnectionPhase;
 use super::types::{CallId, ConnectionId};
 use crate::error::AppendKey;
@@ -33,15 +33,25 @@ impl Session {
     /// Sends what can be sent, then dials if a connection is needed.
     pub(super) fn send_ready(&mut self, now_ms: u64) {
         if !self.usable.is_empty() {
-            self.send_appends(now_ms);
-            while let Some(id) = self.waiting.first().copied()
+            if !self.holds_writes() {
+                self.send_appends(now_ms);
+            }
+            while let Some(id) = self.next_waiting()
                 && let Some(connection) = self.least_busy()
             {
-                self.waiting.pop_first();
+                self.waiting.remove(&id);
                 self.send(id, connection, now_ms);
             }
         }
         self.dial(now_ms);
+    }
+
+    /// The oldest waiting call that the server in use would serve.
+    fn next_waiting(&self) -> Option<CallId> {
+        let is_held = |id: &CallId| {
+            self.holds_writes() && self.calls.get(&id.0).is_some_and(CallState::is_write)
+        };
+        self.waiting.iter().copied().find(|id| !is_held(id))
     }
 
     /// The connection with the fewest requests in flight; `None` if even that has no room.
@@ -142,6 +152,7 @@ impl Session {
 
     /// Sends a call that was taken from its queue. Returns `false` if it failed instead.
     fn send(&mut self, id: CallId, connection: ConnectionId, now_ms: u64) -> bool {
+        let has_outage = self.is_cluster() && self.leadership.outage.is_some();
         let (Some(call), Some(conn)) =
             (self.calls.get_mut(&id.0), self.connections.get_mut(&connection))
         else {
@@ -149,7 +160,14 @@ impl Session {
         };
         // Without a deadline the server's own limit applies.
         let left_ms = call.deadline_ms.saturating_sub(now_ms).max(1);
-        let timeout_ms = u32::try_from(left_ms).unwrap_or(0);
+        let margin_ms = if has_outage && call.is_write() { call.margin_ms } else { 0 };
+        if left_ms <= 2 * margin_ms {
+            // No refusal would arrive in time, and a certain failure would become an unknown one.
+            let error = self.timeout_error(id);
+            self.fail(id, error);
+            return false;
+        }
+        let timeout_ms = u32::try_from(left_ms - margin_ms).unwrap_or(0);
         let is_quiet =
             conn.ping.is_none() && conn.last_received_ms.saturating_add(QUIET_MS) <= now_ms;
         if is_quiet && call.bytes.len() >= LARGE_PAYLOAD_BYTES {

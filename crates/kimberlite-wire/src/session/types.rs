@@ -11,8 +11,8 @@ use crate::options::ClientOptions;
 /// The configuration of a session.
 #[derive(Clone)]
 pub struct SessionConfig {
-    /// The members of the database: `host:port` or `tls://host:port`. The session only compares
-    /// them with the leader that a server names.
+    /// The members of the database: `host:port` or `tls://host:port`. The session adds those that
+    /// a server names.
     pub addresses: Vec<String>,
     /// The tenant that every connection works for.
     pub tenant_id: u64,

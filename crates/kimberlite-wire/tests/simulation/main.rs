@@ -2,6 +2,9 @@
 //! delays, failing dials, refusals, forgotten producers.
 
 mod cases;
+mod cluster_world;
+mod failover;
+mod members;
 mod random;
 mod server;
 mod world;
@@ -132,13 +135,17 @@ fn simulate(seed: u64, faults: Faults) -> World {
     world
 }
 
-/// Simulates as many seeds as KIMBERLITE_ROUNDS says, from KIMBERLITE_SEED on.
-fn simulate_all(first_seed: u64, faults: Faults) {
+/// As many seeds as KIMBERLITE_ROUNDS says, from KIMBERLITE_SEED on.
+fn seeds(first_seed: u64) -> std::ops::Range<u64> {
     let number = |name| std::env::var(name).ok().and_then(|text: String| text.parse::<u64>().ok());
     let first_seed = number("KIMBERLITE_SEED").unwrap_or(first_seed);
-    let count = number("KIMBERLITE_ROUNDS").unwrap_or(30);
+    first_seed..first_seed + number("KIMBERLITE_ROUNDS").unwrap_or(30)
+}
+
+fn simulate_all(first_seed: u64, faults: Faults) {
+    let count = seeds(first_seed).count() as u64;
     let (mut acknowledged, mut opened) = (0, 0);
-    for seed in first_seed..first_seed + count {
+    for seed in seeds(first_seed) {
         let world = simulate(seed, faults);
         acknowledged += world.acknowledged;
         opened += world.database.producers_opened;

@@ -41,7 +41,7 @@ impl Database {
         self.producers.clear();
     }
 
-    fn open_producer(&mut self) -> Result<Response, Error> {
+    pub fn open_producer(&mut self) -> Result<Response, Error> {
         self.producer_requests += 1;
         if let Some(code) = self.producer_refusal {
             return Err(Error::new(code, "no"));
@@ -55,7 +55,7 @@ impl Database {
         Ok(Response::OpenProducer(opened))
     }
 
-    fn append(&mut self, request: &AppendRequest, payload: Bytes) -> Result<Response, Error> {
+    pub fn append(&mut self, request: &AppendRequest, payload: Bytes) -> Result<Response, Error> {
         let batch = EventBatch::from_wire(request.count, payload, request.payload_crc)?;
         let Some(producer) = self.producers.get_mut(&request.producer_id) else {
             return Err(Error::new(ErrorCode::ProducerExpired, ""));
@@ -310,7 +310,12 @@ pub fn pattern(len: usize) -> Bytes {
     LONGEST.get_or_init(|| (0..LONGEST_READ).map(byte).collect()).slice(..len)
 }
 
-fn response_header(request_id: u64, operation: u16, flags: u8, payload_len: u32) -> FrameHeader {
+pub fn response_header(
+    request_id: u64,
+    operation: u16,
+    flags: u8,
+    payload_len: u32,
+) -> FrameHeader {
     FrameHeader {
         kind: FrameKind::Response,
         flags,
@@ -322,7 +327,7 @@ fn response_header(request_id: u64, operation: u16, flags: u8, payload_len: u32)
     }
 }
 
-fn error_frame(request_id: u64, error: &Error) -> Vec<u8> {
+pub fn error_frame(request_id: u64, error: &Error) -> Vec<u8> {
     let mut out = Vec::new();
     let header = response_header(request_id, 0, flag::ERROR | flag::END, 0);
     encode_frame(&header, &mut out, |out| error.to_body().encode(out));

@@ -69,6 +69,10 @@ impl ServerBackend {
         self.log_id
     }
 
+    pub(crate) fn is_cluster(&self) -> bool {
+        self.driver.drive(|calls, _| calls.session.is_cluster())
+    }
+
     /// Sends a request and returns the whole response.
     pub(crate) async fn call(
         &self,
@@ -116,8 +120,12 @@ impl ServerBackend {
         }
     }
 
-    /// Why a stream did not begin in time: either no server can be reached, or it does not respond.
+    /// Why a stream did not begin in time: its cluster has no leader, no server can be reached, or
+    /// it does not respond.
     async fn stream_timeout(&self, operation: &str, timeout: Duration) -> Error {
+        if let Some(outage) = self.driver.drive(|calls, _| calls.session.outage()) {
+            return outage;
+        }
         let connect = self.begin(|calls, response, now_ms| calls.connect(response, now_ms, now_ms));
         match connect.result(None).await {
             Err(e) => e,
