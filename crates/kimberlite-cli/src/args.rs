@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    append, bench, dev, export, import, pages, query, read, streams, tail, verify,
+    append, bench, cluster, dev, export, import, pages, query, read, streams, tail, verify,
 };
 
 /// Kimberlite, a database of immutable events.
@@ -46,6 +46,7 @@ pub(crate) enum Command {
     Verify(verify::Args),
     Import(import::Args),
     Export(export::Args),
+    Cluster(cluster::Args),
     Bench(bench::Args),
     Completions(pages::Completions),
     Man(pages::Man),

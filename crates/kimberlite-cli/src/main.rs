@@ -24,7 +24,7 @@ use tracing::level_filters::LevelFilter;
 
 use crate::args::{Arguments, Command};
 use crate::commands::{
-    append, bench, dev, export, import, pages, query, read, streams, tail, verify,
+    append, bench, cluster, dev, export, import, pages, query, read, streams, tail, verify,
 };
 use crate::failure::{CliResult, Failure};
 use crate::output::print_error;
@@ -89,6 +89,7 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
         Command::Verify(args) => runtime.block_on(verify::run(&args, signals)),
         Command::Import(args) => runtime.block_on(import::run(&args, signals)),
         Command::Export(args) => runtime.block_on(export::run(&args, signals)),
+        Command::Cluster(args) => runtime.block_on(cluster::run(&args, signals)),
         Command::Bench(args) => runtime.block_on(bench::run(&args, signals)),
         Command::Completions(args) => pages::completions(&args, Arguments::command()),
         Command::Man(args) => pages::man(&args, Arguments::command()),

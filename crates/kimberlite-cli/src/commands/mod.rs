@@ -3,6 +3,7 @@
 
 pub(crate) mod append;
 pub(crate) mod bench;
+pub(crate) mod cluster;
 pub(crate) mod dev;
 pub(crate) mod export;
 mod histogram;

@@ -1,5 +1,6 @@
 //! Tests the real binary with real servers, folders, pipes and terminals.
 
+mod cluster;
 mod codes;
 mod commands;
 mod common;

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-use kimberlite_wire::rows::{RowBatch, ValueRef};
+use kimberlite_wire::rows::{RowBatch, RowBatchBuilder, ValueRef};
 use kimberlite_wire::session::Answer;
-use kimberlite_wire::{Column, Error};
+use kimberlite_wire::{Column, Error, Value};
 
 use super::from_row::FromRow;
 use super::row::{Row, find_column, rows_of};
@@ -22,6 +22,32 @@ pub struct QueryResult {
 }
 
 impl QueryResult {
+    /// A result that the program makes up, for code that takes results: a printer, or a test. Its
+    /// position is 0. INVALID_ARGUMENT without columns, and for a row of another width;
+    /// LIMIT_EXCEEDED for a row of 4 GiB.
+    pub fn from_rows(names: &[&str], rows: &[Vec<Value>]) -> Result<QueryResult, Error> {
+        let width = u32::try_from(names.len()).ok().filter(|width| *width > 0);
+        let width = width.ok_or_else(|| Error::invalid("names is empty; name every column"))?;
+        let mut builder = RowBatchBuilder::new(width);
+        let mut batches = Vec::new();
+        for (index, row) in rows.iter().enumerate() {
+            if row.len() != names.len() {
+                let detail = format!("row {index} has {} cells for {width} columns", row.len());
+                return Err(Error::invalid(detail));
+            }
+            row.iter().for_each(|value| builder.push_value(value));
+            builder.finish_row();
+            let (bytes, bound) = (builder.byte_len() as u64, u64::from(u32::MAX));
+            if bytes > bound {
+                return Err(Error::limit("a row's length in bytes", bytes, bound));
+            }
+            let batch = RowBatch::parse(&builder.finish().unwrap_or_default())?;
+            batches.extend(batch.map(|(batch, _)| batch));
+        }
+        let column = |name: &&str| Column { name: name.to_string(), ..Column::default() };
+        Ok(QueryResult::new(names.iter().map(column).collect(), 0, batches))
+    }
+
     /// The columns in order.
     pub fn columns(&self) -> &[Column] {
         &self.columns

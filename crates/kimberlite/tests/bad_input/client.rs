@@ -411,6 +411,12 @@ fn results(t: &mut Table, client: &Client) {
         result.row(1).is_none() && result.row(usize::MAX).is_none()
     });
     t.holds("QueryResult::column_index", "another name", || result.column_index("nope").is_none());
+    t.refused("QueryResult::from_rows", "no columns", invalid, &["names is empty"], || {
+        kimberlite_client::QueryResult::from_rows(&[], &[])
+    });
+    t.refused("QueryResult::from_rows", "a short row", invalid, &["row 0 has 0 cells"], || {
+        kimberlite_client::QueryResult::from_rows(&["id"], &[Vec::new()])
+    });
     t.refused("QueryResult::find_column", "another name", invalid, &["nope"], || {
         result.find_column("nope")
     });

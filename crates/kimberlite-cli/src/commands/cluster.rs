@@ -1,0 +1,232 @@
+//! The command `kimberlite cluster`: shows a cluster, and changes its members and its leader.
+
+use std::io::{self, IsTerminal};
+
+use clap::Subcommand;
+use kimberlite::{Client, ClusterChange, ClusterStatusResponse, MemberStatus, QueryResult, Value};
+
+use crate::connect::{ConnectionOptions, DatabaseMode};
+use crate::failure::{CliResult, Failure, exit};
+use crate::output::{Output, escape, note};
+use crate::rows::{self, RowFormat};
+use crate::signals::Signals;
+
+/// A larger difference between clocks is reported, because events get their times from the leader.
+const MAX_CLOCK_OFFSET_MS: u64 = 1000;
+
+/// Shows a cluster, and changes its members and its leader
+///
+/// It needs the token of an admin of all tenants. --address is any member's address for clients.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  kimberlite cluster status
+  kimberlite cluster add db4.internal:5433 --timeout-ms 3600000
+  kimberlite cluster remove db1.internal:5433
+  kimberlite cluster transfer")]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Lists the members; fails if there is no leader
+    Status {
+        /// The output format
+        #[arg(short, long, value_enum, default_value_t = RowFormat::Table)]
+        format: RowFormat,
+        #[command(flatten)]
+        connection: ConnectionOptions,
+    },
+    /// Makes a running server with an empty folder a member
+    Add {
+        /// Its address for members: cluster.address in its configuration
+        #[arg(value_name = "ADDRESS", value_parser = member_name)]
+        member: String,
+        #[command(flatten)]
+        connection: ConnectionOptions,
+    },
+    /// Removes a member for good
+    Remove {
+        /// Its address for members, or its id
+        #[arg(value_parser = member_name)]
+        member: String,
+        #[command(flatten)]
+        connection: ConnectionOptions,
+    },
+    /// Hands the lead to another member
+    Transfer {
+        /// Its address for members, or its id [default: any other voter]
+        #[arg(value_parser = member_name)]
+        member: Option<String>,
+        #[command(flatten)]
+        connection: ConnectionOptions,
+    },
+}
+
+/// Refuses an empty name, for example from an unset shell variable.
+fn member_name(text: &str) -> Result<String, &'static str> {
+    match text.trim() {
+        "" => Err("it is empty; `kimberlite cluster status` lists the members"),
+        name => Ok(name.to_string()),
+    }
+}
+
+/// Runs the action.
+pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    let (action, member, connection) = match &args.action {
+        Action::Status { format, connection } => {
+            if *format == RowFormat::Arrow && io::stdout().is_terminal() {
+                return Err(Failure::usage("--format arrow is not for a terminal")
+                    .hint("redirect it to a file, or pipe it to a program"));
+            }
+            let work = async |client: Client| signals.interruptible(status(&client, *format)).await;
+            return connection.with_client(DatabaseMode::MustExist, signals, work).await;
+        }
+        Action::Add { member, connection } => (ClusterChange::Add, Some(member), connection),
+        Action::Remove { member, connection } => (ClusterChange::Remove, Some(member), connection),
+        Action::Transfer { member, connection } => {
+            (ClusterChange::Transfer, member.as_ref(), connection)
+        }
+    };
+    let member = member.map_or("", String::as_str);
+    let work = async |client: Client| signals.interruptible(change(&client, action, member)).await;
+    connection.with_client(DatabaseMode::MustExist, signals, work).await
+}
+
+async fn change(client: &Client, action: ClusterChange, member: &str) -> CliResult<()> {
+    let position = client.change_cluster(action, member).await.map_err(|error| {
+        let is_open = !error.is_refusal();
+        let failure = Failure::from(error);
+        match is_open {
+            true => failure.hint("it may still happen: see `kimberlite cluster status`"),
+            false => failure,
+        }
+    })?;
+    let name = escape::text(member);
+    let done = match action {
+        ClusterChange::Add => format!("{name} is a member"),
+        ClusterChange::Remove => format!("{name} is no longer a member"),
+        ClusterChange::Transfer if member.is_empty() => "another member leads".to_string(),
+        ClusterChange::Transfer => format!("{name} leads"),
+    };
+    let mut out = Output::stdout();
+    out.line(&format!("{done} (position {position})"))?;
+    out.flush()
+}
+
+async fn status(client: &Client, format: RowFormat) -> CliResult<()> {
+    let mut status = client.cluster_status().await?;
+    status.members.sort_by(|one, other| one.address.cmp(&other.address));
+    let table = table(&status, format)?;
+    let mut out = Output::stdout();
+    let mut writer = rows::writer(format, false, table.columns());
+    writer.rows(&mut out, &table)?;
+    writer.finish(&mut out)?;
+    out.flush()?;
+    warnings(&status).iter().for_each(|warning| note(warning));
+    if status.leader_id == 0 {
+        return Err(Failure::new(exit::UNAVAILABLE, "the answering member knows no leader")
+            .hint("a majority of the voters must run and reach each other"));
+    }
+    Ok(())
+}
+
+/// The columns. A table for people has only the first few, so that it fits a terminal.
+const COLUMNS: [&str; 10] = [
+    "member",
+    "address",
+    "role",
+    "reachable",
+    "position",
+    "version",
+    "client_address",
+    "config_digest",
+    "clock_offset_ms",
+    "term",
+];
+const TABLE_COLUMNS: usize = 6;
+
+fn table(status: &ClusterStatusResponse, format: RowFormat) -> CliResult<QueryResult> {
+    let width = if format == RowFormat::Table { TABLE_COLUMNS } else { COLUMNS.len() };
+    let row = |member| cells(status, member)[..width].to_vec();
+    let rows: Vec<Vec<Value>> = status.members.iter().map(row).collect();
+    Ok(QueryResult::from_rows(&COLUMNS[..width], &rows)?)
+}
+
+fn cells(status: &ClusterStatusResponse, member: &MemberStatus) -> [Value; COLUMNS.len()] {
+    let number = |number: u64| Value::Int64(i64::try_from(number).unwrap_or(i64::MAX));
+    let known = |is_known: bool, value| if is_known { value } else { Value::Null };
+    let role = match member.is_voter {
+        _ if member.member_id == status.leader_id => "leader",
+        true => "follower",
+        false => "learner",
+    };
+    [
+        Value::String(format!("{:016x}", member.member_id)),
+        Value::String(member.address.clone()),
+        Value::String(role.to_string()),
+        Value::Bool(member.is_reachable),
+        known(member.position != 0, number(member.position)),
+        known(!member.version.is_empty(), Value::String(member.version.clone())),
+        Value::String(member.client_address.clone()),
+        known(member.config_digest != 0, Value::String(format!("{:016x}", member.config_digest))),
+        known(member.is_reachable, Value::Int64(member.clock_offset_ms)),
+        number(status.term),
+    ]
+}
+
+/// What an operator should look into, compared with the answering member.
+fn warnings(status: &ClusterStatusResponse) -> Vec<String> {
+    let Some(own) = status.members.iter().find(|member| member.member_id == status.member_id)
+    else {
+        return vec!["the answering server is not a member of this cluster".to_string()];
+    };
+    let own_name = escape::text(&own.address);
+    let mut warnings = Vec::new();
+    for member in &status.members {
+        let name = escape::text(&member.address);
+        if !member.is_reachable {
+            warnings.push(format!("{own_name} does not reach {name}"));
+            continue;
+        }
+        if member.config_digest != 0 && member.config_digest != own.config_digest {
+            warnings.push(format!("{name} has other tokens or tenants configured than {own_name}"));
+        }
+        let offset_ms = member.clock_offset_ms;
+        if offset_ms.unsigned_abs() > MAX_CLOCK_OFFSET_MS {
+            let way = if offset_ms > 0 { "ahead of" } else { "behind" };
+            let ms = offset_ms.unsigned_abs();
+            warnings.push(format!("the clock of {name} is {ms} ms {way} that of {own_name}"));
+        }
+    }
+    warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Members that are away, configured differently or have another time are named, and others
+    /// are not.
+    #[test]
+    fn differences_are_named() {
+        let member = |member_id, config_digest, clock_offset_ms| MemberStatus {
+            member_id,
+            address: format!("db{member_id}:1"),
+            is_reachable: config_digest != 0,
+            config_digest,
+            clock_offset_ms,
+            ..MemberStatus::default()
+        };
+        let members =
+            vec![member(1, 7, 0), member(2, 7, 900), member(3, 8, -1500), member(4, 0, 0)];
+        let status = ClusterStatusResponse { member_id: 1, members, ..Default::default() };
+        let expected = [
+            "db3:1 has other tokens or tenants configured than db1:1",
+            "the clock of db3:1 is 1500 ms behind that of db1:1",
+            "db1:1 does not reach db4:1",
+        ];
+        assert_eq!(warnings(&status), expected);
+    }
+}
