@@ -88,6 +88,11 @@ impl AddressList {
         self.members > 1
     }
 
+    /// Whether the cluster names a member by this address.
+    pub(super) fn is_member(&self, index: usize) -> bool {
+        self.addresses[index].is_member
+    }
+
     /// The addresses that are left to dial in this round, in order.
     pub(super) fn untried(&self) -> impl Iterator<Item = usize> {
         let count = self.addresses.len();

@@ -63,6 +63,7 @@ pub(super) struct Ping {
 pub(super) struct Connection {
     pub(super) address: usize,
     pub(super) phase: ConnectionPhase,
+    pub(super) dialled_ms: u64,
     /// When the handshake must be complete.
     pub(super) dial_deadline_ms: u64,
     pub(super) hello_sent_ms: u64,
@@ -97,10 +98,11 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(address: usize, dial_deadline_ms: u64) -> Connection {
+    pub(super) fn new(address: usize, dialled_ms: u64, dial_deadline_ms: u64) -> Connection {
         Connection {
             address,
             phase: ConnectionPhase::Dialing,
+            dialled_ms,
             dial_deadline_ms,
             hello_sent_ms: 0,
             is_to_member: false,

@@ -75,7 +75,7 @@ impl Session {
         self.addresses.untried().find(|address| !self.is_cluster() || !self.is_dialing(*address))
     }
 
-    pub(super) fn is_dialing(&self, address: usize) -> bool {
+    fn is_dialing(&self, address: usize) -> bool {
         self.connections.values().any(|conn| conn.is_dialing() && conn.address == address)
     }
 
@@ -113,7 +113,7 @@ impl Session {
         self.next_connection += 1;
         let connection = ConnectionId(self.next_connection);
         let deadline_ms = now_ms.saturating_add(self.dial_timeout_ms());
-        self.connections.insert(connection, Connection::new(address, deadline_ms));
+        self.connections.insert(connection, Connection::new(address, now_ms, deadline_ms));
         self.addresses.set_tried(address);
         self.last_dial_ms = now_ms;
         if self.leader == Some(address) {

@@ -11,6 +11,10 @@ use crate::contract::{ErrorCode, Operation, SentTwice};
 use crate::error::Error;
 use crate::messages::{GoawayBody, HelloResponse};
 
+/// An address that is no member's own may be a balancer's. If it is silent for this long, another
+/// connection may reach another member.
+const BALANCER_WAIT_MS: u64 = 300;
+
 /// What a member's Welcome says about the lead.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MemberView {
@@ -137,10 +141,18 @@ impl Session {
         // A leader may just be slow, and must not be taken for a new one under a second name.
         let leader = self.in_use().filter(|_| self.leadership.role == MemberRole::Leader);
         for address in self.addresses.to_search(leader.is_some(), now_ms) {
-            if leader != Some(address) && !self.is_dialing(address) {
+            if leader != Some(address) && !self.is_being_asked(address, now_ms) {
                 self.start_dial(address, now_ms);
             }
         }
+    }
+
+    fn is_being_asked(&self, address: usize, now_ms: u64) -> bool {
+        let wait_ms = if self.addresses.is_member(address) { u64::MAX } else { BALANCER_WAIT_MS };
+        self.connections.values().any(|conn| {
+            let is_recent = now_ms.saturating_sub(conn.dialled_ms) < wait_ms;
+            conn.is_dialing() && conn.address == address && is_recent
+        })
     }
 
     /// Handles a server that sends the client away, by a goaway or by CLUSTER_UNAVAILABLE.
