@@ -10,16 +10,15 @@ use kimberlite_log::{
 };
 use kimberlite_wire::{Error, ErrorCode, Operation, Request, Role};
 
-use crate::audit::AuditRecorder;
 use crate::caller::Caller;
 use crate::clock::CommitClock;
-use crate::commit::{Committer, WritePath, checks};
+use crate::commit::{Committer, Decider, WritePath, checks};
 use crate::may_block::may_block;
 use crate::options::{EngineOptions, Storage};
 use crate::panics::log_panic;
 use crate::pool::QueryPool;
 use crate::query::{self, QueryPath};
-use crate::queue::{CommitQueue, Deadline, WriteOperation};
+use crate::queue::{Deadline, WriteOperation};
 use crate::read::{self, BlockLoader, Damage, ReadPath};
 use crate::response::{BoxFuture, EngineResponse, ready};
 use crate::state::{AppliedState, EngineStateMachine};
@@ -80,28 +79,37 @@ impl Engine {
     /// none may or can be created there; CORRUPTION if the log is damaged; INVALID_ARGUMENT for an
     /// option out of bounds.
     pub fn open(options: EngineOptions) -> Result<Engine, Error> {
-        if !SEGMENT_BYTES.contains(&options.segment_bytes) {
-            let (least, most) = (SEGMENT_BYTES.start(), SEGMENT_BYTES.end());
-            let actual = options.segment_bytes;
-            let detail = format!("segment_bytes is {actual}; it must be from {least} to {most}");
-            return Err(Error::invalid(detail));
-        }
         let (machine, writer, log) = recover(&options)?;
-        let queue = Arc::new(CommitQueue::default());
-        let audit = Arc::new(AuditRecorder::new(&queue, options.audit_window_ms));
-        let clock = Arc::new(CommitClock::new(options.clock.clone()));
-        let stats = Arc::new(CommitStats::new());
-        let (log_id, is_new, applied) = (writer.log_id(), writer.is_new(), machine.applied.clone());
-        let committer = Committer::new(machine, writer, &queue, &audit, &clock, &stats);
+        let decider = Decider::new(machine, &options);
+        let engine = Engine::around(&decider, &options, writer.log_id(), writer.is_new(), log);
+        let thread = engine.inner.writes.clone().start(Committer::new(decider, writer))?;
+        *lock(&engine.inner.commit_thread) = Some(thread);
+        Ok(engine)
+    }
+
+    /// An engine whose writes wait in the queue of this decider.
+    pub(crate) fn around(
+        decider: &Decider,
+        options: &EngineOptions,
+        log_id: [u8; 16],
+        is_new: bool,
+        log: LogReader,
+    ) -> Engine {
+        let (applied, audit) = (decider.machine.applied.clone(), decider.audit.clone());
+        let (stats, clock) = (decider.stats.clone(), decider.clock.clone());
         let has_disk = !matches!(options.storage, Storage::Memory);
-        let (writes, commit_thread) = WritePath::start(committer, has_disk)?;
-        let commit_thread = Mutex::new(Some(commit_thread));
+        let writes = Arc::new(WritePath::new(decider, has_disk));
         let pool = QueryPool::new(options.query_threads, options.query_slow_threads);
         let reads = Arc::new(ReadPath { applied, audit, loader: BlockLoader::new(log), pool });
-        let queries = Arc::new(QueryPath::new(&options, &reads, &writes, &clock));
+        let queries = Arc::new(QueryPath::new(options, &reads, &writes, &clock));
+        let commit_thread = Mutex::new(None);
         let inner =
             EngineInner { log_id, is_new, writes, reads, queries, stats, clock, commit_thread };
-        Ok(Engine { inner: Arc::new(inner) })
+        Engine { inner: Arc::new(inner) }
+    }
+
+    pub(crate) fn writes(&self) -> &WritePath {
+        &self.inner.writes
     }
 
     /// The identity of the database.
@@ -306,15 +314,27 @@ fn no_cluster(operation: Operation) -> Error {
 }
 
 /// What the log needs from the engine besides its commits.
-struct EngineDatabase(Arc<AppliedState>);
+pub(crate) struct EngineDatabase {
+    applied: Arc<AppliedState>,
+    is_member: bool,
+}
+
+impl EngineDatabase {
+    pub(crate) fn of(machine: &EngineStateMachine) -> Arc<EngineDatabase> {
+        let (applied, is_member) = (machine.applied.clone(), machine.cluster.is_some());
+        Arc::new(EngineDatabase { applied, is_member })
+    }
+}
 
 impl Database for EngineDatabase {
     fn machine(&self) -> Box<dyn StateMachine + Send> {
-        Box::new(EngineStateMachine::new(Arc::new(AppliedState::new())))
+        let new =
+            if self.is_member { EngineStateMachine::of_member } else { EngineStateMachine::new };
+        Box::new(new(Arc::new(AppliedState::new())))
     }
 
     fn segments_indexed(&self, segment: u64) {
-        self.0.forget_segments(segment);
+        self.applied.forget_segments(segment);
     }
 }
 
@@ -335,8 +355,14 @@ pub fn check_folder(folder: &Path, create: bool) -> Result<(), Error> {
     kimberlite_log::check_folder(&FsDisk::new(folder), &options)
 }
 
-/// Opens the log and applies it: what follows its newest checkpoint, or all of it.
-fn recover(options: &EngineOptions) -> Result<(EngineStateMachine, LogWriter, LogReader), Error> {
+/// Where and how the log is stored. INVALID_ARGUMENT for an option out of bounds.
+pub(crate) fn disk(options: &EngineOptions) -> Result<(Arc<dyn Disk>, LogOptions), Error> {
+    if !SEGMENT_BYTES.contains(&options.segment_bytes) {
+        let (least, most) = (SEGMENT_BYTES.start(), SEGMENT_BYTES.end());
+        let actual = options.segment_bytes;
+        let detail = format!("segment_bytes is {actual}; it must be from {least} to {most}");
+        return Err(Error::invalid(detail));
+    }
     let disk: Arc<dyn Disk> = match &options.storage {
         Storage::Folder(path) => Arc::new(FsDisk::new(path)),
         Storage::Memory => Arc::new(MemoryDisk::new()),
@@ -348,8 +374,16 @@ fn recover(options: &EngineOptions) -> Result<(EngineStateMachine, LogWriter, Lo
         create: options.create,
         ..LogOptions::default()
     };
+    Ok((disk, log_options))
+}
+
+/// Opens the log and applies it: what follows its newest checkpoint, or all of it.
+pub(crate) fn recover(
+    options: &EngineOptions,
+) -> Result<(EngineStateMachine, LogWriter, LogReader), Error> {
+    let (disk, log_options) = disk(options)?;
     let mut machine = EngineStateMachine::new(Arc::new(AppliedState::new()));
-    let database = Arc::new(EngineDatabase(machine.applied.clone()));
+    let database = EngineDatabase::of(&machine);
     let (writer, log) = kimberlite_log::open_database(disk, log_options, &mut machine, database)?;
     machine.streams_per_tenant = options.streams_per_tenant;
     machine.publish(writer.next_index().saturating_sub(1));

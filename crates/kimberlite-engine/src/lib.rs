@@ -5,7 +5,7 @@
 //! look at the applied state alone and take no part in that.
 //!
 //! Each folder uses only those after it: `query`, `read`, `pool`, `commit`, `audit`, `queue`,
-//! `sql`, `state`. `engine.rs` stands above them all.
+//! `sql`, `state`. `engine.rs` stands above them all, and [`member`] above that.
 #![deny(unsafe_code)]
 
 mod audit;
@@ -19,6 +19,7 @@ mod errors;
 #[allow(unsafe_code)]
 mod heap;
 mod may_block;
+pub mod member;
 mod options;
 mod panics;
 mod permissions;

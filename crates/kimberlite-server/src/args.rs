@@ -82,6 +82,15 @@ pub(crate) struct Args {
     #[arg(long)]
     pub(crate) admin_exposed: bool,
 
+    /// Where other members of the cluster reach this server, host:port, so that all of them can
+    /// share one configuration file.
+    #[arg(long, value_name = "ADDRESS")]
+    pub(crate) cluster_address: Option<String>,
+
+    /// Where clients reach this member, host:port or tls://host:port.
+    #[arg(long, value_name = "ADDRESS")]
+    pub(crate) cluster_client_address: Option<String>,
+
     /// error, warn, info, debug, trace, or a filter.
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<String>,
@@ -177,6 +186,12 @@ impl Args {
             config.admin.listen = self.admin_listen.clone();
         }
         config.admin.exposed |= self.admin_exposed;
+        if let Some(address) = &self.cluster_address {
+            config.cluster.address.clone_from(address);
+        }
+        if let Some(address) = &self.cluster_client_address {
+            config.cluster.client_address.clone_from(address);
+        }
         if let Some(level) = &self.log_level {
             config.log.level = level.clone();
         }

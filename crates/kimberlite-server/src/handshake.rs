@@ -104,7 +104,7 @@ pub(crate) async fn establish(
         Ok(hello) => hello,
         Err(error) => return refuse(shared, transport, 0, error).await,
     };
-    match admit(shared, &hello, peer) {
+    match admit(shared, &header, &hello, peer).await {
         Ok((grant, permit)) => {
             welcome(shared, &mut transport, &header, &hello, &grant).await?;
             Ok(Authenticated {
@@ -208,8 +208,9 @@ async fn read_hello(
 }
 
 /// Admits an authenticated client. Free capacity is checked first, because that costs nothing.
-fn admit(
+async fn admit(
     shared: &Arc<SharedState>,
+    header: &FrameHeader,
     hello: &HelloRequest,
     peer: SocketAddr,
 ) -> Result<(TokenGrant, Permit), Error> {
@@ -225,11 +226,18 @@ fn admit(
         error
     };
     let permit = shared.connection_permit().ok_or_else(full)?;
-    Ok((authenticate(shared, hello, peer)?, permit))
+    // Without a valid token, a client learns nothing about tenants and members.
+    let grant = authenticate(shared, hello, peer)?;
+    if let Some(cluster) = &shared.cluster {
+        let timeout_ms = Some(header.timeout_ms).filter(|ms| *ms != 0).map_or(u64::MAX, u64::from);
+        let bound = Duration::from_millis(timeout_ms.min(shared.limits.handshake_timeout_ms));
+        // The rest of the time is for the answer to arrive.
+        cluster.hold_hello(hello.tenant_id, bound * 3 / 4).await?;
+    }
+    Ok((check_tenant(shared, hello.tenant_id, grant)?, permit))
 }
 
-/// Checks version, token and tenant, in this order: without a valid token, a client learns nothing
-/// about tenants.
+/// Checks version and token.
 fn authenticate(
     shared: &Arc<SharedState>,
     hello: &HelloRequest,
@@ -252,11 +260,15 @@ fn authenticate(
         error.retry_after_ms = u32::try_from(wait.as_millis()).unwrap_or(u32::MAX).max(1);
         return Err(error);
     }
-    let tenant_id = hello.tenant_id;
-    let Some(grant) = check_token(shared, hello, peer)? else {
-        let detail = "the client sent no token; set its auth token";
-        return Err(Error::new(ErrorCode::AuthFailed, detail));
-    };
+    let detail = "the client sent no token; set its auth token";
+    check_token(shared, hello, peer)?.ok_or_else(|| Error::new(ErrorCode::AuthFailed, detail))
+}
+
+fn check_tenant(
+    shared: &SharedState,
+    tenant_id: u64,
+    grant: TokenGrant,
+) -> Result<TokenGrant, Error> {
     if !shared.engine.tenant_exists(tenant_id) {
         let was_deleted = shared.engine.tenant_was_deleted(tenant_id);
         let detail = match grant.role {
@@ -312,8 +324,8 @@ async fn welcome(
         log_id: shared.engine.log_id(),
         principal: grant.principal.clone(),
         role: grant.role.number(),
-        leader: String::new(),
-        members: Vec::new(),
+        leader: shared.leader_address(),
+        members: shared.cluster.as_ref().map(|c| c.member.client_addresses()).unwrap_or_default(),
         max_request_bytes: limit::REQUEST_FRAME_BYTES as u32,
         initial_credit_bytes: limit::INITIAL_CREDIT_BYTES as u32,
         position: shared.engine.position(),

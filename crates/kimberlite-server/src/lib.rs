@@ -23,7 +23,8 @@ extern crate self as kimberlite_server;
 //
 // 1. `truncate`, `process`, `log_output`, `token`: small parts that stand alone.
 // 2. `config`: what the operator asks for, checked.
-// 3. `metrics`, `budget`, `auth`, `net`: counters, memory, who gets in, sockets and threads.
+// 3. `metrics`, `budget`, `auth`, `net`, `cluster`: counters, memory, who gets in, sockets and
+//    threads, the other members.
 // 4. `state`: those and the engine, shared by all connections.
 // 5. `handshake`, `connection`: a client before and after its hello.
 // 6. `accept`, `admin`: the port for clients and the port for operators.
@@ -37,6 +38,7 @@ mod admin;
 mod args;
 mod auth;
 mod budget;
+mod cluster;
 mod config;
 mod connection;
 mod handshake;
@@ -52,8 +54,9 @@ mod token;
 mod truncate;
 
 pub use config::{
-    AdminConfig, AuditConfig, ConfigText, LimitsConfig, LogConfig, LogFormat, Purpose, QueryConfig,
-    ServerConfig, StorageConfig, TEMPLATE, TlsConfig, TokenConfig, parse_role,
+    AdminConfig, AuditConfig, ClusterConfig, ConfigText, LimitsConfig, LogConfig, LogFormat,
+    Purpose, QueryConfig, ServerConfig, StorageConfig, TEMPLATE, TlsConfig, TokenConfig,
+    parse_role,
 };
 pub use log_output::{LogOutput, log_panics};
 pub use server::Server;

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc;
 use std::time::Duration;
 
+use kimberlite_cluster::MemberThread;
 use kimberlite_engine::{Engine, EngineOptions, Storage};
 use kimberlite_wire::{Error, ErrorCode};
 use tokio::task::JoinHandle;
@@ -13,7 +14,8 @@ use tokio::task::JoinHandle;
 use crate::accept::accept;
 use crate::admin::health::HealthChecks;
 use crate::admin::http;
-use crate::config::{Problems, ServerConfig, addresses};
+use crate::cluster::Cluster;
+use crate::config::{ClusterConfig, Problems, ServerConfig, addresses};
 use crate::net::listen;
 use crate::net::threads::IoRuntimes;
 use crate::state::{Credentials, ServerStage, SharedState};
@@ -35,13 +37,16 @@ pub struct Server {
     admin_addresses: Vec<SocketAddr>,
     /// The tasks that accept connections; they end with the server.
     listening: Vec<JoinHandle<()>>,
+    /// The thread of a cluster's member.
+    member_thread: Option<MemberThread>,
     /// `None` once the server has stopped.
     runtimes: Option<IoRuntimes>,
 }
 
 impl Server {
     /// Opens the database, binds every address and starts to serve on the server's own threads. It
-    /// blocks until then. INVALID_ARGUMENT names the wrong option or the address that cannot be
+    /// blocks until then, and a server that is to join a cluster until the others answer, or else
+    /// fails with CLUSTER_UNAVAILABLE. INVALID_ARGUMENT names the wrong option or the address that cannot be
     /// bound, STORAGE the problem with the data directory.
     pub fn start(config: ServerConfig) -> Result<Server, Error> {
         let mut problems = Problems::default();
@@ -58,20 +63,19 @@ impl Server {
         // immediately. They listen only afterwards, so that no client waits for a recovery.
         let sockets = listen::bind(&endpoints)?;
         let admin_sockets = listen::bind(&admin_endpoints)?;
-        let engine = Engine::open(engine_options(&config)).map_err(|error| {
-            let place = config.data_dir.display();
-            let detail =
-                if config.memory { error.detail } else { format!("{place}: {}", error.detail) };
-            Error { detail, ..error }
-        })?;
         log_notes(&config);
-        if engine.is_new() && !config.memory {
-            let folder = config.data_dir.display();
-            tracing::warn!(%folder, "created a new, empty database; if there should have been one, \
-                its disk may not be mounted (create = false prevents this)");
-        }
-        let shared = SharedState::new(&config, engine, credentials, runtimes.threads());
-        ensure_tenants(&shared.engine, &config)?;
+        let (engine, cluster, member_thread) = match config.cluster.load_tls()? {
+            None => (open_alone(&config)?, None, None),
+            Some(tls) => {
+                let clients =
+                    sockets[0].local_addr().map_err(|e| Error::invalid(format!("listen: {e}")))?;
+                let (cluster, thread) =
+                    Cluster::start(&config, engine_options(&config), tls, clients)?;
+                (cluster.member.engine().clone(), Some(cluster), Some(thread))
+            }
+        };
+        let shared = SharedState::new(&config, engine, cluster, credentials, runtimes.threads());
+        runtimes.first().spawn(shared.clone().serve_cluster());
         let listeners = listen::listen(sockets)?;
         let addresses = listeners.iter().map(|(_, address)| *address).collect();
         let mut listening = Vec::new();
@@ -87,7 +91,15 @@ impl Server {
         }
         drop(entered);
         let (started_with, runtimes) = (config, Some(runtimes));
-        Ok(Server { shared, started_with, addresses, admin_addresses, listening, runtimes })
+        Ok(Server {
+            shared,
+            started_with,
+            addresses,
+            admin_addresses,
+            listening,
+            member_thread,
+            runtimes,
+        })
     }
 
     /// The first address that the server listens on, with the actual port.
@@ -111,6 +123,12 @@ impl Server {
         (self.shared.requests.used(), self.shared.buffers.used())
     }
 
+    /// Whether clients should connect: the server is not shutting down and, in a cluster, has a
+    /// leader, votes, and is at most a second behind.
+    pub fn is_ready(&self) -> bool {
+        self.shared.readiness().is_ok()
+    }
+
     /// The server's database.
     pub fn engine(&self) -> &Engine {
         &self.shared.engine
@@ -123,7 +141,8 @@ impl Server {
         let engine = &self.shared.engine;
         if !engine.is_open() {
             let stopped = || Error::new(ErrorCode::Internal, "the database has stopped");
-            return Some(engine.close_error().unwrap_or_else(stopped));
+            let of_member = self.shared.cluster.as_ref().and_then(|c| c.member.failure());
+            return Some(of_member.or_else(|| engine.close_error()).unwrap_or_else(stopped));
         }
         let has_stopped_listening = self.listening.iter().any(JoinHandle::is_finished);
         has_stopped_listening
@@ -143,6 +162,9 @@ impl Server {
         let shared = self.shared.clone();
         let (done, finished) = mpsc::sync_channel(1);
         runtimes.first().spawn(async move {
+            if let Some(cluster) = shared.cluster.as_ref().filter(|_| !grace.is_zero()) {
+                cluster.member.hand_over().await;
+            }
             shared.enter(ServerStage::Draining);
             if tokio::time::timeout(grace, shared.all_tasks_done()).await.is_err() {
                 shared.enter(ServerStage::Closing);
@@ -156,10 +178,16 @@ impl Server {
         let engine = self.shared.engine.clone();
         let closing = engine.clone();
         let is_proven = || engine.commit_stats().proven.load(Ordering::Relaxed);
+        let member = self.shared.cluster.as_ref().map(|cluster| cluster.member.clone());
+        let runtime = runtimes.first().clone();
         let closed = close_within(DATABASE_CLOSING_TIMEOUT, is_proven, move || {
+            if let Some(member) = member {
+                return runtime.block_on(member.stop());
+            }
             closing.close();
             closed_cleanly(&closing)
         });
+        drop(self.member_thread.take());
         finished
             .map_err(|_| Error::new(ErrorCode::Internal, "the server's runtime has stopped"))?;
         closed
@@ -175,9 +203,21 @@ impl Server {
     /// everything stays as it was. INVALID_ARGUMENT names what is wrong.
     pub fn reload(&self, config: &ServerConfig) -> Result<(), Error> {
         config.check().inspect_err(|_| self.shared.metrics.failed_reloads.add(1))?;
+        // The address stays as it was started, so the certificate must still name that.
+        let address = self.started_with.cluster.address.clone();
+        let links = ClusterConfig { address, ..config.cluster.clone() };
+        let tls = if self.member_thread.is_some() { links.load_tls() } else { Ok(None) };
+        let tls = tls.inspect_err(|_| self.shared.metrics.failed_reloads.add(1))?;
         self.shared.reload(config)?;
         log_notes(config);
-        ensure_tenants(&self.shared.engine, config)
+        if let (Some(thread), Some(tls)) = (&self.member_thread, tls) {
+            thread.set_tls(tls);
+        }
+        match &self.shared.cluster {
+            Some(cluster) => cluster.configure(config),
+            None => ensure_tenants(&self.shared.engine, config)?,
+        }
+        Ok(())
     }
 
     /// The options of this configuration that have changed since startup but that a reload does not
@@ -241,6 +281,23 @@ fn closed_cleanly(engine: &Engine) -> Result<(), Error> {
         let detail = format!("the log was not closed cleanly: {}", error.detail);
         Err(Error { detail, ..error })
     })
+}
+
+/// Opens the database of a single node, with the configured tenants.
+fn open_alone(config: &ServerConfig) -> Result<Engine, Error> {
+    let engine = Engine::open(engine_options(config)).map_err(|error| {
+        let place = config.data_dir.display();
+        let detail =
+            if config.memory { error.detail } else { format!("{place}: {}", error.detail) };
+        Error { detail, ..error }
+    })?;
+    if engine.is_new() && !config.memory {
+        let folder = config.data_dir.display();
+        tracing::warn!(%folder, "created a new, empty database; if there should have been one, \
+            its disk may not be mounted (create = false prevents this)");
+    }
+    ensure_tenants(&engine, config)?;
+    Ok(engine)
 }
 
 fn log_notes(config: &ServerConfig) {

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use kimberlite_cluster::Role;
 use kimberlite_engine::{BoxFuture, Engine, EngineResponse};
 use kimberlite_wire::Error;
 use tokio::sync::{Notify, watch};
@@ -14,6 +15,7 @@ use crate::auth::login_throttle::LoginThrottle;
 use crate::auth::pending::PendingHandshakes;
 use crate::auth::registry::TokenRegistry;
 use crate::budget::{BufferMemory, RequestMemory};
+use crate::cluster::Cluster;
 use crate::config::{LimitsConfig, ServerConfig, tls};
 use crate::metrics::Metrics;
 use crate::net::threads::IoThreads;
@@ -42,6 +44,8 @@ pub(crate) struct ServerSignal {
     pub(crate) stage: ServerStage,
     /// Incremented by every reload of the tokens.
     pub(crate) generation: u64,
+    /// Incremented whenever a member has been without a leader for too long.
+    pub(crate) outages: u64,
 }
 
 /// The engine's response to one request.
@@ -53,6 +57,8 @@ type StubHandler = dyn Fn(kimberlite_wire::Request, bytes::Bytes) -> ResponseFut
 /// The state that all connections of a server share.
 pub(crate) struct SharedState {
     pub(crate) engine: Engine,
+    /// `None` on a single node.
+    pub(crate) cluster: Option<Cluster>,
     /// Once a test has set it, it gets the requests instead of the engine.
     #[cfg(test)]
     pub(crate) stub: std::sync::OnceLock<Box<StubHandler>>,
@@ -109,11 +115,13 @@ impl SharedState {
     pub(crate) fn new(
         config: &ServerConfig,
         engine: Engine,
+        cluster: Option<Cluster>,
         credentials: Credentials,
         io_threads: IoThreads,
     ) -> Arc<SharedState> {
         Arc::new(SharedState {
             engine,
+            cluster,
             #[cfg(test)]
             stub: std::sync::OnceLock::new(),
             io_threads,
@@ -190,6 +198,28 @@ impl SharedState {
         self.login_throttle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Does a member's work in the background, for as long as the server runs.
+    pub(crate) async fn serve_cluster(self: Arc<SharedState>) {
+        let Some(cluster) = &self.cluster else { return };
+        let report_outages = async {
+            let mut role = cluster.member.role();
+            while role.changed().await.is_ok() {
+                if *role.borrow() == Role::Unavailable {
+                    self.signal.send_modify(|signal| signal.outages += 1);
+                }
+            }
+        };
+        tokio::join!(cluster.keep_tenants(), report_outages);
+    }
+
+    /// Where clients should send their writes; empty for here, or if that is unknown.
+    pub(crate) fn leader_address(&self) -> String {
+        self.cluster
+            .as_ref()
+            .and_then(|cluster| cluster.member.leader_address())
+            .unwrap_or_default()
+    }
+
     /// Enters a stage.
     pub(crate) fn enter(&self, stage: ServerStage) {
         self.signal.send_modify(|signal| signal.stage = stage);
@@ -205,6 +235,17 @@ impl SharedState {
     /// Whether the server has begun to shut down.
     pub(crate) fn is_shutting_down(&self) -> bool {
         self.signal.borrow().stage != ServerStage::Running
+    }
+
+    /// Whether clients should connect to this server, or why not.
+    pub(crate) fn readiness(&self) -> Result<(), &'static str> {
+        if self.is_shutting_down() {
+            Err("the server is shutting down\n")
+        } else if self.cluster.as_ref().is_some_and(|cluster| !cluster.is_ready()) {
+            Err("this member has no leader, or is still catching up\n")
+        } else {
+            Ok(())
+        }
     }
 
     /// The number of a new connection in the log.

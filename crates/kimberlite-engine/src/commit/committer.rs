@@ -3,28 +3,20 @@
 //! can do the same for a small append that nothing else waits with.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::Waker;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use kimberlite_log::{
-    ENTRY_HEADER_BYTES, EntryDraft, EntryLocation, LogWriter, REQUEST_ROW_BYTES, StateMachine,
-};
+use kimberlite_log::{EntryDraft, EntryLocation, LogWriter, StateMachine};
 use kimberlite_wire::{Error, ErrorCode, Response};
 
+use super::decider::{DecidedJob, Decider, apply_entry};
 use super::failures::CommitFailures;
 use super::sequencer::{CommitGroup, NextEntry};
-use crate::audit::AuditRecorder;
-use crate::clock::CommitClock;
 use crate::errors;
-use crate::queue::{CommitJob, CommitQueue, CommitResult, Wakeup, WriteOperation};
-use crate::state::{EngineStateMachine, EntryToApply};
-use crate::stats::CommitStats;
+use crate::queue::{CommitJob, CommitQueue, CommitResult, Wakeup};
+use crate::state::{EngineStateMachine, SINGLE_NODE_TERM};
 use crate::sync::{Mutex, lock, thread};
 
-/// How often idle producers are looked for.
-const EXPIRY_INTERVAL: Duration = Duration::from_secs(3_600);
 /// If a commit takes less than this, waiting for a larger batch is not worth it.
 const CHEAP_COMMIT: Duration = Duration::from_micros(50);
 /// If a commit takes longer than this, callers leave it to the commit thread: they could not give
@@ -39,18 +31,11 @@ const MAX_SPARE_BUFFER_BYTES: usize = 32 << 20;
 /// Holds the committer while nobody commits; empty once it has ended.
 pub(super) type CommitterSlot = Mutex<Option<Committer>>;
 
-/// A job with the result that it gets once its group is durable.
-type DecidedJob = (CommitJob, CommitResult);
-
 /// Writes to the log and the state. One thread uses it at a time.
 #[derive(Debug)]
 pub(crate) struct Committer {
-    pub(super) machine: EngineStateMachine,
+    pub(super) decider: Decider,
     writer: LogWriter,
-    pub(super) queue: Arc<CommitQueue>,
-    audit: Arc<AuditRecorder>,
-    clock: Arc<CommitClock>,
-    stats: Arc<CommitStats>,
     /// The epoch that began when the log was opened, and the number of its last entry.
     epoch: Option<u64>,
     ordinal: u64,
@@ -59,34 +44,21 @@ pub(crate) struct Committer {
     last_group: usize,
     /// How long the last group took to be durable.
     last_commit: Duration,
-    next_expiry: Instant,
     failures: CommitFailures,
     /// Set when committed entries could not be applied: the state no longer matches the log.
     broken: Option<Error>,
 }
 
 impl Committer {
-    pub(crate) fn new(
-        machine: EngineStateMachine,
-        writer: LogWriter,
-        queue: &Arc<CommitQueue>,
-        audit: &Arc<AuditRecorder>,
-        clock: &Arc<CommitClock>,
-        stats: &Arc<CommitStats>,
-    ) -> Committer {
+    pub(crate) fn new(decider: Decider, writer: LogWriter) -> Committer {
         Committer {
-            machine,
+            decider,
             writer,
-            queue: queue.clone(),
-            audit: audit.clone(),
-            clock: clock.clone(),
-            stats: stats.clone(),
             epoch: None,
             ordinal: 0,
             spare_buffer: Vec::new(),
             last_group: 0,
             last_commit: Duration::ZERO,
-            next_expiry: Instant::now() + EXPIRY_INTERVAL,
             failures: CommitFailures::default(),
             broken: None,
         }
@@ -114,7 +86,7 @@ impl Committer {
                 Wakeup::Idle => {}
                 Wakeup::Closed => break,
             }
-            committer.run_maintenance(&mut waiting);
+            committer.decider.run_maintenance(&mut waiting);
             committer.commit_group(&mut waiting);
         }
         // Taken apart from the match, which would hold the lock while the log closes.
@@ -127,15 +99,15 @@ impl Committer {
 
     /// Commits what is left and closes the log.
     fn close(mut self, mut waiting: VecDeque<CommitJob>) -> Result<(), Error> {
-        self.queue.take_more(&mut waiting);
-        waiting.extend(self.audit.end_windows(true));
+        self.decider.queue.take_more(&mut waiting);
+        waiting.extend(self.decider.audit.end_windows(true));
         while !waiting.is_empty() {
             self.commit_group(&mut waiting);
         }
         // A state that lacks committed entries must not be stored.
-        let machine = self.broken.is_none().then_some(&self.machine as &dyn StateMachine);
+        let machine = self.broken.is_none().then_some(&self.decider.machine as &dyn StateMachine);
         let proven = self.writer.mark_clean_shutdown();
-        self.stats.proven.store(proven.is_ok(), Ordering::Relaxed);
+        self.decider.stats.proven.store(proven.is_ok(), Ordering::Relaxed);
         proven.and_then(|()| self.writer.close_with_checkpoint(machine)).inspect_err(|error| {
             tracing::warn!(%error, "the log was not closed cleanly");
         })
@@ -143,7 +115,7 @@ impl Committer {
 
     /// When maintenance is due next.
     fn wake_at(&self) -> Option<Instant> {
-        self.audit.next_end().into_iter().chain([self.next_expiry]).min()
+        self.decider.audit.next_end().into_iter().chain([self.decider.next_expiry]).min()
     }
 
     /// Whether a caller may commit these jobs on its own thread: they must not start a segment, and
@@ -167,24 +139,10 @@ impl Committer {
             }
             thread::yield_now();
             let before = waiting.len();
-            self.queue.take_more(waiting);
+            self.decider.queue.take_more(waiting);
             if waiting.len() == before {
                 break;
             }
-        }
-    }
-
-    /// Adds the jobs that are due: the ends of audit windows, and the expiry of idle producers.
-    fn run_maintenance(&mut self, waiting: &mut VecDeque<CommitJob>) {
-        waiting.extend(self.audit.end_windows(false));
-        let now = Instant::now();
-        if now < self.next_expiry {
-            return;
-        }
-        self.next_expiry = now + EXPIRY_INTERVAL;
-        let last_ns = self.writer.last_timestamp_ns();
-        if !self.machine.producers.idle(self.clock.now_ns(last_ns)).is_empty() {
-            waiting.push_back(CommitJob::internal(WriteOperation::ExpireProducers));
         }
     }
 
@@ -202,26 +160,15 @@ impl Committer {
             }
         };
         let now = Instant::now();
-        let mut decided: Vec<DecidedJob> = Vec::with_capacity(waiting.len());
         let buffer = std::mem::take(&mut self.spare_buffer);
-        let mut group = CommitGroup::new(&self.machine, next_entry, buffer);
-        while !group.is_full() {
-            let Some(job) = waiting.pop_front() else { break };
-            if job.deadline.is_some_and(|deadline| deadline <= now) {
-                job.reply.send(Err(deadline_passed()));
-                continue;
-            }
-            let result = group.add(&job.operation);
-            decided.push((job, result));
-        }
-        let (drafts, next_entry) = group.finish();
+        let (drafts, next_entry, decided) = self.decider.decide(waiting, next_entry, buffer);
         self.last_group = decided.len();
         let had_failed = self.writer.failure().is_some();
         match self.write(drafts, next_entry, false) {
             Ok(()) => {
-                self.stats.group_requests.observe(decided.len() as u64);
+                self.decider.stats.group_requests.observe(decided.len() as u64);
                 self.note_success(&decided, now);
-                self.reply(decided);
+                self.decider.reply(decided);
             }
             Err(error) => {
                 let has_failed = self.writer.failure().is_some() || self.broken.is_some();
@@ -250,7 +197,7 @@ impl Committer {
             index: self.writer.next_index(),
             epoch: self.epoch,
             ordinal: self.ordinal,
-            timestamp_ns: self.clock.commit_ns(self.writer.last_timestamp_ns())?,
+            timestamp_ns: self.decider.clock.commit_ns(self.writer.last_timestamp_ns())?,
         })
     }
 
@@ -277,14 +224,14 @@ impl Committer {
             return;
         }
         let results = self.next_entry().and_then(|next_entry| {
-            let mut group = CommitGroup::new(&self.machine, next_entry, Vec::new());
+            let mut group = CommitGroup::new(&self.decider.machine, next_entry, Vec::new());
             let results: Vec<_> = again.iter().map(|(job, _)| group.add(&job.operation)).collect();
             let (drafts, next_entry) = group.finish();
             self.write(drafts, next_entry, true).map(|()| results)
         });
         let jobs = again.into_iter().map(|(job, _)| job);
         match results {
-            Ok(results) => self.reply(jobs.zip(results)),
+            Ok(results) => self.decider.reply(jobs.zip(results)),
             Err(error) => jobs.for_each(|job| job.reply.send(Err(error.clone()))),
         }
     }
@@ -299,7 +246,7 @@ impl Committer {
         };
         let (durable, rest): (Vec<_>, Vec<_>) =
             decided.into_iter().partition(|(_, result)| is_durable(result));
-        self.reply(durable);
+        self.decider.reply(durable);
         rest
     }
 
@@ -335,7 +282,7 @@ impl Committer {
                 (&drafts[..locations.len()], locations)
             }
         };
-        apply_entries(&mut self.machine, durable, locations)
+        apply_entries(&mut self.decider.machine, durable, locations)
             .inspect_err(|error| self.broken = Some(error.clone()))?;
         // Memory that was written before is much faster to write, so the next group reuses the
         // largest buffer.
@@ -349,38 +296,16 @@ impl Committer {
         written.map(drop)
     }
 
-    /// Counts jobs whose group is durable, and replies to them.
-    fn reply(&self, decided: impl IntoIterator<Item = DecidedJob>) {
-        let add = |counter: &AtomicU64, count: u32| {
-            counter.fetch_add(u64::from(count), Ordering::Relaxed);
-        };
-        let delivered = decided.into_iter().filter_map(|(job, result)| {
-            match (&job.operation, &result) {
-                (WriteOperation::Audit { events, .. }, Ok(_)) => {
-                    add(&self.stats.audit_records, events.count());
-                }
-                (WriteOperation::Append(append), Ok(_)) => {
-                    add(&self.stats.appends, 1);
-                    add(&self.stats.events, append.count);
-                }
-                _ => {}
-            }
-            job.reply.deliver(result)
-        });
-        let wakers: Vec<Waker> = delivered.collect();
-        wakers.into_iter().for_each(Waker::wake);
-    }
-
     /// Counts what became durable; without locations, nothing did.
     fn count_group(&self, drafts: &[EntryDraft], locations: &[EntryLocation]) {
-        self.stats.failed.store(self.writer.failure().is_some(), Ordering::Relaxed);
+        self.decider.stats.failed.store(self.writer.failure().is_some(), Ordering::Relaxed);
         let Some(last) = locations.last() else { return };
         let block_bytes = drafts.iter().map(|draft| draft.blocks.len() as u64).sum();
-        self.stats.groups.fetch_add(1, Ordering::Relaxed);
-        self.stats.block_bytes.fetch_add(block_bytes, Ordering::Relaxed);
-        self.stats.commit.observe_duration(self.last_commit);
-        self.stats.sync.observe_duration(self.writer.last_sync());
-        self.stats.segment.store(last.segment, Ordering::Relaxed);
+        self.decider.stats.groups.fetch_add(1, Ordering::Relaxed);
+        self.decider.stats.block_bytes.fetch_add(block_bytes, Ordering::Relaxed);
+        self.decider.stats.commit.observe_duration(self.last_commit);
+        self.decider.stats.sync.observe_duration(self.writer.last_sync());
+        self.decider.stats.segment.store(last.segment, Ordering::Relaxed);
     }
 }
 
@@ -395,19 +320,7 @@ pub(super) fn apply_entries(
         return Err(Error::new(ErrorCode::Internal, detail));
     }
     for (draft, location) in drafts.iter().zip(locations) {
-        let before_blocks = ENTRY_HEADER_BYTES + draft.rows.len() * REQUEST_ROW_BYTES;
-        machine.apply(EntryToApply {
-            kind: draft.kind,
-            index: location.index,
-            epoch: draft.epoch,
-            ordinal: draft.ordinal,
-            timestamp_ns: draft.timestamp_ns,
-            rows: draft.rows.iter().copied(),
-            command: &draft.command,
-            blocks: &draft.blocks,
-            segment: location.segment,
-            blocks_start: location.position + before_blocks as u64,
-        })?;
+        apply_entry(machine, SINGLE_NODE_TERM, draft, *location)?;
     }
     if let Some(last) = locations.last() {
         machine.publish(last.index);
@@ -425,10 +338,4 @@ fn position_of(response: &Response) -> Option<u64> {
         Response::DeleteTenant(done) => Some(done.position),
         _ => None,
     }
-}
-
-fn deadline_passed() -> Error {
-    let detail =
-        "the deadline passed while the request waited to be committed; nothing was written";
-    Error::new(ErrorCode::Timeout, detail)
 }

@@ -7,8 +7,11 @@ mod admin;
 mod bodies;
 pub(crate) mod checks;
 mod committer;
+mod decider;
 mod deduplication;
 mod failures;
+pub(crate) mod forwarding;
+pub(crate) mod member;
 mod sequencer;
 mod staged;
 #[cfg(test)]
@@ -16,4 +19,5 @@ mod tests;
 mod write_path;
 
 pub(crate) use self::committer::Committer;
+pub(crate) use self::decider::Decider;
 pub(crate) use self::write_path::WritePath;

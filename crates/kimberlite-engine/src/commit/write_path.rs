@@ -13,6 +13,7 @@ use std::time::Instant;
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::committer::{Committer, CommitterSlot};
+use super::decider::Decider;
 use crate::errors;
 use crate::panics::panic_text;
 use crate::queue::{CommitJob, CommitQueue, CommitResult, ReplyTo, WriteOperation, reply};
@@ -32,32 +33,32 @@ pub(crate) struct WritePath {
     pub(crate) queue: Arc<CommitQueue>,
     /// Why the log was not closed cleanly, if it was not.
     pub(crate) close_error: OnceLock<Error>,
-    applied: Arc<AppliedState>,
+    pub(crate) applied: Arc<AppliedState>,
+    /// Empty on a cluster's member, whose committer takes the jobs from outside.
     committer: CommitterSlot,
     /// Whether commits wait for a disk, unlike those of a database in memory.
     has_disk: bool,
 }
 
 impl WritePath {
-    /// Starts the commit thread, which ends when the queue is closed and empty.
-    pub(crate) fn start(
-        committer: Committer,
-        has_disk: bool,
-    ) -> Result<(Arc<WritePath>, JoinHandle<()>), Error> {
-        let writes = Arc::new(WritePath {
-            queue: committer.queue.clone(),
+    pub(crate) fn new(decider: &Decider, has_disk: bool) -> WritePath {
+        WritePath {
+            queue: decider.queue.clone(),
             close_error: OnceLock::new(),
-            applied: committer.machine.applied.clone(),
-            committer: Mutex::new(Some(committer)),
+            applied: decider.machine.applied.clone(),
+            committer: Mutex::new(None),
             has_disk,
-        });
-        let shared = writes.clone();
+        }
+    }
+
+    /// Starts the commit thread, which ends when the queue is closed and empty.
+    pub(crate) fn start(self: Arc<Self>, committer: Committer) -> Result<JoinHandle<()>, Error> {
+        *lock(&self.committer) = Some(committer);
         let builder = Builder::new().name("kimberlite-commit".to_string());
-        let thread = builder.spawn(move || shared.commit_until_closed()).map_err(|error| {
+        builder.spawn(move || self.commit_until_closed()).map_err(|error| {
             let detail = format!("the commit thread could not be started: {error}");
             Error::new(ErrorCode::Internal, detail)
-        })?;
-        Ok((writes, thread))
+        })
     }
 
     /// Queues an operation before it returns; the future waits for the response. `may_block` lets

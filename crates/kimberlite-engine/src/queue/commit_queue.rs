@@ -32,6 +32,8 @@ struct QueueState {
     bytes: usize,
     /// The commit thread sleeps, or is about to.
     sleeping: bool,
+    /// The task of a member's committer, while it waits for jobs.
+    member: Option<Waker>,
     /// A caller commits on its own thread, and will look at the queue once more.
     inline: bool,
     closed: bool,
@@ -104,10 +106,12 @@ impl CommitQueue {
         state.bytes += job.bytes();
         state.jobs.push_back(job);
         let wake = !is_taken && std::mem::take(&mut state.sleeping);
+        let member = state.member.take();
         drop(state);
         if wake {
             self.changed.notify_one();
         }
+        member.into_iter().for_each(Waker::wake);
         Ok(None)
     }
 
@@ -173,6 +177,28 @@ impl CommitQueue {
         let mut state = self.wake_expired(lock(&self.state));
         state.bytes = 0;
         jobs.append(&mut state.jobs);
+    }
+
+    /// Takes the jobs that wait now, for a member's committer; the next one wakes it.
+    pub(crate) fn take_or_register(&self, jobs: &mut VecDeque<CommitJob>, waker: &Waker) {
+        let mut state = lock(&self.state);
+        state.bytes = 0;
+        jobs.append(&mut state.jobs);
+        state.member = Some(waker.clone());
+    }
+
+    /// Adds a member's own jobs, which no limit may refuse.
+    pub(crate) fn push_own(&self, jobs: VecDeque<CommitJob>) {
+        let mut state = lock(&self.state);
+        let member = state.member.take_if(|_| !jobs.is_empty());
+        state.put_back(jobs);
+        drop(state);
+        member.into_iter().for_each(Waker::wake);
+    }
+
+    /// Wakes the tasks whose deadlines have passed, on a member, which has no commit thread.
+    pub(crate) fn wake_overdue(&self) {
+        drop(self.wake_expired(lock(&self.state)));
     }
 
     fn wake_expired<'a>(

@@ -1,6 +1,6 @@
 //! Checkpoints: the state machine as bytes, so that a start need not apply the whole log.
 //!
-//! A checkpoint holds a version, the members of a cluster (none yet), the sequencer's epoch and
+//! A checkpoint holds a version, the members and terms of a cluster, the sequencer's epoch and
 //! ordinal, the times and block locations that the log's index does not cover, the catalogue with
 //! every stream's end and hash, and the producers with the outcomes of their appends. Audit windows
 //! are not part of it: they end when the database closes, and a crash loses only their totals.
@@ -19,6 +19,7 @@ use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::applied::AppliedState;
 use super::catalogue::{Catalogue, TenantState};
+use super::cluster_history::ClusterHistory;
 use super::machine::{EngineStateMachine, EntryToApply};
 use super::producers::{AppendOutcome, Producers};
 use super::recent_blocks::RecentBlocks;
@@ -29,6 +30,7 @@ use crate::sync::lock;
 const VERSION: u16 = 1;
 
 struct DecodedCheckpoint {
+    cluster: Option<ClusterHistory>,
     sequence: SequencerPosition,
     times: RecentTimes,
     catalogue: Catalogue,
@@ -37,7 +39,7 @@ struct DecodedCheckpoint {
 
 impl StateMachine for EngineStateMachine {
     fn restore(&mut self, state: &[u8]) -> Result<(), Error> {
-        let decoded = decode(state).map_err(|e| {
+        let decoded = decode(state, self.cluster.is_some()).map_err(|e| {
             let detail = format!("a checkpoint of the database cannot be read: {e}");
             Error::new(ErrorCode::Corruption, detail)
         })?;
@@ -51,6 +53,7 @@ impl StateMachine for EngineStateMachine {
             self,
             EntryToApply {
                 kind: header.kind,
+                term: header.term,
                 index: header.index,
                 epoch: header.epoch,
                 ordinal: header.ordinal,
@@ -69,8 +72,7 @@ impl StateMachine for EngineStateMachine {
     fn encode(&self, first_segment: u64) -> Vec<u8> {
         let mut out = Vec::new();
         VERSION.put(&mut out);
-        // The members of a cluster.
-        0u64.put(&mut out);
+        put_bytes(&self.cluster.as_ref().map(ClusterHistory::encode).unwrap_or_default(), &mut out);
         self.sequence.epoch.put(&mut out);
         self.sequence.ordinal.put(&mut out);
         encode_times_of_segments(&self.applied.times(), first_segment, &mut out);
@@ -86,7 +88,7 @@ impl StateMachine for EngineStateMachine {
 
 impl EngineStateMachine {
     fn replace(&mut self, decoded: DecodedCheckpoint) {
-        let DecodedCheckpoint { sequence, times, catalogue, producers } = decoded;
+        let DecodedCheckpoint { cluster, sequence, times, catalogue, producers } = decoded;
         let applied: &AppliedState = &self.applied;
         {
             let mut by_segment = lock(&applied.streams_by_segment);
@@ -102,6 +104,7 @@ impl EngineStateMachine {
         *applied.times.write().unwrap_or_else(PoisonError::into_inner) = times;
         self.producers = producers;
         self.sequence = sequence;
+        self.cluster = cluster;
     }
 }
 
@@ -123,15 +126,17 @@ fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(bytes);
 }
 
-fn decode(state: &[u8]) -> Result<DecodedCheckpoint, DecodeError> {
+fn decode(state: &[u8], is_member: bool) -> Result<DecodedCheckpoint, DecodeError> {
     let reader = &mut Reader::new(state);
     if u16::take(reader)? != VERSION {
         return Err(DecodeError::new("is of another version"));
     }
-    if !reader.take_bytes()?.is_empty() {
+    let cluster = reader.take_bytes()?;
+    if !is_member && !cluster.is_empty() {
         // Without it the log is read, and refused at the entry that names the members.
         return Err(DecodeError::new("belongs to a cluster"));
     }
+    let cluster = is_member.then(|| ClusterHistory::decode(cluster)).transpose()?;
     let sequence = SequencerPosition { epoch: u64::take(reader)?, ordinal: u64::take(reader)? };
     let times = decode_times_of_segments(reader)?;
     let catalogue = decode_catalogue(reader)?;
@@ -139,7 +144,7 @@ fn decode(state: &[u8]) -> Result<DecodedCheckpoint, DecodeError> {
     if !reader.is_empty() {
         return Err(DecodeError::new("goes on after its end"));
     }
-    Ok(DecodedCheckpoint { sequence, times, catalogue, producers })
+    Ok(DecodedCheckpoint { cluster, sequence, times, catalogue, producers })
 }
 
 fn encode_times_of_segments(recent: &RecentTimes, first_segment: u64, out: &mut Vec<u8>) {

@@ -7,6 +7,7 @@ use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::applied::AppliedState;
+use super::cluster_history::ClusterHistory;
 use super::command::Command;
 use super::producers::Producers;
 use super::stream::{Stream, StreamIdentity};
@@ -15,6 +16,7 @@ use crate::sync::lock;
 /// An entry from the log, at recovery or just committed.
 pub(crate) struct EntryToApply<'a, R> {
     pub(crate) kind: EntryKind,
+    pub(crate) term: u64,
     pub(crate) index: u64,
     pub(crate) epoch: u64,
     pub(crate) ordinal: u64,
@@ -32,7 +34,9 @@ pub(crate) struct EntryToApply<'a, R> {
 pub(crate) struct EngineStateMachine {
     pub(crate) applied: Arc<AppliedState>,
     pub(crate) producers: Producers,
-    pub(super) sequence: SequencerPosition,
+    pub(crate) sequence: SequencerPosition,
+    /// `None` on a single node, which refuses the log of a cluster.
+    pub(crate) cluster: Option<ClusterHistory>,
     /// How many streams a tenant may have besides its audit stream. It limits new streams only:
     /// what the log holds is applied whatever the limit is now.
     pub(crate) streams_per_tenant: u64,
@@ -46,9 +50,15 @@ impl EngineStateMachine {
             applied,
             producers: Producers::default(),
             sequence: SequencerPosition::default(),
+            cluster: None,
             streams_per_tenant: u64::MAX,
             changed: Vec::new(),
         }
+    }
+
+    pub(crate) fn of_member(applied: Arc<AppliedState>) -> EngineStateMachine {
+        let cluster = Some(ClusterHistory::default());
+        EngineStateMachine { cluster, ..EngineStateMachine::new(applied) }
     }
 
     /// Applies one entry, which [`EngineStateMachine::publish`] makes visible. An error means that
@@ -70,6 +80,13 @@ impl EngineStateMachine {
         }
         times.push(index, timestamp_ns, entry.segment);
         drop(times);
+        if let Some(cluster) = &mut self.cluster {
+            cluster.note_term(entry.term, index);
+            if entry.kind == EntryKind::Membership {
+                cluster.membership = Some((index, entry.command.to_vec()));
+                return Ok(());
+            }
+        }
         if !self.sequence.admit(entry.kind, index, entry.epoch, entry.ordinal) {
             tracing::warn!(index, epoch = entry.epoch, ordinal = entry.ordinal, "a void entry");
             return Ok(());
@@ -172,6 +189,7 @@ mod tests {
     ) -> EntryToApply<'_, std::vec::IntoIter<RequestRow>> {
         EntryToApply {
             kind,
+            term: 1,
             index,
             epoch,
             ordinal,

@@ -8,6 +8,7 @@ mod block_lookup;
 mod catalogue;
 mod checkpoint;
 mod chunked_list;
+mod cluster_history;
 mod command;
 mod machine;
 mod producers;
@@ -22,6 +23,8 @@ pub(crate) use self::block_lookup::CachedPage;
 pub(crate) use self::catalogue::{
     Catalogue, TenantState, name_not_found, stream_not_found, tenant_not_found,
 };
+pub use self::cluster_history::ClusterHistory;
+pub(crate) use self::cluster_history::SINGLE_NODE_TERM;
 pub(crate) use self::command::Command;
 pub(crate) use self::machine::{EngineStateMachine, EntryToApply};
 pub(crate) use self::producers::{AppendOutcome, Producers};

@@ -264,6 +264,13 @@ pub(crate) enum EntryError {
 }
 
 impl EntryDraft {
+    /// An entry without content, epoch or time.
+    pub fn of_kind(kind: EntryKind) -> EntryDraft {
+        let (rows, command, blocks) = (Vec::new(), Vec::new(), Vec::new());
+        let (epoch, ordinal, timestamp_ns, block_count) = (0, 0, 0, 0);
+        EntryDraft { kind, epoch, ordinal, timestamp_ns, rows, command, blocks, block_count }
+    }
+
     /// The length of the encoded entry, without padding.
     pub(crate) fn entry_len(&self) -> u64 {
         let meta = self.rows.len() as u64 * REQUEST_ROW_BYTES as u64 + self.command.len() as u64;

@@ -1,6 +1,7 @@
 //! What a member does with its log: vote, append, commit and cut.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -10,6 +11,7 @@ use crate::disk::Disk;
 use crate::disk::open_files::OpenFiles;
 use crate::errors::{WriteError, lock_failed};
 use crate::format::entry::{EntryDraft, EntryLocation};
+use crate::format::file_names;
 use crate::format::group::{self, GroupLayout};
 use crate::format::log_entry::LogEntry;
 use crate::format::vote::{Vote, VoteRecord};
@@ -25,12 +27,37 @@ use crate::writer::LogWriter;
 /// segment empty now and then; the bound keeps a wrong number from filling the disk with files.
 const MAX_SEGMENT_STEP: u64 = 64;
 
+/// What a folder holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FolderKind {
+    /// Nothing yet.
+    Empty,
+    /// The database of a single node.
+    Database,
+    /// The log of a member.
+    Member,
+}
+
+impl FolderKind {
+    /// Looks at the names of the files. STORAGE if no log could be opened or created there.
+    pub fn of(disk: &dyn Disk, options: &LogOptions) -> Result<FolderKind, Error> {
+        let listed = disk.list().unwrap_or_default();
+        if listed.iter().any(|name| name == file_names::VOTE) {
+            return Ok(FolderKind::Member);
+        }
+        crate::check_folder(disk, options)?;
+        Ok(if has_data(&listed) { FolderKind::Database } else { FolderKind::Empty })
+    }
+}
+
 /// Writes the log of a cluster's member. After [`MemberLog::failure`] it must be opened again, and
 /// the call that failed may or may not have taken effect.
 #[derive(Debug)]
 pub struct MemberLog {
     vote_file: VoteFile,
     writer: LogWriter,
+    /// Whether a full disk has taken the reserve.
+    is_full: bool,
 }
 
 impl MemberLog {
@@ -38,15 +65,29 @@ impl MemberLog {
     /// committed, and only [`MemberLog::open`] opens the folder from now on.
     pub fn adopt(mut writer: LogWriter) -> Result<MemberLog, Error> {
         repair(&mut writer)?;
-        let random = getrandom::u64().map_err(|e| {
-            Error::new(ErrorCode::Internal, format!("cannot draw a member's id: {e}"))
-        })?;
-        let (log_id, joined_at) = (writer.log_id(), writer.next_index() - 1);
-        let record =
-            VoteRecord { log_id, member_id: random.max(1), joined_at, vote: Vote::default() };
+        let joined_at = writer.next_index() - 1;
+        let record = new_member(writer.log_id(), joined_at)?;
         let vote_file = VoteFile::create(writer.index.segments.files.disk(), record)?;
         writer.tail = UncommittedTail::after(joined_at);
-        Ok(MemberLog { vote_file, writer })
+        Ok(MemberLog { vote_file, writer, is_full: false })
+    }
+
+    /// Makes an empty folder that of a member of the database with this id, with a new, random id
+    /// and no entries. STORAGE unless the folder is empty.
+    pub fn join(disk: &dyn Disk, options: &LogOptions, log_id: [u8; 16]) -> Result<(), Error> {
+        let folder = disk.description();
+        let check_empty = || match FolderKind::of(disk, options)? {
+            FolderKind::Empty => Ok(()),
+            FolderKind::Database | FolderKind::Member => {
+                let detail = format!("{folder} holds a database; only an empty folder can join");
+                Err(Error::new(ErrorCode::Storage, detail))
+            }
+        };
+        check_empty()?;
+        let _lock = disk.lock().map_err(|e| lock_failed(&folder, &e))?;
+        // Another process may have filled the folder before it was locked.
+        check_empty()?;
+        VoteFile::create(disk, new_member(log_id, 0)?).map(drop)
     }
 
     /// Opens a member's folder like [`crate::open_database`], but `machine` gets only the entries
@@ -62,16 +103,49 @@ impl MemberLog {
         let lock = disk.lock().map_err(|e| lock_failed(&disk.description(), &e))?;
         let vote_file = VoteFile::open(&*disk)?;
         let files = Arc::new(OpenFiles::new(disk));
+        let VoteRecord { log_id, joined_at, vote, .. } = vote_file.record;
+        // Before its first vote, a member that joins has not been sent anything that it could lose.
+        if joined_at == 0 && vote.term == 0 && files.disk().list().is_ok_and(|l| !has_data(&l)) {
+            recovery::create::create_empty(&files, &options, log_id)?;
+        }
         let member = Some(&vote_file.record);
         let recovered = recovery::recover(&files, &options, &[], member, machine, Some(database))?;
         let reader = LogReader::new(files.clone(), recovered.index.clone());
         let writer = LogWriter::new(files, options, lock, recovered);
-        Ok((MemberLog { vote_file, writer }, reader))
+        Ok((MemberLog { vote_file, writer, is_full: false }, reader))
     }
 
     /// The member's id, which is never 0.
     pub fn member_id(&self) -> u64 {
         self.vote_file.record.member_id
+    }
+
+    /// The database's id.
+    pub fn log_id(&self) -> [u8; 16] {
+        self.writer.log_id()
+    }
+
+    /// How many entries the log had when it became a member's.
+    pub fn adopted_entries(&self) -> u64 {
+        self.vote_file.record.joined_at
+    }
+
+    /// The timestamp of the last entry, in nanoseconds; 0 if there is none.
+    pub fn last_timestamp_ns(&self) -> u64 {
+        self.writer.last_timestamp_ns()
+    }
+
+    /// How long the last sync of entries took.
+    pub fn last_sync(&self) -> Duration {
+        self.writer.last_sync()
+    }
+
+    /// Restores the reserve after a full disk. STORAGE while the disk has no room for it: the
+    /// cluster must then log only what may use the reserve.
+    pub fn check_room(&mut self) -> Result<(), Error> {
+        let reserved = self.writer.allocator.ensure_reserve();
+        self.is_full = reserved.is_err();
+        reserved.map_err(|error| self.writer.refuse(error))
     }
 
     /// The last vote that was saved.
@@ -122,8 +196,8 @@ impl MemberLog {
 
     /// Makes entries durable, with one sync for those of one term and segment, and returns their
     /// locations. INVALID_ARGUMENT unless indexes and segments continue the log; terms are for Raft
-    /// to check. If the disk is full, the first ones may have been added all the same:
-    /// [`MemberLog::last_index`] says how many.
+    /// to check. A full disk makes it release the reserve for the next attempt; the first entries
+    /// may have been added all the same, and [`MemberLog::last_index`] says how many.
     pub fn append(&mut self, entries: &[LogEntry]) -> Result<Vec<EntryLocation>, Error> {
         self.writer.check_writable()?;
         self.check_continuation(entries)?;
@@ -137,10 +211,20 @@ impl MemberLog {
             let layout =
                 GroupLayout::frame_each(&lens, locations.len()..locations.len() + run.len());
             let writer = &mut self.writer;
-            allocate(writer, run[0].segment, layout.bytes())
-                .and_then(|()| writer.write_layout(&drafts, run[0].term, &layout, &mut locations))
-                .map_err(|error| writer.refuse(error))?;
-            writer.allocator.prepare_ahead(&writer.active, layout.bytes());
+            let written = allocate(writer, run[0].segment, layout.bytes())
+                .and_then(|()| writer.write_layout(&drafts, run[0].term, &layout, &mut locations));
+            if let Err(error) = written {
+                if !matches!(error, WriteError::Fatal(_)) {
+                    // The cluster has decided on these entries, so the next attempt needs the space.
+                    writer.allocator.release_reserve();
+                    self.is_full = true;
+                }
+                return Err(writer.refuse(error));
+            }
+            // The next segment must not take the space that the reserve has given up.
+            if !self.is_full {
+                writer.allocator.prepare_ahead(&writer.active, layout.bytes());
+            }
         }
         Ok(locations)
     }
@@ -199,6 +283,16 @@ impl MemberLog {
     pub fn close(self, machine: Option<&dyn StateMachine>) -> Result<(), Error> {
         self.writer.close_with_checkpoint(machine)
     }
+}
+
+fn new_member(log_id: [u8; 16], joined_at: u64) -> Result<VoteRecord, Error> {
+    let random = getrandom::u64()
+        .map_err(|e| Error::new(ErrorCode::Internal, format!("cannot draw a member's id: {e}")))?;
+    Ok(VoteRecord { log_id, member_id: random.max(1), joined_at, vote: Vote::default() })
+}
+
+fn has_data(listed: &[String]) -> bool {
+    listed.iter().any(|name| file_names::is_data(name))
 }
 
 /// Finishes what a full disk has left undone at the end of the log.

@@ -5,4 +5,5 @@
 
 mod cut;
 pub(crate) mod log;
+pub(crate) mod placement;
 pub(crate) mod vote_file;

@@ -49,6 +49,18 @@ pub(super) fn create(
     })
 }
 
+/// Creates the first segment of a member that joins the database with this id.
+pub(crate) fn create_empty(
+    files: &OpenFiles,
+    options: &LogOptions,
+    log_id: [u8; 16],
+) -> Result<(), Error> {
+    let identity = LogIdentity { log_id, ..random_identity()? };
+    let header = SegmentHeader { identity, segment: 1, first_index: 1 };
+    let created = create_first_segment(files, options, &header);
+    created.map(drop).map_err(|e| storage("create the first segment of a log", &e))
+}
+
 fn random_identity() -> Result<LogIdentity, Error> {
     let mut random = [0; 20];
     getrandom::fill(&mut random).map_err(|e| {

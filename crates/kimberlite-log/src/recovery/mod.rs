@@ -4,7 +4,7 @@
 //! unless a checkpoint has the effects of that part.
 
 mod checkpoint;
-mod create;
+pub(crate) mod create;
 mod evidence;
 pub(crate) mod folder;
 mod headers;

@@ -74,6 +74,12 @@ fn next_segment_size(options: &LogOptions, size: u64) -> u64 {
     options.segment_bytes.min((size.saturating_mul(GROWTH)).max(FIRST_SEGMENT_BYTES))
 }
 
+/// The size of the segment with this number, unless a large entry has made an earlier one larger.
+pub(crate) fn planned_segment_size(options: &LogOptions, number: u64) -> u64 {
+    let steps = 1..number.min(u64::BITS.into());
+    steps.fold(first_segment_size(options), |size, _| next_segment_size(options, size))
+}
+
 impl SegmentAllocator {
     pub(crate) fn new(
         files: Arc<OpenFiles>,

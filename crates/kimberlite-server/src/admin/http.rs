@@ -132,16 +132,11 @@ async fn route(
             respond(StatusCode::OK, PROMETHEUS, metrics_page::render(shared, health.is_ok(), disk))
         }
         "/healthz" => health_response(checks.check(shared).await),
-        "/readyz" => health_response(checks.check(shared).await.and_then(|()| ready(shared))),
+        "/readyz" => health_response(checks.check(shared).await.and_then(|()| shared.readiness())),
         _ => {
             respond(StatusCode::NOT_FOUND, PLAIN, "not found; use /metrics, /healthz or /readyz\n")
         }
     }
-}
-
-/// Whether clients should connect to this server.
-fn ready(shared: &SharedState) -> Result<(), &'static str> {
-    if shared.is_shutting_down() { Err("the server is shutting down\n") } else { Ok(()) }
 }
 
 fn health_response(result: Result<(), &'static str>) -> Response<Full<Bytes>> {

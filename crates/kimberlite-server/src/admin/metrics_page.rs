@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use kimberlite_wire::{ErrorCode, Operation};
 
+use super::cluster_metrics;
 use super::health::DiskUse;
 use super::prometheus::{MetricKind, MetricsPage};
 use crate::log_output::lost_lines;
@@ -21,6 +22,9 @@ pub(super) fn render(shared: &SharedState, is_healthy: bool, disk: DiskUse) -> S
     requests(&mut page, shared);
     memory(&mut page, shared);
     log(&mut page, shared);
+    if let Some(cluster) = &shared.cluster {
+        cluster_metrics::render(&mut page, cluster);
+    }
     operation(&mut page, shared, is_healthy, disk);
     process(&mut page, shared);
     page.finish()

@@ -1,6 +1,7 @@
 //! The admin port: metrics and health checks over HTTP. The server starts `http::serve` for each
 //! address, all with the same `HealthChecks`: however many ask, a check runs only once at a time.
 
+mod cluster_metrics;
 pub(crate) mod health;
 pub(crate) mod http;
 mod metrics_page;

@@ -35,7 +35,9 @@ fn filter(config: &LogConfig) -> Result<EnvFilter, Error> {
     if let Some(part) = level.split(',').find(|part| !is_known(part)) {
         return Err(refused(&format!("{part:?} is not a level")));
     }
-    EnvFilter::try_new(level).map_err(|e| refused(&e.to_string()))
+    // openraft logs every heartbeat that fails; members log what an operator needs to know.
+    let quiet = if level.contains("openraft") { "" } else { ",openraft=off" };
+    EnvFilter::try_new(format!("{level}{quiet}")).map_err(|e| refused(&e.to_string()))
 }
 
 /// How long the program waits at exit for its last lines to be written.

@@ -117,7 +117,7 @@ fn announce(server: &Server, config: &ServerConfig, development: Option<&Develop
         .tenants_from_start()
         .into_iter()
         // Deleted tenants are not created again.
-        .filter(|tenant_id| server.engine().tenant_exists(*tenant_id))
+        .filter(|tenant_id| !server.engine().tenant_was_deleted(*tenant_id))
         .map(|tenant_id| tenant_id.to_string())
         .collect();
     let mut text = format!(

@@ -31,6 +31,8 @@ const fn bound(
 pub(super) const BOUNDS: &[OptionBounds] = &[
     bound("io_threads", 0, 64, |c| c.io_threads as u64),
     bound("shutdown_grace_ms", 0, DAY_MS, |c| c.shutdown_grace_ms),
+    bound("cluster.election_timeout_ms", 100, 60_000, |c| c.cluster.election_timeout_ms),
+    bound("cluster.form_timeout_ms", 100, DAY_MS, |c| c.cluster.form_timeout_ms),
     bound("limits.max_connections", 1, 1_000_000, |c| c.limits.max_connections as u64),
     bound("limits.max_handshakes", 1, 1_000_000, |c| c.limits.max_handshakes as u64),
     bound("limits.handshake_timeout_ms", 10, 600_000, |c| c.limits.handshake_timeout_ms),

@@ -50,6 +50,7 @@ impl ServerConfig {
                  plain, so remove allow_plaintext",
             );
         }
+        self.cluster.find_problems(self.memory, problems);
         bounds::check(self, problems);
         let count = self.tokens.len();
         if count == 0 && !problems.about_tokens {

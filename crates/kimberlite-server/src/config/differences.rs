@@ -20,6 +20,7 @@ impl ServerConfig {
         }
         let mut found = Vec::new();
         compare(&new, &old, "", &mut found);
+        found.retain(|option| !self.cluster.files().iter().any(|(file, _)| file == option));
         // The order of a table depends on the features of the toml crate.
         found.sort_unstable();
         found

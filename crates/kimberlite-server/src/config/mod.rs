@@ -5,6 +5,7 @@
 pub(crate) mod addresses;
 mod bounds;
 mod check;
+mod cluster;
 mod data_dir;
 mod differences;
 mod file;
@@ -26,6 +27,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::token::{Tenants, TokenHash};
 
+pub use cluster::ClusterConfig;
 pub use file::TEMPLATE;
 pub use preflight::Purpose;
 pub(crate) use problems::Problems;
@@ -61,6 +63,8 @@ pub struct ServerConfig {
     pub admin: AdminConfig,
     /// TLS; without it connections are not encrypted.
     pub tls: Option<TlsConfig>,
+    /// The other servers that keep the same database; none by default.
+    pub cluster: ClusterConfig,
     /// Limits that protect against mistakes and attacks.
     pub limits: LimitsConfig,
     /// How the database's log is stored.
@@ -93,6 +97,7 @@ impl Default for ServerConfig {
             shutdown_grace_ms: 10_000,
             admin: AdminConfig::default(),
             tls: None,
+            cluster: ClusterConfig::default(),
             limits: LimitsConfig::default(),
             storage: StorageConfig::default(),
             query: QueryConfig::default(),

@@ -35,6 +35,9 @@ pub(super) fn resolve(config: &mut ServerConfig, file: &Path) {
             resolve_option("tls.client_ca_file", authorities);
         }
     }
+    resolve_option("cluster.certificate_file", &mut config.cluster.certificate_file);
+    resolve_option("cluster.key_file", &mut config.cluster.key_file);
+    resolve_option("cluster.ca_file", &mut config.cluster.ca_file);
     config.notes.extend(notes);
 }
 

@@ -3,6 +3,9 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
+use kimberlite_engine::EngineOptions;
+use kimberlite_wire::Error;
+
 use super::problems::Problems;
 use super::{ServerConfig, addresses, tls};
 
@@ -27,6 +30,9 @@ pub(super) fn check(config: &ServerConfig, purpose: Purpose, problems: &mut Prob
     if let Some(tls) = &config.tls {
         problems.note(tls::load(tls));
     }
+    if config.cluster.is_complete() {
+        problems.note(config.cluster.load_tls());
+    }
     // At startup the server opens the database itself, which finds more.
     if purpose == Purpose::Check && !config.memory && !config.data_dir.as_os_str().is_empty() {
         check_data_dir(config, problems);
@@ -41,7 +47,7 @@ fn check_data_dir(config: &ServerConfig, problems: &mut Problems) {
             Ok(found) if !found.is_dir() => "it is not a folder".to_string(),
             Ok(_) => match writable(&folder) {
                 Ok(()) if folder != named => return,
-                Ok(()) => match kimberlite_engine::check_folder(&folder, config.create) {
+                Ok(()) => match check_folder(config, &folder) {
                     Ok(()) => return,
                     Err(error) => error.detail,
                 },
@@ -58,6 +64,14 @@ fn check_data_dir(config: &ServerConfig, problems: &mut Problems) {
             if folder == named { String::new() } else { format!(" ({})", folder.display()) };
         return problems.add(format!("data_dir {}{above}: {why}", named.display()));
     }
+}
+
+fn check_folder(config: &ServerConfig, folder: &Path) -> Result<(), Error> {
+    if !config.cluster.is_on() {
+        return kimberlite_engine::check_folder(folder, config.create);
+    }
+    let options = EngineOptions { create: config.create, ..EngineOptions::folder(folder) };
+    kimberlite_engine::member::folder_kind(&options).map(drop)
 }
 
 #[cfg(unix)]

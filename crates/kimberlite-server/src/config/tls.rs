@@ -105,7 +105,11 @@ fn verify_at(
     }
 }
 
-fn read<T>(option: &str, path: &Path, parse: fn(&[u8]) -> Result<T, String>) -> Result<T, Error> {
+pub(super) fn read<T>(
+    option: &str,
+    path: &Path,
+    parse: fn(&[u8]) -> Result<T, String>,
+) -> Result<T, Error> {
     let file = std::fs::read(path).map_err(|e| unusable(option, path, &e))?;
     parse(&file).map_err(|e| unusable(option, path, &e))
 }

@@ -159,7 +159,7 @@ impl Connection {
             Error::protocol(format!("this server does not know operation {number}"))
         })?;
         if matches!(self.phase, ConnectionPhase::Draining(_)) {
-            return Err(shutting_down());
+            return Err(if self.shared.is_shutting_down() { shutting_down() } else { sent_on() });
         }
         if operation == Operation::Hello {
             return Err(Error::protocol("hello was sent twice; send it only once per connection"));
@@ -261,12 +261,19 @@ impl Connection {
         self.lone_requests = if is_lone { self.lone_requests.saturating_add(1) } else { 0 };
         let is_lone_append =
             self.lone_requests > LONE_REQUESTS && matches!(request, Request::Append(_));
-        let blocked = if is_lone_append { self.thread.try_block() } else { None };
+        let blocked = if is_lone_append && self.shared.cluster.is_none() {
+            self.thread.try_block()
+        } else {
+            None
+        };
         let may_block = blocked.is_some();
         catch_unwind(AssertUnwindSafe(|| {
             #[cfg(test)]
             if let Some(stub) = self.shared.stub.get() {
                 return stub(request, payload);
+            }
+            if let Some(cluster) = &self.shared.cluster {
+                return cluster.member.handle(&self.caller, request, payload, Some(timeout));
             }
             self.shared.engine.handle_blocking(
                 &self.caller,
@@ -284,6 +291,13 @@ impl Connection {
         let requested = u64::from(header.timeout_ms);
         Duration::from_millis(if requested == 0 { longest } else { requested.min(longest) })
     }
+}
+
+/// The error for requests that arrive after a member has asked the client to go elsewhere.
+fn sent_on() -> Error {
+    let detail = "this member has refused an earlier request of the connection, so it did not \
+                  execute this one; connect again";
+    Error::new(ErrorCode::ClusterUnavailable, detail)
 }
 
 /// The error for requests that arrive during a shutdown.

@@ -319,11 +319,15 @@ impl Connection {
             }
         }
         match signal.stage {
-            ServerStage::Running => {}
-            ServerStage::Draining if matches!(self.phase, ConnectionPhase::Open) => {
-                self.begin_draining()
+            ServerStage::Running if before.outages != signal.outages => {
+                let detail = "this member has no leader, so no new events would arrive";
+                self.end_subscriptions(&Error::new(ErrorCode::ClusterUnavailable, detail));
             }
-            ServerStage::Draining => {}
+            ServerStage::Running => {}
+            ServerStage::Draining => {
+                self.begin_draining("the server is shutting down");
+                self.end_subscriptions(&dispatch::shutting_down());
+            }
             ServerStage::Closing => {
                 let detail = "the server shut down before the request was finished";
                 self.fail_requests(|_| true, &Error::new(ErrorCode::Closed, detail));
@@ -333,18 +337,22 @@ impl Connection {
         }
     }
 
-    /// Begins a shutdown: in-flight requests are finished, and subscriptions end so that the client
-    /// resumes them elsewhere.
-    fn begin_draining(&mut self) {
-        self.phase = ConnectionPhase::Draining(Instant::now());
-        self.send_goaway("the server is shutting down");
-        let subscriptions = |operation| operation == Operation::Subscribe;
-        self.fail_requests(subscriptions, &dispatch::shutting_down());
+    /// Sends the client elsewhere: in-flight requests are finished, and later ones refused.
+    fn begin_draining(&mut self, why: &str) {
+        if matches!(self.phase, ConnectionPhase::Open) {
+            self.phase = ConnectionPhase::Draining(Instant::now());
+            self.send_goaway(why);
+        }
+    }
+
+    /// The client resumes them elsewhere.
+    fn end_subscriptions(&mut self, error: &Error) {
+        self.fail_requests(|operation| operation == Operation::Subscribe, error);
     }
 
     /// Asks the client to use another connection, and gives the reason.
     fn send_goaway(&mut self, why: &str) {
-        let goaway = GoawayBody { leader: String::new(), reason: why.to_string() };
+        let goaway = GoawayBody { leader: self.shared.leader_address(), reason: why.to_string() };
         self.outbound.frame(FrameKind::Goaway, 0, 0, 0, bytes::Bytes::new(), |out| {
             goaway.encode(out);
         });

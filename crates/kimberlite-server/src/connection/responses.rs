@@ -9,9 +9,9 @@ use kimberlite_engine::EngineResponse;
 use kimberlite_wire::frame::flag;
 use kimberlite_wire::{Error, ErrorCode, FrameKind, Operation};
 
-use super::Connection;
 use super::inflight::{InflightRequest, RequestState};
 use super::response_stream::{FetchLimit, FrameTarget, ResponseStream, StreamStep, panic_error};
+use super::{Connection, ConnectionPhase};
 
 /// No more payload is queued while this much waits to be sent, so that a small response never waits
 /// for more than about this much plus one frame.
@@ -52,6 +52,11 @@ impl Connection {
         match polled {
             Ok(Poll::Pending) => {}
             Ok(Poll::Ready(Ok(answer))) => self.respond(slot, answer),
+            Ok(Poll::Ready(Err(error)))
+                if error.code == ErrorCode::Closed && self.shared.cluster.is_some() =>
+            {
+                self.leave_unanswered(error);
+            }
             Ok(Poll::Ready(Err(error))) => self.fail_request(slot, &error),
             Err(_) => self.fail_request(slot, &panic_error()),
         }
@@ -85,10 +90,23 @@ impl Connection {
 
     /// Ends a request with an error. Dropping its future cancels the work.
     pub(super) fn fail_request(&mut self, slot: u32, error: &Error) {
+        if self.shared.cluster.is_some() && error.code == ErrorCode::ClusterUnavailable {
+            self.begin_draining(&error.detail);
+        }
         if let Some(entry) = self.remove(slot) {
             self.shared.metrics.failed(entry.operation, error);
             self.outbound.error(entry.operation.number(), entry.request_id, error);
         }
+    }
+
+    /// Ends the connection without answers, because a member cannot tell what becomes of a write.
+    /// The client sends its requests again, appends under their numbers.
+    fn leave_unanswered(&mut self, error: Error) {
+        self.begin_draining(&error.detail);
+        for slot in self.inflight.select(|_| true) {
+            self.remove(slot);
+        }
+        self.phase = ConnectionPhase::Closing(ErrorCode::ClusterUnavailable, error.detail);
     }
 
     /// Removes a request and releases what it held.

@@ -7,7 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use kimberlite::core::block_on;
 use kimberlite_engine::sql::{EventTable, QueryLimits, Snapshot, TemporarySpace, prepare};
-use kimberlite_engine::{Caller, Engine, EngineOptions, Histogram, check_folder, make_folder};
+use kimberlite_engine::{
+    Caller, Engine, EngineOptions, Histogram, check_folder, make_folder, member,
+};
 use kimberlite_wire::*;
 
 use crate::table::Table;
@@ -22,17 +24,65 @@ fn engine() {
     let caller = engine.caller("local", 1, Role::Admin, true);
     requests(&mut table, &engine, &caller);
     statements(&mut table, &engine, &caller);
+    membership(&mut table);
     engine.close();
     table.refused("Engine::handle", "a closed engine", ErrorCode::Closed, &["closed"], || {
         let request = Request::ListTenants(ListTenantsRequest {});
         block_on(engine.handle(&caller, request, Bytes::new(), None)).map(drop)
     });
+    let own = "takes what the committer itself has given, or any error and any time";
     table.finish(&[
+        ("member::ForwardedWrite::finish", own),
+        ("member::MemberCommitter::abandon", own),
+        ("member::MemberCommitter::close", own),
+        ("member::MemberCommitter::confirm", own),
+        ("member::MemberCommitter::decide", own),
+        ("member::MemberCommitter::poll_waiting", "compares every number"),
+        ("member::MemberCommitter::refuse", own),
+        ("member::MemberCommitter::retract", own),
+        ("member::MemberCommitter::take_forwarded", own),
         ("Engine::caller", "the backend has checked the caller; handle checks the request"),
         ("Engine::tenant_exists", "compares every number"),
         ("Engine::tenant_was_deleted", "compares every number"),
         ("sql::PreparedStatement::run", "runs what prepare has judged"),
     ]);
+}
+
+fn membership(t: &mut Table) {
+    let (folder, storage) = (tempfile::tempdir().expect("a folder"), ErrorCode::Storage);
+    let other = EngineOptions::folder(env!("CARGO_MANIFEST_DIR"));
+    t.refused("member::folder_kind", "other files", storage, &["Cargo.toml"], || {
+        member::folder_kind(&other)
+    });
+    t.refused("member::found", "other files", storage, &["Cargo.toml"], || member::found(&other));
+    let options = EngineOptions::folder(folder.path());
+    t.refused("member::open", "an empty folder", storage, &["vote"], || member::open(&options));
+    member::found(&options).expect("founds");
+    t.refused("member::join", "a database", storage, &["empty"], || {
+        member::join(&options, [1; 16])
+    });
+    let mut opened = member::open(&options).expect("opens");
+    for bytes in [&[][..], &[9; 9], &[1; 30]] {
+        t.refused("member::commit_forwarded", "other bytes", ErrorCode::Protocol, &[], || {
+            block_on(member::commit_forwarded(&opened.engine, bytes))
+        });
+    }
+    let (entry, location) =
+        opened.reader.entries(1..2).expect("reads").flatten().next().expect("one");
+    t.refused(
+        "member::MemberCommitter::apply",
+        "a repeat",
+        ErrorCode::Corruption,
+        &["entry 1"],
+        || opened.committer.apply(&entry, location),
+    );
+    t.refused(
+        "member::position_reached",
+        "an engine that failed",
+        ErrorCode::Corruption,
+        &[],
+        || block_on(member::position_reached(&opened.engine, u64::MAX)),
+    );
 }
 
 fn opening(t: &mut Table, engine: &Engine) {

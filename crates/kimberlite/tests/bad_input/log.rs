@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use kimberlite_log::{
-    EntryDraft, EntryKind, FsDisk, LogEntry, LogOptions, LogReader, LogWriter, MemberLog,
-    MemoryDisk, ReadOnlyLog, SequencerPosition, Vote, check_folder, decode_block_locations,
-    decode_timestamps, open,
+    EntryDraft, EntryKind, EntryLocation, FolderKind, FsDisk, LogEnd, LogEntry, LogOptions,
+    LogReader, LogWriter, MemberLog, MemoryDisk, ReadOnlyLog, SequencerPosition, Vote,
+    check_folder, decode_block_locations, decode_timestamps, open,
 };
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -150,7 +150,23 @@ fn reads(t: &mut Table, reader: &LogReader) {
 
 /// A member's log, which has one committed entry, takes only what continues it.
 fn member(t: &mut Table, mut log: MemberLog, reader: &LogReader) {
-    let invalid = ErrorCode::InvalidArgument;
+    let (invalid, options) = (ErrorCode::InvalidArgument, LogOptions::default());
+    let other = FsDisk::new(env!("CARGO_MANIFEST_DIR"));
+    t.refused("FolderKind::of", "other files", ErrorCode::Storage, &["Cargo.toml"], || {
+        FolderKind::of(&other, &options)
+    });
+    t.refused("MemberLog::join", "other files", ErrorCode::Storage, &["Cargo.toml"], || {
+        MemberLog::join(&other, &options, [1; 16])
+    });
+    let (last, blank) = (u64::MAX, Arc::new(EntryDraft::of_kind(EntryKind::Blank)));
+    t.holds("EntryDraft::of_kind", "any kind", || blank.command.is_empty());
+    let far =
+        LogEnd::of(EntryLocation { index: last, segment: last, position: last, entry_len: 9 });
+    t.holds("LogEnd::of", "the last numbers", || far != LogEnd::START);
+    t.holds("LogEnd::segment_for", "the last numbers", || far.segment_for(&blank, 0) == last);
+    t.holds("LogEnd::after", "the last numbers", || {
+        far.after(&LogEntry { term: 1, index: 1, segment: last, draft: blank.clone() }) == far
+    });
     for (index, segment, words) in [
         (1, 1, "entry 2 is next"),
         (u64::MAX, 1, "entry 2 is next"),

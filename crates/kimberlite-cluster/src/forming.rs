@@ -1,0 +1,165 @@
+//! How a server becomes a member. It asks the servers in its configuration, and joins if one is a
+//! member. Only if all of them answer that they are not does one found the cluster: the one with a
+//! database, or else the one with the lowest address. So a member that has lost its disk never
+//! founds a second cluster, and every server can have the same configuration.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use kimberlite_engine::member;
+use kimberlite_wire::Error;
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+use crate::environment::{Environment, run_blocking, unavailable};
+use crate::link::client::Link;
+use crate::link::reply::Report;
+use crate::link::request::{Addressee, Request};
+use crate::options::MemberOptions;
+
+/// How often a server says what it is waiting for.
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+
+#[derive(Debug, PartialEq, Eq)]
+enum Step {
+    Found,
+    Join([u8; 16]),
+    /// Says for what.
+    Wait(String),
+}
+
+/// Makes a folder that is empty or a single node's that of a member.
+pub(crate) async fn become_member(
+    options: &MemberOptions,
+    own: &Report,
+    environment: &Arc<dyn Environment>,
+) -> Result<(), Error> {
+    let others = own.listed.iter().filter(|address| **address != own.info.address);
+    let link =
+        |at: &String| Link::new(environment.clone(), at, Addressee::default(), options.patience());
+    let links: Vec<Link> = others.map(link).collect();
+    let (started, engine) = (Instant::now(), options.engine.clone());
+    let mut logged_at = started;
+    loop {
+        let answers = join_all(links.iter().map(|link| link.call(Request::Describe))).await;
+        match next_step(own, &answers)? {
+            Step::Found => {
+                info!("founding the cluster");
+                return run_blocking(&**environment, move || member::found(&engine)).await?;
+            }
+            Step::Join(log_id) => {
+                info!("joining the cluster");
+                return run_blocking(&**environment, move || member::join(&engine, log_id)).await?;
+            }
+            Step::Wait(why) if started.elapsed() >= options.form_timeout => {
+                let ms = options.form_timeout.as_millis();
+                return Err(unavailable(format!(
+                    "no cluster formed within {ms} ms (cluster.form_timeout_ms): {why}"
+                )));
+            }
+            Step::Wait(why) if logged_at.elapsed() >= LOG_INTERVAL => {
+                warn!("waiting for the cluster to form: {why}");
+                logged_at = Instant::now();
+            }
+            Step::Wait(_) => {}
+        }
+        sleep(options.heartbeat()).await;
+    }
+}
+
+fn next_step(own: &Report, answers: &[Result<Report, Error>]) -> Result<Step, Error> {
+    let mut members = answers.iter().flatten().filter(|other| other.member_id != 0);
+    if let Some(member) = members.next() {
+        let at = &member.info.address;
+        if let Some(other) = members.find(|other| other.log_id != member.log_id) {
+            let other = &other.info.address;
+            return Err(Error::invalid(format!(
+                "cluster.members lists {at} and {other}, which belong to different clusters; list \
+                 the members of one"
+            )));
+        }
+        if own.has_database {
+            return Err(Error::invalid(format!(
+                "data_dir holds a database, but {at} is a member of a cluster already; a server \
+                 joins with an empty folder, so move this one away"
+            )));
+        }
+        return Ok(Step::Join(member.log_id));
+    }
+    if !own.listed.contains(&own.info.address) {
+        return Ok(Step::Wait("no server in cluster.members is a member".to_string()));
+    }
+    let mut founder = own;
+    for answer in answers {
+        let other = match answer {
+            Ok(other) => other,
+            Err(error) => return Ok(Step::Wait(error.detail.clone())),
+        };
+        let at = &other.info.address;
+        if other.listed != own.listed || !own.listed.contains(at) || *at == own.info.address {
+            return Ok(Step::Wait(format!("{at} has other cluster.members, or another address")));
+        }
+        if other.has_database && founder.has_database {
+            let first = &founder.info.address;
+            return Err(Error::invalid(format!(
+                "{first} and {at} both hold a database; a cluster begins with one, so empty the \
+                 other folder"
+            )));
+        }
+        if other.has_database || (!founder.has_database && *at < founder.info.address) {
+            founder = other;
+        }
+    }
+    Ok(if founder.info.address == own.info.address {
+        Step::Found
+    } else {
+        Step::Wait(format!("{} has not founded it yet", founder.info.address))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::MemberInfo;
+
+    fn server(address: &str) -> Report {
+        let info = MemberInfo { address: address.to_string(), ..MemberInfo::default() };
+        Report { info, listed: ["a:1", "b:1", "c:1"].map(String::from).into(), ..Report::default() }
+    }
+
+    fn with_database(address: &str) -> Report {
+        Report { has_database: true, ..server(address) }
+    }
+
+    fn founds(own: Report, others: [Report; 2]) -> bool {
+        next_step(&own, &others.map(Ok)) == Ok(Step::Found)
+    }
+
+    /// Exactly one server founds, and only when it has heard from all.
+    #[test]
+    fn one_server_founds() {
+        assert!(founds(server("a:1"), [server("b:1"), server("c:1")]));
+        assert!(!founds(server("b:1"), [server("a:1"), server("c:1")]));
+        assert!(!founds(server("a:1"), [with_database("b:1"), server("c:1")]));
+        assert!(founds(with_database("b:1"), [server("a:1"), server("c:1")]));
+        assert!(!founds(server("0:1"), [server("b:1"), server("c:1")]));
+        assert!(!founds(
+            server("a:1"),
+            [server("b:1"), Report { listed: vec![], ..server("c:1") }]
+        ));
+        let silent = [Ok(server("b:1")), Err(unavailable("silent"))];
+        assert_eq!(next_step(&server("a:1"), &silent), Ok(Step::Wait("silent".into())));
+    }
+
+    /// An empty server joins any member that answers; a second database is never given up.
+    #[test]
+    fn only_empty_servers_join() {
+        let member = |id| Report { member_id: 7, log_id: [id; 16], ..with_database("b:1") };
+        let answers = [Ok(member(1)), Err(unavailable("silent"))];
+        assert_eq!(next_step(&server("a:1"), &answers), Ok(Step::Join([1; 16])));
+        assert!(next_step(&with_database("a:1"), &answers).is_err());
+        assert!(next_step(&server("a:1"), &[Ok(member(1)), Ok(member(2))]).is_err());
+        assert!(next_step(&with_database("a:1"), &[Ok(with_database("b:1"))]).is_err());
+    }
+}

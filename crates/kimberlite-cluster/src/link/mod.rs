@@ -1,0 +1,9 @@
+//! Requests between members, many at a time over one connection.
+//!
+//! [`client::Link`] sends them; `node::serve` answers. Invariant: every format is ours, and only
+//! gains fields at its end, so that releases can mix.
+
+pub(crate) mod client;
+pub(crate) mod frame;
+pub(crate) mod reply;
+pub(crate) mod request;

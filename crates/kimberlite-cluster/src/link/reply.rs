@@ -1,0 +1,121 @@
+//! What members answer: `0 | fields`, or `1 | error`.
+
+use kimberlite_wire::codec::{DecodeError, Field, Reader};
+use kimberlite_wire::{Error, ErrorBody};
+use openraft::raft::{AppendEntriesResponse, VoteResponse};
+
+use super::request::{put_log_id, put_vote, take_log_id, take_vote};
+use crate::members::MemberInfo;
+use crate::types::RaftTypes;
+
+pub(crate) fn encode<T: Field>(result: Result<T, Error>) -> Vec<u8> {
+    let mut out = vec![u8::from(result.is_err())];
+    match result {
+        Ok(reply) => reply.put(&mut out),
+        Err(error) => error.to_body().encode(&mut out),
+    }
+    out
+}
+
+pub(crate) fn decode<T: Field>(body: &[u8]) -> Result<T, Error> {
+    let reader = &mut Reader::new(body);
+    if reader.required("is_error")? {
+        return Err(Error::from_body(ErrorBody::decode(&body[1..])?));
+    }
+    Ok(T::take(reader)?)
+}
+
+/// How a server is doing. One that is not a member yet has the member id 0.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Report {
+    pub member_id: u64,
+    pub log_id: [u8; 16],
+    pub info: MemberInfo,
+    /// The addresses in its configuration, in order; only before it is a member.
+    pub listed: Vec<String>,
+    /// Whether its folder holds a single node's database.
+    pub has_database: bool,
+    pub position: u64,
+    /// How long ago it had applied all that the leader had committed.
+    pub lag_ms: u64,
+    pub wall_ns: u64,
+    pub config_digest: u64,
+    pub has_room: bool,
+    /// Whether its clock and its disk allow it to lead.
+    pub may_lead: bool,
+}
+
+impl Field for Report {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.member_id.put(out);
+        self.log_id.put(out);
+        self.info.put(out);
+        self.listed.put(out);
+        self.has_database.put(out);
+        for number in [self.position, self.lag_ms, self.wall_ns, self.config_digest] {
+            number.put(out);
+        }
+        self.has_room.put(out);
+        self.may_lead.put(out);
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<Report, DecodeError> {
+        Ok(Report {
+            member_id: reader.required("member_id")?,
+            log_id: reader.required("log_id")?,
+            info: reader.required("info")?,
+            listed: reader.required("listed")?,
+            has_database: reader.required("has_database")?,
+            position: reader.required("position")?,
+            lag_ms: reader.required("lag_ms")?,
+            wall_ns: reader.required("wall_ns")?,
+            config_digest: reader.required("config_digest")?,
+            has_room: reader.required("has_room")?,
+            may_lead: reader.required("may_lead")?,
+        })
+    }
+}
+
+pub(crate) struct AppendReply(pub AppendEntriesResponse<RaftTypes>);
+
+impl Field for AppendReply {
+    fn put(&self, out: &mut Vec<u8>) {
+        match &self.0 {
+            AppendEntriesResponse::Success => out.push(0),
+            AppendEntriesResponse::Conflict => out.push(1),
+            AppendEntriesResponse::HigherVote(vote) => {
+                out.push(2);
+                put_vote(vote, out);
+            }
+            AppendEntriesResponse::PartialSuccess(last) => {
+                out.push(3);
+                put_log_id(last.as_ref(), out);
+            }
+        }
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<AppendReply, DecodeError> {
+        Ok(AppendReply(match u8::take(reader)? {
+            0 => AppendEntriesResponse::Success,
+            1 => AppendEntriesResponse::Conflict,
+            2 => AppendEntriesResponse::HigherVote(take_vote(reader)?),
+            3 => AppendEntriesResponse::PartialSuccess(take_log_id(reader)?),
+            _ => return Err(DecodeError::new("is an unknown answer to entries")),
+        }))
+    }
+}
+
+pub(crate) struct VoteReply(pub VoteResponse<RaftTypes>);
+
+impl Field for VoteReply {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_vote(&self.0.vote, out);
+        put_log_id(self.0.last_log_id.as_ref(), out);
+        self.0.vote_granted.put(out);
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<VoteReply, DecodeError> {
+        let (vote, last_log_id) = (take_vote(reader)?, take_log_id(reader)?);
+        Ok(VoteReply(VoteResponse { vote, last_log_id, vote_granted: reader.required("granted")? }))
+    }
+}

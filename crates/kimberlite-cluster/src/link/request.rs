@@ -1,0 +1,208 @@
+//! What members ask of each other: `group 4 | log id 16 | member id 8 | kind 1 | fields`.
+
+use kimberlite_log::{EntryKind, LogEntry, Vote};
+use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
+use kimberlite_wire::{ChangeClusterRequest, Error, ErrorCode};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
+
+use crate::members::{self, MemberInfo};
+use crate::types::{
+    LogId, RaftLogEntry, RaftTypes, RaftVote, UNPLACED, from_raft_vote, log_id, term_of,
+    to_raft_vote,
+};
+
+/// A database is one Raft group; the number leaves room for more.
+const GROUP: u32 = 0;
+
+/// Whom a request is for. Zeroes stand for whoever listens at the address.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Addressee {
+    pub log_id: [u8; 16],
+    pub member_id: u64,
+}
+
+/// A server's request to be a member, or to be known as it is now.
+#[derive(Clone, Debug)]
+pub(crate) struct Announcement {
+    pub member_id: u64,
+    pub info: MemberInfo,
+    /// Whether it started without entries and has never been a member.
+    pub is_new: bool,
+    /// Whether a follower has passed it on, which happens once.
+    pub is_forwarded: bool,
+}
+
+#[derive(Debug)]
+pub(crate) enum Request {
+    /// Answered with a `Report`, also by a server that is not a member yet.
+    Describe,
+    Append(AppendEntriesRequest<RaftTypes>),
+    Vote(VoteRequest<RaftTypes>),
+    PreVote(VoteRequest<RaftTypes>),
+    TakeOver(TransferLeaderRequest<RaftTypes>),
+    /// Answered with the newest term that the member has voted in.
+    Term,
+    /// Answered by the leader with a position that holds all that was acknowledged.
+    ReadIndex,
+    /// A write of the member's own, answered with a position that holds it.
+    Forward(Vec<u8>),
+    /// Answered with whether the server is a member.
+    Announce(Announcement),
+    /// Answered with the position of the change.
+    Change(ChangeClusterRequest),
+}
+
+impl Request {
+    /// About how long it is.
+    pub(crate) fn bytes(&self) -> usize {
+        128 + match self {
+            Request::Append(append) => append.entries.iter().map(RaftLogEntry::bytes).sum(),
+            Request::Forward(write) => write.len(),
+            _ => 0,
+        }
+    }
+
+    pub(crate) fn encode(self, to: Addressee, out: &mut Vec<u8>) {
+        GROUP.put(out);
+        to.log_id.put(out);
+        to.member_id.put(out);
+        match self {
+            Request::Describe => out.push(1),
+            Request::Append(append) => put_append(append, kind(2, out)),
+            Request::Vote(vote) => put_vote_request(&vote, kind(3, out)),
+            Request::PreVote(vote) => put_vote_request(&vote, kind(4, out)),
+            Request::TakeOver(transfer) => {
+                put_vote(transfer.from_leader(), kind(5, out));
+                transfer.to_node_id().put(out);
+                put_log_id(transfer.last_log_id(), out);
+            }
+            Request::Term => out.push(6),
+            Request::ReadIndex => out.push(7),
+            Request::Forward(write) => put_bytes(kind(8, out), &write),
+            Request::Announce(Announcement { member_id, info, is_new, is_forwarded }) => {
+                member_id.put(kind(9, out));
+                info.put(out);
+                is_new.put(out);
+                is_forwarded.put(out);
+            }
+            Request::Change(change) => change.encode(kind(10, out)),
+        }
+    }
+
+    pub(crate) fn decode(body: &[u8]) -> Result<(Addressee, Request), Error> {
+        let reader = &mut Reader::new(body);
+        let group: u32 = reader.required("group")?;
+        let (log_id, member_id) = (reader.required("log_id")?, reader.required("member_id")?);
+        let request = match (group, reader.required::<u8>("kind")?) {
+            (GROUP, 1) => Request::Describe,
+            (GROUP, 2) => Request::Append(take_append(reader)?),
+            (GROUP, 3) => Request::Vote(take_vote_request(reader)?),
+            (GROUP, 4) => Request::PreVote(take_vote_request(reader)?),
+            (GROUP, 5) => Request::TakeOver(TransferLeaderRequest::new(
+                take_vote(reader)?,
+                reader.required("to")?,
+                take_log_id(reader)?,
+            )),
+            (GROUP, 6) => Request::Term,
+            (GROUP, 7) => Request::ReadIndex,
+            (GROUP, 8) => Request::Forward(reader.take_bytes()?.to_vec()),
+            (GROUP, 9) => Request::Announce(Announcement {
+                member_id: reader.required("member_id")?,
+                info: reader.required("info")?,
+                is_new: reader.required("is_new")?,
+                is_forwarded: reader.required("is_forwarded")?,
+            }),
+            (GROUP, 10) => {
+                Request::Change(ChangeClusterRequest::decode(reader.take(reader.len())?)?)
+            }
+            (group, kind) => {
+                let detail =
+                    format!("request {kind} of group {group} is unknown; upgrade this member");
+                return Err(Error::new(ErrorCode::VersionMismatch, detail));
+            }
+        };
+        Ok((Addressee { log_id, member_id }, request))
+    }
+}
+
+fn kind(number: u8, out: &mut Vec<u8>) -> &mut Vec<u8> {
+    out.push(number);
+    out
+}
+
+fn put_append(append: AppendEntriesRequest<RaftTypes>, out: &mut Vec<u8>) {
+    put_vote(&append.vote, out);
+    put_log_id(append.prev_log_id.as_ref(), out);
+    put_log_id(append.leader_commit.as_ref(), out);
+    (append.entries.len() as u64).put(out);
+    for entry in append.entries.into_iter().map(LogEntry::from) {
+        entry.segment.put(out);
+        entry.encode(out);
+    }
+}
+
+fn take_append(reader: &mut Reader<'_>) -> Result<AppendEntriesRequest<RaftTypes>, Error> {
+    let vote = take_vote(reader)?;
+    let (prev_log_id, leader_commit) = (take_log_id(reader)?, take_log_id(reader)?);
+    let count: u64 = reader.required("count")?;
+    let mut rest = reader.take(reader.len())?;
+    let (mut entries, mut before) = (Vec::new(), prev_log_id);
+    for _ in 0..count {
+        let segment = Reader::new(rest).required("segment")?;
+        let (entry, len) = LogEntry::decode(segment, &rest[8..])?;
+        rest = &rest[8 + len..];
+        let follows = before.map_or(entry.index == 0, |before| {
+            before.index().checked_add(1) == Some(entry.index) && term_of(&before) <= entry.term
+        });
+        if !follows || entry.term > vote.leader_id.term || segment == UNPLACED {
+            return Err(Error::protocol(format!("entry {} is out of order", entry.index)));
+        }
+        if entry.draft.kind == EntryKind::Membership {
+            members::decode(&entry.draft.command)?;
+        }
+        before = Some(log_id(entry.term, entry.index));
+        entries.push(entry.into());
+    }
+    Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
+}
+
+fn put_vote_request(request: &VoteRequest<RaftTypes>, out: &mut Vec<u8>) {
+    put_vote(&request.vote, out);
+    put_log_id(request.last_log_id.as_ref(), out);
+    request.leadership_transfer.put(out);
+}
+
+fn take_vote_request(reader: &mut Reader<'_>) -> Result<VoteRequest<RaftTypes>, DecodeError> {
+    Ok(VoteRequest {
+        vote: take_vote(reader)?,
+        last_log_id: take_log_id(reader)?,
+        leadership_transfer: reader.required("is_transfer")?,
+    })
+}
+
+pub(super) fn put_vote(vote: &RaftVote, out: &mut Vec<u8>) {
+    let Vote { term, candidate, is_elected } = from_raft_vote(vote);
+    term.put(out);
+    candidate.put(out);
+    is_elected.put(out);
+}
+
+pub(super) fn take_vote(reader: &mut Reader<'_>) -> Result<RaftVote, DecodeError> {
+    let (term, candidate) = (reader.required("term")?, reader.required("candidate")?);
+    Ok(to_raft_vote(Vote { term, candidate, is_elected: reader.required("is_elected")? }))
+}
+
+pub(super) fn put_log_id(id: Option<&LogId>, out: &mut Vec<u8>) {
+    id.is_some().put(out);
+    if let Some(id) = id {
+        term_of(id).put(out);
+        id.index().put(out);
+    }
+}
+
+pub(super) fn take_log_id(reader: &mut Reader<'_>) -> Result<Option<LogId>, DecodeError> {
+    if !reader.required::<bool>("has_entry")? {
+        return Ok(None);
+    }
+    Ok(Some(log_id(reader.required("term")?, reader.required("index")?)))
+}

@@ -1,0 +1,225 @@
+//! A member of a cluster, as its server uses it.
+
+use std::fmt;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use kimberlite_engine::member::folder_kind;
+use kimberlite_engine::{BoxFuture, Caller, Engine, EngineResponse};
+use kimberlite_log::FolderKind;
+use kimberlite_wire::{
+    ChangeClusterRequest, ChangeClusterResponse, ClusterStatusResponse, Error, ErrorCode, Request,
+    Response,
+};
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+
+use crate::environment::{Environment, lock, run_blocking};
+use crate::forming::become_member;
+use crate::link::reply::Report;
+use crate::link::request::Request as MemberRequest;
+use crate::members::{FORMAT, MemberInfo, is_voter};
+use crate::node::serve::{Answerer, accept};
+use crate::node::start::{Tasks, start};
+use crate::node::state::{Node, Role};
+use crate::node::{changes, reads, survey};
+use crate::options::{MemberOptions, check_address};
+use crate::storage::writer::stopped;
+
+/// A running member. Its methods may be called on any runtime; dropping it ends it as a crash would.
+pub struct Member {
+    node: Arc<Node>,
+    /// The runtime of its tasks.
+    runtime: Handle,
+    /// The tasks, and the one that accepts other members; `None` once it has stopped.
+    tasks: Mutex<Option<(Tasks, JoinSet<()>)>>,
+}
+
+/// How a member sees its cluster at the moment.
+#[derive(Clone, Debug)]
+pub struct ClusterView {
+    /// The members, as `cluster_status` shows them.
+    pub status: ClusterStatusResponse,
+    /// How long ago it had applied all that was committed; `None` if it has not since its start.
+    pub lag: Option<Duration>,
+    /// In how many terms it has had a leader since its start.
+    pub leader_changes: u64,
+    /// Whether its clock and its disk allow it to lead.
+    pub may_lead: bool,
+}
+
+impl fmt::Debug for Member {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Member({:016x})", self.node.id)
+    }
+}
+
+impl Member {
+    /// Starts a member on the current runtime, which should have one thread. A server whose folder
+    /// is not a member's yet first waits for the others: CLUSTER_UNAVAILABLE if that takes too
+    /// long, INVALID_ARGUMENT if they cannot form a cluster. Otherwise it fails like
+    /// [`Engine::open`].
+    pub async fn start(
+        options: MemberOptions,
+        environment: Arc<dyn Environment>,
+    ) -> Result<Member, Error> {
+        let mut listed = options.members.clone();
+        listed.sort_unstable();
+        listed.dedup();
+        listed.iter().chain([&options.address]).try_for_each(|at| check_address(at).map(drop))?;
+        let info = MemberInfo {
+            address: options.address.clone(),
+            client_address: options.client_address.clone(),
+            release: env!("CARGO_PKG_VERSION").to_string(),
+            format: FORMAT,
+        };
+        let engine = options.engine.clone();
+        let kind = run_blocking(&*environment, move || folder_kind(&engine)).await??;
+        let has_database = kind != FolderKind::Empty;
+        let forming = Report { info: info.clone(), listed, has_database, ..Report::default() };
+        let answerer = Arc::new(Answerer { forming, node: OnceLock::new() });
+        let mut accepting = JoinSet::new();
+        accepting.spawn(accept(environment.clone(), answerer.clone()));
+        if kind != FolderKind::Member {
+            become_member(&options, &answerer.forming, &environment).await?;
+        }
+        let tasks = start(options, info, environment).await?;
+        let node = answerer.node.get_or_init(|| tasks.node.clone()).clone();
+        Ok(Member { node, runtime: Handle::current(), tasks: Mutex::new(Some((tasks, accepting))) })
+    }
+
+    /// Its id, which is random and never 0.
+    pub fn id(&self) -> u64 {
+        self.node.id
+    }
+
+    /// Its database. Reads that go there directly may be stale.
+    pub fn engine(&self) -> &Engine {
+        &self.node.engine
+    }
+
+    /// What it can do for clients, now and from now on.
+    pub fn role(&self) -> watch::Receiver<Role> {
+        self.node.role.subscribe()
+    }
+
+    /// Whether clients should connect: it has a leader, votes, and is at most a second behind.
+    pub fn is_ready(&self) -> bool {
+        let is_current = self.node.lag().is_some_and(|lag| lag <= changes::MAX_LAG);
+        let is_voter = is_voter(self.node.members().membership(), self.node.id);
+        self.node.leader().is_some() && is_current && is_voter
+    }
+
+    /// The address for clients of the leader, if another member is known to be it.
+    pub fn leader_address(&self) -> Option<String> {
+        let (leader, members) = (self.node.leader()?, self.node.members());
+        let info = members.membership().get_node(&leader).filter(|_| leader != self.node.id)?;
+        Some(info.client_address.clone())
+    }
+
+    /// The addresses for clients of all voters.
+    pub fn client_addresses(&self) -> Vec<String> {
+        let members = self.node.members();
+        let voters =
+            members.membership().nodes().filter(|(id, _)| is_voter(members.membership(), **id));
+        let mut addresses: Vec<_> = voters.map(|(_, info)| info.client_address.clone()).collect();
+        addresses.sort_unstable();
+        addresses.dedup();
+        addresses
+    }
+
+    /// How it sees the cluster.
+    pub fn view(&self) -> ClusterView {
+        let (status, lag) = (survey::status(&self.node), self.node.lag());
+        let leader_changes = self.node.observed().leader_changes;
+        ClusterView { status, lag, leader_changes, may_lead: self.node.report().may_lead }
+    }
+
+    /// Sets the digest of its tokens and tenants, by which operators see where members differ.
+    pub fn set_config_digest(&self, digest: u64) {
+        self.node.observed().config_digest = digest;
+    }
+
+    /// The disk's error or the defect that has stopped it.
+    pub fn failure(&self) -> Option<Error> {
+        self.node.failure.get().cloned()
+    }
+
+    /// Waits until it has applied all that was acknowledged before the call. CLUSTER_UNAVAILABLE if
+    /// that takes longer than `bound`.
+    pub async fn catch_up(&self, bound: Duration) -> Result<(), Error> {
+        reads::catch_up(&self.node, bound).await
+    }
+
+    /// [`Engine::handle`] for a cluster. CLUSTER_UNAVAILABLE says that nothing was done, and CLOSED
+    /// that a write may or may not take effect. After either for an append, all later appends of
+    /// this caller are refused, so that none overtakes its repetition.
+    pub fn handle(
+        &self,
+        caller: &Arc<Caller>,
+        request: Request,
+        payload: Bytes,
+        timeout: Option<Duration>,
+    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
+        let (node, caller) = (&self.node, caller.clone());
+        let is_direct = match &request {
+            // The committer confirms the state on which it decides.
+            Request::Append(_) | Request::CreateStream(_) | Request::OpenProducer(_) => true,
+            Request::Read(read) => read.stale,
+            Request::Query(query) => query.stale,
+            _ => false,
+        };
+        if is_direct {
+            return node.engine.handle(&caller, request, payload, timeout);
+        }
+        let (node, runtime, started) = (node.clone(), self.runtime.clone(), Instant::now());
+        Box::pin(async move {
+            let body = match request {
+                Request::ClusterStatus(_) => {
+                    caller.check_admin_of_all(request.operation())?;
+                    Response::ClusterStatus(survey::status(&node))
+                }
+                Request::ChangeCluster(ref wanted) => {
+                    caller.check_admin_of_all(request.operation())?;
+                    let changed = runtime.spawn(change(node, wanted.clone()));
+                    let position = changed.await.map_err(|_| stopped())??;
+                    Response::ChangeCluster(ChangeClusterResponse { position })
+                }
+                request => {
+                    // The other half is for the client to ask another member.
+                    let half = timeout.map_or(Duration::MAX, |timeout| timeout / 2);
+                    reads::catch_up(&node, half.min(node.options.patience())).await?;
+                    let left = timeout.map(|timeout| timeout.saturating_sub(started.elapsed()));
+                    return node.engine.handle(&caller, request, payload, left).await;
+                }
+            };
+            Ok(EngineResponse { body, payload: None })
+        })
+    }
+
+    /// Gives the lead to another member if it has it, so that a shutdown needs no election.
+    pub async fn hand_over(&self) {
+        let node = self.node.clone();
+        if node.leader() == Some(node.id) {
+            // Without a successor the others hold an election, as after a crash.
+            let _ = self.runtime.spawn(async move { changes::hand_over(&node, None).await }).await;
+        }
+    }
+
+    /// Stops it and closes its database. Calling it again is harmless.
+    pub async fn stop(&self) -> Result<(), Error> {
+        let Some((tasks, accepting)) = lock(&self.tasks).take() else { return Ok(()) };
+        let stopped = self.runtime.spawn(tasks.stop()).await;
+        drop(accepting);
+        stopped.map_err(|_| Error::new(ErrorCode::Panic, "stopping the member panicked"))?
+    }
+}
+
+async fn change(node: Arc<Node>, request: ChangeClusterRequest) -> Result<u64, Error> {
+    let ask = || MemberRequest::Change(request.clone());
+    let changed = node.ask_leader(ask, || changes::change(&node, &request));
+    timeout(node.options.patience() * 3, changed).await.unwrap_or_else(|_| Err(node.refusal()))
+}

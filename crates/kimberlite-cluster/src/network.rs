@@ -1,0 +1,189 @@
+//! A member's links, and openraft's messages over them. Entries have a connection of their own to
+//! each member, so that heartbeats and votes never wait behind them.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::{Stream, StreamExt};
+use kimberlite_wire::Error;
+use openraft::alias::SnapshotOf;
+use openraft::base::{BoxFuture, BoxStream};
+use openraft::entry::RaftEntry;
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use tokio::sync::Semaphore;
+
+use crate::environment::{Environment, lock};
+use crate::link::client::Link;
+use crate::link::reply::{AppendReply, VoteReply};
+use crate::link::request::{Addressee, Request};
+use crate::members::{MemberInfo, Membership};
+use crate::storage::apply::no_snapshots;
+use crate::types::{RaftTypes, RaftVote};
+
+/// Entries are sent while fewer bytes than this are unanswered, which bounds a follower's memory.
+const WINDOW_BYTES: usize = 16 << 20;
+const WINDOW_MESSAGES: usize = 64;
+
+type RpcResult<T> = Result<T, RPCError<RaftTypes>>;
+
+/// The links of one member.
+#[derive(Clone, Debug)]
+pub(crate) struct Links {
+    environment: Arc<dyn Environment>,
+    log_id: [u8; 16],
+    patience: Duration,
+    shared: Arc<Mutex<BTreeMap<u64, Link>>>,
+}
+
+impl Links {
+    pub(crate) fn new(
+        environment: Arc<dyn Environment>,
+        log_id: [u8; 16],
+        patience: Duration,
+    ) -> Links {
+        Links { environment, log_id, patience, shared: Arc::default() }
+    }
+
+    /// The link to a member that all short messages share.
+    pub(crate) fn to(&self, member_id: u64, info: &MemberInfo) -> Link {
+        let open = || self.open(self.addressee(member_id), &info.address);
+        lock(&self.shared).entry(member_id).or_insert_with(open).clone()
+    }
+
+    /// A new link to whichever member of this database has the address.
+    pub(crate) fn any_at(&self, address: &str) -> Link {
+        self.open(self.addressee(0), address)
+    }
+
+    pub(crate) fn open(&self, to: Addressee, address: &str) -> Link {
+        Link::new(self.environment.clone(), address, to, self.patience)
+    }
+
+    fn addressee(&self, member_id: u64) -> Addressee {
+        Addressee { log_id: self.log_id, member_id }
+    }
+
+    /// Closes the shared links to all others.
+    pub(crate) fn retain(&self, members: &Membership) {
+        lock(&self.shared).retain(|id, _| members.get_node(id).is_some());
+    }
+}
+
+impl RaftNetworkFactory<RaftTypes> for Links {
+    type Network = Peer;
+
+    async fn new_client(&mut self, target: u64, info: &MemberInfo) -> Peer {
+        // It connects only if entries are sent.
+        Peer {
+            shared: self.to(target, info),
+            entries: self.open(self.addressee(target), &info.address),
+        }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, info: &MemberInfo) -> Peer {
+        let shared = self.to(target, info);
+        Peer { entries: shared.clone(), shared }
+    }
+}
+
+/// Another member, as openraft calls it.
+pub(crate) struct Peer {
+    shared: Link,
+    entries: Link,
+}
+
+fn unreachable(error: Error) -> RPCError<RaftTypes> {
+    RPCError::Unreachable(Unreachable::new(&error))
+}
+
+/// Sends entries once the window has room; the result waits for the reply.
+async fn send_entries(
+    link: Link,
+    window: Arc<Semaphore>,
+    request: AppendEntriesRequest<RaftTypes>,
+) -> impl Future<Output = RpcResult<StreamAppendResult<RaftTypes>>> {
+    let before = request.prev_log_id;
+    let last = request.entries.last().map(RaftEntry::log_id).or(before);
+    let request = Request::Append(request);
+    let room = window.acquire_many_owned(request.bytes().min(WINDOW_BYTES) as u32).await;
+    let reply = link.call(request);
+    async move {
+        let AppendReply(reply) = reply.await.map_err(unreachable)?;
+        drop(room);
+        if reply.is_conflict() && before.is_none() {
+            return Err(unreachable(Error::protocol("a conflict before the first entry")));
+        }
+        Ok(reply.into_stream_result(before, last))
+    }
+}
+
+impl RaftNetworkV2<RaftTypes> for Peer {
+    type SnapshotData = ();
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<RaftTypes>,
+        _: RPCOption,
+    ) -> RpcResult<AppendEntriesResponse<RaftTypes>> {
+        let reply = self.entries.call(Request::Append(request)).await;
+        reply.map(|AppendReply(reply)| reply).map_err(unreachable)
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        requests: S,
+        _: RPCOption,
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<RaftTypes>>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<RaftTypes>> + Send + Unpin + 'static,
+    {
+        let (link, window) = (self.entries.clone(), Arc::new(Semaphore::new(WINDOW_BYTES)));
+        let sent =
+            requests.then(move |request| send_entries(link.clone(), window.clone(), request));
+        let replies: BoxStream<'s, _> = Box::pin(sent.buffered(WINDOW_MESSAGES));
+        Box::pin(std::future::ready(Ok(replies)))
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<RaftTypes>,
+        _: RPCOption,
+    ) -> RpcResult<VoteResponse<RaftTypes>> {
+        let reply = self.shared.call(Request::Vote(request)).await;
+        reply.map(|VoteReply(reply)| reply).map_err(unreachable)
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<RaftTypes>,
+        _: RPCOption,
+    ) -> RpcResult<VoteResponse<RaftTypes>> {
+        let reply = self.shared.call(Request::PreVote(request)).await;
+        reply.map(|VoteReply(reply)| reply).map_err(unreachable)
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<RaftTypes>,
+        _: RPCOption,
+    ) -> RpcResult<TransferLeaderResponse<RaftTypes>> {
+        let reply = self.shared.call::<bool>(Request::TakeOver(request)).await;
+        reply.map(|_| Ok(())).map_err(unreachable)
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        _: RaftVote,
+        _: SnapshotOf<RaftTypes, ()>,
+        _: impl Future<Output = ReplicationClosed> + Send + 'static,
+        _: RPCOption,
+    ) -> Result<SnapshotResponse<RaftTypes>, StreamingError<RaftTypes>> {
+        Err(StreamingError::Unreachable(Unreachable::new(&no_snapshots())))
+    }
+}

@@ -1,0 +1,239 @@
+//! What a leader does to its cluster: admits, promotes and removes members, and hands over.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use kimberlite_wire::{ChangeClusterRequest, ClusterChange, Error};
+use openraft::ChangeMembers;
+use openraft::async_runtime::WatchReceiver;
+use tokio::time::timeout;
+use tracing::info;
+
+use super::reads::catch_up;
+use super::state::Node;
+use crate::environment::unavailable;
+use crate::link::reply::Report;
+use crate::link::request::{Addressee, Announcement, Request};
+use crate::members::{MemberInfo, Membership, is_majority, is_voter};
+use crate::options::check_address;
+
+/// The most members, those that are catching up included.
+const MAX_MEMBERS: usize = 15;
+/// A member that is no further behind than this may vote and lead.
+pub(crate) const MAX_LAG: Duration = Duration::from_secs(1);
+
+type Change = ChangeMembers<u64, MemberInfo>;
+
+/// Logs a change between two groups, whose answers name the positions of their entries.
+async fn log_change(node: &Node, change: Change) -> Result<u64, Error> {
+    let logged = async {
+        let mut epoch_term = node.proposer.lock().await;
+        *epoch_term = None;
+        node.raft.change_membership(change, false).await
+    };
+    match timeout(node.options.patience(), logged).await {
+        Ok(Ok(done)) => Ok(done.log_id.index()),
+        Ok(Err(why)) => Err(unavailable(format!("the members could not be changed: {why}"))),
+        Err(_) => Err(node.refusal()),
+    }
+}
+
+/// Does what an operator asks for. A repeat changes nothing more.
+pub(crate) async fn change(node: &Node, request: &ChangeClusterRequest) -> Result<u64, Error> {
+    catch_up(node, node.options.patience()).await?;
+    if node.leader() != Some(node.id) {
+        return Err(node.refusal());
+    }
+    let (members, name) = (node.members(), request.member.trim());
+    let members = members.membership();
+    match ClusterChange::from_number(request.action) {
+        Some(ClusterChange::Add) => add(node, name).await,
+        Some(ClusterChange::Remove) => match find(members, name)? {
+            Some(id) => remove(node, members, id).await,
+            None => Ok(node.engine.position()),
+        },
+        Some(ClusterChange::Transfer) => {
+            let not_found = || Error::invalid(format!("{name:?} is not a member of this cluster"));
+            let wanted = (!name.is_empty()).then(|| find(members, name)?.ok_or_else(not_found));
+            hand_over(node, wanted.transpose()?).await.map(|()| node.engine.position())
+        }
+        None => Err(Error::invalid(format!("action is {}, which is unknown", request.action))),
+    }
+}
+
+/// The member with this id or address; of two with one address, the one that is being replaced.
+fn find(members: &Membership, name: &str) -> Result<Option<u64>, Error> {
+    if let Some(id) = u64::from_str_radix(name, 16).ok().filter(|_| name.len() == 16) {
+        return Ok(members.get_node(&id).map(|_| id));
+    }
+    check_address(name)?;
+    let found = members.nodes().filter(|(_, info)| info.address == name).map(|(id, _)| *id);
+    Ok(found.max_by_key(|id| is_voter(members, *id)))
+}
+
+async fn add(node: &Node, address: &str) -> Result<u64, Error> {
+    check_address(address)?;
+    let asked = node.links.open(Addressee::default(), address).call(Request::Describe).await;
+    let refused = |why: &str| Error::invalid(format!("{address} was not added: {why}"));
+    let report: Report = asked.map_err(|error| {
+        refused(&format!("{}; start it first, with [cluster] and an empty folder", error.detail))
+    })?;
+    if report.member_id == 0 {
+        return Err(refused("it has not found this cluster yet; check its cluster.members"));
+    }
+    if report.log_id != node.engine.log_id() {
+        return Err(refused("it belongs to another cluster; start it with an empty folder"));
+    }
+    if report.info.address != address {
+        return Err(refused(&format!("its cluster.address is {}; use that", report.info.address)));
+    }
+    admit(node, report.member_id, report.info).await
+}
+
+/// Sends a server the log. It votes once it has caught up.
+async fn admit(node: &Node, id: u64, info: MemberInfo) -> Result<u64, Error> {
+    let members = node.members();
+    let members = members.membership();
+    match members.get_node(&id) {
+        Some(known) if *known == info => return Ok(node.engine.position()),
+        Some(known) if known.address != info.address => {
+            let (address, id) = (&known.address, format_args!("{id:016x}"));
+            return Err(Error::invalid(format!(
+                "member {id} is at {address}; this is a copy of it"
+            )));
+        }
+        None if members.nodes().count() >= MAX_MEMBERS => {
+            return Err(Error::limit(
+                "the number of members",
+                MAX_MEMBERS as u64 + 1,
+                MAX_MEMBERS as u64,
+            ));
+        }
+        _ => {}
+    }
+    info!(member = %format!("{id:016x}"), info.address, info.release, "admitting a member");
+    // A server that was emptied before it had caught up is gone under its earlier id.
+    let is_gone = |old: &u64| *old != id && has_address(members, *old, &info.address);
+    let gone = Change::RemoveNodes(members.learner_ids().filter(is_gone).collect());
+    log_change(node, Change::Batch(vec![gone, Change::SetNodes(BTreeMap::from([(id, info)]))]))
+        .await
+}
+
+fn has_address(members: &Membership, id: u64, address: &str) -> bool {
+    members.get_node(&id).is_some_and(|info| info.address == address)
+}
+
+/// Admits a new server that the configuration lists or that replaces a member, and notes what has
+/// changed about a member. Returns whether it is one.
+pub(super) async fn welcome(node: &Node, from: Announcement) -> Result<bool, Error> {
+    catch_up(node, node.options.patience()).await?;
+    let (members, address) = (node.members(), &from.info.address);
+    let is_expected = node.options.members.contains(address)
+        || members.membership().nodes().any(|(_, info)| info.address == *address);
+    let is_member = members.membership().get_node(&from.member_id).is_some();
+    if is_member || (from.is_new && is_expected) {
+        admit(node, from.member_id, from.info).await?;
+        return Ok(true);
+    }
+    Ok(false)
+}
+
+async fn remove(node: &Node, members: &Membership, id: u64) -> Result<u64, Error> {
+    if !is_voter(members, id) {
+        return log_change(node, Change::RemoveNodes(BTreeSet::from([id]))).await;
+    }
+    let left: BTreeSet<u64> = members.voter_ids().filter(|other| *other != id).collect();
+    let answers = |id: &&u64| **id == node.id || node.observed().peers.contains_key(id);
+    let (count, answering) = (left.len(), left.iter().filter(answers).count());
+    if answering * 2 <= count {
+        return Err(Error::invalid(format!(
+            "member {id:016x} was not removed: {answering} of the {count} other voters answer, \
+             which is not a majority; add or repair members first"
+        )));
+    }
+    if id == node.id {
+        // The caller asks again, and the new leader removes this member.
+        hand_over(node, None).await?;
+        return Err(node.refusal());
+    }
+    info!(member = %format!("{id:016x}"), "removing a member");
+    log_change(node, Change::RemoveVoters(BTreeSet::from([id]))).await
+}
+
+/// Finishes a change that an earlier leader began, and lets members vote that have caught up, each
+/// in place of the member that had its address.
+pub(super) async fn promote(node: &Node) -> Result<(), Error> {
+    let members = node.members();
+    let members = members.membership();
+    let mut voters = members.get_joint_config().last().cloned().unwrap_or_default();
+    if members.get_joint_config().len() == 1 {
+        let is_current =
+            |id: &u64| node.observed().peers.get(id).is_some_and(|p| is_current(&p.report));
+        for (id, info) in
+            members.nodes().filter(|(id, _)| !is_voter(members, **id) && is_current(id))
+        {
+            info!(member = %format!("{id:016x}"), info.address, "a member has caught up and votes");
+            voters.retain(|old| !has_address(members, *old, &info.address));
+            voters.insert(*id);
+        }
+    }
+    let answers = |id| id == node.id || node.observed().peers.contains_key(&id);
+    if members.get_joint_config()[..] == [voters.clone()] || !is_majority(members, answers) {
+        return Ok(());
+    }
+    log_change(node, Change::ReplaceAllVoters(voters)).await.map(drop)
+}
+
+fn is_current(report: &Report) -> bool {
+    u128::from(report.lag_ms) <= MAX_LAG.as_millis()
+}
+
+/// The voter that could lead at once: the wanted one, or the most advanced.
+pub(super) fn successor(node: &Node, wanted: Option<u64>) -> Option<u64> {
+    let (members, observed) = (node.members(), node.observed());
+    let able = observed.peers.iter().filter(|(id, peer)| {
+        let is_wanted = wanted.is_none_or(|wanted| wanted == **id);
+        is_wanted
+            && is_voter(members.membership(), **id)
+            && peer.report.may_lead
+            && is_current(&peer.report)
+    });
+    able.max_by_key(|(_, peer)| peer.report.position).map(|(id, _)| *id)
+}
+
+/// Gives the lead to another voter, between two groups, and waits until it has it.
+pub(crate) async fn hand_over(node: &Node, wanted: Option<u64>) -> Result<(), Error> {
+    if wanted == Some(node.id) {
+        return Ok(());
+    }
+    let next = successor(node, wanted).ok_or_else(|| {
+        let who =
+            wanted.map_or("no other member is".into(), |id| format!("member {id:016x} is not"));
+        Error::invalid(format!(
+            "the lead was not handed over: {who} a voter that answers, is up to date, and has a \
+             right clock and room on its disk; see `kimberlite cluster status`"
+        ))
+    })?;
+    let handed_over = async {
+        let mut epoch_term = node.proposer.lock().await;
+        *epoch_term = None;
+        info!(to = %format!("{next:016x}"), "handing the lead over");
+        node.raft.trigger().transfer_leader(next).await.ok()?;
+        // Nothing else tells a member whose disk has stalled.
+        while node.observed().heard.is_none_or(|heard| {
+            heard.leader != next || heard.at.elapsed() > node.options.heartbeat()
+        }) {
+            tokio::time::sleep(node.options.heartbeat() / 20).await;
+        }
+        Some(())
+    };
+    let done = timeout(node.options.election_timeout * 2, handed_over).await;
+    done.ok()
+        .flatten()
+        .ok_or_else(|| unavailable(format!("member {next:016x} did not take the lead")))
+}
+
+/// Whether openraft takes this member for the leader, whatever it can do for clients.
+pub(super) fn holds_lead(node: &Node) -> bool {
+    node.raft.server_metrics().borrow_watched().state.is_leader()
+}

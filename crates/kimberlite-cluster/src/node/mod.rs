@@ -1,0 +1,13 @@
+//! A running member: what its tasks share ([`state`]), and the tasks.
+//!
+//! [`start`] starts them. Invariants: one proposer at a time, who begins an epoch whenever the fate
+//! of an earlier entry is open; no answer from a state that a majority has not confirmed.
+
+pub(crate) mod changes;
+mod commit;
+pub(crate) mod reads;
+mod role;
+pub(crate) mod serve;
+pub(crate) mod start;
+pub(crate) mod state;
+pub(crate) mod survey;

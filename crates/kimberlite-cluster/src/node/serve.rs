@@ -1,0 +1,180 @@
+//! Answers the requests of other members.
+
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use kimberlite_engine::member::commit_forwarded;
+use kimberlite_wire::{Error, ErrorCode};
+use openraft::raft::AppendEntriesRequest;
+use tokio::io::AsyncWriteExt;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+
+use super::state::{Heard, Node, Role};
+use super::{changes, reads, role};
+use crate::environment::{Connection, Environment, unavailable};
+use crate::link::frame::{FrameReader, frame};
+use crate::link::reply::{self, AppendReply, Report, VoteReply};
+use crate::link::request::{Addressee, Announcement, Request};
+use crate::types::RaftTypes;
+
+const MAX_CONNECTIONS: usize = 256;
+/// A connection is not read from while this many of its requests are under way.
+const MAX_REQUESTS: usize = 4_096;
+/// A connection without traffic for so long is closed; a peer that is still there connects again.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Who answers at a member's address.
+pub(crate) struct Answerer {
+    /// What the server says of itself until it is a member.
+    pub forming: Report,
+    pub node: OnceLock<Arc<Node>>,
+}
+
+/// Serves connections until the task is ended.
+pub(crate) async fn accept(environment: Arc<dyn Environment>, answerer: Arc<Answerer>) {
+    let mut connections = JoinSet::new();
+    while let Some(connection) = environment.accept().await {
+        while connections.try_join_next().is_some() {}
+        if connections.len() < MAX_CONNECTIONS {
+            connections.spawn(serve(connection, answerer.clone()));
+        }
+    }
+}
+
+async fn serve(connection: Box<dyn Connection>, answerer: Arc<Answerer>) {
+    let mut leader = None;
+    if let Err(error) = answer_all(connection, &answerer, &mut leader).await {
+        tracing::debug!(%error, "a member's connection has ended");
+    }
+    // A leader that was killed is known to be gone long before its heartbeats are missed.
+    if let Some(node) = answerer.node.get() {
+        node.observed().heard.take_if(|heard| Some(heard.leader) == leader);
+        role::update(node);
+    }
+}
+
+async fn answer_all(
+    mut connection: Box<dyn Connection>,
+    answerer: &Answerer,
+    leader: &mut Option<u64>,
+) -> io::Result<()> {
+    let (mut frames, mut under_way) = (FrameReader::default(), FuturesUnordered::new());
+    let mut idle = std::pin::pin!(tokio::time::sleep(IDLE_TIMEOUT));
+    loop {
+        tokio::select! {
+            // Each request begins before the next is read, so that entries keep their order.
+            biased;
+            Some((id, body)) = under_way.next() => {
+                let body: Vec<u8> = body;
+                let frame = frame(id, body.len(), |out| out.extend(&body));
+                timeout(IDLE_TIMEOUT, async {
+                    connection.write_all(&frame).await?;
+                    connection.flush().await
+                }).await??;
+            }
+            next = frames.next(&mut connection), if under_way.len() < MAX_REQUESTS => {
+                let (id, body) = next?;
+                idle.as_mut().reset(Instant::now() + IDLE_TIMEOUT);
+                let request = receive(answerer, &body, leader);
+                under_way.push(async move { (id, answer(answerer, request).await) });
+            }
+            () = &mut idle => return Ok(()),
+        }
+    }
+}
+
+/// Decodes a request, and checks that it is meant for this server.
+fn receive(answerer: &Answerer, body: &Bytes, leader: &mut Option<u64>) -> Result<Request, Error> {
+    let (to, request) = Request::decode(body)?;
+    if to == Addressee::default() && matches!(request, Request::Describe) {
+        return Ok(request);
+    }
+    let node = answerer.node.get().ok_or_else(starting)?;
+    let is_for_any = to.member_id == 0 && matches!(request, Request::Announce(_));
+    if to.log_id != node.engine.log_id() || !(to.member_id == node.id || is_for_any) {
+        let address = &node.info.address;
+        return Err(unavailable(format!("another member or database is at {address} now")));
+    }
+    if let Request::Append(append) = &request {
+        *leader = Some(append.vote.leader_id.voted_for);
+        hear(node, append);
+    }
+    Ok(request)
+}
+
+fn hear(node: &Node, append: &AppendEntriesRequest<RaftTypes>) {
+    let from = append.vote.leader_id;
+    if from.term >= node.tail.lock().vote.term {
+        let committed = append.leader_commit.map_or(u64::MAX, |committed| committed.index());
+        node.observed().heard =
+            Some(Heard { leader: from.voted_for, committed, at: Instant::now() });
+    }
+}
+
+fn starting() -> Error {
+    unavailable("the server is not a member yet, or is still opening its folder")
+}
+
+fn ended(why: impl std::fmt::Display) -> Error {
+    Error::new(ErrorCode::ClusterUnavailable, format!("the member has stopped: {why}"))
+}
+
+async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8> {
+    let (node, request) = match (answerer.node.get(), request) {
+        (_, Err(error)) => return reply::encode::<bool>(Err(error)),
+        (None, Ok(_)) => return reply::encode(Ok(answerer.forming.clone())),
+        (Some(node), Ok(request)) => (node, request),
+    };
+    let raft = &node.raft;
+    let leads = || match node.role() {
+        Role::Leader { .. } => Ok(()),
+        _ => Err(node.refusal()),
+    };
+    match request {
+        Request::Describe => reply::encode(Ok(node.report())),
+        Request::Append(append) => {
+            reply::encode(raft.append_entries(append).await.map(AppendReply).map_err(ended))
+        }
+        Request::Vote(vote) => reply::encode(raft.vote(vote).await.map(VoteReply).map_err(ended)),
+        Request::PreVote(vote) => {
+            reply::encode(raft.pre_vote(vote).await.map(VoteReply).map_err(ended))
+        }
+        Request::TakeOver(transfer) => {
+            let taken = raft.handle_transfer_leader(transfer).await;
+            reply::encode(taken.map(|taken| taken.is_ok()).map_err(ended))
+        }
+        Request::Term => reply::encode(Ok(node.tail.lock().vote.term)),
+        Request::ReadIndex => reply::encode(
+            async {
+                leads()?;
+                reads::read_position(node).await
+            }
+            .await,
+        ),
+        Request::Forward(write) => reply::encode(
+            async {
+                leads()?;
+                commit_forwarded(&node.engine, &write).await
+            }
+            .await,
+        ),
+        Request::Announce(from) => reply::encode(announced(node, from).await),
+        Request::Change(change) => reply::encode(changes::change(node, &change).await),
+    }
+}
+
+async fn announced(node: &Node, from: Announcement) -> Result<bool, Error> {
+    match node.role() {
+        Role::Leader { .. } => changes::welcome(node, from).await,
+        Role::Follower { leader } if !from.is_forwarded => {
+            let from = Announcement { is_forwarded: true, ..from };
+            node.link(leader)?.call(Request::Announce(from)).await
+        }
+        _ => Err(node.refusal()),
+    }
+}

@@ -1,0 +1,246 @@
+//! What the tasks of a member share.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::time::Duration;
+
+use kimberlite_engine::Engine;
+use kimberlite_engine::member::MemberCommitter;
+use kimberlite_wire::codec::Field;
+use kimberlite_wire::{Error, ErrorCode};
+use openraft::alias::StoredMembershipOf;
+use openraft::async_runtime::WatchReceiver;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, timeout};
+
+use crate::environment::{lock, unavailable};
+use crate::link::client::Link;
+use crate::link::reply::Report;
+use crate::link::request::Request;
+use crate::members::{MemberInfo, is_majority};
+use crate::network::Links;
+use crate::options::MemberOptions;
+use crate::storage::apply::Applier;
+use crate::storage::tail::Tail;
+use crate::types::RaftTypes;
+
+/// How far a member's clock may be from the median of all, or jump, for it to give times.
+pub(super) const MAX_CLOCK_OFFSET_NS: i64 = 1_000_000_000;
+
+/// What a member can do for its clients at the moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// It leads, and a majority answers it.
+    Leader {
+        /// The term in which it leads.
+        term: u64,
+    },
+    /// It hears from a leader.
+    Follower {
+        /// The leader's id.
+        leader: u64,
+    },
+    /// It has lost its leader or its majority a moment ago; requests wait.
+    Electing,
+    /// It has been without them for too long; requests are refused.
+    Unavailable,
+}
+
+/// A member that runs.
+pub(crate) struct Node {
+    pub id: u64,
+    pub info: MemberInfo,
+    pub options: MemberOptions,
+    pub raft: openraft::Raft<RaftTypes, Applier>,
+    pub engine: Engine,
+    pub committer: Arc<Mutex<MemberCommitter>>,
+    pub tail: Arc<Tail>,
+    pub links: Links,
+    pub role: watch::Sender<Role>,
+    /// Held by whoever proposes. It has the term of this member's epoch for as long as all that was
+    /// proposed is applied.
+    pub proposer: tokio::sync::Mutex<Option<u64>>,
+    /// Shared by the writes that are being forwarded, so that a shutdown can wait for them.
+    pub forwarding: Arc<tokio::sync::RwLock<()>>,
+    /// Those who wait for a position that holds all that was acknowledged.
+    pub readers: mpsc::UnboundedSender<oneshot::Sender<u64>>,
+    /// The defect or the disk's error that has stopped it.
+    pub failure: OnceLock<Error>,
+    pub(super) observed: Mutex<Observed>,
+}
+
+/// What a member has noticed about itself and the others.
+#[derive(Debug)]
+pub(crate) struct Observed {
+    /// The last message from a leader.
+    pub heard: Option<Heard>,
+    /// When it last led or followed.
+    pub led_at: Instant,
+    /// A committed position that it is working towards, and when it heard of it.
+    pub target: Option<(u64, Instant)>,
+    /// It has applied all that was committed at this time.
+    pub current_at: Option<Instant>,
+    /// The members that answered the last survey.
+    pub peers: BTreeMap<u64, PeerReport>,
+    /// The wall clock less the monotonic one, when the clock last agreed with the others.
+    pub agreed_clock_ns: Option<i64>,
+    pub is_clock_wrong: bool,
+    pub config_digest: u64,
+    /// The last term in which it led or followed, and how many such terms it has seen.
+    pub led_term: u64,
+    pub leader_changes: u64,
+    /// Whether it started without entries and has never been a member.
+    pub is_new: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Heard {
+    pub leader: u64,
+    pub committed: u64,
+    pub at: Instant,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct PeerReport {
+    pub report: Report,
+    /// How far its clock is ahead of this member's; `None` if the answer took too long to tell.
+    pub clock_offset_ns: Option<i64>,
+}
+
+impl Node {
+    pub(crate) fn observed(&self) -> MutexGuard<'_, Observed> {
+        lock(&self.observed)
+    }
+
+    pub(crate) fn role(&self) -> Role {
+        *self.role.borrow()
+    }
+
+    /// Waits until the role is another one than this.
+    pub(crate) async fn role_ends(&self, role: Role) {
+        // The sender lives in `self`.
+        let _ = self.role.subscribe().wait_for(|now| *now != role).await;
+    }
+
+    /// The id of the leader, while it is heard from.
+    pub(crate) fn leader(&self) -> Option<u64> {
+        match self.role() {
+            Role::Leader { .. } => Some(self.id),
+            Role::Follower { leader } => Some(leader),
+            Role::Electing | Role::Unavailable => None,
+        }
+    }
+
+    /// The members as of the last entry, committed or not.
+    pub(crate) fn members(&self) -> Arc<StoredMembershipOf<RaftTypes>> {
+        self.raft.server_metrics().borrow_watched().membership_config.clone()
+    }
+
+    /// The link to another member.
+    pub(crate) fn link(&self, member_id: u64) -> Result<Link, Error> {
+        let members = self.members();
+        let info = members.membership().get_node(&member_id);
+        Ok(self.links.to(member_id, info.ok_or_else(|| self.refusal())?))
+    }
+
+    /// Has the leader do something that may be done twice, or does it `here` if this member leads.
+    /// Tries again while leaders change, until the member is unavailable; callers bound the time.
+    pub(crate) async fn ask_leader<T: Field, F: Future<Output = Result<T, Error>>>(
+        &self,
+        request: impl Fn() -> Request,
+        here: impl Fn() -> F,
+    ) -> Result<T, Error> {
+        loop {
+            let role = self.role();
+            let result = match role {
+                Role::Leader { .. } => here().await,
+                Role::Follower { leader } => tokio::select! {
+                    biased;
+                    reply = async { self.link(leader)?.call(request()).await } => reply,
+                    () = self.role_ends(role) => continue,
+                },
+                Role::Electing => Err(self.refusal()),
+                Role::Unavailable => return Err(self.refusal()),
+            };
+            match result {
+                Err(error) if error.code == ErrorCode::ClusterUnavailable => {
+                    let _ = timeout(self.options.heartbeat() / 4, self.role_ends(role)).await;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// Why this member cannot do what only a leader can.
+    pub(crate) fn refusal(&self) -> Error {
+        let members = self.members();
+        let leader = self.leader().filter(|id| *id != self.id);
+        unavailable(match leader.and_then(|id| members.membership().get_node(&id)) {
+            Some(leader) => format!(
+                "the member at {} does not lead; nothing was done: send writes to {}",
+                self.info.client_address, leader.client_address
+            ),
+            None => format!(
+                "the member at {} is not in touch with a majority of its cluster; nothing was \
+                 done: try again, and check the members with `kimberlite cluster status`",
+                self.info.client_address
+            ),
+        })
+    }
+
+    /// The wall clock less the monotonic one, which changes when the former jumps.
+    pub(super) fn clock_ns(&self) -> i64 {
+        let clock = &self.options.engine.clock;
+        clock.wall_ns().wrapping_sub(clock.monotonic_ns()).cast_signed()
+    }
+
+    /// Whether its clock agrees with the others. One that is ahead would bind all later times.
+    pub(crate) fn has_agreed_clock(&self) -> bool {
+        let agreed = self.observed().agreed_clock_ns;
+        agreed.is_some_and(|ns| ns.abs_diff(self.clock_ns()) <= MAX_CLOCK_OFFSET_NS.cast_unsigned())
+    }
+
+    /// Whether the disk has kept a write waiting for so long that others must do without it.
+    pub(super) fn is_disk_stalled(&self) -> bool {
+        let since = self.tail.lock().writing_since;
+        since.is_some_and(|since| since.elapsed() > self.options.election_timeout * 2)
+    }
+
+    /// Why only what may use the reserve is logged: this member's disk is full, or too many others.
+    pub(super) fn no_room(&self) -> Option<Error> {
+        let own = self.tail.lock().no_room.clone();
+        let observed = self.observed();
+        let is_full = |id| observed.peers.get(&id).is_some_and(|peer| !peer.report.has_room);
+        if own.is_some() || !observed.peers.keys().any(|id| is_full(*id)) {
+            return own;
+        }
+        let is_usable = |id| id == self.id || (observed.peers.contains_key(&id) && !is_full(id));
+        (!is_majority(self.members().membership(), is_usable)).then(|| {
+            let detail = "the disks of too many members are full; nothing was written: free space";
+            Error::new(ErrorCode::Storage, detail)
+        })
+    }
+
+    /// How long ago it had applied all that was committed; `None` if it has not since its start.
+    pub(crate) fn lag(&self) -> Option<Duration> {
+        self.observed().current_at.map(|at| at.elapsed())
+    }
+
+    pub(crate) fn report(&self) -> Report {
+        let has_room = self.tail.lock().no_room.is_none();
+        let config_digest = self.observed().config_digest;
+        Report {
+            member_id: self.id,
+            log_id: self.engine.log_id(),
+            info: self.info.clone(),
+            listed: Vec::new(),
+            has_database: true,
+            position: self.engine.position(),
+            lag_ms: self.lag().map_or(u64::MAX, |lag| lag.as_millis() as u64),
+            wall_ns: self.options.engine.clock.wall_ns(),
+            config_digest,
+            has_room,
+            may_lead: has_room && self.has_agreed_clock() && !self.is_disk_stalled(),
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! Members ask each other how they are, compare clocks, and act on what they hear.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use kimberlite_wire::{ClusterStatusResponse, Error, MemberStatus};
+use openraft::async_runtime::WatchReceiver;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{debug, error, info, warn};
+
+use super::changes::{self, hand_over, holds_lead, promote, successor};
+use super::state::{MAX_CLOCK_OFFSET_NS, Node, PeerReport, Role};
+use crate::link::reply::Report;
+use crate::link::request::{Announcement, Request};
+use crate::members::{MemberInfo, is_voter};
+
+/// An answer that takes longer says too little about the other clock.
+const MAX_CLOCK_ROUND_TRIP: Duration = Duration::from_millis(500);
+
+fn pause(node: &Node) -> Duration {
+    node.options.election_timeout / 4
+}
+
+/// Keeps the reports of the other members and the verdict on the own clock up to date.
+pub(super) async fn watch_members(node: Arc<Node>) -> Error {
+    let mut silent = BTreeSet::new();
+    loop {
+        let (clock_ns, members) = (node.clock_ns(), node.members());
+        node.links.retain(members.membership());
+        let others = members.membership().nodes().filter(|(id, _)| **id != node.id);
+        let answers = join_all(others.map(|(id, info)| describe(&node, *id, info))).await;
+        let mut peers = BTreeMap::new();
+        for (id, info, answer) in answers {
+            match &answer {
+                Ok(_) if silent.remove(&id) => info!(info.address, "a member answers again"),
+                Err(error) if silent.insert(id) => warn!(error.detail, "a member does not answer"),
+                _ => {}
+            }
+            peers.extend(answer.ok().map(|peer| (id, peer)));
+        }
+        judge_clock(&node, clock_ns, &peers);
+        node.observed().peers = peers;
+        // As a last resort it stands anyway, to pass on entries that only it has.
+        let may_stand = node.has_agreed_clock() || node.role() == Role::Unavailable;
+        node.raft.runtime_config().elect(may_stand);
+        sleep(pause(&node)).await;
+    }
+}
+
+async fn describe<'a>(
+    node: &Node,
+    id: u64,
+    info: &'a MemberInfo,
+) -> (u64, &'a MemberInfo, Result<PeerReport, Error>) {
+    let (asked_at, asked_ns) = (Instant::now(), node.options.engine.clock.wall_ns());
+    let reply = node.links.to(id, info).call::<Report>(Request::Describe);
+    let silent = |_| Err(Error::invalid(format!("the member at {} is silent", info.address)));
+    let answer = timeout(node.options.election_timeout, reply).await.unwrap_or_else(silent);
+    let round_trip = asked_at.elapsed();
+    let peer = answer.map(|report| {
+        let then_ns = asked_ns.wrapping_add((round_trip / 2).as_nanos() as u64);
+        let offset_ns = report.wall_ns.wrapping_sub(then_ns).cast_signed();
+        PeerReport {
+            report,
+            clock_offset_ns: (round_trip < MAX_CLOCK_ROUND_TRIP).then_some(offset_ns),
+        }
+    });
+    (id, info, peer)
+}
+
+/// A clock is wrong if most of three or more are over a second ahead of it, or behind it.
+/// `clock_ns` is how it stood when they were asked.
+fn judge_clock(node: &Node, clock_ns: i64, peers: &BTreeMap<u64, PeerReport>) {
+    let offsets: Vec<i64> = peers.values().filter_map(|peer| peer.clock_offset_ns).collect();
+    let are_most = |count: usize| count * 2 > offsets.len() + 1;
+    let ahead = offsets.iter().filter(|ns| **ns > MAX_CLOCK_OFFSET_NS).count();
+    let behind = offsets.iter().filter(|ns| **ns < -MAX_CLOCK_OFFSET_NS).count();
+    let mut observed = node.observed();
+    let was_wrong = observed.is_clock_wrong;
+    // Of two clocks that differ, the one that was wrong stays wrong.
+    let is_still_wrong = was_wrong && offsets.len() == 1 && ahead + behind == 1;
+    let is_wrong = are_most(ahead) || are_most(behind) || is_still_wrong;
+    observed.is_clock_wrong = is_wrong;
+    observed.agreed_clock_ns = (!is_wrong).then_some(clock_ns);
+    if is_wrong && !was_wrong {
+        error!(
+            "this member's clock is over a second off the others'; it will not lead until it is set"
+        );
+    } else if was_wrong && !is_wrong {
+        node.engine.confirm_clock();
+    }
+}
+
+/// As the leader, looks after the members; as any other, makes itself known to the leader.
+pub(super) async fn supervise(node: Arc<Node>) -> Error {
+    let mut is_refused = false;
+    loop {
+        sleep(pause(&node)).await;
+        let result =
+            if holds_lead(&node) && !node.report().may_lead && successor(&node, None).is_some() {
+                hand_over(&node, None).await
+            } else if node.leader() == Some(node.id) {
+                promote(&node).await
+            } else {
+                Ok(())
+            };
+        if let Err(error) = result {
+            debug!(%error, "the cluster could not be changed");
+        }
+        let Some(is_member) = announce(&node).await else { continue };
+        if !is_member && !is_refused {
+            let address = &node.info.address;
+            warn!("this server is not a member; `kimberlite cluster add {address}` makes it one");
+        }
+        is_refused = !is_member;
+    }
+}
+
+/// Tells the leader of this member if its entry is missing or out of date, or if it hears from
+/// nobody. Returns whether it is a member, if the leader says.
+async fn announce(node: &Node) -> Option<bool> {
+    let committed = node.raft.server_metrics().borrow_watched().committed_membership_config.clone();
+    let known = committed.membership().get_node(&node.id);
+    node.observed().is_new &= known.is_none();
+    if known == Some(&node.info) && node.role() != Role::Unavailable {
+        return Some(true);
+    }
+    let (member_id, is_new) = (node.id, node.observed().is_new);
+    let own = Announcement { member_id, info: node.info.clone(), is_new, is_forwarded: false };
+    if node.leader() == Some(node.id) {
+        return changes::welcome(node, own).await.ok();
+    }
+    let members = node.members();
+    let logged = members.membership().nodes().map(|(_, info)| &info.address);
+    let addresses: BTreeSet<&String> = logged.chain(&node.options.members).collect();
+    let others = addresses.into_iter().filter(|address| **address != node.info.address);
+    for address in others {
+        let reply = node.links.any_at(address).call(Request::Announce(own.clone()));
+        if let Ok(Ok(is_member)) = timeout(node.options.election_timeout, reply).await {
+            return Some(is_member);
+        }
+    }
+    None
+}
+
+/// The cluster as of this member's last survey.
+pub(crate) fn status(node: &Node) -> ClusterStatusResponse {
+    let (members, own) = (node.members(), node.report());
+    let (position, term) = (own.position, node.tail.lock().vote.term);
+    let mut peers = node.observed().peers.clone();
+    peers.insert(node.id, PeerReport { report: own, clock_offset_ns: None });
+    let describe = |(id, info): (&u64, &MemberInfo)| {
+        let peer = peers.get(id);
+        let report = peer.map(|peer| &peer.report);
+        MemberStatus {
+            member_id: *id,
+            address: info.address.clone(),
+            client_address: info.client_address.clone(),
+            is_voter: is_voter(members.membership(), *id),
+            is_reachable: peer.is_some(),
+            position: report.map_or(0, |report| report.position),
+            version: report.map_or(info, |report| &report.info).release.clone(),
+            config_digest: report.map_or(0, |report| report.config_digest),
+            clock_offset_ms: peer.and_then(|peer| peer.clock_offset_ns).unwrap_or(0) / 1_000_000,
+        }
+    };
+    let mut members: Vec<MemberStatus> = members.membership().nodes().map(describe).collect();
+    members.sort_by(|a, b| a.address.cmp(&b.address));
+    let leader_id = node.leader().unwrap_or(0);
+    ClusterStatusResponse { member_id: node.id, leader_id, term, position, members }
+}

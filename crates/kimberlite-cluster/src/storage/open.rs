@@ -1,0 +1,101 @@
+//! Opens a member's folder, and finds out what openraft needs to know at its start.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use kimberlite_engine::EngineOptions;
+use kimberlite_engine::member::{self, OpenMember};
+use kimberlite_log::{EntryDraft, EntryKind, LogEntry, Vote};
+use kimberlite_wire::{Error, ErrorCode};
+use openraft::alias::StoredMembershipOf;
+
+use super::tail::Tail;
+use crate::members::{self, MemberInfo, Membership};
+use crate::types::{LogId, RaftTypes, log_id, membership_draft};
+
+/// The term of a single node's entries.
+const FIRST_TERM: u64 = 1;
+
+pub(crate) struct OpenStorage {
+    pub member: OpenMember,
+    pub tail: Arc<Tail>,
+    /// The last entry of each term.
+    pub term_ends: Vec<LogId>,
+    pub applied: LogId,
+    /// The members as of the last applied entry.
+    pub membership: StoredMembershipOf<RaftTypes>,
+}
+
+/// Blocks until the folder is open.
+pub(crate) fn open(options: &EngineOptions, own: &MemberInfo) -> Result<OpenStorage, Error> {
+    let mut member = member::open(options)?;
+    if member.log.adopted_entries() > 0 && member.log.last_index() == member.log.adopted_entries() {
+        name_first_member(&mut member, own)?;
+    }
+    let (applied, last) = (member.engine.position(), member.log.last_index());
+    let stored: Vec<_> =
+        member.reader.entries(applied.max(1)..last + 1)?.collect::<Result<_, _>>()?;
+    let history = member.committer.history();
+    let mut term_starts =
+        [vec![(0, 0)], Vec::from_iter((applied > 0).then_some((FIRST_TERM, 1)))].concat();
+    term_starts.extend(history.term_starts);
+    let mut membership = history.membership.map(|(at, body)| decode(at, &body)).transpose()?;
+    let applied_membership = membership.clone();
+    for (entry, _) in stored.iter().filter(|(entry, _)| entry.index > applied) {
+        if term_starts.last().is_some_and(|(term, _)| *term < entry.term) {
+            term_starts.push((entry.term, entry.index));
+        }
+        if entry.draft.kind == EntryKind::Membership {
+            membership = Some(decode(entry.index, &entry.draft.command)?);
+        }
+    }
+    if let Some((_, membership)) = &membership {
+        check_address(membership, member.log.member_id(), own)?;
+    }
+    let id_at = |index| {
+        let start = term_starts.iter().rfind(|(_, first)| *first <= index);
+        log_id(start.map_or(0, |(term, _)| *term), index)
+    };
+    let ends = term_starts[1..].iter().map(|(_, first)| first - 1).chain([last]);
+    let stored_at = |(at, members)| StoredMembershipOf::<RaftTypes>::new(Some(id_at(at)), members);
+    Ok(OpenStorage {
+        tail: Arc::new(Tail::new(stored, applied, member.log.vote(), options.segment_bytes)),
+        term_ends: ends.map(id_at).collect(),
+        applied: id_at(applied),
+        membership: applied_membership.map(stored_at).unwrap_or_default(),
+        member,
+    })
+}
+
+/// Alone, the first member is the majority: it logs by itself that it is the only voter.
+fn name_first_member(member: &mut OpenMember, own: &MemberInfo) -> Result<(), Error> {
+    let (id, log) = (member.log.member_id(), &mut member.log);
+    let index = log.last_index() + 1;
+    let nodes = BTreeMap::from([(id, own.clone())]);
+    let membership = Membership::new(vec![BTreeSet::from([id])], nodes)
+        .map_err(|e| Error::new(ErrorCode::Internal, e.to_string()))?;
+    let draft =
+        EntryDraft { timestamp_ns: log.last_timestamp_ns(), ..membership_draft(&membership) };
+    log.save_vote(Vote { term: FIRST_TERM, candidate: id, is_elected: false })?;
+    let (segment, draft) = (log.open_segment(), Arc::new(draft));
+    log.append(&[LogEntry { term: FIRST_TERM, index, segment, draft }]).map(drop)
+}
+
+fn decode(index: u64, body: &[u8]) -> Result<(u64, Membership), Error> {
+    members::decode(body).map(|membership| (index, membership)).map_err(|why| {
+        let detail = format!("entry {index} {why}; start the release that wrote it or a newer one");
+        Error::new(ErrorCode::VersionMismatch, detail)
+    })
+}
+
+/// A copy of a member's folder on another machine would vote a second time under its id.
+fn check_address(membership: &Membership, id: u64, own: &MemberInfo) -> Result<(), Error> {
+    match membership.get_node(&id) {
+        Some(known) if known.address != own.address => Err(Error::invalid(format!(
+            "cluster.address is {}, but this folder belongs to the member at {}; a member keeps \
+             its address, so join with an empty folder and remove the old member",
+            own.address, known.address
+        ))),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,196 @@
+//! openraft's view of the log: new entries from the tail, old ones from the segments.
+
+use std::fmt::Debug;
+use std::io;
+use std::ops::{Bound, Range, RangeBounds, RangeInclusive};
+use std::sync::Arc;
+use std::time::Duration;
+
+use kimberlite_log::{Entries, LogEntry, LogReader};
+use kimberlite_wire::Error;
+use openraft::storage::{IOFlushed, RaftLogStorage};
+use openraft::{LogState, RaftLogReader};
+use tokio::sync::{mpsc, oneshot};
+
+use super::tail::{Tail, entry_zero};
+use super::writer::{LogCommand, stopped};
+use crate::environment::{Environment, run_blocking};
+use crate::types::{
+    LogId, RaftLogEntry, RaftTypes, RaftVote, entry_bytes, from_raft_vote, log_id, to_raft_vote,
+};
+
+/// A message takes no more entries once it has this many bytes.
+const MESSAGE_BYTES: usize = 1 << 20;
+/// The pause before entries that could not be read are tried again.
+const UNREADABLE_PAUSE: Duration = Duration::from_secs(5);
+
+pub(crate) struct LogStore {
+    pub tail: Arc<Tail>,
+    pub commands: mpsc::UnboundedSender<LogCommand>,
+    pub reader: LogReader,
+    pub environment: Arc<dyn Environment>,
+    /// The last entry of each term, when the log was opened.
+    pub term_ends: Arc<[LogId]>,
+    /// Where the last read from the segments has ended, with the entries that it can still give.
+    /// Finding an entry anew reads its segment up to it.
+    pub cursor: Option<(Range<u64>, Entries)>,
+}
+
+impl LogStore {
+    /// The first entries of a range, until they have `max_bytes`; none beyond the log's end.
+    async fn read(&mut self, wanted: Range<u64>, max_bytes: usize) -> Result<Vec<LogEntry>, Error> {
+        if wanted.start == 0 && wanted.end > 0 {
+            return Ok(vec![entry_zero()]);
+        }
+        let in_memory = {
+            let tail = self.tail.lock();
+            if wanted.start >= tail.first_index() || wanted.is_empty() {
+                return take_bytes(tail.range(wanted).cloned().map(Ok), max_bytes);
+            }
+            tail.first_index()
+        };
+        let cursor = self.cursor.take().filter(|(left, _)| left.start == wanted.start);
+        let reader = self.reader.clone();
+        let work = move || {
+            let (left, mut entries) = match cursor {
+                Some(cursor) => cursor,
+                None => (wanted.start..in_memory, reader.entries(wanted.start..in_memory)?),
+            };
+            let next = entries.by_ref().take((wanted.end - wanted.start) as usize);
+            let found = take_bytes(next.map(|read| read.map(|(entry, _)| entry)), max_bytes)?;
+            let left = left.start + found.len() as u64..left.end;
+            Ok::<_, Error>((found, (!left.is_empty()).then_some((left, entries))))
+        };
+        let (found, cursor) = run_blocking(&*self.environment, work).await??;
+        self.cursor = cursor;
+        Ok(found)
+    }
+
+    /// Has the writer do something after all that came before, and waits until it is durable.
+    async fn command(
+        &self,
+        command: impl FnOnce(oneshot::Sender<()>) -> LogCommand,
+    ) -> io::Result<()> {
+        let (sender, done) = oneshot::channel();
+        self.commands.send(command(sender)).map_err(|_| self.ended())?;
+        done.await.map_err(|_| self.ended())
+    }
+
+    fn ended(&self) -> io::Error {
+        io::Error::other(self.tail.lock().ended.clone().unwrap_or_else(stopped))
+    }
+}
+
+fn take_bytes(
+    entries: impl Iterator<Item = Result<LogEntry, Error>>,
+    max_bytes: usize,
+) -> Result<Vec<LogEntry>, Error> {
+    let (mut taken, mut bytes) = (Vec::new(), 0);
+    for entry in entries {
+        let entry = entry?;
+        bytes += entry_bytes(&entry.draft);
+        taken.push(entry);
+        if bytes >= max_bytes {
+            break;
+        }
+    }
+    Ok(taken)
+}
+
+impl RaftLogReader<RaftTypes> for LogStore {
+    async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + Send>(
+        &mut self,
+        range: R,
+    ) -> io::Result<Vec<RaftLogEntry>> {
+        let mut next = match range.start_bound() {
+            Bound::Included(index) => *index,
+            Bound::Excluded(index) => index + 1,
+            Bound::Unbounded => 0,
+        };
+        let end = match range.end_bound() {
+            Bound::Included(index) => index + 1,
+            Bound::Excluded(index) => *index,
+            Bound::Unbounded => u64::MAX,
+        };
+        let mut entries = Vec::new();
+        while next < end {
+            let part = self.read(next..end, usize::MAX).await.map_err(io::Error::other)?;
+            next = part.last().map_or(end, |last| last.index + 1);
+            entries.extend(part.into_iter().map(RaftLogEntry::from));
+        }
+        Ok(entries)
+    }
+
+    async fn limited_get_log_entries(
+        &mut self,
+        start: u64,
+        end: u64,
+    ) -> io::Result<Vec<RaftLogEntry>> {
+        match self.read(start..end, MESSAGE_BYTES).await {
+            Ok(entries) => Ok(entries.into_iter().map(RaftLogEntry::from).collect()),
+            Err(error) => {
+                // An error would stop this member, although only the one that is behind suffers.
+                tracing::error!(%error, "cannot read the entries that another member lacks");
+                tokio::time::sleep(UNREADABLE_PAUSE).await;
+                Ok(Vec::new())
+            }
+        }
+    }
+
+    async fn read_vote(&mut self) -> io::Result<Option<RaftVote>> {
+        let vote = self.tail.lock().vote;
+        Ok((vote.term > 0).then(|| to_raft_vote(vote)))
+    }
+
+    async fn get_key_log_ids(&mut self, _: RangeInclusive<LogId>) -> io::Result<Vec<LogId>> {
+        // It is asked once, at the start, about the whole log.
+        Ok(self.term_ends.to_vec())
+    }
+}
+
+impl RaftLogStorage<RaftTypes> for LogStore {
+    type LogReader = LogStore;
+
+    async fn get_log_state(&mut self) -> io::Result<LogState<RaftTypes>> {
+        let tail = self.tail.lock();
+        let last_log_id = Some(log_id(tail.last().term, tail.last().index));
+        Ok(LogState { last_purged_log_id: None, last_log_id })
+    }
+
+    async fn get_log_reader(&mut self) -> LogStore {
+        LogStore {
+            tail: self.tail.clone(),
+            commands: self.commands.clone(),
+            reader: self.reader.clone(),
+            environment: self.environment.clone(),
+            term_ends: self.term_ends.clone(),
+            cursor: None,
+        }
+    }
+
+    async fn save_vote(&mut self, vote: &RaftVote) -> io::Result<()> {
+        let vote = from_raft_vote(vote);
+        self.tail.lock().vote = vote;
+        self.command(|done| LogCommand::SaveVote(vote, done)).await
+    }
+
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<RaftTypes>) -> io::Result<()>
+    where
+        I: IntoIterator<Item = RaftLogEntry> + Send,
+    {
+        let mut tail = self.tail.lock();
+        let entries = entries.into_iter().map(|entry| tail.push(entry.into())).collect();
+        drop(tail);
+        self.commands.send(LogCommand::Append(entries, callback)).map_err(|_| self.ended())
+    }
+
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        let index = last.map_or(0, |last| last.index());
+        self.tail.lock().cut_after(index);
+        self.command(|done| LogCommand::CutAfter(index, done)).await
+    }
+
+    async fn purge(&mut self, _: LogId) -> io::Result<()> {
+        Err(io::Error::other("the log is never purged"))
+    }
+}

@@ -1,0 +1,176 @@
+//! The end of the log in memory: every entry that is not applied yet, and some that are.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use kimberlite_log::{EntryDraft, EntryKind, EntryLocation, LogEnd, LogEntry, Vote};
+use kimberlite_wire::Error;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use crate::environment::lock;
+use crate::types::{UNPLACED, entry_bytes};
+
+/// Applied entries are dropped beyond this. Members that are further behind get theirs from disk.
+const KEPT_BYTES: usize = 32 << 20;
+
+/// What the tasks of a member share about its log.
+#[derive(Debug)]
+pub(crate) struct Tail {
+    state: Mutex<TailState>,
+    /// Notified when entries are durable, and when the writer ends.
+    written: Notify,
+}
+
+#[derive(Debug)]
+pub(crate) struct TailState {
+    /// Never empty: the last applied entry stays.
+    entries: VecDeque<TailEntry>,
+    bytes: usize,
+    segment_bytes: u64,
+    pub applied: u64,
+    /// The newest vote, from before it is durable.
+    pub vote: Vote,
+    /// Since when the writer has been waiting for the disk.
+    pub writing_since: Option<Instant>,
+    /// Set while the disk is so full that the reserve is in use.
+    pub no_room: Option<Error>,
+    /// Why nothing more is written.
+    pub ended: Option<Error>,
+}
+
+#[derive(Debug)]
+struct TailEntry {
+    entry: LogEntry,
+    end: LogEnd,
+    /// Known once it is durable.
+    location: Option<EntryLocation>,
+}
+
+/// openraft counts from 0 and our log from 1, so every member has this entry, on no disk.
+pub(crate) fn entry_zero() -> LogEntry {
+    let draft = Arc::new(EntryDraft::of_kind(EntryKind::Blank));
+    LogEntry { term: 0, index: 0, segment: 1, draft }
+}
+
+impl Tail {
+    /// `stored` are the last applied entry, if there is one, and all after it.
+    pub(crate) fn new(
+        stored: Vec<(LogEntry, EntryLocation)>,
+        applied: u64,
+        vote: Vote,
+        segment_bytes: u64,
+    ) -> Tail {
+        let zero = TailEntry { entry: entry_zero(), end: LogEnd::START, location: None };
+        let stored = stored.into_iter().map(|(entry, location)| TailEntry {
+            entry,
+            end: LogEnd::of(location),
+            location: Some(location),
+        });
+        let entries: VecDeque<_> =
+            (applied == 0).then_some(zero).into_iter().chain(stored).collect();
+        let state = TailState {
+            bytes: entries.iter().map(|kept| entry_bytes(&kept.entry.draft)).sum(),
+            entries,
+            segment_bytes,
+            applied,
+            vote,
+            writing_since: None,
+            no_room: None,
+            ended: None,
+        };
+        Tail { state: Mutex::new(state), written: Notify::new() }
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, TailState> {
+        lock(&self.state)
+    }
+
+    /// Notes that entries are durable. Some may have been cut from the tail meanwhile.
+    pub(crate) fn set_written(&self, locations: &[EntryLocation]) {
+        let mut state = self.lock();
+        let first = state.first_index();
+        for location in locations {
+            if let Some(kept) = state.entries.get_mut((location.index - first) as usize) {
+                kept.location = Some(*location);
+            }
+        }
+        self.written.notify_waiters();
+    }
+
+    /// Notes that nothing more is written; the first reason stays.
+    pub(crate) fn end(&self, why: Error) {
+        self.lock().ended.get_or_insert(why);
+        self.written.notify_waiters();
+    }
+
+    /// Waits until an entry that is not applied yet is durable.
+    pub(crate) async fn location(&self, index: u64) -> Result<EntryLocation, Error> {
+        loop {
+            let written = self.written.notified();
+            {
+                let state = self.lock();
+                let kept = state.entries.get((index - state.first_index()) as usize);
+                if let Some(location) = kept.and_then(|kept| kept.location) {
+                    return Ok(location);
+                }
+                state.ended.clone().map_or(Ok(()), Err)?;
+            }
+            written.await;
+        }
+    }
+}
+
+impl TailState {
+    pub(crate) fn first_index(&self) -> u64 {
+        self.entries[0].entry.index
+    }
+
+    fn back(&self) -> &TailEntry {
+        &self.entries[self.entries.len() - 1]
+    }
+
+    pub(crate) fn last(&self) -> &LogEntry {
+        &self.back().entry
+    }
+
+    /// The entries of a range that the tail holds.
+    pub(crate) fn range(&self, indexes: Range<u64>) -> impl Iterator<Item = &LogEntry> {
+        let place = |index: u64| {
+            index.saturating_sub(self.first_index()).min(self.entries.len() as u64) as usize
+        };
+        let start = place(indexes.start);
+        self.entries.range(start..place(indexes.end).max(start)).map(|kept| &kept.entry)
+    }
+
+    /// Adds the next entry. The leader's own gets its segment here, and a time unless it has one,
+    /// so that it is the same bytes in the same file on every member.
+    pub(crate) fn push(&mut self, mut entry: LogEntry) -> LogEntry {
+        let last = self.back();
+        if entry.segment == UNPLACED {
+            entry.segment = last.end.segment_for(&entry.draft, self.segment_bytes);
+            if entry.draft.timestamp_ns == 0 {
+                Arc::make_mut(&mut entry.draft).timestamp_ns = last.entry.draft.timestamp_ns;
+            }
+        }
+        let end = last.end.after(&entry);
+        self.bytes += entry_bytes(&entry.draft);
+        self.entries.push_back(TailEntry { entry: entry.clone(), end, location: None });
+        entry
+    }
+
+    /// Drops the entries after this one, unless they are applied; the log refuses that.
+    pub(crate) fn cut_after(&mut self, index: u64) {
+        while self.last().index > index.max(self.applied) {
+            self.bytes -= self.entries.pop_back().map_or(0, |cut| entry_bytes(&cut.entry.draft));
+        }
+    }
+
+    pub(crate) fn set_applied(&mut self, index: u64) {
+        self.applied = index;
+        while self.bytes > KEPT_BYTES && self.first_index() < index {
+            self.bytes -= self.entries.pop_front().map_or(0, |old| entry_bytes(&old.entry.draft));
+        }
+    }
+}

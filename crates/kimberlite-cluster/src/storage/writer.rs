@@ -1,0 +1,182 @@
+//! The one task that changes a member's files, so that votes, entries and cuts keep their order.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kimberlite_engine::Engine;
+use kimberlite_log::{LogEntry, MemberLog, Vote};
+use kimberlite_wire::{Error, ErrorCode};
+use openraft::storage::IOFlushed;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+
+use super::tail::Tail;
+use crate::environment::{Environment, run_blocking};
+use crate::types::RaftTypes;
+
+/// How often an idle log learns what is committed, and a full one looks for room.
+const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause between attempts to write to a full disk.
+const FULL_DISK_PAUSE: Duration = Duration::from_millis(100);
+/// The most commands that are taken at once.
+const MAX_COMMANDS: usize = 1_024;
+
+pub(crate) enum LogCommand {
+    Append(Vec<LogEntry>, IOFlushed<RaftTypes>),
+    SaveVote(Vote, oneshot::Sender<()>),
+    CutAfter(u64, oneshot::Sender<()>),
+    Stop,
+}
+
+pub(crate) struct LogWriterTask {
+    /// Lent to a blocking thread for every step.
+    log: Option<MemberLog>,
+    tail: Arc<Tail>,
+    engine: Engine,
+    environment: Arc<dyn Environment>,
+    /// Entries that the next write takes, and who waits for them.
+    entries: Vec<LogEntry>,
+    callbacks: Vec<IOFlushed<RaftTypes>>,
+}
+
+impl LogWriterTask {
+    pub(crate) fn new(
+        log: MemberLog,
+        tail: Arc<Tail>,
+        engine: Engine,
+        environment: Arc<dyn Environment>,
+    ) -> LogWriterTask {
+        let (entries, callbacks) = (Vec::new(), Vec::new());
+        LogWriterTask { log: Some(log), tail, engine, environment, entries, callbacks }
+    }
+
+    /// Works until it is stopped or the log fails; returns the log, to be closed.
+    pub(crate) async fn run(
+        mut self,
+        mut commands: mpsc::UnboundedReceiver<LogCommand>,
+    ) -> Option<MemberLog> {
+        let Err(why) = self.serve(&mut commands).await;
+        for callback in self.callbacks.drain(..) {
+            callback.io_completed(Err(io::Error::other(why.clone())));
+        }
+        self.tail.end(why);
+        self.log
+    }
+
+    async fn serve(
+        &mut self,
+        commands: &mut mpsc::UnboundedReceiver<LogCommand>,
+    ) -> Result<std::convert::Infallible, Error> {
+        let mut maintenance = interval(MAINTENANCE_INTERVAL);
+        maintenance.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut taken = Vec::new();
+        loop {
+            tokio::select! {
+                biased;
+                _ = maintenance.tick() => self.maintain().await?,
+                count = commands.recv_many(&mut taken, MAX_COMMANDS) => if count == 0 {
+                    return Err(stopped());
+                }
+            }
+            for command in taken.drain(..) {
+                self.take(command).await?;
+            }
+            self.write_entries().await?;
+        }
+    }
+
+    /// Gathers entries for one write; any other command comes after those before it.
+    async fn take(&mut self, command: LogCommand) -> Result<(), Error> {
+        if !matches!(command, LogCommand::Append(..)) {
+            self.write_entries().await?;
+        }
+        let done = match command {
+            LogCommand::Append(entries, callback) => {
+                self.entries.extend(entries);
+                self.callbacks.push(callback);
+                return Ok(());
+            }
+            LogCommand::SaveVote(vote, done) => {
+                self.insist(move |log| log.save_vote(vote)).await.map(|()| done)
+            }
+            LogCommand::CutAfter(index, done) => {
+                self.insist(move |log| log.cut_after(index)).await.map(|()| done)
+            }
+            LogCommand::Stop => Err(stopped()),
+        };
+        // Nobody waits for it if openraft has stopped.
+        let _ = done?.send(());
+        Ok(())
+    }
+
+    async fn write_entries(&mut self) -> Result<(), Error> {
+        let entries = std::mem::take(&mut self.entries);
+        // The log takes all or none of such a run, so that it can be tried again.
+        for run in entries.chunk_by(|a, b| (a.term, a.segment) == (b.term, b.segment)) {
+            let run: Arc<[LogEntry]> = run.into();
+            let append = move |log: &mut MemberLog| Ok((log.append(&run)?, log.last_sync()));
+            let (locations, sync) = self.insist(append).await?;
+            self.engine.commit_stats().sync.observe_duration(sync);
+            self.tail.set_written(&locations);
+        }
+        self.callbacks.drain(..).for_each(|callback| callback.io_completed(Ok(())));
+        Ok(())
+    }
+
+    async fn maintain(&mut self) -> Result<(), Error> {
+        self.tail.lock().writing_since = Some(Instant::now());
+        let no_room = self.attempt(MemberLog::check_room).await?.err();
+        self.tail.lock().writing_since = None;
+        self.note_room(no_room);
+        Ok(())
+    }
+
+    /// Tries until the disk has room: an error would stop openraft for good.
+    async fn insist<T: Send + 'static>(
+        &mut self,
+        step: impl FnOnce(&mut MemberLog) -> Result<T, Error> + Clone + Send + 'static,
+    ) -> Result<T, Error> {
+        self.tail.lock().writing_since = Some(Instant::now());
+        let mut pause = Duration::ZERO;
+        let done = loop {
+            match self.attempt(step.clone()).await? {
+                Ok(done) => break done,
+                Err(full) => self.note_room(Some(full)),
+            }
+            self.tail.lock().ended.clone().map_or(Ok(()), Err)?;
+            // The first failure has released the reserve.
+            sleep(std::mem::replace(&mut pause, FULL_DISK_PAUSE)).await;
+        };
+        self.tail.lock().writing_since = None;
+        Ok(done)
+    }
+
+    /// The inner error is a full disk, the outer one is final.
+    async fn attempt<T: Send + 'static>(
+        &mut self,
+        step: impl FnOnce(&mut MemberLog) -> Result<T, Error> + Send + 'static,
+    ) -> Result<Result<T, Error>, Error> {
+        let (mut log, applied) = (self.log.take().ok_or_else(stopped)?, self.tail.lock().applied);
+        let work = move || (log.commit_upto(applied).and_then(|()| step(&mut log)), log);
+        let (result, log) = run_blocking(&*self.environment, work).await?;
+        let has_failed = self.log.insert(log).failure().is_some();
+        match result {
+            Err(error) if has_failed || error.code != ErrorCode::Storage => Err(error),
+            result => Ok(result),
+        }
+    }
+
+    fn note_room(&self, no_room: Option<Error>) {
+        let before = std::mem::replace(&mut self.tail.lock().no_room, no_room.clone());
+        match (before, no_room) {
+            (None, Some(error)) => tracing::error!(%error, "this member's disk is full"),
+            (Some(_), None) => tracing::warn!("this member's disk has room again"),
+            _ => {}
+        }
+    }
+}
+
+pub(crate) fn stopped() -> Error {
+    Error::new(ErrorCode::Closed, "the member has stopped")
+}

@@ -1,0 +1,54 @@
+//! The writes that a member needs for its own reads and configuration, and so hands to its leader:
+//! audit records, the passing of a time, tenants. Doing one twice is harmless.
+
+use bytes::Bytes;
+use kimberlite_wire::codec::{Field, Reader, put_bytes};
+use kimberlite_wire::{Error, EventBatch};
+
+use super::checks::check_tenant_id;
+use crate::queue::WriteOperation;
+
+const AUDIT: u8 = 1;
+const PASS_TIME: u8 = 2;
+const CREATE_TENANT: u8 = 3;
+
+/// The operation for the leader; `None` for those that clients must send there themselves.
+pub(super) fn encode(operation: &WriteOperation) -> Option<Vec<u8>> {
+    let begin = |kind: u8, number: &u64| [&[kind][..], &number.to_le_bytes()].concat();
+    match operation {
+        WriteOperation::Audit { tenant_id, events } => {
+            let mut out = begin(AUDIT, tenant_id);
+            events.count().put(&mut out);
+            events.crc().put(&mut out);
+            put_bytes(&mut out, events.payload());
+            Some(out)
+        }
+        WriteOperation::PassTime { timestamp_ns } => Some(begin(PASS_TIME, timestamp_ns)),
+        WriteOperation::CreateTenant { caller: None, tenant_id } => {
+            Some(begin(CREATE_TENANT, tenant_id))
+        }
+        _ => None,
+    }
+}
+
+pub(crate) fn decode(bytes: &[u8]) -> Result<WriteOperation, Error> {
+    let reader = &mut Reader::new(bytes);
+    match (reader.required::<u8>("kind")?, reader.required::<u64>("number")?) {
+        (AUDIT, tenant_id) => {
+            let (count, crc) = (reader.required("count")?, reader.required("crc")?);
+            let payload = Bytes::copy_from_slice(reader.take_bytes()?);
+            Ok(WriteOperation::Audit {
+                tenant_id,
+                events: EventBatch::from_wire(count, payload, crc)?,
+            })
+        }
+        (PASS_TIME, timestamp_ns) => Ok(WriteOperation::PassTime { timestamp_ns }),
+        (CREATE_TENANT, tenant_id) => {
+            check_tenant_id(tenant_id)?;
+            Ok(WriteOperation::CreateTenant { caller: None, tenant_id })
+        }
+        (kind, _) => Err(Error::protocol(format!(
+            "a member forwarded a write of the unknown kind {kind}; upgrade the leader"
+        ))),
+    }
+}

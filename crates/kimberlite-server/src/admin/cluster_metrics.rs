@@ -1,0 +1,37 @@
+//! The metrics of a cluster's member.
+
+use kimberlite_wire::MemberStatus;
+
+use super::prometheus::{MetricKind, MetricsPage};
+use crate::cluster::Cluster;
+
+pub(super) fn render(page: &mut MetricsPage, cluster: &Cluster) {
+    let view = cluster.member.view();
+    let status = &view.status;
+    let help = "1 while this member hears from a leader, or leads and hears from a majority.";
+    page.gauge("kimberlite_cluster_has_leader", help, u8::from(status.leader_id != 0));
+    let is_leader = status.leader_id == status.member_id;
+    page.gauge("kimberlite_cluster_is_leader", "1 while this member leads.", u8::from(is_leader));
+    let help = "1 while this member's clock and disk allow it to lead.";
+    page.gauge("kimberlite_cluster_may_lead", help, u8::from(view.may_lead));
+    page.gauge("kimberlite_cluster_term", "The number of the last election.", status.term);
+    let help = "Leaders that this member has had since its start.";
+    page.counter("kimberlite_cluster_leaders_total", help, view.leader_changes);
+    let help = "How long ago this member had applied all that was committed.";
+    let lag = view.lag.map_or("+Inf".to_string(), |lag| lag.as_secs_f64().to_string());
+    page.gauge("kimberlite_cluster_lag_seconds", help, lag);
+    let count =
+        |wanted: fn(&MemberStatus) -> bool| status.members.iter().filter(|m| wanted(m)).count();
+    let help = "Members that vote; each keeps a copy of the database.";
+    page.gauge("kimberlite_cluster_voters", help, count(|member| member.is_voter));
+    let help = "Voters that answer this member, itself included.";
+    let reachable = count(|member| member.is_voter && member.is_reachable);
+    page.gauge("kimberlite_cluster_voters_reachable", help, reachable);
+    let help = "Members that are catching up and do not vote yet.";
+    page.gauge("kimberlite_cluster_learners", help, count(|member| !member.is_voter));
+    let help = "How far the clock of each member that answers is ahead of this one's.";
+    page.metric("kimberlite_cluster_clock_offset_seconds", MetricKind::Gauge, help);
+    for member in status.members.iter().filter(|member| member.is_reachable) {
+        page.value(&[("member", &member.address)], member.clock_offset_ms as f64 / 1e3);
+    }
+}

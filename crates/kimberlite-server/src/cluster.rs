@@ -1,0 +1,147 @@
+//! What a server does because it is a member: starts its part of the cluster, has its configured
+//! tenants created, and keeps clients waiting or sends them on while it has no leader.
+
+use std::collections::BTreeSet;
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+use std::time::Duration;
+
+use kimberlite_cluster::{LinkTls, Member, MemberOptions, MemberThread, Role, check_address};
+use kimberlite_engine::EngineOptions;
+use kimberlite_wire::block::content_hash;
+use kimberlite_wire::{Error, ErrorCode};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::config::{ServerConfig, TokenConfig};
+
+/// How long a hello waits for a leader, in election timeouts. Clients go on at once when there is
+/// one, whereas a refusal makes them pause.
+const HELLO_PATIENCE: f32 = 1.5;
+/// How long a new cluster waits for all its listed members before it takes its first tenant, and
+/// with it its first client.
+const FIRST_TENANT_PATIENCE: Duration = Duration::from_secs(10);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// The server's part in its cluster.
+#[derive(Debug)]
+pub(crate) struct Cluster {
+    pub(crate) member: Arc<Member>,
+    election_timeout: Duration,
+    listed_members: usize,
+    /// The tenants of the configuration.
+    tenants: watch::Sender<BTreeSet<u64>>,
+}
+
+impl Cluster {
+    /// Blocks until the server is a member. `clients` is where it listens for clients.
+    pub(crate) fn start(
+        config: &ServerConfig,
+        engine: EngineOptions,
+        tls: LinkTls,
+        clients: SocketAddr,
+    ) -> Result<(Cluster, MemberThread), Error> {
+        let cluster = &config.cluster;
+        let listen = if cluster.listen.is_empty() { &cluster.address } else { &cluster.listen };
+        let listener = TcpListener::bind(listen).map_err(|e| {
+            Error::invalid(format!("cluster.listen {listen:?}: cannot listen: {e}"))
+        })?;
+        let election_timeout = Duration::from_millis(cluster.election_timeout_ms);
+        let options = MemberOptions {
+            engine,
+            address: cluster.address.clone(),
+            client_address: client_address(config, clients)?,
+            members: cluster.members.clone(),
+            election_timeout,
+            form_timeout: Duration::from_millis(cluster.form_timeout_ms),
+        };
+        let thread = MemberThread::start(options, listener, tls)?;
+        let (member, listed_members) = (thread.member().clone(), cluster.members.len());
+        let cluster =
+            Cluster { member, election_timeout, listed_members, tenants: watch::Sender::default() };
+        cluster.configure(config);
+        Ok((cluster, thread))
+    }
+
+    /// Takes the tokens and tenants of a configuration.
+    pub(crate) fn configure(&self, config: &ServerConfig) {
+        let tenants = config.tenants_from_start();
+        // Without the hashes, whose salts may differ for the same token.
+        let describe =
+            |token: &TokenConfig| format!("{:?}", (&token.name, token.role, &token.tenants));
+        let tokens: BTreeSet<String> = config.tokens.iter().map(describe).collect();
+        let hash = content_hash(format!("{tenants:?} {tokens:?}").as_bytes());
+        self.member.set_config_digest(u64::from_le_bytes(std::array::from_fn(|at| hash[at])));
+        self.tenants.send_replace(tenants);
+    }
+
+    /// Has the leader create the configured tenants, now and after every reload.
+    pub(crate) async fn keep_tenants(&self) {
+        let (mut wanted, started) = (self.tenants.subscribe(), Instant::now());
+        loop {
+            let Some(tenant_id) = self.missing_tenant() else {
+                // The sender lives in `self`.
+                let _ = wanted.changed().await;
+                continue;
+            };
+            let is_complete = self.member.client_addresses().len() >= self.listed_members;
+            if self.member.is_ready() && (is_complete || started.elapsed() > FIRST_TENANT_PATIENCE)
+            {
+                let engine = self.member.engine().clone();
+                let created = tokio::task::spawn_blocking(move || engine.ensure_tenant(tenant_id));
+                if let Ok(Ok(())) = created.await {
+                    continue;
+                }
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    fn is_missing(&self, tenant_id: u64) -> bool {
+        let engine = self.member.engine();
+        !engine.tenant_exists(tenant_id) && !engine.tenant_was_deleted(tenant_id)
+    }
+
+    fn missing_tenant(&self) -> Option<u64> {
+        self.tenants.borrow().iter().copied().find(|id| self.is_missing(*id))
+    }
+
+    /// Keeps a hello waiting, for at most `bound`, while there is no leader to name or the client's
+    /// tenant may be on its way. CLUSTER_UNAVAILABLE if it cannot tell whether the tenant exists.
+    pub(crate) async fn hold_hello(&self, tenant_id: u64, bound: Duration) -> Result<(), Error> {
+        let (started, mut role) = (Instant::now(), self.member.role());
+        let bound = bound.min(self.election_timeout.mul_f32(HELLO_PATIENCE));
+        let has_leader = |role: &Role| matches!(role, Role::Leader { .. } | Role::Follower { .. });
+        // Without a leader the client is welcomed anyway, for reads that may be stale.
+        let _ = timeout(bound, async { role.wait_for(has_leader).await.is_ok() }).await;
+        if !self.is_missing(tenant_id) {
+            return Ok(());
+        }
+        self.member.catch_up(bound.saturating_sub(started.elapsed())).await?;
+        while self.is_missing(tenant_id) && self.tenants.borrow().contains(&tenant_id) {
+            if started.elapsed() >= bound {
+                let detail =
+                    format!("the cluster has not created tenant {tenant_id} yet; try again");
+                return Err(Error::new(ErrorCode::ClusterUnavailable, detail));
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// Whether clients should connect to this member.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.member.is_ready() && self.missing_tenant().is_none()
+    }
+}
+
+fn client_address(config: &ServerConfig, clients: SocketAddr) -> Result<String, Error> {
+    let cluster = &config.cluster;
+    if !cluster.client_address.is_empty() {
+        return Ok(cluster.client_address.clone());
+    }
+    check_address(&cluster.address)?;
+    let host = cluster.address.rsplit_once(':').map_or("", |(host, _)| host);
+    let scheme = if config.tls.is_some() { "tls://" } else { "" };
+    Ok(format!("{scheme}{host}:{}", clients.port()))
+}
