@@ -8,7 +8,7 @@ use bytes::Bytes;
 use kimberlite::core::block_on;
 use kimberlite_engine::sql::{EventTable, QueryLimits, Snapshot, TemporarySpace, prepare};
 use kimberlite_engine::{
-    Caller, Engine, EngineOptions, Histogram, check_folder, make_folder, member,
+    Caller, Engine, EngineOptions, Histogram, Storage, check_folder, make_folder, member,
 };
 use kimberlite_wire::*;
 
@@ -49,13 +49,13 @@ fn engine() {
 }
 
 fn membership(t: &mut Table) {
-    let (folder, storage) = (tempfile::tempdir().expect("a folder"), ErrorCode::Storage);
+    let (disk, storage) = (Arc::new(kimberlite_log::MemoryDisk::new()), ErrorCode::Storage);
     let other = EngineOptions::folder(env!("CARGO_MANIFEST_DIR"));
     t.refused("member::folder_kind", "other files", storage, &["Cargo.toml"], || {
         member::folder_kind(&other)
     });
     t.refused("member::found", "other files", storage, &["Cargo.toml"], || member::found(&other));
-    let options = EngineOptions::folder(folder.path());
+    let options = EngineOptions { storage: Storage::Disk(disk), ..EngineOptions::default() };
     t.refused("member::open", "an empty folder", storage, &["vote"], || member::open(&options));
     member::found(&options).expect("founds");
     t.refused("member::join", "a database", storage, &["empty"], || {
