@@ -22,7 +22,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} found damaged data"
-          action: The log names the file. Stop the server and restore the file from a backup.
+          action: The log names the file. Stop the server and run `kimberlite repair FOLDER --from BACKUP_OR_ADDRESS`.
       - alert: KimberliteDiskAlmostFull
         expr: kimberlite_disk_free_bytes / kimberlite_disk_size_bytes < 0.1
         for: 5m

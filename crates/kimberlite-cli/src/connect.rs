@@ -30,6 +30,11 @@ pub(crate) struct ConnectionOptions {
     #[arg(short, long, value_name = "ADDRESS")]
     pub(crate) address: Vec<String>,
 
+    /// Opens an embedded database without locking or changing it, also one that is in use, on
+    /// read-only media, or damaged. Audit records go to standard error
+    #[arg(long)]
+    pub(crate) read_only: bool,
+
     /// The tenant's number [env: KIMBERLITE_TENANT] [default: 1]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) tenant: Option<u64>,
@@ -93,6 +98,9 @@ impl ConnectionOptions {
 
     async fn connect(&self, mode: DatabaseMode) -> CliResult<Client> {
         let config = self.config()?;
+        if config.is_read_only() {
+            show_warnings();
+        }
         if mode == DatabaseMode::MustExist {
             check_exists(&config)?;
         }
@@ -127,6 +135,9 @@ impl ConnectionOptions {
         if let Some(name) = &self.tls_server_name {
             config = config.tls_server_name(name);
         }
+        if self.read_only {
+            config.addresses = vec![read_only_address(&config)?];
+        }
         config.options.client_name = "kimberlite-cli".to_string();
         Ok(config)
     }
@@ -160,6 +171,23 @@ impl ConnectionOptions {
             (None, None) => env_variable(TOKEN_VARIABLE),
         }
     }
+}
+
+fn read_only_address(config: &Config) -> CliResult<String> {
+    let folder = config.folder().map_err(|e| Failure::from(e).during("connecting"))?;
+    let folder = folder.ok_or_else(|| {
+        Failure::usage("--read-only needs a folder")
+            .hint("give --address embedded:FOLDER; with a server, use a token with the role reader")
+    })?;
+    Ok(format!("embedded:{}?read_only=true", path_text("--address", &folder)?))
+}
+
+/// A read-only database has only the log for its audit records, and to say that it ends early.
+fn show_warnings() {
+    let log = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_target(false);
+    let log = log.with_writer(std::io::stderr).with_ansi(false).log_internal_errors(false);
+    // It fails if `-v` has started the log, which shows warnings too.
+    let _ = log.try_init();
 }
 
 /// Reads a token from a file, without surrounding white space such as a final line end.

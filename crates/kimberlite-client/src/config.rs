@@ -93,9 +93,17 @@ impl Config {
     /// databases in memory. INVALID_ARGUMENT for invalid addresses.
     pub fn folder(&self) -> Result<Option<PathBuf>, Error> {
         Ok(match address::parse(&self.addresses)? {
-            Target::Embedded(EmbeddedAddress::Folder(folder)) => Some(folder),
+            Target::Embedded(
+                EmbeddedAddress::Folder(folder) | EmbeddedAddress::ReadOnlyFolder(folder),
+            ) => Some(folder),
             _ => None,
         })
+    }
+
+    /// Whether the addresses name a folder with `?read_only=true`.
+    pub fn is_read_only(&self) -> bool {
+        let target = address::parse(&self.addresses);
+        matches!(target, Ok(Target::Embedded(EmbeddedAddress::ReadOnlyFolder(_))))
     }
 
     /// INVALID_ARGUMENT or LIMIT_EXCEEDED for values that no database accepts.

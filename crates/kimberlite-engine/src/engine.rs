@@ -382,9 +382,15 @@ pub(crate) fn recover(
     options: &EngineOptions,
 ) -> Result<(EngineStateMachine, LogWriter, LogReader), Error> {
     let (disk, log_options) = disk(options)?;
-    let mut machine = EngineStateMachine::new(Arc::new(AppliedState::new()));
+    // What is only read cannot diverge, so it may be the log of a cluster.
+    let new =
+        if options.read_only { EngineStateMachine::of_member } else { EngineStateMachine::new };
+    let mut machine = new(Arc::new(AppliedState::new()));
     let database = EngineDatabase::of(&machine);
-    let (writer, log) = kimberlite_log::open_database(disk, log_options, &mut machine, database)?;
+    let (writer, log) = match options.read_only {
+        true => kimberlite_log::open_read_only(disk, log_options, &mut machine)?,
+        false => kimberlite_log::open_database(disk, log_options, &mut machine, database)?,
+    };
     machine.streams_per_tenant = options.streams_per_tenant;
     machine.publish(writer.next_index().saturating_sub(1));
     Ok((machine, writer, log))

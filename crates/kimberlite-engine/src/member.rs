@@ -52,6 +52,9 @@ pub fn join(options: &EngineOptions, log_id: [u8; 16]) -> Result<(), Error> {
 
 /// Opens a member's folder. Fails like [`Engine::open`], and with STORAGE for any other folder.
 pub fn open(options: &EngineOptions) -> Result<OpenMember, Error> {
+    if options.read_only {
+        return Err(Error::invalid("read_only is true, but a member must write; open it alone"));
+    }
     let (disk, log_options) = engine::disk(options)?;
     let mut machine = EngineStateMachine::of_member(Arc::new(AppliedState::new()));
     let database = EngineDatabase::of(&machine);

@@ -26,6 +26,10 @@ pub struct EngineOptions {
     /// Whether a database may be created in a folder without one. If not, opening such a folder
     /// fails with STORAGE, because its disk may not be mounted.
     pub create: bool,
+    /// Whether to take no lock and write nothing, for read-only media, copies, and folders that
+    /// another process has open. The database stays as it was when it was opened. Writes fail with
+    /// PERMISSION_DENIED, audit records go to the process's log, and queries sort in memory.
+    pub read_only: bool,
     /// The size of a segment of the log, in bytes.
     pub segment_bytes: u64,
     /// How long one query may take, in milliseconds. A caller's deadline can only shorten that.
@@ -70,6 +74,7 @@ impl Default for EngineOptions {
         EngineOptions {
             storage: Storage::Memory,
             create: true,
+            read_only: false,
             segment_bytes: 64 << 20,
             query_timeout_ms: 30_000,
             query_memory_bytes: 256 << 20,

@@ -68,7 +68,7 @@ pub(crate) fn in_doubt(what: impl Display, error: &io::Error) -> Error {
 /// PERMISSION_DENIED: the log was opened read-only.
 pub(crate) fn read_only() -> Error {
     let detail = "the database is open read-only, so nothing was written; open it without \
-                  `--read-only` or `?read_only` to change it";
+                  `--read-only` or `read_only` to change it";
     Error::new(ErrorCode::PermissionDenied, detail).without_effect()
 }
 
@@ -93,7 +93,7 @@ pub(crate) fn lock_failed(folder: &str, error: &io::Error) -> Error {
     let mut failed = storage("lock the log's folder", error);
     if matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem) {
         failed.detail += "; to read the database without changing it, open it read-only \
-                          (`--read-only`, or `?read_only` after an embedded address)";
+                          (`--read-only`, or `embedded:FOLDER?read_only=true`)";
     }
     failed
 }

@@ -36,6 +36,11 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with = "memory")]
     pub(crate) no_create: bool,
 
+    /// Serves the data directory as it is now, without locking or changing it. Writes are refused,
+    /// and audit records go to the server's log.
+    #[arg(long, conflicts_with = "memory")]
+    pub(crate) read_only: bool,
+
     /// Keeps the database in memory; it is lost when the server stops.
     #[arg(long, conflicts_with = "data_dir")]
     pub(crate) memory: bool,
@@ -169,6 +174,7 @@ impl Args {
             config.memory = false;
         }
         config.memory |= self.memory;
+        config.read_only |= self.read_only;
         config.create &= !self.no_create;
         if !self.tenant.is_empty() {
             config.tenants = self.tenant.clone();

@@ -301,6 +301,12 @@ fn open_alone(config: &ServerConfig) -> Result<Engine, Error> {
 }
 
 fn log_notes(config: &ServerConfig) {
+    if config.read_only {
+        tracing::warn!(
+            "the database is read-only: it stays as it was at startup, writes are refused, and \
+             reads of health data are recorded in this log instead of _audit"
+        );
+    }
     for note in &config.notes {
         tracing::warn!("{note}");
     }
@@ -314,6 +320,7 @@ fn engine_options(config: &ServerConfig) -> EngineOptions {
             Storage::Folder(config.data_dir.clone())
         },
         create: config.create,
+        read_only: config.read_only,
         segment_bytes: config.storage.segment_bytes,
         query_timeout_ms: config.query.timeout_ms,
         query_memory_bytes: config.query.memory_bytes,
@@ -341,6 +348,9 @@ fn ensure_tenants(engine: &Engine, config: &ServerConfig) -> Result<(), Error> {
                     detail,
                     "the configuration names a deleted tenant"
                 );
+            }
+            Err(error) if error.code == ErrorCode::PermissionDenied && config.read_only => {
+                tracing::warn!(tenant = tenant_id, "the read-only database lacks this tenant");
             }
             other => other?,
         }

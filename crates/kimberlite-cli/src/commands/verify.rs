@@ -87,8 +87,10 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
         return Ok(());
     }
     let message = format!("{bad} of {} streams are damaged", streams.len());
-    Err(Failure::new(exit::NOT_VERIFIED, message)
-        .hint("restore them from a backup; events before the given offsets are intact"))
+    Err(Failure::new(exit::NOT_VERIFIED, message).hint(
+        "events before the given offsets are intact; `kimberlite repair FOLDER --from \
+               BACKUP_OR_ADDRESS` restores the others",
+    ))
 }
 
 /// The tenant's audit stream, if the caller may verify it.

@@ -123,7 +123,7 @@ fn damaged_log() {
     home.write(segment, bytes);
     for args in [&["verify"][..], &["verify", "--local"]] {
         let ran = home.run(args);
-        failed(&ran, 7, &["1 of ", "restore them from a backup"]);
+        failed(&ran, 7, &["1 of ", "kimberlite repair FOLDER --from"]);
         assert!(ran.out.contains("ok   sound: 1 events"), "{ran:?}");
         assert!(
             ran.out.contains("BAD  hurt: the block at offset 3 does not match the hash chain"),

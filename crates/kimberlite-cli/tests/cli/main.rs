@@ -4,6 +4,7 @@ mod cluster;
 mod codes;
 mod commands;
 mod common;
+mod copies;
 mod files;
 mod guide;
 mod options;

@@ -14,13 +14,16 @@ use super::text::{invalid, redacted, trimmed};
 pub(crate) enum EmbeddedAddress {
     /// In a folder.
     Folder(PathBuf),
+    /// In a folder, which is neither locked nor written.
+    ReadOnlyFolder(PathBuf),
     /// In memory, shared by all clients in the process that use this name.
     SharedMemory(String),
     /// In memory, for one client alone.
     PrivateMemory,
 }
 
-/// Parses `embedded:<folder>`, `memory:` and `memory:<name>`; `None` for the address of a server.
+/// Parses `embedded:<folder>[?read_only=true]`, `memory:` and `memory:<name>`; `None` for the
+/// address of a server.
 pub(super) fn parse_embedded(text: &str) -> Result<Option<EmbeddedAddress>, Error> {
     let address = trimmed(text);
     if address == ":memory:" {
@@ -34,7 +37,7 @@ pub(super) fn parse_embedded(text: &str) -> Result<Option<EmbeddedAddress>, Erro
     }
     if let Some(written) = after_scheme(address, "embedded") {
         let literal = text.strip_prefix("embedded:").unwrap_or(written);
-        return folder_of(text, literal, std::env::home_dir().as_deref()).map(Some);
+        return with_parameter(text, literal, std::env::home_dir().as_deref()).map(Some);
     }
     if is_path(address) {
         let path = redacted(address.strip_prefix("file://").unwrap_or(address));
@@ -60,6 +63,25 @@ fn is_path(address: &str) -> bool {
     let starts = ["/", "./", "../", "~/", "\\", ".\\", "..\\", "file://"];
     let drive = address.get(1..3).is_some_and(|two| two == ":\\" || two == ":/");
     address == "~" || drive || starts.iter().any(|start| address.starts_with(start))
+}
+
+/// The folder that the text after `embedded:` names, and whether it is read-only.
+fn with_parameter(
+    address: &str,
+    literal: &str,
+    home: Option<&Path>,
+) -> Result<EmbeddedAddress, Error> {
+    let (folder, is_read_only) = match trimmed(literal).rsplit_once('?') {
+        _ if holds_database(Path::new(literal)) => (literal, false),
+        Some((folder, "read_only" | "read_only=true")) => (folder, true),
+        Some((folder, "read_only=false")) => (folder, false),
+        _ => (literal, false),
+    };
+    match (folder_of(address, folder, home)?, is_read_only) {
+        (parsed, false) => Ok(parsed),
+        (EmbeddedAddress::Folder(folder), true) => Ok(EmbeddedAddress::ReadOnlyFolder(folder)),
+        (_, true) => Err(invalid(address, "is read-only, but names no folder")),
+    }
 }
 
 /// The folder that the text after `embedded:` names.
@@ -116,8 +138,8 @@ fn misread(written: &str) -> Option<String> {
         return Some(format!("has another address after `embedded:`; write {right}"));
     }
     let (_, parameters) = written.split_once('?')?;
-    let why = "has parameters, but takes only a folder; leave out the ? and what follows, and pass \
-               options by their names";
+    let why = "has parameters, but takes only ?read_only=true; leave out the ? and what follows, \
+               and pass options by their names";
     parameters.contains('=').then(|| why.to_string())
 }
 
@@ -176,6 +198,21 @@ mod tests {
         }
         for address in ["clinic", "clinic:5432", "tls://clinic", "embedded", "[::1]:5432", "a,b"] {
             assert_eq!(parse_embedded(address), Ok(None), "{address}");
+        }
+    }
+
+    /// One parameter makes a folder read-only.
+    #[test]
+    fn folders_can_be_read_only() {
+        let read_only = EmbeddedAddress::ReadOnlyFolder("./a?b".into());
+        for address in ["embedded:./a?b?read_only=true", " embedded://./a?b?read_only\n"] {
+            assert_eq!(embedded(address), read_only, "{address}");
+        }
+        assert_eq!(embedded("embedded:a?read_only=false"), folder("a"));
+        for address in
+            ["embedded:a?read_only=1", "embedded:?read_only", "embedded::memory:?read_only"]
+        {
+            assert!(parse_embedded(address).is_err(), "{address}");
         }
     }
 

@@ -4,6 +4,8 @@
 //! offsets of a stream, or runs of one statement with the same parameters. Reads beyond the
 //! recorded offsets are recorded first. When a window ends, its totals are written; a crash loses
 //! only those.
+//!
+//! A read-only database writes the same records to the process's log.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -20,6 +22,7 @@ use super::windows::{
     AuditWindow, AuditWindows, JoinedWindow, StartRecord, WindowKey, WindowSubject,
 };
 use crate::caller::Caller;
+use crate::options::EngineOptions;
 use crate::queue::{CommitJob, CommitQueue, ReplyTo, WriteOperation};
 use crate::sync::{Mutex, lock};
 
@@ -28,6 +31,7 @@ use crate::sync::{Mutex, lock};
 pub(crate) struct AuditRecorder {
     queue: Arc<CommitQueue>,
     window: Duration,
+    is_read_only: bool,
     windows: Mutex<AuditWindows>,
 }
 
@@ -69,9 +73,13 @@ struct NewAccess<'a> {
 }
 
 impl AuditRecorder {
-    pub(crate) fn new(queue: &Arc<CommitQueue>, window_ms: u64) -> AuditRecorder {
-        let window = Duration::from_millis(window_ms);
-        AuditRecorder { queue: queue.clone(), window, windows: Mutex::default() }
+    pub(crate) fn new(queue: &Arc<CommitQueue>, options: &EngineOptions) -> AuditRecorder {
+        AuditRecorder {
+            queue: queue.clone(),
+            window: Duration::from_millis(options.audit_window_ms),
+            is_read_only: options.read_only,
+            windows: Mutex::default(),
+        }
     }
 
     /// Lets a caller read a stream of health data once that is recorded. If it cannot be, returns
@@ -188,6 +196,11 @@ impl AuditRecorder {
         };
         drop(windows);
         let end_record = replaced.and_then(|window| self.end_record(key, &window));
+        if self.is_read_only {
+            log_record(key.tenant_id, &events);
+            sender.send_replace(Some(Ok(())));
+            return Ok(JoinedWindow { id, ends, records: vec![record] });
+        }
         let operation = WriteOperation::Audit { tenant_id: key.tenant_id, events };
         let job = CommitJob { operation, reply: ReplyTo::AuditedReaders(sender), deadline: None };
         for job in end_record.into_iter().chain([job]) {
@@ -244,8 +257,22 @@ impl AuditRecorder {
             }
         };
         // Without the totals, the start record still says what may have been read.
-        let operation = WriteOperation::Audit { tenant_id: key.tenant_id, events: record.ok()? };
-        Some(CommitJob::internal(operation))
+        let (tenant_id, events) = (key.tenant_id, record.ok()?);
+        if self.is_read_only {
+            log_record(tenant_id, &events);
+            return None;
+        }
+        Some(CommitJob::internal(WriteOperation::Audit { tenant_id, events }))
+    }
+}
+
+/// Logs a record without the text of its statement, which may hold health data.
+fn log_record(tenant: u64, events: &EventBatch) {
+    for event in events.iter() {
+        let mut record: serde_json::Map<_, _> = serde_json::from_slice(event).unwrap_or_default();
+        record.remove("sql");
+        let record = serde_json::Value::Object(record);
+        tracing::warn!(tenant, %record, "an audit record that a read-only database cannot store");
     }
 }
 

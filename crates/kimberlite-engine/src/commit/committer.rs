@@ -207,7 +207,10 @@ impl Committer {
     fn commit_reserved(&mut self, decided: Vec<DecidedJob>, error: &Error, is_unknown: bool) {
         let (again, refused): (Vec<_>, Vec<_>) =
             decided.into_iter().partition(|(job, _)| job.may_use_reserve());
-        if let Some(refused) = self.failures.begin_or_continue(refused.len(), Instant::now()) {
+        // A read-only log refuses every group, which is no failure.
+        if error.code != ErrorCode::PermissionDenied
+            && let Some(refused) = self.failures.begin_or_continue(refused.len(), Instant::now())
+        {
             tracing::error!(%error, refused, "a group could not be committed");
         }
         for (job, result) in refused {

@@ -39,7 +39,7 @@ impl Decider {
         let queue = Arc::new(CommitQueue::default());
         Decider {
             machine,
-            audit: Arc::new(AuditRecorder::new(&queue, options.audit_window_ms)),
+            audit: Arc::new(AuditRecorder::new(&queue, options)),
             queue,
             clock: Arc::new(CommitClock::new(options.clock.clone())),
             stats: Arc::new(CommitStats::new()),

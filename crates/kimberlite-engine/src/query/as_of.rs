@@ -61,7 +61,7 @@ async fn position_at(
     if timestamp_ns > now_ns {
         wait_for_clock(queries, timestamp_ns, now_ns, deadline).await?;
     }
-    if last_ns <= timestamp_ns {
+    if last_ns <= timestamp_ns && !queries.is_read_only {
         let pass = WriteOperation::PassTime { timestamp_ns };
         let passed = queries.writes.run_on_commit_thread(pass, deadline.at());
         let passed = async { passed.await?.map(drop) };

@@ -15,6 +15,8 @@ pub(crate) struct QueryPath {
     pub(super) reads: Arc<ReadPath>,
     /// A query as of a time has the log pass that time first.
     pub(super) writes: Arc<WritePath>,
+    /// A read-only log gets no later entries, so every time has passed for it.
+    pub(super) is_read_only: bool,
     pub(super) clock: Arc<CommitClock>,
     pub(crate) statements: StatementCache,
     pub(crate) memory: QueryMemory,
@@ -32,6 +34,7 @@ impl QueryPath {
         QueryPath {
             reads: reads.clone(),
             writes: writes.clone(),
+            is_read_only: options.read_only,
             clock: clock.clone(),
             statements: StatementCache::default(),
             memory: QueryMemory::new(
@@ -66,7 +69,7 @@ impl QueryPath {
 /// Where queries sort what does not fit into their memory: in the database's folder, if it has one.
 fn temporary_space(options: &EngineOptions) -> Option<Arc<TemporarySpace>> {
     match &options.storage {
-        Storage::Folder(folder) if options.query_temporary_bytes > 0 => {
+        Storage::Folder(folder) if options.query_temporary_bytes > 0 && !options.read_only => {
             Some(TemporarySpace::new(folder, options.query_temporary_bytes))
         }
         _ => None,

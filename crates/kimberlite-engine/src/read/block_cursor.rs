@@ -80,7 +80,9 @@ impl BlockCursor {
     fn next_part(&mut self, block: &BlockLocation, max_bytes: usize) -> Result<BlockChunk, Error> {
         let (first_offset, end_offset) = (block.first_offset, block.end_offset());
         let part_end = block.len().min(self.returned + max_bytes);
-        let bytes = self.loader.load_part(block, self.returned..part_end)?;
+        let bytes = self.loader.load_part(block, self.returned..part_end).map_err(|error| {
+            self.loader.damage().note_unreadable(block, self.stream.identity.stream_id, error)
+        })?;
         let is_last = part_end == block.len();
         self.check_part(block, &bytes, is_last)?;
         self.next = if is_last { end_offset } else { first_offset };

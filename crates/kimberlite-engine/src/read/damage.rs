@@ -1,10 +1,10 @@
-//! Damage in the log that requests have found, for the operator: the caller of such a request gets
-//! CORRUPTION, but cannot restore a file.
+//! Damage in the log that opening, indexing and requests have found, for the operator: the caller
+//! of such a request gets CORRUPTION, but cannot restore a file.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kimberlite_log::{BlockLocation, segment_file};
+use kimberlite_log::{BlockLocation, LogReader, REPAIR_ADVICE, segment_file};
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::sync::{Mutex, lock};
@@ -17,32 +17,39 @@ const MAX_PLACES: usize = 1_000;
 pub struct DamagedPlace {
     /// The name of the file in the database's folder: the one to restore.
     pub file: String,
-    /// The byte at which the damaged block begins.
+    /// The byte at which the damaged block or group begins; 0 for a missing file.
     pub position: u64,
 }
 
-/// The damage that reads, subscriptions, queries and verifications have found since the database
-/// was opened.
-#[derive(Debug, Default)]
+/// The damage that opening the database has found, and reads, subscriptions, queries and
+/// verifications since then.
+#[derive(Debug)]
 pub struct Damage {
+    log: LogReader,
     found: AtomicU64,
     /// Segments and positions.
     places: Mutex<BTreeSet<(u64, u64)>>,
 }
 
 impl Damage {
+    pub(super) fn new(log: LogReader) -> Damage {
+        Damage { log, found: AtomicU64::new(0), places: Mutex::default() }
+    }
+
     /// How often a request found damaged data. The same block counts each time.
     pub fn met(&self) -> u64 {
         self.found.load(Ordering::Relaxed)
     }
 
-    /// The damaged blocks that are known, in the order of the log; 1,000 at most.
+    /// The damaged places that are known, in the order of the log; 1,000 at most.
     pub fn places(&self) -> Vec<DamagedPlace> {
         let place = |(segment, position): &(u64, u64)| DamagedPlace {
             file: segment_file(*segment),
             position: *position,
         };
-        lock(&self.places).iter().map(place).collect()
+        let mut places = lock(&self.places).clone();
+        places.extend(self.log.damage().iter().map(|damage| (damage.segment, damage.position)));
+        places.iter().take(MAX_PLACES).map(place).collect()
     }
 
     /// Notes a damaged block, and logs it the first time. Returns the caller's error.
@@ -61,14 +68,29 @@ impl Damage {
                 stream_id,
                 offset,
                 why,
-                "stored data is damaged: restore this file from a backup, with the database closed"
+                "stored data is damaged: {REPAIR_ADVICE}"
             );
         }
         let detail = format!(
             "the events from offset {offset} of stream {stream_id} on are damaged ({why}), at byte \
-             {position} of {file}; restore this file from a backup, with the database closed"
+             {position} of {file}; {REPAIR_ADVICE}"
         );
         Error::new(ErrorCode::Corruption, detail).with_value(offset)
+    }
+
+    /// Notes a block that could not be loaded, if that is damage. Returns the caller's error.
+    pub(super) fn note_unreadable(
+        &self,
+        block: &BlockLocation,
+        stream_id: u64,
+        error: Error,
+    ) -> Error {
+        match error.code {
+            ErrorCode::Corruption => {
+                self.note(block, stream_id, "the file is missing, or ends before the block does")
+            }
+            _ => error,
+        }
     }
 
     /// Notes an error about damage whose block is unknown.

@@ -109,15 +109,21 @@ fn read_range(
     let from_offset = request.from_offset;
     let last_offset = from_offset.saturating_add(request.max_events);
     let (mut first_offset, mut end_offset, mut bytes) = (from_offset, from_offset, 0u64);
-    stream.walk(loader.index(), &mut None, from_offset, next_offset, |block| {
+    let walked = stream.walk(loader.index(), &mut None, from_offset, next_offset, |block| {
         // Events before the first requested one do not count; they are taken to be of average size.
         let requested = block.end_offset() - block.first_offset.max(from_offset);
         bytes += block.data_bytes() * requested / u64::from(block.count);
         first_offset = first_offset.min(block.first_offset);
         end_offset = block.end_offset();
         end_offset < last_offset && bytes < max_bytes
-    })?;
-    Ok(ReadRange { next_offset, first_offset, end_offset })
+    });
+    match walked {
+        // The events before a lost segment are a valid response.
+        Err(error) if error.code != ErrorCode::Corruption || end_offset == from_offset => {
+            Err(error)
+        }
+        _ => Ok(ReadRange { next_offset, first_offset, end_offset }),
+    }
 }
 
 /// The blocks of one read.

@@ -28,7 +28,7 @@ pub(crate) struct BlockLoader {
 
 impl BlockLoader {
     pub(crate) fn new(log: LogReader) -> BlockLoader {
-        BlockLoader { log, buffers: Arc::default(), damage: Arc::default() }
+        BlockLoader { damage: Arc::new(Damage::new(log.clone())), log, buffers: Arc::default() }
     }
 
     /// The damage that was found so far.
@@ -51,9 +51,7 @@ impl BlockLoader {
     ) -> Result<Bytes, Error> {
         let stream_id = stream.identity.stream_id;
         let bytes = self.load(blocks).map_err(|error| match blocks {
-            [only] if error.code == ErrorCode::Corruption => {
-                self.damage.note(only, stream_id, "the file ends before the block does")
-            }
+            [only] => self.damage.note_unreadable(only, stream_id, error),
             _ => error,
         })?;
         let mut rest = &bytes[..];
@@ -130,8 +128,13 @@ impl BlockLoader {
     ) -> Result<Vec<BlockLocation>, Error> {
         let mut found = FoundBlocks { blocks: Vec::new(), bytes: 0, max_bytes };
         let Range { start, end } = offsets;
-        stream.walk(self.index(), cached_page, start, end, |block| found.add(block))?;
-        Ok(found.blocks)
+        match stream.walk(self.index(), cached_page, start, end, |block| found.add(block)) {
+            // The blocks before a lost segment come first; the next call begins there and fails.
+            Err(error) if error.code != ErrorCode::Corruption || found.blocks.is_empty() => {
+                Err(error)
+            }
+            _ => Ok(found.blocks),
+        }
     }
 
     /// The block that holds an offset and those before it that fit into `max_bytes`, at least one,

@@ -116,7 +116,7 @@ fn check_blocks(
         // Damage is what a verification looks for: it finds out which of the blocks has it.
         Err(error) if error.code == ErrorCode::Corruption => match blocks {
             [only] => {
-                loader.damage().note(only, stream_id, "the file ends before the block does");
+                loader.damage().note_unreadable(only, stream_id, error);
                 return Ok(Some(only.first_offset));
             }
             several => {

@@ -72,6 +72,12 @@ impl ServerConfig {
                 ));
             }
         }
+        if self.cluster.is_on() && self.read_only {
+            problems.add("read_only is true, but a member must write; leave out [cluster] to read");
+        }
+        if self.memory && self.read_only {
+            problems.add("memory and read_only are both true, so nothing could ever be read");
+        }
         if !self.memory && self.data_dir.as_os_str().is_empty() {
             problems.add("data_dir is empty; give a folder, or leave it out for ./kimberlite-data");
         }

@@ -51,6 +51,8 @@ pub struct ServerConfig {
     pub data_dir: PathBuf,
     /// Whether to create a new database if the data directory holds none.
     pub create: bool,
+    /// Serves the data directory as it is at startup, without locking or changing it.
+    pub read_only: bool,
     /// Keeps the database in memory, ignoring `data_dir`; it is lost when the server stops.
     pub memory: bool,
     /// Tenants to create at startup, in addition to those that tokens name.
@@ -91,6 +93,7 @@ impl Default for ServerConfig {
             allow_plaintext: false,
             data_dir: PathBuf::from("./kimberlite-data"),
             create: true,
+            read_only: false,
             memory: false,
             tenants: vec![1],
             io_threads: 0,

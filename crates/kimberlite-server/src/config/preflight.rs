@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
-use kimberlite_engine::EngineOptions;
+use kimberlite_engine::{Engine, EngineOptions};
 use kimberlite_wire::Error;
 
 use super::problems::Problems;
@@ -41,6 +41,13 @@ pub(super) fn check(config: &ServerConfig, purpose: Purpose, problems: &mut Prob
 
 fn check_data_dir(config: &ServerConfig, problems: &mut Problems) {
     let mut folder = std::path::absolute(&config.data_dir).unwrap_or(config.data_dir.clone());
+    if config.read_only {
+        let options = EngineOptions { read_only: true, ..EngineOptions::folder(folder) };
+        if let Err(error) = Engine::open(options) {
+            problems.add(format!("data_dir: {}", error.detail));
+        }
+        return;
+    }
     let named = folder.clone();
     loop {
         let why = match folder.metadata() {

@@ -59,7 +59,7 @@ impl EmbeddedBackend {
         let opened = spawn_blocking("kimberlite-open", move || -> Result<_, Error> {
             let lease = Lease::acquire(address, open_until)?;
             let engine = lease.engine();
-            engine.ensure_tenant(tenant_id).map_err(as_missing_tenant)?;
+            engine.ensure_tenant(tenant_id).map_err(|e| as_missing_tenant(tenant_id, e))?;
             Ok(Arc::new(EmbeddedBackend {
                 log_id: engine.log_id(),
                 caller: engine.caller("local", tenant_id, Role::Admin, true),
@@ -214,9 +214,15 @@ impl Drop for EmbeddedBackend {
 
 /// To create a tenant with the id of a deleted one is an invalid argument. To a client that
 /// connects, that tenant does not exist, as a server says too. (Id 0 was refused before.)
-fn as_missing_tenant(error: Error) -> Error {
+fn as_missing_tenant(tenant_id: u64, error: Error) -> Error {
     match error.code {
         ErrorCode::InvalidArgument => Error::new(ErrorCode::TenantNotFound, error.detail),
+        ErrorCode::PermissionDenied => {
+            let detail = format!(
+                "the database has no tenant {tenant_id}, and is read-only; name one that it has"
+            );
+            Error::new(ErrorCode::TenantNotFound, detail)
+        }
         _ => error,
     }
 }

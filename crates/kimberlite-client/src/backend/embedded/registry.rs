@@ -36,7 +36,7 @@ static CHANGED: Condvar = Condvar::new();
 /// One client's share of an open database. Dropping the last one closes the database, which blocks.
 pub(super) struct Lease {
     engine: Engine,
-    /// `None` for a private database in memory.
+    /// `None` for a database that no other client shares.
     key: Option<DatabaseKey>,
 }
 
@@ -51,6 +51,12 @@ impl Lease {
         let (key, options) = match address {
             EmbeddedAddress::PrivateMemory => {
                 return Ok(Lease { engine: Engine::open(EngineOptions::default())?, key: None });
+            }
+            // It is not shared, so that each client sees the folder as it was when it connected.
+            EmbeddedAddress::ReadOnlyFolder(folder) => {
+                let folder = std::path::absolute(&folder).unwrap_or(folder);
+                let options = EngineOptions { read_only: true, ..EngineOptions::folder(folder) };
+                return Ok(Lease { engine: Engine::open(options)?, key: None });
             }
             EmbeddedAddress::SharedMemory(name) => {
                 (DatabaseKey::Memory(name), EngineOptions::default())
