@@ -40,6 +40,19 @@ kimberlite verify
 kimberlite verify visits --local    # reads every block and verifies the chain in this process
 # cut-end
 
+# cut-begin backup
+kimberlite backup ./clinic-backup
+kimberlite backup ./clinic-backup    # each later run adds what is new
+# cut-end
+
+# cut-begin drill
+kimberlite restore ./clinic-backup ./drill
+kimberlite verify visits --address embedded:./drill >restored.txt
+kimberlite verify visits >original.txt
+cmp restored.txt original.txt    # the same count and head, unless events were appended since
+rm -r ./drill
+# cut-end
+
 # cut-begin transfer
 kimberlite export visits --output visits.ndjson
 kimberlite export visits --output visits.ndjson --resume    # adds newer events

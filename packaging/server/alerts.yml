@@ -82,3 +82,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has almost reached its limit of open files"
           action: Raise the service's limit (LimitNOFILE, ulimit -n).
+      - alert: KimberliteBackupIsOld
+        # The maximum bridges restarts, after which a server knows of no backup until the next one.
+        expr: time() - max by (job) (max_over_time(kimberlite_backup_timestamp_seconds[26h])) > 26 * 3600
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} has had no backup for more than a day"
+          action: Check the job that runs `kimberlite backup`. With --follow, lower this limit to minutes.

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use clap::Subcommand;
 
-use crate::process::{cmd, output, run, target, words};
+use crate::process::{cargo, cmd, exists, output, run, target, words};
 use crate::{files, native, python};
 
 /// What to prove.
@@ -59,6 +59,8 @@ pub enum Proof {
     },
     /// Tests of clients, servers, SQL and the C ABI under the thread sanitizer; needs nightly.
     Threads,
+    /// Backups, restores and repairs against MinIO with object lock; needs `minio` and `curl`.
+    Backup,
     /// Clients in Rust, C and Python on one stream under faults; porcupine judges the answers.
     History {
         /// How many calls each of six clients makes.
@@ -88,6 +90,7 @@ pub fn run_proof(root: &Path, proof: &Proof) -> Result<(), String> {
         }
         Proof::Schedules { rounds, seed } => threads::schedules(root, *rounds, *seed),
         Proof::Threads => threads::sanitize(root),
+        Proof::Backup => backup(root),
         Proof::History { calls, seed } => history(root, *calls, *seed),
     }
 }
@@ -101,6 +104,15 @@ pub fn test(root: &Path) -> Result<(), String> {
     run(go(root).args(["test", "./..."]))?;
     run_proof(root, &Proof::History { calls: 300, seed: 13 })?;
     run_proof(root, &Proof::Leaks { calls: 2_000, connects: 60, more_kib: 8_192 })
+}
+
+/// Not among the tests, because Debian has no server that speaks S3.
+fn backup(root: &Path) -> Result<(), String> {
+    if !exists("minio") || !exists("curl") {
+        let how = "conda-forge has both, as minio-server and curl";
+        return Err(format!("this needs the programs minio and curl on the PATH; {how}"));
+    }
+    run(cargo(root, words!("test -p kimberlite-cli --test cli bucket:: -- --include-ignored")))
 }
 
 /// kimberlite-reliability with one of its tasks, a server and an empty folder.

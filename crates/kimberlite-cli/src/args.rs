@@ -5,7 +5,8 @@ use std::ffi::OsString;
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    append, bench, cluster, dev, export, import, pages, query, read, streams, tail, verify,
+    append, backup, bench, cluster, dev, export, import, pages, query, read, repair, restore,
+    streams, tail, verify,
 };
 
 /// Kimberlite, a database of immutable events.
@@ -47,6 +48,9 @@ pub(crate) enum Command {
     Import(import::Args),
     Export(export::Args),
     Cluster(cluster::Args),
+    Backup(backup::Args),
+    Restore(restore::Args),
+    Repair(repair::Args),
     Bench(bench::Args),
     Completions(pages::Completions),
     Man(pages::Man),

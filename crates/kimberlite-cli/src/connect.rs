@@ -220,7 +220,7 @@ fn path_text(option: &str, path: &Path) -> CliResult<String> {
 }
 
 /// Refuses an embedded database that does not exist: opening it would create an empty one.
-fn check_exists(config: &Config) -> CliResult<()> {
+pub(crate) fn check_exists(config: &Config) -> CliResult<()> {
     let folder = config.folder().map_err(|e| Failure::from(e).during("connecting"))?;
     match folder.filter(|folder| !holds_database(folder)) {
         None => Ok(()),

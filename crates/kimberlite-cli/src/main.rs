@@ -11,6 +11,7 @@ mod rows;
 mod shell;
 mod signals;
 mod statements;
+mod stores;
 mod time;
 mod transfer;
 
@@ -24,7 +25,8 @@ use tracing::level_filters::LevelFilter;
 
 use crate::args::{Arguments, Command};
 use crate::commands::{
-    append, bench, cluster, dev, export, import, pages, query, read, streams, tail, verify,
+    append, backup, bench, cluster, dev, export, import, pages, query, read, repair, restore,
+    streams, tail, verify,
 };
 use crate::failure::{CliResult, Failure};
 use crate::output::print_error;
@@ -90,6 +92,9 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
         Command::Import(args) => runtime.block_on(import::run(&args, signals)),
         Command::Export(args) => runtime.block_on(export::run(&args, signals)),
         Command::Cluster(args) => runtime.block_on(cluster::run(&args, signals)),
+        Command::Backup(args) => runtime.block_on(backup::run(&args, signals)),
+        Command::Restore(args) => runtime.block_on(restore::run(&args, signals)),
+        Command::Repair(args) => runtime.block_on(repair::run(&args, signals)),
         Command::Bench(args) => runtime.block_on(bench::run(&args, signals)),
         Command::Completions(args) => pages::completions(&args, Arguments::command()),
         Command::Man(args) => pages::man(&args, Arguments::command()),

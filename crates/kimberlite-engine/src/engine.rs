@@ -19,7 +19,7 @@ use crate::panics::log_panic;
 use crate::pool::QueryPool;
 use crate::query::{self, QueryPath};
 use crate::queue::{Deadline, WriteOperation};
-use crate::read::{self, BlockLoader, Damage, ReadPath};
+use crate::read::{self, BackupProgress, BlockLoader, Damage, LogReads, ReadPath};
 use crate::response::{BoxFuture, EngineResponse, ready};
 use crate::state::{AppliedState, EngineStateMachine};
 use crate::stats::{CommitStats, Load};
@@ -44,6 +44,7 @@ struct EngineInner {
     is_new: bool,
     writes: Arc<WritePath>,
     reads: Arc<ReadPath>,
+    log_reads: Arc<LogReads>,
     queries: Arc<QueryPath>,
     stats: Arc<CommitStats>,
     clock: Arc<CommitClock>,
@@ -100,11 +101,21 @@ impl Engine {
         let has_disk = !matches!(options.storage, Storage::Memory);
         let writes = Arc::new(WritePath::new(decider, has_disk));
         let pool = QueryPool::new(options.query_threads, options.query_slow_threads);
+        let log_reads = Arc::new(LogReads::new(log_id, log.clone(), options.clock.clone()));
         let reads = Arc::new(ReadPath { applied, audit, loader: BlockLoader::new(log), pool });
         let queries = Arc::new(QueryPath::new(options, &reads, &writes, &clock));
         let commit_thread = Mutex::new(None);
-        let inner =
-            EngineInner { log_id, is_new, writes, reads, queries, stats, clock, commit_thread };
+        let inner = EngineInner {
+            log_id,
+            is_new,
+            writes,
+            reads,
+            log_reads,
+            queries,
+            stats,
+            clock,
+            commit_thread,
+        };
         Engine { inner: Arc::new(inner) }
     }
 
@@ -130,6 +141,11 @@ impl Engine {
     /// The damage that requests have found since the database was opened.
     pub fn damage(&self) -> &Damage {
         self.inner.reads.loader.damage()
+    }
+
+    /// How far backups have come, if one has reported that since the database was opened.
+    pub fn backup_progress(&self) -> Option<BackupProgress> {
+        self.inner.log_reads.progress()
     }
 
     /// Whether opening it created a new, empty database. If one was expected to exist, its disk may
@@ -275,9 +291,11 @@ impl Engine {
             Request::ListStreams(request) => ready(read::list_streams(reads, caller, &request)),
             Request::StreamInfo(request) => ready(read::stream_info(reads, caller, &request)),
             Request::ListTenants(_) => ready(read::list_tenants(reads, caller)),
-            Request::ReadLog(_) => {
-                let refusal = Error::invalid("this version of the database cannot read its log");
-                ready(caller.check_admin_of_all(Operation::ReadLog).and(Err(refusal)))
+            Request::ReadLog(request) => {
+                let paths = (reads.clone(), self.inner.log_reads.clone());
+                let wait = Some(Duration::from_millis(request.wait_ms));
+                let wait = Deadline::after(wait, &writes.queue);
+                Box::pin(read::read_log(paths, caller.clone(), request, wait, deadline))
             }
             Request::ClusterStatus(_) | Request::ChangeCluster(_) => {
                 let operation = request.operation();

@@ -47,7 +47,9 @@ pub use heap::release_free_memory;
 pub use kimberlite_log::held_locks;
 pub use options::{EngineOptions, Storage};
 pub use read::damage::{Damage, DamagedPlace};
+pub use read::log_entries::BackupProgress;
 #[allow(deprecated)]
 pub use released::{Answer, Session, blocking};
 pub use response::{BoxFuture, EngineResponse, PayloadStream};
+pub use state::chains::ChainCheck;
 pub use stats::{CommitStats, Histogram, Load};

@@ -24,6 +24,14 @@ pub struct Entries {
     content: Range<u64>,
 }
 
+/// Where an entry is, and the end of its frame.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Bookmark {
+    pub index: u64,
+    segment: u64,
+    content: Range<u64>,
+}
+
 impl Entries {
     pub(crate) fn new(index: &Arc<SegmentIndex>, wanted: Range<u64>) -> Result<Entries, Error> {
         if wanted.start == 0 {
@@ -42,6 +50,21 @@ impl Entries {
         let window = FileWindow::new(segment, index.segment_file(segment)?)?;
         let content = SEGMENT_HEADER_BYTES..SEGMENT_HEADER_BYTES;
         Ok(Entries { index, wanted, segment, window, content })
+    }
+
+    /// The bookmark of the entry that was just returned.
+    pub(crate) fn bookmark(&self, entry: EntryLocation) -> Bookmark {
+        let content = entry.position..self.content.end;
+        Bookmark { index: entry.index, segment: entry.segment, content }
+    }
+
+    /// Begins the search at an entry that is not after the first wanted one, if that is nearer.
+    pub(crate) fn skip_to(&mut self, bookmark: &Bookmark) -> Result<(), Error> {
+        if bookmark.segment >= self.segment {
+            *self = Entries::in_segment(self.index.clone(), self.wanted.clone(), bookmark.segment)?;
+            self.content = bookmark.content.clone();
+        }
+        Ok(())
     }
 
     fn find(&mut self, index: u64) -> Result<(LogEntry, EntryLocation), Error> {

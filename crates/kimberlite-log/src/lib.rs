@@ -12,6 +12,7 @@
 //! - [`LogWriter::commit`] makes a group durable with one write and one sync.
 //! - [`MemberLog`] takes its place on a cluster's member, where entries are committed later.
 //! - [`LogReader`] reads the bytes of entries from any thread; [`LogIndex`] finds blocks.
+//! - [`RestoredLog`] and [`LogRepair`] write a whole log or single segments from a copy.
 //! - [`Disk`] is what a log needs of a disk: [`FsDisk`], [`MemoryDisk`] and, with the feature
 //!   `test-disk`, a simulated disk that tears writes and fails.
 //!
@@ -41,6 +42,7 @@
 //! Checkpoints and footers are made from the segments, and made again if they are missing or
 //! damaged.
 
+mod committed;
 mod damage;
 mod disk;
 mod entries;
@@ -53,6 +55,7 @@ mod read_only;
 mod reader;
 mod recovery;
 mod released;
+mod rewrite;
 mod scan;
 mod space;
 mod uncommitted;
@@ -62,6 +65,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
 
+pub use committed::CommittedEntries;
 pub use damage::{REPAIR_ADVICE, SegmentDamage};
 #[cfg(any(test, feature = "test-disk"))]
 pub use disk::faulty::{DiskFault, FaultyDisk, UnsyncedWrites};
@@ -91,6 +95,8 @@ pub use read_only::{ReadOnlyLog, open_read_only};
 pub use reader::LogReader;
 pub use recovery::salvage::{SalvageOptions, SalvageReport, SetAsideFile};
 pub use released::*;
+pub use rewrite::repair::{DamagedSegment, LogRepair, RewrittenSegment};
+pub use rewrite::restore::RestoredLog;
 pub use writer::LogWriter;
 
 use disk::open_files::OpenFiles;

@@ -2,6 +2,7 @@
 //! them, and `main` calls the one that was chosen.
 
 pub(crate) mod append;
+pub(crate) mod backup;
 pub(crate) mod bench;
 pub(crate) mod cluster;
 pub(crate) mod dev;
@@ -11,6 +12,8 @@ pub(crate) mod import;
 pub(crate) mod pages;
 pub(crate) mod query;
 pub(crate) mod read;
+pub(crate) mod repair;
+pub(crate) mod restore;
 pub(crate) mod streams;
 pub(crate) mod tail;
 pub(crate) mod verify;

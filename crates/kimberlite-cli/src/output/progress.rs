@@ -11,6 +11,11 @@ pub(crate) fn events_bar(what: &'static str, total: u64) -> ProgressBar {
     bar(what, Some(total), "{human_pos}/{human_len} events {eta}")
 }
 
+/// A progress bar that counts entries of the log, whose number is set later.
+pub(crate) fn entries_bar(what: &'static str) -> ProgressBar {
+    bar(what, Some(1), "{human_pos}/{human_len} entries {elapsed}")
+}
+
 /// A progress bar that counts bytes, with or without a known total.
 pub(crate) fn bytes_bar(what: &'static str, total: Option<u64>) -> ProgressBar {
     let counts = if total.is_some() {

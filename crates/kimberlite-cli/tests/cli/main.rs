@@ -1,5 +1,9 @@
 //! Tests the real binary with real servers, folders, pipes and terminals.
 
+#[cfg(unix)]
+mod backup;
+#[cfg(unix)]
+mod bucket;
 mod cluster;
 mod codes;
 mod commands;

@@ -8,8 +8,10 @@
 //! A read-only database writes the same records to the process's log.
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::ops::Range;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use kimberlite_wire::block::content_hash;
@@ -25,6 +27,9 @@ use crate::caller::Caller;
 use crate::options::EngineOptions;
 use crate::queue::{CommitJob, CommitQueue, ReplyTo, WriteOperation};
 use crate::sync::{Mutex, lock};
+
+/// How many records one read of the log queues before it waits for them.
+const RECORDS_AT_ONCE: usize = 256;
 
 /// Writes the audit records of reads and queries.
 #[derive(Debug)]
@@ -135,6 +140,38 @@ impl AuditRecorder {
         let record =
             || records::query_started(caller.principal(), sql, &statement, streams, position);
         self.request(key, new, record).await
+    }
+
+    /// Lets a caller read the log from an entry on once that is recorded for each tenant whose
+    /// events it gets. Each of these follows the tenant whose trail takes the record.
+    pub(crate) async fn log_access(
+        self: &Arc<AuditRecorder>,
+        caller: &Caller,
+        tenants: &[(u64, u64)],
+        from_index: u64,
+    ) -> Result<(), Error> {
+        let record = async |&(trail, tenant_id): &(u64, u64)| {
+            let (principal, subject) = (caller.principal(), WindowSubject::Log { tenant_id });
+            let key = WindowKey { tenant_id: trail, principal: principal.to_string(), subject };
+            let started = AccessTotals { calls: 1, events: 0, first_offset: 0, end_offset: 0 };
+            let new = NewAccess { stream: "", offsets: from_index..u64::MAX, started };
+            self.request(key, new, || records::log_read(principal, tenant_id, from_index)).await
+        };
+        for some in tenants.chunks(RECORDS_AT_ONCE) {
+            // The first poll queues a record, so that all of them share a commit.
+            let mut waiting = Vec::new();
+            for tenant in some {
+                let mut recorded = Box::pin(record(tenant));
+                match poll_fn(|cx| Poll::Ready(recorded.as_mut().poll(cx))).await {
+                    Poll::Ready(ticket) => drop(ticket?),
+                    Poll::Pending => waiting.push(recorded),
+                }
+            }
+            for recorded in waiting {
+                recorded.await?;
+            }
+        }
+        Ok(())
     }
 
     async fn request(
@@ -255,6 +292,8 @@ impl AuditRecorder {
             WindowSubject::Statement(statement) => {
                 records::query_ended(&key.principal, statement, totals.calls, window_ms)
             }
+            // Its start record covers the log to its end, and backups have many calls.
+            WindowSubject::Log { .. } => return None,
         };
         // Without the totals, the start record still says what may have been read.
         let (tenant_id, events) = (key.tenant_id, record.ok()?);

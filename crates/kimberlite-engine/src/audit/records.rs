@@ -33,6 +33,20 @@ pub(crate) fn tenant_command(
     }))
 }
 
+/// A read of the log that returns events of a tenant. It covers later entries, too.
+pub(super) fn log_read(
+    principal: &str,
+    tenant_id: u64,
+    from_position: u64,
+) -> Result<EventBatch, Error> {
+    encode_record(&json!({
+        "event": "log_read",
+        "principal": principal,
+        "tenant_id": tenant_id,
+        "from_position": from_position,
+    }))
+}
+
 /// An access to a stream that is about to begin.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StreamAccess<'a> {

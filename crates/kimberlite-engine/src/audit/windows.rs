@@ -22,8 +22,15 @@ pub(super) struct WindowKey {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum WindowSubject {
-    Stream { id: u64, operation: &'static str },
+    Stream {
+        id: u64,
+        operation: &'static str,
+    },
     Statement(AuditedStatement),
+    /// Entries of the log with events of this tenant. Their indexes take the place of offsets.
+    Log {
+        tenant_id: u64,
+    },
 }
 
 /// A start record that is durable or being written.

@@ -6,6 +6,7 @@
 mod applied;
 mod block_lookup;
 mod catalogue;
+pub(crate) mod chains;
 mod checkpoint;
 mod chunked_list;
 mod cluster_history;

@@ -61,7 +61,7 @@ pub(crate) fn create_empty(
     created.map(drop).map_err(|e| storage("create the first segment of a log", &e))
 }
 
-fn random_identity() -> Result<LogIdentity, Error> {
+pub(crate) fn random_identity() -> Result<LogIdentity, Error> {
     let mut random = [0; 20];
     getrandom::fill(&mut random).map_err(|e| {
         Error::new(ErrorCode::Storage, format!("cannot get random bytes for a log id: {e}"))

@@ -157,6 +157,12 @@ fn log(page: &mut MetricsPage, shared: &SharedState) {
     page.gauge("kimberlite_log_segment", help, get(&stats.segment));
     let help = "1 while the log accepts changes, 0 after it has failed and needs a restart.";
     page.gauge("kimberlite_log_writable", help, u8::from(shared.accepts_changes()));
+    let backup = shared.engine.backup_progress();
+    let help = "The position up to which a backup has the log; 0 until one reports after a start.";
+    page.gauge("kimberlite_backup_position", help, backup.map_or(0, |backup| backup.position));
+    let help = "The Unix time before which that backup has every change; 0 until one reports.";
+    let seconds = backup.map_or(0, |backup| backup.timestamp_ns / 1_000_000_000);
+    page.gauge("kimberlite_backup_timestamp_seconds", help, seconds);
 }
 
 /// Metrics that an operator may have to act on.

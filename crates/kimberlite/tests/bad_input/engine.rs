@@ -8,8 +8,10 @@ use bytes::Bytes;
 use kimberlite::core::block_on;
 use kimberlite_engine::sql::{EventTable, QueryLimits, Snapshot, TemporarySpace, prepare};
 use kimberlite_engine::{
-    Caller, Engine, EngineOptions, Histogram, Storage, check_folder, make_folder, member,
+    Caller, ChainCheck, Engine, EngineOptions, Histogram, Storage, check_folder, make_folder,
+    member,
 };
+use kimberlite_log::{EntryDraft, EntryKind, LogEntry};
 use kimberlite_wire::*;
 
 use crate::table::Table;
@@ -26,6 +28,7 @@ fn engine() {
     statements(&mut table, &engine, &caller);
     membership(&mut table);
     engine.close();
+    chains(&mut table);
     table.refused("Engine::handle", "a closed engine", ErrorCode::Closed, &["closed"], || {
         let request = Request::ListTenants(ListTenantsRequest {});
         block_on(engine.handle(&caller, request, Bytes::new(), None)).map(drop)
@@ -83,6 +86,26 @@ fn membership(t: &mut Table) {
         &[],
         || block_on(member::position_reached(&opened.engine, u64::MAX)),
     );
+}
+
+fn chains(t: &mut Table) {
+    let draft = EntryDraft {
+        kind: EntryKind::Append,
+        epoch: 0,
+        ordinal: 1,
+        timestamp_ns: 0,
+        rows: Vec::new(),
+        command: Vec::new(),
+        blocks: vec![7; 9],
+        block_count: 1,
+    };
+    let entry = LogEntry { term: 1, index: 1, segment: 1, draft: Arc::new(draft) };
+    t.refused("ChainCheck::check_contents", "no block", ErrorCode::Corruption, &["block"], || {
+        ChainCheck::check_contents(&entry)
+    });
+    t.refused("ChainCheck::check_links", "no block", ErrorCode::Corruption, &["block"], || {
+        ChainCheck::default().check_links(&entry)
+    });
 }
 
 fn opening(t: &mut Table, engine: &Engine) {

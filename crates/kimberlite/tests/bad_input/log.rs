@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use kimberlite_log::{
-    EntryDraft, EntryKind, EntryLocation, FolderKind, FsDisk, LogEnd, LogEntry, LogOptions,
-    LogReader, LogWriter, MemberLog, MemoryDisk, ReadOnlyLog, SequencerPosition, Vote,
-    check_folder, decode_block_locations, decode_timestamps, open,
+    CommittedEntries, EntryDraft, EntryKind, EntryLocation, FolderKind, FsDisk, LogEnd, LogEntry,
+    LogOptions, LogReader, LogRepair, LogWriter, MemberLog, MemoryDisk, ReadOnlyLog, RestoredLog,
+    SequencerPosition, Vote, check_folder, decode_block_locations, decode_timestamps, open,
 };
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -44,6 +44,7 @@ fn log() {
     commits(&mut table, &mut writer);
     reads(&mut table, &reader);
     lists(&mut table);
+    copies(&mut table, &reader);
     index(&mut table, &reader);
     member(&mut table, MemberLog::adopt(writer).expect("adopted"), &reader);
     table.holds("SequencerPosition::admit", "the last numbers", || {
@@ -198,6 +199,41 @@ fn member(t: &mut Table, mut log: MemberLog, reader: &LogReader) {
     });
     t.refused("LogEntry::decode", "too few bytes", ErrorCode::Corruption, &["truncated"], || {
         LogEntry::decode(1, b"KMBE")
+    });
+}
+
+/// Restores and repairs take only what fits their folder. The reader's log has one entry.
+fn copies(t: &mut Table, reader: &LogReader) {
+    let (invalid, storage) = (ErrorCode::InvalidArgument, ErrorCode::Storage);
+    let entries = CommittedEntries::from(reader.clone());
+    t.refused("CommittedEntries::read", "entry 0", invalid, &["from 1"], || entries.read(0..1, 1));
+    t.holds("CommittedEntries::read", "too many", || {
+        entries.read(1..u64::MAX, u64::MAX).is_ok_and(|entries| entries.len() == 1)
+    });
+    for (index, segment, words) in
+        [(2, 1, "entry 1 is next"), (1, 0, "segment 0"), (1, u64::MAX, "cannot follow segment 1")]
+    {
+        t.refused(
+            "RestoredLog::append",
+            "a misplaced entry",
+            ErrorCode::Corruption,
+            &[words],
+            || {
+                let entry = LogEntry { term: 1, index, segment, draft: Arc::new(draft()) };
+                RestoredLog::create(Arc::new(MemoryDisk::new()))?.append(&[entry])
+            },
+        );
+    }
+    let disk = Arc::new(MemoryDisk::new());
+    t.refused("LogRepair::open", "no log", storage, &["no database"], || {
+        LogRepair::open(disk.clone())
+    });
+    RestoredLog::create(disk.clone()).and_then(RestoredLog::finish).expect("an empty log");
+    t.refused("RestoredLog::create", "a log", storage, &["has a database"], || {
+        RestoredLog::create(disk.clone())
+    });
+    t.refused("LogRepair::rewrite", "a whole log", invalid, &["not damaged"], || {
+        LogRepair::open(disk.clone())?.rewrite(&[])
     });
 }
 

@@ -1,0 +1,77 @@
+//! Measures a backup and a restore beside the speed of the disk.
+//!
+//! `cargo run --release -p kimberlite-backup --example restore_bench -- FOLDER MEGABYTES` needs
+//! twice that much space in FOLDER. Events have 100 bytes and are appended in batches of 1,000.
+//! The disk's speed is that of writing as many bytes in pieces of 4 MiB, with a sync every 64 MiB.
+
+use std::error::Error;
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::Path;
+use std::time::Instant;
+
+use kimberlite::blocking::Client;
+use kimberlite::{Config, DataClass};
+use kimberlite_backup::{
+    BackupOptions, RestorePoint, Source, Store, StoreOptions, back_up, restore,
+};
+
+type Outcome<T> = Result<T, Box<dyn Error>>;
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Outcome<()> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let [folder, megabytes] = &arguments[..] else { return Err("give FOLDER MEGABYTES".into()) };
+    let place = tempfile::tempdir_in(folder)?;
+    let path = |name| place.path().join(name);
+    fill(&path("database"), megabytes.parse()?)?;
+    let store = Store::open(&path("backup").to_string_lossy(), &StoreOptions::default())?;
+
+    let started = Instant::now();
+    let mut source = Source::folder(&path("database")).await?;
+    let backup = back_up(&mut source, &store, BackupOptions::default(), &mut |_, _| {}).await?;
+    let backup_seconds = started.elapsed().as_secs_f64();
+    drop(source);
+    fs::remove_dir_all(path("database"))?;
+
+    let disk_seconds = write_plainly(&path("plain"), backup.written_bytes)?;
+    let (started, mut written_seconds) = (Instant::now(), 0.0);
+    let mut progress = |_, _| written_seconds = started.elapsed().as_secs_f64();
+    restore(&store, &path("restored"), RestorePoint::Latest, &mut progress).await?;
+    let restore_seconds = started.elapsed().as_secs_f64();
+
+    let megabytes = backup.written_bytes as f64 / 1e6;
+    println!("{megabytes:.0} MB; the restore had written them after {written_seconds:.1} s");
+    for (what, seconds) in
+        [("disk", disk_seconds), ("backup", backup_seconds), ("restore", restore_seconds)]
+    {
+        let (rate, share) = (megabytes / seconds, disk_seconds / seconds);
+        println!("{what:8}{seconds:8.1} s{rate:8.0} MB/s{share:6.2} of the disk's speed");
+    }
+    Ok(())
+}
+
+fn fill(folder: &Path, megabytes: u64) -> Outcome<()> {
+    let client = Client::connect(Config::new([format!("embedded:{}", folder.display())]))?;
+    let stream = client.create_stream("events", DataClass::NonPhi)?;
+    let batch: Vec<String> = (0..1000).map(|number| format!("{number:100}")).collect();
+    for _ in 0..megabytes * 10 {
+        client.append(stream, &batch)?;
+    }
+    Ok(client.close()?)
+}
+
+fn write_plainly(path: &Path, bytes: u64) -> Outcome<f64> {
+    let piece = vec![0x5a; 4 << 20];
+    let (mut file, started) = (File::create(path)?, Instant::now());
+    for number in 1..=bytes.div_ceil(piece.len() as u64) {
+        file.write_all(&piece)?;
+        if number % 16 == 0 {
+            file.sync_data()?;
+        }
+    }
+    file.sync_data()?;
+    let seconds = started.elapsed().as_secs_f64();
+    fs::remove_file(path)?;
+    Ok(seconds)
+}

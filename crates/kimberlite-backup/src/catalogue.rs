@@ -1,0 +1,104 @@
+//! Which objects a backup has, and reading them.
+
+use kimberlite_wire::{Error, ErrorCode};
+
+use crate::blocking::blocking;
+use crate::layout::{LogId, MARKER, ObjectName, Tier, decode_marker};
+use crate::object::{MAX_OBJECT_BYTES, Object};
+use crate::store::Store;
+
+const MAX_MARKER_BYTES: u64 = 4096;
+
+/// The objects of a backup when it was listed.
+#[derive(Clone, Debug)]
+pub(crate) struct Catalogue {
+    pub store: Store,
+    pub log_id: LogId,
+    /// In order. Each ends after the one before it, which it may overlap.
+    pub objects: Vec<ObjectName>,
+    /// The last entry of the large objects, and of these and the medium ones.
+    pub large_end: u64,
+    pub medium_end: u64,
+}
+
+impl Catalogue {
+    /// Lists the backup in a store; `None` if there is none.
+    pub(crate) async fn find(store: &Store) -> Result<Option<Catalogue>, Error> {
+        let Some(marker) = store.get(MARKER, MAX_MARKER_BYTES).await? else { return Ok(None) };
+        let mut catalogue = Catalogue::empty(store, decode_marker(&marker, store.location())?);
+        catalogue.large_end = catalogue.add(Tier::Large).await?;
+        catalogue.medium_end = catalogue.add(Tier::Medium { start: catalogue.end() + 1 }).await?;
+        catalogue.add(Tier::Small { start: catalogue.end() + 1 }).await?;
+        Ok(Some(catalogue))
+    }
+
+    /// The same for a backup that must exist.
+    pub(crate) async fn load(store: &Store) -> Result<Catalogue, Error> {
+        Catalogue::find(store).await?.ok_or_else(|| {
+            let detail = format!(
+                "there is no backup in {}: the file {MARKER} is missing; name the place that \
+                 `kimberlite backup` was given",
+                store.location()
+            );
+            Error::new(ErrorCode::OffsetOutOfRange, detail)
+        })
+    }
+
+    pub(crate) fn empty(store: &Store, log_id: LogId) -> Catalogue {
+        Catalogue { store: store.clone(), log_id, objects: Vec::new(), large_end: 0, medium_end: 0 }
+    }
+
+    async fn add(&mut self, tier: Tier) -> Result<u64, Error> {
+        let names = self.store.list(&tier.folder(&self.log_id)).await?;
+        let parse = |name: &String| ObjectName::parse(self.log_id, tier, name);
+        let mut objects: Vec<ObjectName> = names.iter().filter_map(parse).collect();
+        objects.sort_unstable_by_key(|name| (name.first, std::cmp::Reverse(name.last)));
+        for name in objects {
+            if name.last > self.end() {
+                self.objects.push(name);
+            }
+        }
+        Ok(self.end())
+    }
+
+    /// The last entry; 0 without entries.
+    pub(crate) fn end(&self) -> u64 {
+        self.objects.last().map_or(0, |name| name.last)
+    }
+
+    /// CORRUPTION if an object between the first entry and the last is missing.
+    pub(crate) fn check_whole(&self) -> Result<(), Error> {
+        self.objects.iter().try_fold(1, |next, name| self.check_next(name, next)).map(drop)
+    }
+
+    /// CORRUPTION if the object begins after the entry `next`; returns the entry after it.
+    pub(crate) fn check_next(&self, name: &ObjectName, next: u64) -> Result<u64, Error> {
+        if name.first <= next {
+            return Ok(name.last + 1);
+        }
+        let detail = format!(
+            "the backup in {} lacks the object with the entries {next} to {}; take it from \
+             another copy of the backup, or begin a new backup in another place; --at-position \
+             {} restores what comes before it",
+            self.store.location(),
+            name.first - 1,
+            next - 1
+        );
+        Err(Error::new(ErrorCode::Corruption, detail))
+    }
+
+    /// Reads an object and checks its bytes.
+    pub(crate) fn read(
+        &self,
+        name: ObjectName,
+    ) -> impl Future<Output = Result<Object, Error>> + use<> {
+        let store = self.store.clone();
+        async move {
+            let place = store.place(&name.path());
+            let Some(bytes) = store.get(&name.path(), MAX_OBJECT_BYTES).await? else {
+                return Err(Error::new(ErrorCode::Corruption, format!("{place} has disappeared")));
+            };
+            blocking(move || Object::decode(&name, &bytes, &place)).await
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! Backups of a Kimberlite database: what the commands `kimberlite backup`, `restore` and `repair`
+//! do. docs/guides/backup.md is their manual.
+//!
+//! A backup holds the log's entries without their frames, in objects that never change, in a
+//! [`Store`]: a folder or a bucket. [`back_up`] and [`follow`] add to it what a [`Source`] has,
+//! [`restore`] writes a new database from it, and [`repair`] takes single segments from any source.
+//!
+//! # Guarantees
+//!
+//! - Nothing is overwritten or deleted, and objects appear in the log's order. Whenever a backup
+//!   is interrupted, the store holds the log up to some position, and the next run goes on there.
+//! - A store holds one history of one database.
+//! - A restored folder gets its name after its checksums and hash chains were checked and it was
+//!   opened once.
+//!
+//! The functions need a Tokio runtime with its timer and, for buckets, its sockets.
+#![forbid(unsafe_code)]
+
+mod backup;
+mod blocking;
+mod catalogue;
+mod layout;
+mod object;
+mod repair;
+mod restore;
+mod source;
+mod store;
+mod uploader;
+
+pub use backup::{BackupOptions, BackupReport, back_up, follow};
+pub use repair::{RepairedSegment, repair};
+pub use restore::{RestorePoint, RestoreReport, restore};
+pub use source::Source;
+pub use store::{Store, StoreOptions};

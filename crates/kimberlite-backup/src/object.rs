@@ -1,0 +1,119 @@
+//! The bytes of an object. Numbers are little-endian.
+//!
+//! ```text
+//!  0 magic "KMBB" 4    4 version 2    6 reserved 2    8 log_id 16    24 first 8    32 last 8
+//! 40 previous 32: the fingerprint of the entry before the first; zero before entry 1
+//! 72 for each entry: its segment 8, and its bytes as a segment holds them, with padding
+//! at the end: the SHA-256 of everything before, 32
+//! ```
+
+use kimberlite_log::LogEntry;
+use kimberlite_wire::block::content_hash;
+use kimberlite_wire::sha256::Hash;
+use kimberlite_wire::{Error, ErrorCode};
+
+use crate::layout::{FORMAT_VERSION, ObjectName, check_version};
+
+const MAGIC: [u8; 4] = *b"KMBB";
+/// The part of the header that follows from the object's name.
+const NAMED_BYTES: usize = 40;
+const HASH_BYTES: usize = 32;
+/// The bytes of entries at which a large object ends.
+pub(crate) const LARGE_BYTES: u64 = 16 << 20;
+/// No object is longer: a large one that ends with the longest entry of a log, and some to spare.
+pub(crate) const MAX_OBJECT_BYTES: u64 = 320 << 20;
+
+/// The content of an object.
+#[derive(Debug)]
+pub(crate) struct Object {
+    /// The fingerprint of the entry before the first.
+    pub previous: Hash,
+    /// At least one, without gaps.
+    pub entries: Vec<LogEntry>,
+}
+
+/// Tells an entry from the one with its index in another history of the log, which differs at
+/// least in its time.
+pub(crate) fn fingerprint(entry: &LogEntry) -> Hash {
+    let mut bytes = Vec::new();
+    encode_entry(entry, &mut bytes);
+    content_hash(&bytes)
+}
+
+/// The length of an entry in an object, without padding.
+pub(crate) fn entry_bytes(entry: &LogEntry) -> u64 {
+    let draft = &entry.draft;
+    let rows = draft.rows.len() * kimberlite_log::REQUEST_ROW_BYTES;
+    (8 + kimberlite_log::ENTRY_HEADER_BYTES + rows + draft.command.len() + draft.blocks.len())
+        as u64
+}
+
+fn encode_entry(entry: &LogEntry, out: &mut Vec<u8>) {
+    out.extend_from_slice(&entry.segment.to_le_bytes());
+    entry.encode(out);
+}
+
+/// Decodes entries that each follow their segment's number, as objects and `read_log` have them.
+pub(crate) fn decode_entries(mut bytes: &[u8], first: u64) -> Result<Vec<LogEntry>, Error> {
+    let mut entries = Vec::new();
+    while !bytes.is_empty() {
+        let (segment, rest) = bytes.split_first_chunk().unwrap_or((&[0; 8], &[]));
+        let (entry, len) = LogEntry::decode(u64::from_le_bytes(*segment), rest)?;
+        let next = first.saturating_add(entries.len() as u64);
+        if entry.index != next {
+            let detail = format!("it has entry {} where {next} is next", entry.index);
+            return Err(Error::new(ErrorCode::Corruption, detail));
+        }
+        entries.push(entry);
+        bytes = &rest[len..];
+    }
+    Ok(entries)
+}
+
+fn named_header(name: &ObjectName) -> Vec<u8> {
+    let (first, last) = (name.first.to_le_bytes(), name.last.to_le_bytes());
+    [&MAGIC[..], &FORMAT_VERSION.to_le_bytes(), &[0; 2], &name.log_id, &first, &last].concat()
+}
+
+impl Object {
+    pub(crate) fn encode(&self, name: &ObjectName) -> Vec<u8> {
+        let mut out = named_header(name);
+        out.reserve(self.entries.iter().map(|e| entry_bytes(e) as usize + 7).sum::<usize>() + 64);
+        out.extend_from_slice(&self.previous);
+        self.entries.iter().for_each(|entry| encode_entry(entry, &mut out));
+        let sha256 = content_hash(&out);
+        out.extend_from_slice(&sha256);
+        out
+    }
+
+    /// CORRUPTION unless these are the bytes of an object with this name. `place` names it.
+    pub(crate) fn decode(name: &ObjectName, bytes: &[u8], place: &str) -> Result<Object, Error> {
+        let damaged = |why: &str| {
+            let detail = format!(
+                "{place} is damaged: {why}; take it from another copy of the backup, or restore \
+                 what comes before it with --at-position {}",
+                name.first - 1
+            );
+            Error::new(ErrorCode::Corruption, detail)
+        };
+        let too_short = || damaged("it is too short");
+        let (content, sha256) = bytes.split_last_chunk::<HASH_BYTES>().ok_or_else(too_short)?;
+        let (named, rest) = content.split_first_chunk::<NAMED_BYTES>().ok_or_else(too_short)?;
+        let (previous, entries) = rest.split_first_chunk().ok_or_else(too_short)?;
+        if content_hash(content) != *sha256 || named[..4] != MAGIC {
+            return Err(damaged("its SHA-256 does not match"));
+        }
+        check_version(u16::from_le_bytes([named[4], named[5]]), place)?;
+        if named[..] != named_header(name) {
+            return Err(damaged("it holds other entries than its name says"));
+        }
+        let entries = decode_entries(entries, name.first).map_err(|error| match error.code {
+            ErrorCode::Corruption => damaged(&error.detail),
+            _ => error,
+        })?;
+        if entries.last().map(|entry| entry.index) != Some(name.last) {
+            return Err(damaged("it does not end with the entry that its name says"));
+        }
+        Ok(Object { previous: *previous, entries })
+    }
+}

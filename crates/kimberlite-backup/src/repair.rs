@@ -1,0 +1,79 @@
+//! Takes the damaged and missing segments of a folder from a source.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use kimberlite_log::{DamagedSegment, FsDisk, LogEntry, LogRepair, RewrittenSegment};
+use kimberlite_wire::{Error, ErrorCode};
+
+use crate::blocking::blocking;
+use crate::layout::hex;
+use crate::object::entry_bytes;
+use crate::source::Source;
+
+/// No segment holds more, so a source that sends more is not believed.
+const MAX_SEGMENT_BYTES: u64 = 1 << 32;
+
+/// A segment that was damaged or missing, and is whole again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RepairedSegment {
+    /// What was wrong.
+    pub damage: DamagedSegment,
+    /// What it holds now.
+    pub result: RewrittenSegment,
+}
+
+/// Checks every segment of a closed database or member, and writes the damaged and missing ones
+/// again with the source's entries. The next start rebuilds their index.
+///
+/// OFFSET_MISMATCH if the source is another database, CORRUPTION if it has another history,
+/// OFFSET_OUT_OF_RANGE if it is too old, STORAGE if the folder is in use. Unless every segment can
+/// be repaired, nothing is changed.
+pub async fn repair(folder: &Path, source: &mut Source) -> Result<Vec<RepairedSegment>, Error> {
+    let disk = Arc::new(FsDisk::new(folder));
+    let mut log = blocking(move || LogRepair::open(disk)).await?;
+    if log.log_id() != source.log_id() {
+        let detail = format!(
+            "{} holds the database {}, but the copy is of the database {}; name a backup or a \
+             member of this one (a restored database is a new one)",
+            folder.display(),
+            hex(&log.log_id()),
+            hex(&source.log_id())
+        );
+        return Err(Error::new(ErrorCode::OffsetMismatch, detail));
+    }
+    let mut repaired = Vec::new();
+    loop {
+        let found;
+        (found, log) = blocking(move || Ok((log.next_damaged()?, log))).await?;
+        let Some(damage) = found else {
+            return blocking(move || log.finish().map(|()| repaired)).await;
+        };
+        let copy = entries_of(source, &damage).await?;
+        let result;
+        (result, log) = blocking(move || Ok((log.rewrite(&copy)?, log))).await?;
+        repaired.push(RepairedSegment { damage, result });
+    }
+}
+
+/// The source's entries of a segment, and the one after them if it has that.
+async fn entries_of(source: &mut Source, damage: &DamagedSegment) -> Result<Vec<LogEntry>, Error> {
+    let (mut entries, mut bytes) = (Vec::new(), 0);
+    loop {
+        let batch = source.read(damage.first_index + entries.len() as u64).await?;
+        for entry in batch.entries {
+            bytes += entry_bytes(&entry);
+            let is_later = entry.segment != damage.segment;
+            entries.push(entry);
+            if is_later {
+                return Ok(entries);
+            }
+        }
+        if bytes > MAX_SEGMENT_BYTES {
+            return Err(Error::limit("the length of a segment in bytes", bytes, MAX_SEGMENT_BYTES));
+        }
+        if damage.first_index + entries.len() as u64 > batch.position {
+            return Ok(entries);
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! The place beside its final name where a database is restored.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use kimberlite_log::{Disk, DiskLock, FsDisk};
+use kimberlite_wire::{Error, ErrorCode};
+
+/// `NAME.restoring`, with a lock and the folder `database`. It is removed when this is dropped, or
+/// after a kill by the next restore.
+pub(super) struct Staging {
+    target: PathBuf,
+    folder: PathBuf,
+    _lock: Box<dyn DiskLock>,
+}
+
+impl Staging {
+    pub(super) fn create(target: &Path) -> Result<Staging, Error> {
+        // A symbolic link is followed, not replaced.
+        let resolved = target.canonicalize().or_else(|_| std::path::absolute(target));
+        let target = resolved.map_err(|e| failed(target, &e))?;
+        check_free(&target)?;
+        let Some(mut name) = target.file_name().map(ToOwned::to_owned) else {
+            return Err(Error::invalid(format!("{} names no new folder", target.display())));
+        };
+        name.push(".restoring");
+        let folder = target.with_file_name(name);
+        let names = FsDisk::new(&folder).list().unwrap_or_default();
+        if names.iter().any(|name| name != "lock" && name != "database") {
+            let detail = format!("a restore needs the name {}; move it away", folder.display());
+            return Err(Error::new(ErrorCode::OffsetMismatch, detail));
+        }
+        let lock = FsDisk::new(&folder).lock().map_err(|e| match e.kind() {
+            io::ErrorKind::WouldBlock => {
+                failed(&target, &io::Error::other(format!("another restore is at work, {e}")))
+            }
+            _ => failed(&target, &e),
+        })?;
+        let staging = Staging { target, folder, _lock: lock };
+        match fs::remove_dir_all(staging.database()) {
+            Err(e) if e.kind() != io::ErrorKind::NotFound => Err(failed(&staging.target, &e)),
+            _ => Ok(staging),
+        }
+    }
+
+    pub(super) fn database(&self) -> PathBuf {
+        self.folder.join("database")
+    }
+
+    /// Gives the database its name, durably. Fails if that has got files meanwhile.
+    pub(super) fn publish(self) -> Result<(), Error> {
+        let parent = FsDisk::new(self.target.parent().unwrap_or(&self.target));
+        // Not every system renames onto an empty folder.
+        let _ = fs::remove_dir(&self.target);
+        let renamed = fs::rename(self.database(), &self.target).and_then(|()| parent.sync_names());
+        renamed.map_err(|e| failed(&self.target, &e))
+    }
+}
+
+impl Drop for Staging {
+    fn drop(&mut self) {
+        // What stays is removed by the next restore.
+        let _ = fs::remove_dir_all(&self.folder);
+    }
+}
+
+/// Fails now where renaming would fail after all the work.
+fn check_free(target: &Path) -> Result<(), Error> {
+    let why = match FsDisk::new(target).list() {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(e) => return Err(failed(target, &e)),
+        Ok(_) if is_mount_point(target) => "is a mount point; name a new folder inside it",
+        Ok(names) if names.is_empty() => return Ok(()),
+        Ok(_) => "is not empty, and a restore replaces nothing; name a new folder",
+    };
+    Err(Error::new(ErrorCode::OffsetMismatch, format!("{} {why}", target.display())))
+}
+
+#[cfg(unix)]
+fn is_mount_point(folder: &Path) -> bool {
+    use std::os::unix::fs::MetadataExt;
+    let device = |path: &Path| path.metadata().map(|metadata| metadata.dev()).ok();
+    folder.parent().is_none_or(|parent| device(parent) != device(folder))
+}
+
+#[cfg(not(unix))]
+fn is_mount_point(_folder: &Path) -> bool {
+    false
+}
+
+fn failed(target: &Path, error: &io::Error) -> Error {
+    Error::new(ErrorCode::Storage, format!("cannot restore into {}: {error}", target.display()))
+}

@@ -1,0 +1,167 @@
+//! Where entries come from: a server, a database's folder, or a backup.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use kimberlite::Client;
+use kimberlite_log::{CommittedEntries, FsDisk, LogEntry, ReadOnlyLog};
+use kimberlite_wire::{Error, ErrorCode};
+
+use crate::blocking::blocking;
+use crate::catalogue::Catalogue;
+use crate::layout::{LogId, hex};
+use crate::object::decode_entries;
+use crate::store::Store;
+
+/// How much one read asks for.
+const READ_BYTES: u64 = 8 << 20;
+/// Looking for a folder's new entries reads its newest segments. A follower pauses this many times
+/// as long, so that it takes a fifth of a core at most.
+const FOLDER_PAUSE_FACTOR: u32 = 4;
+
+/// A copy of a database's log, whose committed entries can be read in order.
+#[derive(Debug)]
+pub struct Source {
+    log_id: LogId,
+    kind: SourceKind,
+}
+
+#[derive(Debug)]
+enum SourceKind {
+    Server(Client),
+    Folder(Folder),
+    Backup(Catalogue),
+}
+
+/// What one read returns.
+#[derive(Debug)]
+pub(crate) struct Batch {
+    /// The source's last entry.
+    pub position: u64,
+    /// From the wanted one on, without gaps; none if it is after `position`.
+    pub entries: Vec<LogEntry>,
+}
+
+impl Source {
+    /// A server or a cluster, through a client whose token is an admin's of all tenants.
+    pub async fn server(client: Client) -> Result<Source, Error> {
+        let log_id = client.read_log(u64::MAX, 1, 0).await?.log_id;
+        Ok(Source { log_id, kind: SourceKind::Server(client) })
+    }
+
+    /// The folder of a database, which another process may have open. Nothing is written to it.
+    pub async fn folder(path: &Path) -> Result<Source, Error> {
+        let folder = Folder::open(path.to_owned()).await?;
+        Ok(Source { log_id: folder.log.log_id, kind: SourceKind::Folder(folder) })
+    }
+
+    /// The backup in a store, as it is now.
+    pub async fn backup(store: &Store) -> Result<Source, Error> {
+        let catalogue = Catalogue::load(store).await?;
+        Ok(Source { log_id: catalogue.log_id, kind: SourceKind::Backup(catalogue) })
+    }
+
+    pub(crate) fn log_id(&self) -> LogId {
+        self.log_id
+    }
+
+    /// Reads some megabytes of entries from an index on.
+    pub(crate) async fn read(&mut self, from_index: u64) -> Result<Batch, Error> {
+        let (log_id, batch) = match &self.kind {
+            SourceKind::Server(client) => {
+                let read = client.read_log(from_index, READ_BYTES, 0).await?;
+                let entries = blocking(move || decode_entries(&read.bytes, from_index)).await?;
+                (read.log_id, Batch { position: read.position, entries })
+            }
+            SourceKind::Folder(folder) => (folder.log.log_id, folder.read(from_index).await?),
+            SourceKind::Backup(backup) => (backup.log_id, read_backup(backup, from_index).await?),
+        };
+        if log_id != self.log_id {
+            let (before, now) = (hex(&self.log_id), hex(&log_id));
+            let detail = format!("the source was the database {before}, and is now {now}");
+            return Err(Error::new(ErrorCode::OffsetMismatch, detail));
+        }
+        if batch.entries.is_empty() && from_index <= batch.position {
+            return Err(Error::protocol(format!("the source has withheld entry {from_index}")));
+        }
+        Ok(batch)
+    }
+
+    /// Tells a server that everything before `from_index` is stored, and waits for that entry, for
+    /// about `wait` at most. Returns the source's last entry.
+    pub(crate) async fn wait_for(&mut self, from_index: u64, wait: Duration) -> Result<u64, Error> {
+        match &self.kind {
+            SourceKind::Server(client) => {
+                let wait_ms = (wait.as_millis() as u64).max(1);
+                return Ok(client.read_log(from_index, 1, wait_ms).await?.position);
+            }
+            _ if wait.is_zero() => {}
+            SourceKind::Folder(folder) => {
+                tokio::time::sleep(folder.opening_took * FOLDER_PAUSE_FACTOR).await;
+                self.refresh().await?;
+            }
+            SourceKind::Backup(_) => self.refresh().await?,
+        }
+        Ok(self.read(u64::MAX).await?.position)
+    }
+
+    /// Looks at a folder or a backup again, which may have grown since it was opened.
+    pub(crate) async fn refresh(&mut self) -> Result<(), Error> {
+        match &mut self.kind {
+            SourceKind::Server(_) => {}
+            SourceKind::Folder(folder) => *folder = Folder::open(folder.path.clone()).await?,
+            SourceKind::Backup(backup) => *backup = Catalogue::load(&backup.store).await?,
+        }
+        Ok(())
+    }
+
+    /// CORRUPTION if the source's last entry is its last only because damage follows.
+    pub(crate) fn check_end(&self) -> Result<(), Error> {
+        let SourceKind::Folder(Folder { log, .. }) = &self.kind else { return Ok(()) };
+        let Some(damage) = log.reader.early_end() else { return Ok(()) };
+        let detail = format!(
+            "the database can be read only up to position {}, which the backup has now: {damage}",
+            log.last_index
+        );
+        Err(Error::new(ErrorCode::Corruption, detail))
+    }
+}
+
+/// A database's folder, as it was when it was opened.
+#[derive(Debug)]
+struct Folder {
+    path: PathBuf,
+    log: ReadOnlyLog,
+    entries: Arc<CommittedEntries>,
+    opening_took: Duration,
+}
+
+impl Folder {
+    async fn open(path: PathBuf) -> Result<Folder, Error> {
+        let (disk, started) = (Arc::new(FsDisk::new(&path)), Instant::now());
+        let log = blocking(move || ReadOnlyLog::open(disk)).await?;
+        let entries = Arc::new(log.reader.clone().into());
+        Ok(Folder { path, log, entries, opening_took: started.elapsed() })
+    }
+
+    async fn read(&self, from_index: u64) -> Result<Batch, Error> {
+        let (position, entries) = (self.log.last_index, self.entries.clone());
+        if from_index > position {
+            return Ok(Batch { position, entries: Vec::new() });
+        }
+        let entries = blocking(move || entries.read(from_index..position + 1, READ_BYTES)).await?;
+        Ok(Batch { position, entries })
+    }
+}
+
+async fn read_backup(backup: &Catalogue, from_index: u64) -> Result<Batch, Error> {
+    let mut entries = Vec::new();
+    let at = backup.objects.partition_point(|name| name.last < from_index);
+    if let Some(name) = backup.objects.get(at) {
+        backup.check_next(name, from_index)?;
+        entries = backup.read(*name).await?.entries;
+        entries.drain(..(from_index - name.first) as usize);
+    }
+    Ok(Batch { position: backup.end(), entries })
+}

@@ -1,0 +1,60 @@
+//! Objects as files, which only their owner may read.
+
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::path::Path;
+
+use bytes::Bytes;
+use kimberlite_log::{Disk, FsDisk};
+use kimberlite_wire::{Error, ErrorCode};
+
+/// Begins the name of a file that is being written. One that a killed backup has left is ignored.
+const UNFINISHED: &str = ".unfinished-";
+
+fn failed(what: &str, path: &Path, error: &io::Error) -> Error {
+    Error::new(ErrorCode::Storage, format!("cannot {what} {}: {error}", path.display()))
+}
+
+pub(super) fn list(path: &Path) -> Result<Vec<String>, Error> {
+    match FsDisk::new(path).list() {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        listed => listed.map_err(|e| failed("list", path, &e)),
+    }
+}
+
+pub(super) fn get(
+    path: &Path,
+    check_len: impl FnOnce(u64) -> Result<(), Error>,
+) -> Result<Option<Bytes>, Error> {
+    let unreadable = |e: io::Error| failed("read", path, &e);
+    let len = match path.metadata() {
+        Ok(metadata) if metadata.is_file() => metadata.len(),
+        // Opening a named pipe would wait for ever.
+        Ok(_) => return Err(unreadable(io::Error::other("it is not a file"))),
+        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(e) => return Err(unreadable(e)),
+    };
+    check_len(len)?;
+    let mut bytes = Vec::with_capacity(len as usize);
+    File::open(path).and_then(|file| file.take(len).read_to_end(&mut bytes)).map_err(unreadable)?;
+    Ok(Some(bytes.into()))
+}
+
+/// Returns `false` if the file exists.
+pub(super) fn create(path: &Path, bytes: &[u8]) -> Result<bool, Error> {
+    let folder = FsDisk::new(path.parent().unwrap_or(path));
+    let write = || {
+        folder.make_folder()?;
+        let mut file = tempfile::Builder::new().prefix(UNFINISHED).tempfile_in(folder.folder())?;
+        file.write_all(bytes)?;
+        file.as_file().sync_data()?;
+        let is_new = match file.persist_noclobber(path) {
+            Ok(_) => true,
+            Err(e) if e.error.kind() == io::ErrorKind::AlreadyExists => false,
+            Err(e) => return Err(e.error),
+        };
+        folder.sync_names()?;
+        Ok(is_new)
+    };
+    write().map_err(|e| failed("write", path, &e))
+}

@@ -1,0 +1,99 @@
+//! Where a backup is kept: a folder or a bucket, in which objects are created, listed and read.
+
+mod bucket;
+mod folder;
+mod providers;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kimberlite_wire::{Error, ErrorCode};
+
+use self::bucket::Bucket;
+pub use self::providers::StoreOptions;
+use crate::blocking::blocking;
+
+/// A folder or a place in a bucket, for the backup of one database. Clones are cheap.
+#[derive(Clone, Debug)]
+pub struct Store {
+    location: Arc<str>,
+    /// `None` for a folder.
+    bucket: Option<Bucket>,
+}
+
+impl Store {
+    /// The store at a folder's path, `s3://BUCKET/PATH`, `az://CONTAINER/PATH` or
+    /// `gs://BUCKET/PATH`; nothing is read or created yet. INVALID_ARGUMENT for any other location,
+    /// AUTH_FAILED for a bucket without credentials.
+    pub fn open(location: &str, options: &StoreOptions) -> Result<Store, Error> {
+        if location.is_empty() {
+            return Err(Error::invalid(
+                "the backup's location is empty; name a folder or a bucket",
+            ));
+        }
+        let url = location.split_once("://");
+        let bucket = url.map(|(scheme, rest)| Bucket::open(scheme, rest, options)).transpose()?;
+        Ok(Store { location: location.into(), bucket })
+    }
+
+    /// Where it is, as it was given.
+    pub fn location(&self) -> &str {
+        &self.location
+    }
+
+    /// What errors call an object, which for a folder is also its path.
+    pub(crate) fn place(&self, path: &str) -> String {
+        format!("{}/{path}", self.location.trim_end_matches('/'))
+    }
+
+    /// The names in a folder; none if it does not exist.
+    pub(crate) async fn list(&self, path: &str) -> Result<Vec<String>, Error> {
+        let place = self.place(path);
+        match &self.bucket {
+            Some(bucket) => bucket.list(path, &place).await,
+            None => blocking(move || folder::list(place.as_ref())).await,
+        }
+    }
+
+    /// An object; `None` if it does not exist. CORRUPTION if it is longer than `max_bytes`.
+    pub(crate) async fn get(&self, path: &str, max_bytes: u64) -> Result<Option<Bytes>, Error> {
+        let place = self.place(path);
+        let name = place.clone();
+        let check_len = move |len: u64| {
+            let detail = || format!("{name} has {len} bytes; a backup writes at most {max_bytes}");
+            if len > max_bytes { Err(Error::new(ErrorCode::Corruption, detail())) } else { Ok(()) }
+        };
+        match &self.bucket {
+            Some(bucket) => bucket.get(path, &place, check_len).await,
+            None => blocking(move || folder::get(place.as_ref(), check_len)).await,
+        }
+    }
+
+    /// Creates an object, durably and whole or not at all. It may exist already with these bytes,
+    /// if a response was lost or another backup of the same log was faster.
+    pub(crate) async fn create(&self, path: &str, bytes: Bytes) -> Result<(), Error> {
+        let (place, content) = (self.place(path), bytes.clone());
+        let is_new = match &self.bucket {
+            Some(bucket) => bucket.create(path, &place, content).await?,
+            None => blocking(move || folder::create(place.as_ref(), &content)).await?,
+        };
+        if is_new {
+            return Ok(());
+        }
+        match self.get(path, bytes.len() as u64).await? {
+            Some(existing) if existing == bytes => Ok(()),
+            Some(_) => Err(Error::new(
+                ErrorCode::OffsetMismatch,
+                format!(
+                    "{} exists with other content: another database is backed up to the same \
+                     place; give each database a place of its own",
+                    self.place(path)
+                ),
+            )),
+            None => Err(Error::new(
+                ErrorCode::Storage,
+                format!("{} is being written by somebody else; try again", self.place(path)),
+            )),
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Backups of real servers.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use kimberlite::{Client, Config, DataClass, ErrorCode, StreamId};
+use kimberlite_backup::RestorePoint::Latest;
+use kimberlite_backup::*;
+use kimberlite_server::{Server, ServerConfig};
+
+use crate::common::*;
+
+fn serve(place: &Place, folder: &str, address: &str) -> Server {
+    let (data_dir, listen) = (place.path(folder), vec![address.to_owned()]);
+    let development = ServerConfig::development("secret");
+    Server::start(ServerConfig { memory: false, data_dir, listen, ..development }).unwrap()
+}
+
+async fn connect(server: &Server) -> (Client, StreamId, Source) {
+    let config = Config::new([server.local_addr().to_string()]).token("secret");
+    let client = Client::connect(config).await.unwrap();
+    let stream = client.create_stream("visits", DataClass::Phi).await.unwrap();
+    (client.clone(), stream, Source::server(client).await.unwrap())
+}
+
+async fn until(is_true: impl Fn() -> bool) {
+    for _ in 0..12_000 {
+        if is_true() {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    panic!("waited for a minute");
+}
+
+/// Entries longer than a read and than an object arrive whole, and the server learns how far the
+/// backup has come.
+#[test]
+fn the_largest_appends_are_backed_up() {
+    let place = Place::new();
+    let server = serve(&place, "db", "127.0.0.1:0");
+    let report = block_on(async {
+        let (client, stream, mut source) = connect(&server).await;
+        client.append(stream, vec![vec![7; (8 << 20) - 8]; 2]).await.unwrap();
+        let last = client.append(stream, ["small"]).await.unwrap().position;
+        let (store, options) = (place.store(), BackupOptions::default());
+        let report = back_up(&mut source, &store, options, &mut |_, _| {}).await.unwrap();
+        assert!(report.position >= last);
+        report
+    });
+    assert_eq!(server.engine().backup_progress().unwrap().position, report.position);
+    let restored = place.restored(Latest).unwrap();
+    assert!(restored == entries(&place.path("db"))[..report.position as usize]);
+}
+
+/// A follower keeps up, outlasts a store that is away, and stops when its server comes back with
+/// another history.
+#[test]
+fn a_follower_outlasts_outages_but_not_another_history() {
+    let place = Place::new();
+    Database::open(&place.path("db")).append(3, 10);
+    place.copy("db", "fork");
+    Database::open(&place.path("fork")).append(200, 10);
+    let server = serve(&place, "db", "127.0.0.1:0");
+    let (stored, errors) = (Cell::new(0), Cell::new(0));
+    let mut observe = |state: Result<BackupReport, &kimberlite::Error>| match state {
+        Ok(report) => stored.set(report.position),
+        Err(_) => errors.set(errors.get() + 1),
+    };
+    let ended = block_on(async {
+        let (client, stream, mut source) = connect(&server).await;
+        let append = async || client.append(stream, [[1; 9000]]).await.unwrap().position;
+        let story = async {
+            for _ in 0..20 {
+                let position = append().await;
+                until(|| stored.get() >= position).await;
+            }
+            until(|| stored.get() == server.engine().position()).await;
+            std::fs::rename(place.path("backup"), place.path("away")).unwrap();
+            std::fs::write(place.path("backup"), "not a folder").unwrap();
+            let position = append().await;
+            until(|| errors.get() > 1).await;
+            assert!(server.engine().backup_progress().unwrap().position < position);
+            std::fs::remove_file(place.path("backup")).unwrap();
+            std::fs::rename(place.path("away"), place.path("backup")).unwrap();
+            until(|| stored.get() >= position).await;
+            let address = server.local_addr().to_string();
+            server.shutdown(Duration::from_secs(1)).unwrap();
+            let _fork = serve(&place, "fork", &address);
+            until(|| false).await;
+        };
+        let store = place.store();
+        tokio::select! {
+            ended = follow(&mut source, &store, small(), &mut observe) => ended,
+            () = story => unreachable!(),
+        }
+    });
+    assert_refused(ended, ErrorCode::OffsetMismatch, "another history");
+    assert!(entries(&place.path("db")).starts_with(&place.restored(Latest).unwrap()));
+}

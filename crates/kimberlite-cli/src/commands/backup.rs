@@ -1,0 +1,94 @@
+//! The command `kimberlite backup`: copies the log to a folder or a bucket.
+
+use std::time::Duration;
+
+use indicatif::HumanBytes;
+use kimberlite::Error;
+use kimberlite_backup::{BackupOptions, BackupReport, Source, Store, back_up, follow};
+
+use crate::connect::ConnectionOptions;
+use crate::failure::{CliResult, Failure};
+use crate::output::{Output, escape, note, progress};
+use crate::signals::Signals;
+use crate::stores::{BucketOptions, failure, with_source};
+use crate::time;
+
+/// Backs up the whole database, or adds what is new to its backup
+///
+/// The database may be in use: a server, which needs the token of an admin of all tenants, or
+/// embedded:FOLDER. Nothing in the backup is ever overwritten or deleted, and an interrupted backup
+/// continues when the command is repeated.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  kimberlite backup /mnt/backups/clinic --address embedded:./clinic
+  kimberlite backup s3://backups/clinic --token-file admin.token --follow")]
+pub(crate) struct Args {
+    /// A folder, s3://BUCKET/PATH, az://CONTAINER/PATH or gs://BUCKET/PATH, for this database alone
+    to: String,
+
+    /// Keeps the backup up to date until the command is ended
+    #[arg(short, long)]
+    follow: bool,
+
+    /// With --follow, the pause between two writes, in milliseconds
+    #[arg(long, value_name = "MS", default_value_t = 1000, requires = "follow",
+          value_parser = clap::value_parser!(u64).range(1..=3_600_000))]
+    interval_ms: u64,
+
+    #[command(flatten)]
+    bucket: BucketOptions,
+
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+/// Runs the backup and says how far it has come.
+pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    if args.follow && args.interval_ms >= args.connection.timeout_ms {
+        return Err(Failure::usage("--interval-ms must be less than --timeout-ms")
+            .hint("a server is asked to wait that long for changes; raise --timeout-ms"));
+    }
+    let store = args.bucket.open(&args.to)?;
+    let interval = Duration::from_millis(args.interval_ms);
+    let options = BackupOptions { interval, ..BackupOptions::default() };
+    let work = async |mut source: Source| {
+        let bar = progress::entries_bar("backing up");
+        let mut show = |position, goal| {
+            bar.set_length(goal);
+            bar.set_position(position);
+        };
+        let report = back_up(&mut source, &store, options, &mut show).await;
+        progress::end(&bar);
+        let mut out = Output::stdout();
+        out.line(&summary(&report.map_err(failure)?))?;
+        out.flush()?;
+        if args.follow { keep_up(&mut source, &store, options).await } else { Ok(()) }
+    };
+    with_source(&args.connection, signals, work).await
+}
+
+fn summary(report: &BackupReport) -> String {
+    let BackupReport { previous_position, position, timestamp_ns, written_bytes } = *report;
+    format!(
+        "backed up to position {position} ({}): {} new entries, {} written",
+        time::short(timestamp_ns),
+        position - previous_position,
+        HumanBytes(written_bytes)
+    )
+}
+
+/// Says when an outage begins and ends, and nothing else: the command runs for months.
+async fn keep_up(source: &mut Source, store: &Store, options: BackupOptions) -> CliResult<()> {
+    let mut is_behind = false;
+    let mut observe = |state: Result<BackupReport, &Error>| {
+        match (state, is_behind) {
+            (Ok(report), true) => note(&summary(&report)),
+            (Err(error), false) => note(&format!("trying again: {}", escape::text(&error.detail))),
+            (Ok(report), false) => tracing::info!(report.position, "backed up"),
+            (Err(error), true) => tracing::info!(%error, "trying again"),
+        }
+        is_behind = state.is_err();
+    };
+    let Err(error) = follow(source, store, options, &mut observe).await;
+    Err(failure(error))
+}

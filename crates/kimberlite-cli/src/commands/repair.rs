@@ -1,0 +1,76 @@
+//! The command `kimberlite repair`: makes a damaged folder whole again.
+
+use std::path::{Path, PathBuf};
+
+use kimberlite_backup::{RepairedSegment, Source, repair};
+
+use crate::connect::ConnectionOptions;
+use crate::failure::CliResult;
+use crate::output::{Output, escape};
+use crate::signals::Signals;
+use crate::stores::{BucketOptions, failure, with_source};
+
+/// Repairs the folder of a database that is closed
+///
+/// With --from, takes damaged and missing segments from a copy of the same database. Nothing is
+/// changed unless all of them can be repaired.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  kimberlite repair ./clinic --from s3://backups/clinic
+  kimberlite repair ./member --from tls://db.example.com:5432 --token-file token")]
+pub(crate) struct Args {
+    /// The database's folder
+    folder: PathBuf,
+
+    /// A backup, or the address of a server, a cluster or embedded:FOLDER
+    #[arg(long, value_name = "BACKUP_OR_ADDRESS", conflicts_with = "address")]
+    from: String,
+
+    #[command(flatten)]
+    bucket: BucketOptions,
+
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+/// Repairs, and says what was done.
+pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    let from = &args.from;
+    let work = async |mut source: Source| repair(&args.folder, &mut source).await.map_err(failure);
+    let repaired = if is_address(from) {
+        let address = vec![from.clone()];
+        with_source(&ConnectionOptions { address, ..args.connection.clone() }, signals, work)
+            .await?
+    } else {
+        let store = args.bucket.open(from)?;
+        let work = async { work(Source::backup(&store).await.map_err(failure)?).await };
+        signals.interruptible(work).await?
+    };
+    let mut out = Output::stdout();
+    repaired.iter().try_for_each(|segment| out.line(&describe(segment)))?;
+    if repaired.is_empty() {
+        out.line("every segment is whole; nothing was changed")?;
+    }
+    out.flush()
+}
+
+/// Whether this names a database rather than a backup: addresses have a colon, as folders rarely do.
+fn is_address(from: &str) -> bool {
+    let is_bucket = ["s3://", "az://", "gs://"].iter().any(|scheme| from.starts_with(scheme));
+    from.contains(':') && !is_bucket && !Path::new(from).is_dir()
+}
+
+fn describe(RepairedSegment { damage, result }: &RepairedSegment) -> String {
+    let outcome = match (result.matches_digests, result.may_lack_entries) {
+        (true, _) => "which match its footer's digests",
+        (false, false) => "which match their checksums",
+        (false, true) => "with which the copy ends; any later ones are lost",
+    };
+    format!(
+        "repaired segment {} ({}): entries {} to {}, {outcome}",
+        damage.segment,
+        escape::text(&damage.why),
+        damage.first_index,
+        result.last_index
+    )
+}

@@ -1,0 +1,62 @@
+//! The command `kimberlite restore`: writes a new database from a backup.
+
+use std::path::PathBuf;
+
+use indicatif::HumanBytes;
+use kimberlite_backup::{RestorePoint, RestoreReport, restore};
+
+use crate::failure::CliResult;
+use crate::output::{Output, note, progress};
+use crate::signals::Signals;
+use crate::stores::{BucketOptions, failure};
+use crate::time;
+
+/// Writes a new database from a backup
+///
+/// It has the same offsets, times, hashes, positions and audit trails, and gets its name after all
+/// of it was verified. It is a new database to clients, members and backups of the original.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  kimberlite restore /mnt/backups/clinic ./clinic
+  kimberlite restore s3://backups/clinic ./clinic --at-time 2026-03-01T12:00:00Z")]
+pub(crate) struct Args {
+    /// The backup: a folder, s3://BUCKET/PATH, az://CONTAINER/PATH or gs://BUCKET/PATH
+    from: String,
+
+    /// The database's folder, which must be new or empty
+    folder: PathBuf,
+
+    /// Restores the state at this position
+    #[arg(long, value_name = "POSITION", conflicts_with = "at_time")]
+    at_position: Option<u64>,
+
+    /// Restores the state at this time: RFC 3339, a date, or Unix seconds
+    #[arg(long, value_name = "TIME", value_parser = time::parse_inclusive)]
+    at_time: Option<u64>,
+
+    #[command(flatten)]
+    bucket: BucketOptions,
+}
+
+/// Restores, and says up to where.
+pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    let store = args.bucket.open(&args.from)?;
+    let point = args.at_position.map(RestorePoint::Position);
+    let point = point.or(args.at_time.map(RestorePoint::Time)).unwrap_or(RestorePoint::Latest);
+    let bar = progress::entries_bar("restoring");
+    let mut show = |position, end| {
+        bar.set_length(end);
+        bar.set_position(position);
+    };
+    let work = async { restore(&store, &args.folder, point, &mut show).await.map_err(failure) };
+    let report = signals.interruptible(work).await;
+    progress::end(&bar);
+    let RestoreReport { position, timestamp_ns, backup_position, bytes } = report?;
+    if args.at_time.is_some_and(|time| time > timestamp_ns) && position == backup_position {
+        note("the backup ends before --at-time, so it may lack changes up to that time");
+    }
+    let (time, size) = (time::short(timestamp_ns), HumanBytes(bytes));
+    let mut out = Output::stdout();
+    out.line(&format!("restored to position {position} ({time}): {size}, verified"))?;
+    out.flush()
+}

@@ -1,0 +1,95 @@
+//! `backup`, `restore` and `repair --from` with folders, and with processes that are killed.
+
+use std::process::Child;
+use std::time::{Duration, Instant};
+
+use kimberlite::DataClass;
+use rustix::process::Signal;
+
+use crate::common::{Home, client, server, signal};
+
+pub fn wait_until(mut is_true: impl FnMut() -> bool) {
+    let started = Instant::now();
+    while !is_true() {
+        assert!(started.elapsed() < Duration::from_secs(120), "waited in vain");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+fn kill_after(mut child: Child, ms: u64) {
+    std::thread::sleep(Duration::from_millis(ms));
+    child.kill().unwrap();
+    let output = child.wait_with_output().unwrap();
+    assert!(matches!(output.status.code(), None | Some(0)), "{output:?}");
+}
+
+/// Offsets, times and data of the stream `visits`.
+pub fn visits(home: &Home, address: &str) -> String {
+    home.ok(&["read", "visits", "--format", "ndjson", "--address", address])
+}
+
+/// Followers of a busy server and restores are killed at many moments; the next run finishes.
+#[test]
+fn killed_backups_and_restores_go_on() {
+    let server = server();
+    let (home, client) = (Home::of(&server), client(&server));
+    let stream = client.create_stream("visits", DataClass::NonPhi).unwrap();
+    let follow = ["backup", "backup", "--follow", "--interval-ms", "1"];
+    std::thread::scope(|scope| {
+        let killer = scope.spawn(|| (0..20).for_each(|n| kill_after(home.spawn(&follow), n * 7)));
+        while !killer.is_finished() {
+            client.append(stream, ["event"]).unwrap();
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    });
+    let follower = home.spawn(&follow);
+    let last = client.append(stream, ["last"]).unwrap().position;
+    wait_until(|| server.engine().backup_progress().is_some_and(|backup| backup.position >= last));
+    signal(&follower, Signal::TERM);
+    assert_eq!(follower.wait_with_output().unwrap().status.code(), Some(143));
+    let expected = visits(&home, &home.address);
+    for ms in [5, 15, 30, 60, 120] {
+        let folder = format!("restored-{ms}");
+        kill_after(home.spawn(&["restore", "backup", &folder]), ms);
+        if !home.path(&folder).exists() {
+            assert!(home.ok(&["restore", "backup", &folder]).contains("verified"));
+        }
+        assert!(visits(&home, &format!("embedded:{folder}")) == expected);
+    }
+}
+
+/// A folder is repaired from a backup and from another folder, and mistakes have their exit codes.
+#[test]
+fn repairs_and_exit_codes() {
+    let home = Home::new();
+    home.ok(&["append", "visits", "first", "--create", "non-phi", "--quiet"]);
+    assert!(home.ok(&["backup", "backup"]).contains("backed up to position"));
+    let expected = visits(&home, &home.address);
+    let copied = std::process::Command::new("cp")
+        .arg("-r")
+        .args(["db", "copy"].map(|n| home.path(n)))
+        .status();
+    assert!(copied.unwrap().success());
+    for from in ["backup", "embedded:copy"] {
+        std::fs::remove_file(home.path("db/segment-00000000000000000001")).unwrap();
+        assert!(home.ok(&["repair", "db", "--from", from]).contains("repaired segment 1"));
+        assert_eq!(visits(&home, &home.address), expected);
+    }
+    let other = server();
+    let other = other.local_addr().to_string();
+    let rows: [(&[&str], i32, &str); 9] = [
+        (&["backup", "db"], 6, "other files"),
+        (&["backup", "backup", "--address", &other], 6, "holds the backup of"),
+        (&["backup", "backup", "--address", &other, "--token", "wrong"], 4, "token"),
+        (&["backup", "backup", "--follow", "--interval-ms", "30000"], 2, "--timeout-ms"),
+        (&["backup", "ftp://host/path"], 2, "s3://"),
+        (&["restore", "nothing", "new"], 3, "there is no backup"),
+        (&["restore", "backup", "db"], 6, "not empty"),
+        (&["restore", "backup", "new", "--at-time", "2001-01-01"], 3, "before the backup's"),
+        (&["repair", "db", "--from", &other], 6, "the copy is of"),
+    ];
+    for (args, code, words) in rows {
+        let ran = home.run(args);
+        assert!(ran.code == code && ran.err.contains(words), "{args:?}: {ran:?}");
+    }
+}

@@ -1,0 +1,174 @@
+//! The operation `read_log`: the log's applied entries, for backups and repairs.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use kimberlite_log::{CommittedEntries, LogEntry, LogReader};
+use kimberlite_wire::block::BlockHeader;
+use kimberlite_wire::{
+    Error, ErrorCode, Operation, ReadLogRequest, ReadLogResponse, Response, limit,
+};
+use tokio::sync::oneshot;
+
+use super::read_path::ReadPath;
+use crate::caller::Caller;
+use crate::clock::Clock;
+use crate::panics::guarded;
+use crate::pool::{Pipe, PipeReader};
+use crate::queue::Deadline;
+use crate::response::{EngineResponse, OperationResult, PayloadStream};
+use crate::state::Catalogue;
+use crate::sync::{Mutex, lock};
+
+/// How far a backup has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BackupProgress {
+    /// It has the entries up to this position.
+    pub position: u64,
+    /// It has everything from before this time, in nanoseconds since the Unix epoch.
+    pub timestamp_ns: u64,
+}
+
+/// What all reads of the log share.
+#[derive(Debug)]
+pub(crate) struct LogReads {
+    log_id: [u8; 16],
+    entries: CommittedEntries,
+    clock: Arc<dyn Clock>,
+    progress: Mutex<Option<BackupProgress>>,
+}
+
+impl LogReads {
+    pub(crate) fn new(log_id: [u8; 16], log: LogReader, clock: Arc<dyn Clock>) -> LogReads {
+        LogReads { log_id, entries: log.into(), clock, progress: Mutex::default() }
+    }
+
+    /// The most recent state that any backup has reported.
+    pub(crate) fn progress(&self) -> Option<BackupProgress> {
+        *lock(&self.progress)
+    }
+
+    /// Notes that a backup has everything before `from_index`. It lacks nothing older than the
+    /// first entry that it gets now.
+    fn note_progress(&self, from_index: u64, first: Option<&LogEntry>) {
+        let timestamp_ns = first.map_or_else(|| self.clock.wall_ns(), |e| e.draft.timestamp_ns);
+        let mut progress = lock(&self.progress);
+        if progress.is_none_or(|known| known.position < from_index) {
+            *progress = Some(BackupProgress { position: from_index - 1, timestamp_ns });
+        }
+    }
+}
+
+/// `wait` ends after the request's `wait_ms`.
+pub(crate) async fn read_log(
+    (reads, log): (Arc<ReadPath>, Arc<LogReads>),
+    caller: Arc<Caller>,
+    request: ReadLogRequest,
+    mut wait: Deadline,
+    mut deadline: Deadline,
+) -> OperationResult {
+    reads.applied.check_open()?;
+    caller.check_admin_of_all(Operation::ReadLog)?;
+    let ReadLogRequest { from_index, max_bytes, wait_ms } = request;
+    if from_index == 0 {
+        return Err(Error::invalid("from_index is 0; the log's entries are numbered from 1"));
+    }
+    let waited = async {
+        match reads.wait_for_position(from_index, &mut wait).await {
+            Err(error) if error.code == ErrorCode::Timeout => Ok(()),
+            other => other,
+        }
+    };
+    deadline.bound("waiting for the log to grow", waited).await?;
+    let position = reads.applied.position();
+    let mut entries = Vec::new();
+    if from_index <= position {
+        let max_bytes = if max_bytes == 0 { u64::MAX } else { max_bytes }.min(limit::READ_BYTES);
+        let log = log.clone();
+        let read = move || log.entries.read(from_index..position + 1, max_bytes);
+        entries = deadline.bound("reading the log", on_pool(&reads, &caller, read)).await?;
+        let tenants = audited_tenants(&reads.applied.catalogue(), &caller, &entries)?;
+        let recorded = reads.audit.log_access(&caller, &tenants, from_index);
+        deadline.bound("the audit records of a read of the log", recorded).await?;
+    }
+    // Only a backup waits, and only after it has stored what it got: its other reads run ahead of
+    // its writes, which may fail.
+    if wait_ms > 0 && from_index <= position + 1 {
+        log.note_progress(from_index, entries.first());
+    }
+    let body = Response::ReadLog(ReadLogResponse { log_id: log.log_id, position });
+    let payload = EntriesPayload { entries: entries.into_iter(), encoded: Bytes::new() };
+    Ok(EngineResponse::streaming(body, Box::new(payload)))
+}
+
+/// Reading and checking megabytes would hold up the other connections of the caller's thread.
+async fn on_pool(
+    reads: &ReadPath,
+    caller: &Caller,
+    read: impl FnOnce() -> Result<Vec<LogEntry>, Error> + Send + 'static,
+) -> Result<Vec<LogEntry>, Error> {
+    // Dropping this future cancels work that has not begun.
+    let pipe = PipeReader(Arc::new(Pipe::new(caller.tenant_id(), None)));
+    let (sender, response) = oneshot::channel();
+    reads.pool.submit(&pipe.0, Box::new(move || drop(sender.send(guarded(read)))))?;
+    // The pool drops waiting work when it closes.
+    response.await.unwrap_or_else(|_| Err(reads.applied.end_error()))
+}
+
+/// The tenants whose events are in these entries, each after the tenant whose trail records that.
+/// Audit records do not count, or else a backup that follows the log would never come to rest.
+fn audited_tenants(
+    catalogue: &Catalogue,
+    caller: &Caller,
+    entries: &[LogEntry],
+) -> Result<Vec<(u64, u64)>, Error> {
+    let mut tenants = BTreeSet::new();
+    for entry in entries {
+        let mut blocks = &entry.draft.blocks[..];
+        while !blocks.is_empty() {
+            let block = BlockHeader::decode(blocks)?;
+            let audit = catalogue.audit(block.tenant_id);
+            if !audit.is_ok_and(|audit| audit.identity.stream_id == block.stream_id) {
+                tenants.insert(block.tenant_id);
+            }
+            blocks = blocks.get(block.block_len()..).unwrap_or_default();
+        }
+    }
+    // The trail of a deleted tenant is closed, so the caller's own takes its record.
+    let with_trail = |tenant_id| match catalogue.tenant(tenant_id) {
+        Some(_) => Ok((tenant_id, tenant_id)),
+        None => catalogue.live(caller.tenant_id()).map(|_| (caller.tenant_id(), tenant_id)),
+    };
+    tenants.into_iter().map(with_trail).collect()
+}
+
+/// Each entry after the number of its segment.
+struct EntriesPayload {
+    entries: std::vec::IntoIter<LogEntry>,
+    /// What is encoded and not sent yet.
+    encoded: Bytes,
+}
+
+impl PayloadStream for EntriesPayload {
+    fn poll_chunk(
+        &mut self,
+        _cx: &mut Context<'_>,
+        max_bytes: usize,
+    ) -> Poll<Option<Result<Bytes, Error>>> {
+        let max_bytes = max_bytes.max(1);
+        if self.encoded.is_empty() {
+            let mut encoded = Vec::new();
+            while encoded.len() < max_bytes
+                && let Some(entry) = self.entries.next()
+            {
+                encoded.extend_from_slice(&entry.segment.to_le_bytes());
+                entry.encode(&mut encoded);
+            }
+            self.encoded = encoded.into();
+        }
+        let chunk = self.encoded.split_to(self.encoded.len().min(max_bytes));
+        Poll::Ready((!chunk.is_empty()).then_some(Ok(chunk)))
+    }
+}

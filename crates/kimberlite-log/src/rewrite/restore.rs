@@ -1,0 +1,118 @@
+//! Writes a new single node's log from the entries of a backup.
+
+use std::io;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use kimberlite_wire::{Error, ErrorCode};
+
+use super::segment_file::{Framing, SegmentFile};
+use crate::disk::{Disk, DiskFile, DiskLock};
+use crate::errors::{lock_failed, storage};
+use crate::format::entry::{EntryDraft, EntryKind};
+use crate::format::file_names;
+use crate::format::log_entry::LogEntry;
+use crate::format::segment::LogIdentity;
+use crate::format::segment_summary::LogCursor;
+use crate::recovery::create::random_identity;
+
+/// No log has this many empty segments in a row; an entry that says so would fill the folder.
+const MAX_SEGMENT_STEP: u64 = 1024;
+
+/// Writes a new log from given entries. It has their indexes, times and segments, but an id of its
+/// own, and nothing of the cluster that they may come from: every term is 1, and membership entries
+/// become blank ones.
+///
+/// Before [`RestoredLog::finish`] has returned, the folder holds a part of the log that may open,
+/// so give it its name only afterwards.
+#[derive(Debug)]
+pub struct RestoredLog {
+    disk: Arc<dyn Disk>,
+    identity: LogIdentity,
+    active: SegmentFile,
+    /// Syncs the previous segment while the next is written.
+    syncing: Option<JoinHandle<io::Result<()>>>,
+    _lock: Box<dyn DiskLock>,
+}
+
+impl RestoredLog {
+    /// Locks the folder and begins the log. STORAGE if the folder has one already.
+    pub fn create(disk: Arc<dyn Disk>) -> Result<RestoredLog, Error> {
+        let folder = disk.description();
+        let lock = disk.lock().map_err(|e| lock_failed(&folder, &e))?;
+        let listed = disk.list().map_err(|e| storage(format_args!("list {folder}"), &e))?;
+        if listed.iter().any(|name| file_names::is_data(name) || name == file_names::VOTE) {
+            let detail = format!("{folder} has a database already; restore into a new folder");
+            return Err(Error::new(ErrorCode::Storage, detail));
+        }
+        let identity = random_identity()?;
+        let active = begin_segment(&*disk, identity, 1, LogCursor::START)?;
+        Ok(RestoredLog { disk, identity, active, syncing: None, _lock: lock })
+    }
+
+    /// Writes the next entries, the more at a time the faster. CORRUPTION if they do not continue
+    /// the log. After an error the folder is of no use.
+    pub fn append(&mut self, entries: &[LogEntry]) -> Result<(), Error> {
+        for run in entries.chunk_by(|a, b| a.segment == b.segment) {
+            let (LogEntry { index, segment, .. }, current) = (&run[0], self.active.number());
+            if !(current..=current + MAX_SEGMENT_STEP).contains(segment) {
+                let detail = format!(
+                    "entry {index} is in segment {segment}, which cannot follow segment {current}"
+                );
+                return Err(Error::new(ErrorCode::Corruption, detail));
+            }
+            for next in current + 1..=*segment {
+                let complete = self.active.seal(true)?;
+                self.start_sync(complete)?;
+                self.active =
+                    begin_segment(&*self.disk, self.identity, next, self.active.cursor())?;
+            }
+            self.active.append(&run.iter().map(without_cluster).collect::<Vec<_>>())?;
+        }
+        Ok(())
+    }
+
+    /// Makes the log durable and releases the folder.
+    pub fn finish(mut self) -> Result<(), Error> {
+        let last = self.active.shut_down()?;
+        self.start_sync(last)?;
+        self.finish_sync()?;
+        self.disk.sync_names().map_err(|e| storage("sync the restored folder", &e))
+    }
+
+    fn start_sync(&mut self, file: Arc<dyn DiskFile>) -> Result<(), Error> {
+        self.finish_sync()?;
+        let thread = std::thread::Builder::new().name("kimberlite-sync".to_owned());
+        let thread = thread.spawn(move || file.sync_data());
+        self.syncing = Some(thread.map_err(|e| storage("start a thread", &e))?);
+        Ok(())
+    }
+
+    fn finish_sync(&mut self) -> Result<(), Error> {
+        let Some(thread) = self.syncing.take() else { return Ok(()) };
+        let synced = thread.join().unwrap_or_else(|_| Err(io::Error::other("a thread panicked")));
+        synced.map_err(|e| storage("sync a restored segment", &e))
+    }
+}
+
+fn begin_segment(
+    disk: &dyn Disk,
+    identity: LogIdentity,
+    number: u64,
+    cursor: LogCursor,
+) -> Result<SegmentFile, Error> {
+    let name = file_names::segment(number);
+    SegmentFile::create(disk, &name, (identity, number), cursor, Framing::Alone)
+}
+
+fn without_cluster(entry: &LogEntry) -> LogEntry {
+    let draft = match entry.draft.kind {
+        EntryKind::Membership => Arc::new(EntryDraft {
+            kind: EntryKind::Blank,
+            command: Vec::new(),
+            ..EntryDraft::clone(&entry.draft)
+        }),
+        _ => entry.draft.clone(),
+    };
+    LogEntry { term: 1, index: entry.index, segment: entry.segment, draft }
+}
