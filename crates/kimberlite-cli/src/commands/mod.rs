@@ -14,6 +14,7 @@ pub(crate) mod query;
 pub(crate) mod read;
 pub(crate) mod repair;
 pub(crate) mod restore;
+mod salvage;
 pub(crate) mod streams;
 pub(crate) mod tail;
 pub(crate) mod verify;

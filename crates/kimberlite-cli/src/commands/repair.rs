@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use kimberlite_backup::{RepairedSegment, Source, repair};
 
+use super::salvage;
 use crate::connect::ConnectionOptions;
 use crate::failure::CliResult;
 use crate::output::{Output, escape};
@@ -14,8 +15,12 @@ use crate::stores::{BucketOptions, failure, with_source};
 ///
 /// With --from, takes damaged and missing segments from a copy of the same database. Nothing is
 /// changed unless all of them can be repaired.
+///
+/// Without it, checks every segment and ends the log before damage that keeps the database from
+/// opening, as a copy of a running database needs. What follows is set aside in the folder.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
+  kimberlite repair ./copy --dry-run
   kimberlite repair ./clinic --from s3://backups/clinic
   kimberlite repair ./member --from tls://db.example.com:5432 --token-file token")]
 pub(crate) struct Args {
@@ -24,7 +29,10 @@ pub(crate) struct Args {
 
     /// A backup, or the address of a server, a cluster or embedded:FOLDER
     #[arg(long, value_name = "BACKUP_OR_ADDRESS", conflicts_with = "address")]
-    from: String,
+    from: Option<String>,
+
+    #[command(flatten)]
+    salvage: salvage::Options,
 
     #[command(flatten)]
     bucket: BucketOptions,
@@ -35,7 +43,7 @@ pub(crate) struct Args {
 
 /// Repairs, and says what was done.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
-    let from = &args.from;
+    let Some(from) = &args.from else { return salvage::run(&args.folder, &args.salvage) };
     let work = async |mut source: Source| repair(&args.folder, &mut source).await.map_err(failure);
     let repaired = if is_address(from) {
         let address = vec![from.clone()];

@@ -1,0 +1,70 @@
+//! The command `kimberlite repair` without `--from`: ends a log before damage that keeps it from
+//! opening, as a copy of a running database needs.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use kimberlite_log::{FsDisk, SalvageOptions, SalvageReport, SetAsideFile, salvage};
+
+use crate::failure::{CliResult, Failure, exit};
+use crate::output::Output;
+use crate::time::rfc3339;
+
+/// Options of a repair that has nothing but the folder.
+#[derive(Debug, clap::Args)]
+#[group(id = "salvage")]
+pub(crate) struct Options {
+    /// Says what would be set aside, and changes nothing
+    #[arg(long, conflicts_with = "from")]
+    dry_run: bool,
+
+    /// Ends the log at its first damage, even if the database opens around it; everything later is
+    /// set aside
+    #[arg(long, conflicts_with = "from")]
+    at_first_damage: bool,
+}
+
+/// Repairs the folder and says what was done. Fails if damage remains.
+pub(crate) fn run(folder: &Path, options: &Options) -> CliResult<()> {
+    let Options { dry_run, at_first_damage } = *options;
+    let disk = Arc::new(FsDisk::new(folder));
+    let report = salvage(disk, SalvageOptions { dry_run, at_first_damage })?;
+    let mut out = Output::stdout();
+    for line in describe(&report, dry_run) {
+        out.line(&line)?;
+    }
+    out.finish()?;
+    if report.remaining.is_empty() {
+        return Ok(());
+    }
+    let message = "the database opens, but the events in these damaged parts cannot be read";
+    Err(Failure::new(exit::NOT_VERIFIED, message).hint(
+        "`kimberlite repair FOLDER --from BACKUP_OR_ADDRESS` restores them; without a backup, \
+         --at-first-damage gives up everything after the first",
+    ))
+}
+
+fn describe(report: &SalvageReport, dry_run: bool) -> Vec<String> {
+    let mut lines: Vec<String> = report.remaining.iter().map(ToString::to_string).collect();
+    let end = format!("position {} ({})", report.last_index, rfc3339(report.last_timestamp_ns));
+    let Some(damage) = &report.ended_at else {
+        lines.push(format!("nothing was changed: the database opens, and ends with {end}"));
+        return lines;
+    };
+    let (set_aside, ends) =
+        if dry_run { ("would set aside", "would end") } else { ("set aside", "now ends") };
+    lines.push(damage.to_string());
+    lines.extend(report.set_aside.iter().map(|SetAsideFile { name, kept_as, used_bytes }| {
+        match used_bytes {
+            0 => format!("{set_aside} {name} as {kept_as}"),
+            _ => format!("{set_aside} {name} from byte {used_bytes} on; all of it is in {kept_as}"),
+        }
+    }));
+    lines.push(format!("the database {ends} with {end}, without whatever was written later"));
+    lines.push(
+        "a copy of a running database has all that was acknowledged before the copy began, unless \
+         it was interrupted: check that time"
+            .to_string(),
+    );
+    lines
+}
