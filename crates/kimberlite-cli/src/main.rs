@@ -22,6 +22,9 @@ use clap::{CommandFactory, Parser};
 use kimberlite_server::{LogOutput, log_panics};
 use tokio::runtime::Runtime;
 use tracing::level_filters::LevelFilter;
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::args::{Arguments, Command};
 use crate::commands::{
@@ -124,6 +127,9 @@ fn start_log(arguments: &Arguments) -> CliResult<Option<LogOutput>> {
         .with_ansi(false)
         // Formatting errors would be written to standard error directly, past the writer.
         .log_internal_errors(false)
+        .finish()
+        // openraft logs every heartbeat that fails; members log what a user needs to know.
+        .with(Targets::new().with_default(level).with_target("openraft", LevelFilter::OFF))
         .try_init()
         .map_err(|e| Failure::failed(format!("cannot start the log: {e}")))?;
     Ok(Some(writer))

@@ -126,10 +126,12 @@ impl World {
             1 => format!("server{}:5432", choice >> 6),
             _ => String::new(),
         };
+        let members = if choice & 32 == 32 { 0..2 + (choice >> 7) } else { 0..0 };
         let welcome = HelloResponse {
             protocol_version: if choice & 6 == 6 { input.u16() } else { 1 },
             log_id: [if choice & 24 == 24 { input.u8() } else { 7 }; 16],
             leader,
+            members: members.map(|number| format!("server{number}:5432")).collect(),
             max_request_bytes: if choice & 96 == 96 { input.number() as u32 } else { 1 << 20 },
             initial_credit_bytes: 1000,
             ..Default::default()

@@ -20,7 +20,7 @@ const MAX_CLOCK_OFFSET_MS: u64 = 1000;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite cluster status
-  kimberlite cluster add db4.internal:5433 --timeout-ms 3600000
+  kimberlite cluster add db4.internal:5433
   kimberlite cluster remove db1.internal:5433
   kimberlite cluster transfer")]
 pub(crate) struct Args {
@@ -95,6 +95,10 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 }
 
 async fn change(client: &Client, action: ClusterChange, member: &str) -> CliResult<()> {
+    // The cluster takes an unknown member for one that an earlier copy of the request removed.
+    if action == ClusterChange::Remove {
+        check_is_member(&client.cluster_status().await?, member)?;
+    }
     let position = client.change_cluster(action, member).await.map_err(|error| {
         let is_open = !error.is_refusal();
         let failure = Failure::from(error);
@@ -105,7 +109,7 @@ async fn change(client: &Client, action: ClusterChange, member: &str) -> CliResu
     })?;
     let name = escape::text(member);
     let done = match action {
-        ClusterChange::Add => format!("{name} is a member"),
+        ClusterChange::Add => format!("{name} is a member, and votes once it has caught up"),
         ClusterChange::Remove => format!("{name} is no longer a member"),
         ClusterChange::Transfer if member.is_empty() => "another member leads".to_string(),
         ClusterChange::Transfer => format!("{name} leads"),
@@ -113,6 +117,17 @@ async fn change(client: &Client, action: ClusterChange, member: &str) -> CliResu
     let mut out = Output::stdout();
     out.line(&format!("{done} (position {position})"))?;
     out.flush()
+}
+
+fn check_is_member(status: &ClusterStatusResponse, name: &str) -> CliResult<()> {
+    let has_name = |member: &MemberStatus| {
+        member.address == name || name.eq_ignore_ascii_case(&format!("{:016x}", member.member_id))
+    };
+    if status.members.iter().any(has_name) {
+        return Ok(());
+    }
+    Err(Failure::new(exit::NOT_FOUND, format!("{name:?} is not a member of this cluster"))
+        .hint("give the id or the address that `kimberlite cluster status` shows"))
 }
 
 async fn status(client: &Client, format: RowFormat) -> CliResult<()> {

@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use kimberlite::Role;
+use kimberlite::{Config, Role};
 use kimberlite_server::{Server, ServerConfig, Tenants, TokenConfig, new_token};
 
-use crate::failure::{CliResult, Failure};
+use super::dev_cluster;
+use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, note};
 use crate::signals::Signals;
 
@@ -25,7 +26,8 @@ const FAILURE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 #[command(after_help = "Examples:
   kimberlite dev
   kimberlite dev --data-dir ./clinic --listen 127.0.0.1:7000
-  kimberlite dev --token-file token.txt")]
+  kimberlite dev --token-file token.txt
+  kimberlite dev --members 3")]
 pub(crate) struct Args {
     /// Keeps the database in this folder, which is created if it does not exist
     #[arg(short, long, value_name = "FOLDER")]
@@ -43,6 +45,10 @@ pub(crate) struct Args {
     /// A file with the token to accept, instead of a new one at every start
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
+
+    /// Runs a cluster of this many members, which use twice as many ports from that of --listen on
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u8).range(1..=9))]
+    members: Option<u8>,
 }
 
 /// Runs the server until a signal arrives.
@@ -52,7 +58,38 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         None => new_token()?,
     };
     let folder = DataFolder::new(args.data_dir.as_deref())?;
-    let server = Server::start(config(args, &folder, &token)?).map_err(|e| {
+    let config = config(args, &folder, &token)?;
+    let servers = match args.members {
+        None => vec![start_single(args, config)?],
+        Some(count) => signals.interruptible(start_members(args, config, count, &token)).await?,
+    };
+    let mut out = Output::stdout();
+    // The reader may have closed the pipe; the server runs anyway.
+    let _ = out.text(&greeting(args, &folder, &servers, &token)).and_then(|()| out.flush());
+    let failure = wait_until_stopped(&servers, signals).await;
+    note("shutting down");
+    let stop = move || {
+        let results: Vec<_> = servers.into_iter().map(|server| server.shutdown(GRACE)).collect();
+        results.into_iter().collect::<Result<(), _>>()
+    };
+    let stopped = tokio::task::spawn_blocking(stop).await;
+    // The original failure matters more than an error of the shutdown.
+    if let Some(failure) = failure {
+        return Err(Failure::from(failure));
+    }
+    stopped.map_err(|e| Failure::failed(format!("the shutdown panicked: {e}")))??;
+    folder.remove()?;
+    note("stopped");
+    Ok(())
+}
+
+fn start_single(args: &Args, config: ServerConfig) -> CliResult<Server> {
+    if dev_cluster::holds_members(&config.data_dir) {
+        let message = format!("{} holds the members of a cluster", config.data_dir.display());
+        return Err(Failure::new(exit::CONFLICT, message)
+            .hint("give --members as before, or another --data-dir"));
+    }
+    Server::start(config).map_err(|e| {
         if e.detail.contains("is reachable from other machines") {
             return beyond_loopback(&args.listen);
         }
@@ -65,30 +102,37 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         } else {
             failure
         }
-    })?;
-    let mut out = Output::stdout();
-    // The reader may have closed the pipe; the server runs anyway.
-    let _ = out.text(&greeting(args, &folder, &server, &token)).and_then(|()| out.flush());
-    let failure = wait_until_stopped(&server, signals).await;
-    note("shutting down");
-    let stopped = tokio::task::spawn_blocking(move || server.shutdown(GRACE)).await;
-    // The original failure matters more than an error of the shutdown.
-    if let Some(failure) = failure {
-        return Err(Failure::from(failure));
-    }
-    stopped.map_err(|e| Failure::failed(format!("the shutdown panicked: {e}")))??;
-    folder.remove()?;
-    note("stopped");
-    Ok(())
+    })
 }
 
-/// Waits for a signal or a fatal failure of the server, and returns the failure.
-async fn wait_until_stopped(server: &Server, signals: &Signals) -> Option<kimberlite::Error> {
+/// Starts the members of a cluster, and waits until it serves.
+async fn start_members(
+    args: &Args,
+    config: ServerConfig,
+    count: u8,
+    token: &str,
+) -> CliResult<Vec<Server>> {
+    let first = dev_cluster::first_address(&args.listen)?;
+    if !first.ip().is_loopback() {
+        return Err(beyond_loopback(&args.listen));
+    }
+    let servers = dev_cluster::start(dev_cluster::configs(&config, first, count.into())?).await?;
+    let client = Config::new(addresses(&servers)).tenant(args.tenant).token(token);
+    dev_cluster::wait_until_formed(client).await?;
+    Ok(servers)
+}
+
+fn addresses(servers: &[Server]) -> Vec<String> {
+    servers.iter().map(|server| server.local_addr().to_string()).collect()
+}
+
+/// Waits for a signal or a fatal failure of a server, and returns the failure.
+async fn wait_until_stopped(servers: &[Server], signals: &Signals) -> Option<kimberlite::Error> {
     let mut watch = tokio::time::interval(FAILURE_CHECK_INTERVAL);
     loop {
         tokio::select! {
             _ = signals.wait() => return None,
-            _ = watch.tick() => if let Some(failure) = server.failure() {
+            _ = watch.tick() => if let Some(failure) = servers.iter().find_map(Server::failure) {
                 return Some(failure);
             },
         }
@@ -158,8 +202,10 @@ impl DataFolder {
 }
 
 /// How to connect from each language.
-fn greeting(args: &Args, folder: &DataFolder, server: &Server, token: &str) -> String {
-    let (address, tenant) = (server.local_addr(), args.tenant);
+fn greeting(args: &Args, folder: &DataFolder, servers: &[Server], token: &str) -> String {
+    // Every client takes several addresses in one text.
+    let (address, tenant) = (addresses(servers).join(","), args.tenant);
+    let cluster = if args.members.is_some() { "  kimberlite cluster status\n" } else { "" };
     format!(
         "Kimberlite {version} is ready.
 
@@ -172,7 +218,7 @@ Shell
   export KIMBERLITE_ADDRESS={address} KIMBERLITE_TENANT={tenant} KIMBERLITE_TOKEN={token}
   echo 'hello' | kimberlite append greetings --create non-phi
   kimberlite query 'SELECT id, text FROM greetings'
-
+{cluster}
 Rust      kimberlite::Client::connect(
             Config::new([\"{address}\"]).tenant({tenant}).token(\"{token}\")).await?
 Python    kimberlite.Client.connect(

@@ -6,6 +6,7 @@ pub(crate) mod backup;
 pub(crate) mod bench;
 pub(crate) mod cluster;
 pub(crate) mod dev;
+mod dev_cluster;
 pub(crate) mod export;
 mod histogram;
 pub(crate) mod import;

@@ -1,6 +1,191 @@
 //! The commands `cluster` and `dev --members`.
 
-use crate::common::Home;
+use std::io::{BufRead, BufReader};
+use std::process::Child;
+use std::time::{Duration, Instant};
+
+use kimberlite::blocking::Client;
+use kimberlite::{Config, DataClass, Offset, Role};
+use kimberlite_server::{ClusterConfig, Server, ServerConfig, Tenants, TokenConfig};
+use serde_json::Value;
+
+use crate::common::{Home, TOKEN, dead_address, signal};
+
+/// `kimberlite dev --members 3` with the folder `db`. It is killed if the test fails.
+struct DevCluster(Child);
+
+impl DevCluster {
+    /// Starts it, and makes its first member the home's address.
+    fn start(home: &mut Home) -> DevCluster {
+        home.write("token.txt", TOKEN);
+        let args = "dev --members 3 --listen 127.0.0.1:0 --data-dir db --token-file token.txt";
+        let mut command = home.command(&args.split(' ').collect::<Vec<&str>>());
+        let mut dev = DevCluster(command.stdout(std::process::Stdio::piped()).spawn().unwrap());
+        let mut lines = BufReader::new(dev.0.stdout.take().unwrap()).lines().map(Result::unwrap);
+        let line = lines.find(|line| line.contains("address  ")).expect("it greets");
+        let addresses: Vec<&str> = line.split_whitespace().nth(1).unwrap().split(',').collect();
+        assert_eq!(addresses.len(), 3);
+        home.address = addresses[0].to_string();
+        dev
+    }
+
+    fn stop(mut self) {
+        signal(&self.0, rustix::process::Signal::INT);
+        assert_eq!(self.0.wait().unwrap().code(), Some(0));
+    }
+}
+
+impl Drop for DevCluster {
+    fn drop(&mut self) {
+        // Both fail if it has ended.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Asks for the status until there is a leader and the members are as wanted.
+fn members_when(home: &Home, is_wanted: impl Fn(&[Value]) -> bool) -> Vec<Value> {
+    let deadline = Instant::now() + Duration::from_secs(120);
+    loop {
+        let ran = home.run(&["cluster", "status", "--format", "json"]);
+        let members: Vec<Value> = serde_json::from_str(&ran.out).unwrap_or_default();
+        if ran.code == 0 && is_wanted(&members) {
+            return members;
+        }
+        assert!(Instant::now() < deadline, "{ran:?}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+fn voters(home: &Home, count: usize) -> Vec<Value> {
+    let votes = |member: &Value| member["role"] != "learner" && member["reachable"] == true;
+    members_when(home, |members| members.len() == count && members.iter().all(votes))
+}
+
+fn text<'a>(member: &'a Value, column: &str) -> &'a str {
+    member[column].as_str().expect(column)
+}
+
+/// Repeats a change that a loaded machine makes the cluster refuse, because a member lags.
+fn change(home: &Home, args: &[&str]) -> String {
+    let deadline = Instant::now() + Duration::from_secs(120);
+    loop {
+        let ran = home.run(&[&["cluster"], args].concat());
+        if ran.code == 0 {
+            return ran.out;
+        }
+        assert!(ran.err.contains("answer") && Instant::now() < deadline, "{ran:?}");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+/// Three members serve as one database. The lead moves on request while a client that knows one
+/// address appends, and a later start has the same members and events.
+#[test]
+fn three_members_in_one_command() {
+    let mut home = Home::new();
+    let dev = DevCluster::start(&mut home);
+    let members = voters(&home, 3);
+    let table = home.run(&["cluster", "status"]).out;
+    assert!(table.starts_with("member ") && table.contains(text(&members[2], "member")), "{table}");
+
+    let client = Client::connect(Config::new([&home.address]).token(TOKEN)).unwrap();
+    let stream = client.create_stream("s", DataClass::NonPhi).unwrap();
+    let subscription = client.subscribe(stream, Offset::START).unwrap();
+    let mut appended = 0;
+    for (member, name) in members.iter().zip(["member", "address", "member"]) {
+        std::thread::scope(|scope| {
+            let transfer = scope.spawn(|| change(&home, &["transfer", text(member, name)]));
+            let mut is_last = false;
+            while !is_last {
+                is_last = transfer.is_finished();
+                client.append_at(stream, Offset(appended), ["event"]).unwrap();
+                appended += 1;
+            }
+        });
+        let leads = |now: &Value| now["member"] == member["member"] && now["role"] == "leader";
+        members_when(&home, |members| members.iter().any(leads));
+    }
+    assert!(change(&home, &["transfer"]).starts_with("another member leads"));
+    while subscription.next_offset() < appended {
+        subscription.next(Some(Duration::from_secs(120))).unwrap().expect("a page");
+    }
+    client.close().unwrap();
+    dev.stop();
+
+    for args in [&["dev", "--members", "5"][..], &["dev"]] {
+        let ran = home.run(&[args, &["--listen", "127.0.0.1:0", "--data-dir", "db"]].concat());
+        assert!(ran.code == 6 && ran.err.contains("--members as before"), "{ran:?}");
+    }
+    let dev = DevCluster::start(&mut home);
+    let ids = |members: &[Value]| members.iter().map(|m| m["member"].clone()).collect::<Vec<_>>();
+    assert_eq!(ids(&voters(&home, 3)), ids(&members));
+    assert_eq!(home.ok(&["read", "s", "--format", "lines"]).lines().count() as u64, appended);
+    dev.stop();
+}
+
+/// A fourth server is added, catches up, is reported for its other configuration, leads, and is
+/// removed.
+#[test]
+fn a_member_is_added_and_removed() {
+    let mut home = Home::new();
+    let dev = DevCluster::start(&mut home);
+    home.ok(&["append", "s", "--create", "non-phi", "before"]);
+    let address = dead_address();
+    let ran = home.run(&["cluster", "add", &address]);
+    assert!(ran.code == 2 && ran.err.contains("start it first"), "{ran:?}");
+    let ran = home.run(&["cluster", "remove", &address]);
+    assert!(ran.code == 3 && ran.err.contains("is not a member"), "{ran:?}");
+
+    let cluster = ClusterConfig {
+        members: voters(&home, 3).iter().map(|member| text(member, "address").into()).collect(),
+        address: address.clone(),
+        certificate_file: home.path("db/member-1/member.pem"),
+        key_file: home.path("db/member-1/member.key"),
+        ca_file: home.path("db/ca.pem"),
+        ..ClusterConfig::default()
+    };
+    let fourth = Server::start(ServerConfig {
+        listen: vec!["127.0.0.1:0".to_string()],
+        data_dir: home.path("fourth"),
+        tokens: vec![TokenConfig::new("other", Role::Admin, Tenants::All, TOKEN).unwrap()],
+        cluster,
+        ..ServerConfig::default()
+    })
+    .unwrap();
+    assert!(change(&home, &["add", &address]).contains("is a member"));
+    members_when(&home, |members| {
+        members.iter().any(|member| member["address"] == *address && member["role"] == "follower")
+    });
+    let deadline = Instant::now() + Duration::from_secs(120);
+    while !home.run(&["cluster", "status"]).err.contains("has other tokens or tenants") {
+        assert!(Instant::now() < deadline, "the difference is not reported");
+    }
+    change(&home, &["transfer", &address]);
+    assert_eq!(Home::of(&fourth).ok(&["read", "s", "--format", "lines"]), "before\n");
+
+    assert!(change(&home, &["remove", &address]).contains("is no longer a member"));
+    assert!(voters(&home, 3).iter().all(|member| member["address"] != *address));
+    home.ok(&["append", "s", "after"]);
+    drop(fourth);
+    dev.stop();
+}
+
+/// Members stay on loopback, and out of a folder that holds something else.
+#[test]
+fn members_are_refused() {
+    let home = Home::new();
+    home.ok(&["streams", "create", "s", "--class", "non-phi"]);
+    for (args, code, words) in [
+        ("--members 0", 2, "1..=9"),
+        ("--members 3 --listen 0.0.0.0:0", 2, "reachable from other machines"),
+        ("--members 3 --listen nonsense", 2, "host:port"),
+        ("--members 3 --listen 127.0.0.1:0 --data-dir db", 6, "db is not empty"),
+    ] {
+        let ran = home.run(&["dev"].into_iter().chain(args.split(' ')).collect::<Vec<&str>>());
+        assert!(ran.code == code && ran.err.contains(words), "{ran:?}");
+    }
+}
 
 /// A database that is not in a cluster says so, and an empty name is refused before connecting.
 #[test]

@@ -4,6 +4,7 @@
 mod backup;
 #[cfg(unix)]
 mod bucket;
+#[cfg(unix)]
 mod cluster;
 mod codes;
 mod commands;

@@ -83,7 +83,9 @@ impl Session {
         if !self.leadership.is_stalled(now_ms) {
             return;
         }
-        let writes = self.calls.values().filter(|call| call.is_write());
+        // A transfer is what moves the lead, and its repeat would move it again.
+        let is_change = |call: &CallState| call.request.operation() == Operation::ChangeCluster;
+        let writes = self.calls.values().filter(|call| call.is_write() && !is_change(call));
         let mut stalled: Vec<ConnectionId> = writes.filter_map(CallState::connection).collect();
         stalled.retain(|id| self.connections.get(id).is_some_and(|conn| conn.address != address));
         stalled.sort_unstable();
