@@ -10,8 +10,7 @@ use std::io::Write;
 use std::path::Path;
 use std::time::Instant;
 
-use kimberlite::blocking::Client;
-use kimberlite::{Config, DataClass};
+use kimberlite::{Client, Config, DataClass};
 use kimberlite_backup::{
     BackupOptions, RestorePoint, Source, Store, StoreOptions, back_up, restore,
 };
@@ -24,7 +23,7 @@ async fn main() -> Outcome<()> {
     let [folder, megabytes] = &arguments[..] else { return Err("give FOLDER MEGABYTES".into()) };
     let place = tempfile::tempdir_in(folder)?;
     let path = |name| place.path().join(name);
-    fill(&path("database"), megabytes.parse()?)?;
+    fill(&path("database"), megabytes.parse()?).await?;
     let store = Store::open(&path("backup").to_string_lossy(), &StoreOptions::default())?;
 
     let started = Instant::now();
@@ -51,14 +50,14 @@ async fn main() -> Outcome<()> {
     Ok(())
 }
 
-fn fill(folder: &Path, megabytes: u64) -> Outcome<()> {
-    let client = Client::connect(Config::new([format!("embedded:{}", folder.display())]))?;
-    let stream = client.create_stream("events", DataClass::NonPhi)?;
+async fn fill(folder: &Path, megabytes: u64) -> Outcome<()> {
+    let client = Client::connect(Config::new([format!("embedded:{}", folder.display())])).await?;
+    let stream = client.create_stream("events", DataClass::NonPhi).await?;
     let batch: Vec<String> = (0..1000).map(|number| format!("{number:100}")).collect();
     for _ in 0..megabytes * 10 {
-        client.append(stream, &batch)?;
+        client.append(stream, &batch).await?;
     }
-    Ok(client.close()?)
+    Ok(client.close().await?)
 }
 
 fn write_plainly(path: &Path, bytes: u64) -> Outcome<f64> {

@@ -4,9 +4,10 @@ use std::process::Child;
 use std::time::{Duration, Instant};
 
 use kimberlite::DataClass;
+use kimberlite_server::{ClusterConfig, Server, ServerConfig};
 use rustix::process::Signal;
 
-use crate::common::{Home, client, server, signal};
+use crate::common::{Home, TOKEN, client, dead_address, server, signal};
 
 pub fn wait_until(mut is_true: impl FnMut() -> bool) {
     let started = Instant::now();
@@ -92,4 +93,57 @@ fn repairs_and_exit_codes() {
         let ran = home.run(args);
         assert!(ran.code == code && ran.err.contains(words), "{args:?}: {ran:?}");
     }
+}
+
+/// Starts one of the members with these addresses, which share a certificate.
+fn member(home: &Home, members: &[String], number: usize) -> Server {
+    let cluster = ClusterConfig {
+        members: members.to_vec(),
+        address: members[number].clone(),
+        certificate_file: home.path("member.pem"),
+        key_file: home.path("member.key"),
+        ca_file: home.path("member.pem"),
+        ..ClusterConfig::default()
+    };
+    let (data_dir, development) =
+        (home.path(&format!("member-{number}")), ServerConfig::development(TOKEN));
+    Server::start(ServerConfig { memory: false, data_dir, cluster, ..development }).unwrap()
+}
+
+/// A backup goes on while a member is stopped, repaired from the others and started again; it
+/// restores to a single node with the cluster's events and audit trail.
+#[test]
+fn a_cluster_is_backed_up_and_repairs_its_member() {
+    let mut home = Home::new();
+    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_string()]).unwrap();
+    home.write("member.pem", made.cert.pem());
+    home.write("member.key", made.signing_key.serialize_pem());
+    let members = [(); 3].map(|()| dead_address());
+    let [first, second, third] = std::thread::scope(|scope| {
+        let (home, members) = (&home, &members);
+        [0, 1, 2].map(|n| scope.spawn(move || member(home, members, n))).map(|t| t.join().unwrap())
+    });
+    home.address = [&first, &second, &third].map(|s| s.local_addr().to_string()).join(",");
+    home.ok(&["append", "visits", "before", "--create", "phi", "--quiet"]);
+    assert!(home.ok(&["backup", "backup"]).contains("backed up"));
+    let position = [&first, &second, &third].map(|s| s.engine().position()).into_iter().max();
+    wait_until(|| Some(first.engine().position()) >= position);
+    first.shutdown(Duration::from_secs(1)).unwrap();
+    home.ok(&["append", "visits", "meanwhile", "--quiet"]);
+    let segment = "member-0/segment-00000000000000000001";
+    let mut bytes = home.file(segment);
+    let at = bytes.windows(6).position(|event| event == b"before").unwrap();
+    bytes[at] ^= 1;
+    home.write(segment, bytes);
+    let repaired = home.ok(&["repair", "member-0", "--from", &home.address]);
+    assert!(repaired.contains("repaired segment 1"), "{repaired}");
+    let first = member(&home, &members, 0);
+    let position = second.engine().position().max(third.engine().position());
+    wait_until(|| first.engine().position() >= position);
+    let expected = visits(&home, &home.address);
+    home.ok(&["backup", "backup"]);
+    home.ok(&["restore", "backup", "alone"]);
+    assert_eq!(visits(&home, "embedded:alone"), expected);
+    let audit = home.ok(&["query", "SELECT text FROM _audit", "--address", "embedded:alone"]);
+    assert!(expected.contains("meanwhile") && audit.contains("log_read"), "{audit}");
 }
