@@ -199,7 +199,7 @@ impl Session {
         if self.usable.is_empty() && !is_sent {
             let mut error = self.addresses.unreachable(true);
             if let Some(outage) = self.outage() {
-                error.detail = format!("{} {}", outage.detail, error.detail);
+                error.detail = format!("{}. {}", outage.detail.trim_end_matches('.'), error.detail);
             }
             return Some(error);
         }
