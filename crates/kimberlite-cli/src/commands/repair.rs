@@ -62,7 +62,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     out.flush()
 }
 
-/// Whether this names a database rather than a backup: addresses have a colon, as folders rarely do.
+/// Whether this names a database rather than a backup. Addresses have a colon; folders rarely do.
 fn is_address(from: &str) -> bool {
     let is_bucket = ["s3://", "az://", "gs://"].iter().any(|scheme| from.starts_with(scheme));
     from.contains(':') && !is_bucket && !Path::new(from).is_dir()
