@@ -2,39 +2,57 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// etcdPeer is one etcd member, which syncs each put to disk before it answers. Keys count up.
+// etcdPeer is etcd, which syncs each put to disk before it answers. Keys count up.
 type etcdPeer struct {
 	server
 	client *clientv3.Client
 	next   atomic.Int64
 }
 
-func (p *etcdPeer) start(ctx context.Context, folder string, port int) error {
-	peerPort, err := freePort()
-	if err != nil {
-		return err
+func (p *etcdPeer) start(ctx context.Context, folder string, ports, memberPorts []int) error {
+	var endpoints, cluster []string
+	for i, port := range ports {
+		endpoints = append(endpoints, fmt.Sprintf("http://127.0.0.1:%d", port))
+		cluster = append(cluster, fmt.Sprintf("%d=http://127.0.0.1:%d", i, memberPorts[i]))
 	}
-	clients := fmt.Sprintf("http://127.0.0.1:%d", port)
-	members := fmt.Sprintf("http://127.0.0.1:%d", peerPort)
-	err = p.run(folder, nil, "etcd", "--data-dir", folder, "--listen-client-urls", clients,
-		"--advertise-client-urls", clients, "--listen-peer-urls", members,
-		"--initial-advertise-peer-urls", members, "--initial-cluster", "default="+members,
-		"--max-txn-ops", "1000", "--quota-backend-bytes", "8589934592", "--log-level", "error")
-	if err != nil {
-		return err
+	for i, clients := range endpoints {
+		name, members, _ := strings.Cut(cluster[i], "=")
+		err := p.run(folder, nil, "etcd", "--name", name, "--data-dir", filepath.Join(folder, name),
+			"--listen-client-urls", clients, "--advertise-client-urls", clients, "--listen-peer-urls", members,
+			"--initial-advertise-peer-urls", members, "--initial-cluster", strings.Join(cluster, ","),
+			"--max-txn-ops", "1000", "--quota-backend-bytes", "8589934592", "--log-level", "error")
+		if err != nil {
+			return err
+		}
 	}
-	config := clientv3.Config{Endpoints: []string{clients}, DialTimeout: 5 * time.Second}
-	if p.client, err = clientv3.New(config); err != nil {
-		return err
+	return eventually(ctx, func() error { return p.connectToLeader(ctx, endpoints) })
+}
+
+// connectToLeader spares puts the way over a follower.
+func (p *etcdPeer) connectToLeader(ctx context.Context, endpoints []string) error {
+	for _, endpoint := range endpoints {
+		client, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, DialTimeout: 5 * time.Second})
+		if err != nil {
+			return err
+		}
+		status, err := client.Status(ctx, endpoint)
+		if err == nil && status.Leader == status.Header.MemberId {
+			p.client = client
+			return p.appendOne(ctx, []byte("first"))
+		}
+		_ = client.Close()
 	}
-	return eventually(ctx, func() error { return p.appendOne(ctx, []byte("first")) })
+	return errors.New("no member leads")
 }
 
 func (p *etcdPeer) key() string {

@@ -3,7 +3,7 @@
 // It starts each database in its own folder and on its own port, and stops it afterwards. It prints
 // a line per figure with peer, work and figure, separated by tabs.
 //
-//	peers -folder FOLDER [-peers postgres,nats,etcd] [-events N] [-seconds N]
+//	peers -folder FOLDER [-peers postgres,nats,etcd] [-events N] [-seconds N] [-members N]
 //	peers -folder FOLDER -serve postgres
 //
 // With -serve it starts one database and reads lines of CLIENTS SECONDS from standard input. It answers
@@ -34,8 +34,8 @@ const (
 
 // A peer is a database under measurement.
 type peer interface {
-	// start runs the database in an empty folder.
-	start(ctx context.Context, folder string, port int) error
+	// start runs the database in an empty folder, with each member's ports for clients and for the others.
+	start(ctx context.Context, folder string, ports, memberPorts []int) error
 	// appendOne makes one event durable.
 	appendOne(ctx context.Context, data []byte) error
 	// appendBatch makes events durable together, in the fastest way that the database documents.
@@ -61,36 +61,50 @@ type settings struct {
 	folder  string
 	events  int
 	seconds float64
+	members int
 }
 
-func freePort() (int, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return 0, err
+func freePorts(count int) ([]int, error) {
+	ports := make([]int, count)
+	for i := range ports {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return nil, err
+		}
+		defer listener.Close()
+		ports[i] = listener.Addr().(*net.TCPAddr).Port
 	}
-	defer listener.Close()
-	return listener.Addr().(*net.TCPAddr).Port, nil
+	return ports, nil
 }
 
-// server is the process of a peer.
+// server is the processes of a peer.
 type server struct {
-	command *exec.Cmd
+	commands []*exec.Cmd
 }
 
 func (s *server) run(folder string, attributes *syscall.SysProcAttr, program string, arguments ...string) error {
-	log, err := os.Create(filepath.Join(folder, "..", filepath.Base(program)+".log"))
+	log, err := os.Create(filepath.Join(folder, "..", fmt.Sprintf("%s-%d.log", filepath.Base(program), len(s.commands))))
 	if err != nil {
 		return err
 	}
-	s.command = exec.Command(program, arguments...)
-	s.command.Stdout, s.command.Stderr, s.command.SysProcAttr = log, log, attributes
-	return s.command.Start()
+	command := exec.Command(program, arguments...)
+	command.Stdout, command.Stderr, command.SysProcAttr = log, log, attributes
+	if err := command.Start(); err != nil {
+		return err
+	}
+	s.commands = append(s.commands, command)
+	return nil
 }
 
 func (s *server) end() {
-	if s.command != nil && s.command.Process != nil {
-		_ = s.command.Process.Signal(syscall.SIGINT)
-		_ = s.command.Wait()
+	// The last member of a cluster would wait for the others.
+	signal := syscall.SIGINT
+	if len(s.commands) > 1 {
+		signal = syscall.SIGKILL
+	}
+	for _, command := range s.commands {
+		_ = command.Process.Signal(signal)
+		_ = command.Wait()
 	}
 }
 
@@ -181,6 +195,9 @@ func measure(ctx context.Context, title string, p peer, s settings) error {
 		return err
 	}
 	report("16 batches of 1,000 in flight", batches)
+	if s.members > 1 {
+		return nil
+	}
 	return readBack(ctx, p, s, events, report)
 }
 
@@ -231,12 +248,12 @@ func startPeer(ctx context.Context, name string, s settings) (peer, error) {
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		return nil, err
 	}
-	port, err := freePort()
+	ports, err := freePorts(2 * s.members)
 	if err != nil {
 		return nil, err
 	}
 	p := chosen.make()
-	if err := p.start(ctx, folder, port); err != nil {
+	if err := p.start(ctx, folder, ports[:s.members], ports[s.members:]); err != nil {
 		p.stop()
 		return nil, err
 	}
@@ -258,8 +275,9 @@ func main() {
 	events := flag.Int("events", 300_000, "the number of events to read")
 	seconds := flag.Float64("seconds", 3, "the seconds that each write measurement takes")
 	served := flag.String("serve", "", "the database to start, measured by lines of standard input")
+	members := flag.Int("members", 1, "the members of NATS JetStream and etcd; of several, only writes are measured")
 	flag.Parse()
-	s := settings{folder: *folder, events: *events, seconds: *seconds}
+	s := settings{folder: *folder, events: *events, seconds: *seconds, members: *members}
 	if *served != "" {
 		if err := serve(context.Background(), *served, s); err != nil {
 			fmt.Fprintf(os.Stderr, "error: %s: %v\n", *served, err)

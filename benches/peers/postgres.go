@@ -51,7 +51,8 @@ func owner(folder string) (*syscall.SysProcAttr, error) {
 	return &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}}, nil
 }
 
-func (p *postgres) start(ctx context.Context, folder string, port int) error {
+func (p *postgres) start(ctx context.Context, folder string, ports, _ []int) error {
+	port := ports[0]
 	bin, err := programs()
 	if err != nil {
 		return err

@@ -4,8 +4,10 @@
 //! `cargo xtask bench` builds everything and runs this program for each experiment; see
 //! docs/BENCHMARKS.md.
 
+mod cluster;
 mod context;
 mod coprocess;
+mod delay;
 mod device;
 mod experiment;
 mod figures;

@@ -38,23 +38,11 @@ pub fn measure(
     program: &Path,
     round: usize,
 ) -> Result<(), Failure> {
-    let mut command = Command::new(program);
-    command.arg("-folder").arg(context.path("peers"));
-    command.args(["-seconds", context.amount("3", "0.5")]);
-    command.args(["-events", context.amount("300000", "20000")]);
-    let output = command.output().map_err(|error| format!("{command:?}: {error}"))?;
-    if !output.status.success() {
-        let errors = String::from_utf8_lossy(&output.stderr);
-        return Err(format!("{command:?}: {errors}").into());
-    }
-    for line in String::from_utf8(output.stdout)?.lines() {
-        let fields: Vec<&str> = line.split('\t').collect();
-        let [peer, work, figure] = fields[..] else {
-            return Err(format!("peers printed {line:?}").into());
-        };
+    let flags = ["-events", context.amount("300000", "20000")];
+    for (peer, work, figure) in figures(context, program, &flags)? {
         // Single appends to PostgreSQL were measured in turn with ours.
         if peer != "PostgreSQL" || !work.starts_with("one append") {
-            add_comparison(table, "server", peer, work, figure.parse()?);
+            add_comparison(table, "server", &peer, &work, figure);
         }
     }
     let events = context.amount(200_000, 20_000);
@@ -68,6 +56,41 @@ pub fn measure(
         add_comparison(table, "embedded", "SQLite", work, figure);
     }
     Ok(())
+}
+
+/// Measures clusters of three of NATS JetStream and etcd once, beside ours of the same round.
+pub fn measure_clusters(
+    context: &BenchContext,
+    table: &mut Table,
+    program: &Path,
+) -> Result<(), Failure> {
+    for (peer, work, figure) in
+        figures(context, program, &["-peers", "nats,etcd", "-members", "3"])?
+    {
+        add_comparison(table, "cluster", &peer, &work, figure);
+    }
+    Ok(())
+}
+
+/// Runs the program `peers`; returns the peer, the work and the figure of each line.
+fn figures(
+    context: &BenchContext,
+    program: &Path,
+    flags: &[&str],
+) -> Result<Vec<(String, String, f64)>, Failure> {
+    let mut command = Command::new(program);
+    command.arg("-folder").arg(context.path("peers"));
+    command.args(["-seconds", context.amount("3", "0.5")]).args(flags);
+    let output = command.output().map_err(|error| format!("{command:?}: {error}"))?;
+    if !output.status.success() {
+        let errors = String::from_utf8_lossy(&output.stderr);
+        return Err(format!("{command:?}: {errors}").into());
+    }
+    let parse = |line: &str| match line.split('\t').collect::<Vec<_>>()[..] {
+        [peer, work, figure] => Ok((peer.to_string(), work.to_string(), figure.parse()?)),
+        _ => Err(format!("peers printed {line:?}").into()),
+    };
+    String::from_utf8(output.stdout)?.lines().map(parse).collect()
 }
 
 /// Adds a peer's figure, and how Kimberlite's figure of the same round compares.

@@ -1,6 +1,6 @@
 //! The measured work, done through the Rust client.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use kimberlite_client::blocking;
 use kimberlite_client::{
@@ -47,30 +47,56 @@ pub fn batch_rate(
     batch: &EventBatch,
     total: usize,
 ) -> Result<f64, Error> {
+    let rounds = total / in_flight / batch.count() as usize;
+    append_while(client, stream, in_flight, batch, move |round| round < rounds)
+}
+
+/// Appends `events` at a time with `in_flight` concurrent calls for a while; returns events per
+/// second.
+pub fn append_for(
+    client: &blocking::Client,
+    stream: StreamId,
+    in_flight: usize,
+    events: usize,
+    time: Duration,
+) -> Result<f64, Error> {
+    let end = Instant::now() + time;
+    append_while(client, stream, in_flight, &batch(events)?, move |_| Instant::now() < end)
+}
+
+/// Each of the concurrent callers asks `goes_on` with the number of its appends so far.
+fn append_while(
+    client: &blocking::Client,
+    stream: StreamId,
+    in_flight: usize,
+    batch: &EventBatch,
+    goes_on: impl Fn(usize) -> bool + Copy + Send + 'static,
+) -> Result<f64, Error> {
     let client = client.to_async();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .build()
         .map_err(|e| Error::invalid(e.to_string()))?;
-    let events = batch.count() as usize;
-    let rounds = total / in_flight / events;
     let start = Instant::now();
-    runtime.block_on(async {
+    let appends = runtime.block_on(async {
         let mut tasks = JoinSet::new();
         for _ in 0..in_flight {
             let (client, shared) = (client.clone(), batch.clone());
             tasks.spawn(async move {
-                for _ in 0..rounds {
+                let mut round = 0;
+                while goes_on(round) {
                     client.append(stream, ExpectedOffset::Any, shared.clone(), &DEFAULTS).await?;
+                    round += 1;
                 }
-                Ok::<(), Error>(())
+                Ok::<usize, Error>(round)
             });
         }
+        let mut appends = 0;
         while let Some(done) = tasks.join_next().await {
-            done.map_err(|e| Error::invalid(e.to_string()))??;
+            appends += done.map_err(|e| Error::invalid(e.to_string()))??;
         }
-        Ok::<(), Error>(())
+        Ok::<usize, Error>(appends)
     })?;
-    Ok((rounds * in_flight * events) as f64 / start.elapsed().as_secs_f64())
+    Ok((appends * batch.count() as usize) as f64 / start.elapsed().as_secs_f64())
 }
 
 /// Reads the whole stream in pages of 10,000; returns events per second.

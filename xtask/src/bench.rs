@@ -37,6 +37,10 @@ pub enum Experiment {
     Sdks,
     /// Starts, memory and cold reads against the size of the log; writes 20 GB.
     Logs,
+    /// Three members beside a single node and other clusters, near each other and far apart.
+    Cluster,
+    /// A member that joins a busy cluster with a log of 10 GB; writes 40 GB.
+    Join,
     /// All of them.
     All,
 }

@@ -47,7 +47,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
 
 /// Checks the free space, because a full disk would harm other programs, too.
 #[cfg(unix)]
-fn check_free_space(context: &BenchContext, gigabytes: f64) -> Result<(), Failure> {
+pub(super) fn check_free_space(context: &BenchContext, gigabytes: f64) -> Result<(), Failure> {
     let found = rustix::fs::statvfs(&context.arguments.folder)?;
     let free = (found.f_bavail * found.f_frsize) as f64 / 1e9;
     // The crash tests append more, and footers and states are stored beside the log.
@@ -62,7 +62,7 @@ fn check_free_space(context: &BenchContext, gigabytes: f64) -> Result<(), Failur
 
 /// Other systems have no such check.
 #[cfg(not(unix))]
-fn check_free_space(_lab: &BenchContext, _gigabytes: f64) -> Result<(), Failure> {
+pub(super) fn check_free_space(_context: &BenchContext, _gigabytes: f64) -> Result<(), Failure> {
     Ok(())
 }
 
@@ -85,19 +85,19 @@ fn report(sweep: &Sweep) -> Result<Report, Failure> {
     Ok(report)
 }
 
-struct Streams {
+pub(super) struct Streams {
     bulk: StreamId,
     small: StreamId,
 }
 
 impl Streams {
-    fn new(client: &blocking::Client) -> Result<Streams, Failure> {
+    pub(super) fn new(client: &blocking::Client) -> Result<Streams, Failure> {
         Ok(Streams { bulk: work::stream(client, BULK.0)?, small: work::stream(client, SMALL.0)? })
     }
 }
 
 /// Appends to both streams until the log's files reach this size.
-fn grow(
+pub(super) fn grow(
     client: &blocking::Client,
     streams: &Streams,
     data: &Path,

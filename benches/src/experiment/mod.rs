@@ -2,6 +2,8 @@
 
 mod base;
 mod clients;
+mod cluster;
+mod join;
 mod load;
 mod logs;
 mod sdks;
@@ -35,6 +37,10 @@ pub enum Experiment {
     Sdks,
     /// Startup, memory and cold reads by the size of the log.
     Logs,
+    /// Three members beside a single node and other clusters, near each other and far apart.
+    Cluster,
+    /// A member that joins a busy cluster with a large log.
+    Join,
 }
 
 impl fmt::Display for Experiment {
@@ -55,6 +61,8 @@ impl Experiment {
             Experiment::Sql => sql::run(context),
             Experiment::Sdks => sdks::run(context),
             Experiment::Logs => logs::run(context),
+            Experiment::Cluster => cluster::run(context),
+            Experiment::Join => join::run(context),
         }
     }
 }

@@ -1,0 +1,56 @@
+//! A fourth member joins a cluster with a large log, while a client keeps the cluster busy.
+
+use std::time::{Duration, Instant};
+
+use kimberlite_client::{CallOptions, ClusterChange};
+
+use super::logs::{Streams, check_free_space, grow};
+use crate::cluster::{Cluster, voters};
+use crate::context::BenchContext;
+use crate::figures::median;
+use crate::report::Report;
+use crate::table::Table;
+use crate::{Failure, work};
+
+const SAMPLE: Duration = Duration::from_secs(2);
+/// The time limit for the fourth member to catch up.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(1_200);
+
+/// Measures once, whatever the number of rounds.
+pub fn run(context: &BenchContext) -> Result<Report, Failure> {
+    let gigabytes: f64 = context.amount(10.0, 0.5);
+    check_free_space(context, gigabytes * 4.0)?;
+    let (server, mut table) = (context.server()?, Table::default());
+    let (client, data) = (context.client(&server)?, server.data.clone());
+    grow(&client, &Streams::new(&client)?, &data, (gigabytes * 1e9) as u64)?;
+    server.stop()?;
+
+    let started = Instant::now();
+    let mut cluster = Cluster::start(context, Duration::ZERO, Some(&data))?;
+    let name = format!("a single node with {gigabytes} GB becomes three members");
+    table.add(name, started.elapsed().as_secs_f64(), "s", "");
+
+    let client = cluster.client()?;
+    let stream = work::stream(&client, "busy")?;
+    let sample = || work::append_for(&client, stream, 64, 1, SAMPLE);
+    let usual = median((0..5).map(|_| sample()).collect::<Result<Vec<_>, _>>()?);
+    let (spare, started) = (cluster.start_spare()?, Instant::now());
+    client.change_cluster(ClusterChange::Add, &spare, &CallOptions::default())?;
+    let mut rates = Vec::new();
+    while rates.is_empty() || voters(&client) < 4 {
+        if started.elapsed() > JOIN_TIMEOUT {
+            return Err("the fourth member does not catch up".into());
+        }
+        rates.push(sample()?);
+    }
+    let meanwhile = rates.iter().sum::<f64>() / rates.len() as f64;
+    table.add("a fourth member joins and votes", started.elapsed().as_secs_f64(), "s", "");
+    table.add("64 appends in flight, before", usual, "events/s", "");
+    table.add("64 appends in flight, meanwhile", meanwhile, "events/s", "");
+    table.add("meanwhile beside before", meanwhile / usual, "×", "≥ 0.8");
+    table.add("resident memory of the fourth member", cluster.members[3].resident_mb()?, "MB", "");
+    cluster.remove()?;
+    let mut report = Report::default();
+    report.table(&table);
+    Ok(report)
+}
