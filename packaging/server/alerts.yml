@@ -90,3 +90,44 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has had no backup for more than a day"
           action: Check the job that runs `kimberlite backup`. With --follow, lower this limit to minutes.
+      - alert: KimberliteHasNoMajority
+        expr: kimberlite_cluster_has_leader == 0
+        for: 15s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} is not in touch with a majority of its cluster"
+          action: If all members say so, nothing can be written. Start the others, or repair the network.
+      - alert: KimberliteMemberIsMissing
+        expr: kimberlite_cluster_voters_reachable < kimberlite_cluster_voters
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not reach all members"
+          action: Another failure may stop the cluster. `kimberlite cluster status` names the member.
+      - alert: KimberliteHasTooFewCopies
+        expr: kimberlite_cluster_voters < 3
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster of {{ $labels.instance }} has fewer than three voters"
+          action: It survives no failure. Add members with `kimberlite cluster add`.
+      - alert: KimberliteMemberIsBehind
+        expr: kimberlite_cluster_lag_seconds > 10
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is behind its leader"
+          action: Unless it is joining, its disk or its network is slower than the others'.
+      - alert: KimberliteElectsOften
+        expr: increase(kimberlite_cluster_leaders_total[15m]) > 4
+        labels: { severity: warning }
+        annotations:
+          summary: "The leader of {{ $labels.instance }} keeps changing"
+          action: Look for slow syncs and lost packets, or raise cluster.election_timeout_ms.
+      - alert: KimberliteMemberCannotLead
+        expr: kimberlite_cluster_may_lead == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has a wrong clock, or a disk that is full or stalls"
+          action: Its log says which. Set the clock, or free space.

@@ -62,9 +62,13 @@ fn alerts_name_metrics_that_exist() {
     std::fs::write(path("server.pem"), made.cert.pem()).unwrap();
     std::fs::write(path("server.key"), made.signing_key.serialize_pem()).unwrap();
     let server = ServerProcess::start_on_disk(&format!(
-        "[tls]\ncertificate_file = {:?}\nkey_file = {:?}\n",
+        "[tls]\ncertificate_file = {0:?}\nkey_file = {1:?}\n\
+         [cluster]\ncertificate_file = {0:?}\nkey_file = {1:?}\nca_file = {0:?}\n\
+         members = [{only:?}]\naddress = {only:?}\nlisten = \"127.0.0.1:0\"\n",
         path("server.pem"),
         path("server.key"),
+        // The only member of a cluster dials nobody.
+        only = "localhost:1",
     ));
     let page = server.get("/metrics");
     let rules = include_str!("../../../packaging/server/alerts.yml");
