@@ -24,6 +24,7 @@ mod types;
 
 pub use environment::{Connection, Environment};
 pub use member::{ClusterView, Member};
+pub use node::relay::WriteRelay;
 pub use node::state::Role;
 pub use options::{MemberOptions, check_address};
 pub use thread::MemberThread;

@@ -22,6 +22,7 @@ use crate::forming::become_member;
 use crate::link::reply::Report;
 use crate::link::request::Request as MemberRequest;
 use crate::members::{FORMAT, MemberInfo, is_voter};
+use crate::node::relay::WriteRelay;
 use crate::node::serve::{Answerer, accept};
 use crate::node::start::{Tasks, start};
 use crate::node::state::{Node, Role};
@@ -198,6 +199,13 @@ impl Member {
             };
             Ok(EngineResponse { body, payload: None })
         })
+    }
+
+    /// The way to the leader for all writes of one client; `None` unless this member follows. Those
+    /// of a client without one go to [`Member::handle`].
+    pub fn relay(&self) -> Option<WriteRelay> {
+        let _entered = self.runtime.enter();
+        WriteRelay::open(&self.node)
     }
 
     /// Gives the lead to another member if it has it, so that a shutdown needs no election.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::stream::unfold;
 use futures_util::{Stream, StreamExt};
 use kimberlite_wire::Error;
 use openraft::alias::SnapshotOf;
@@ -17,6 +18,7 @@ use openraft::raft::{
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
 use crate::environment::{Environment, lock};
 use crate::link::client::Link;
@@ -29,6 +31,7 @@ use crate::types::{RaftTypes, RaftVote};
 /// Entries are sent while fewer bytes than this are unanswered, which bounds a follower's memory.
 const WINDOW_BYTES: usize = 16 << 20;
 const WINDOW_MESSAGES: usize = 64;
+const COMMIT_DELAY: Duration = Duration::from_millis(1);
 
 type RpcResult<T> = Result<T, RPCError<RaftTypes>>;
 
@@ -63,6 +66,16 @@ impl Links {
 
     pub(crate) fn open(&self, to: Addressee, address: &str) -> Link {
         Link::new(self.environment.clone(), address, to, self.patience)
+    }
+
+    /// A new link to a member that ends with its first connection.
+    pub(crate) fn once(&self, member_id: u64, info: &MemberInfo) -> Link {
+        Link::once(
+            self.environment.clone(),
+            &info.address,
+            self.addressee(member_id),
+            self.patience,
+        )
     }
 
     fn addressee(&self, member_id: u64) -> Addressee {
@@ -100,6 +113,22 @@ pub(crate) struct Peer {
 
 fn unreachable(error: Error) -> RPCError<RaftTypes> {
     RPCError::Unreachable(Unreachable::new(&error))
+}
+
+/// The next request to send. One that only says what is committed waits a moment for the next
+/// entries, which say it too; that halves the messages of a busy leader.
+async fn next_request<S>(
+    requests: &mut S,
+    is_first: bool,
+) -> Option<AppendEntriesRequest<RaftTypes>>
+where
+    S: Stream<Item = AppendEntriesRequest<RaftTypes>> + Unpin,
+{
+    let request = requests.next().await?;
+    if is_first || !request.entries.is_empty() {
+        return Some(request);
+    }
+    Some(timeout(COMMIT_DELAY, requests.next()).await.ok().flatten().unwrap_or(request))
 }
 
 /// Sends entries once the window has room; the result waits for the reply.
@@ -144,6 +173,9 @@ impl RaftNetworkV2<RaftTypes> for Peer {
         S: Stream<Item = AppendEntriesRequest<RaftTypes>> + Send + Unpin + 'static,
     {
         let (link, window) = (self.entries.clone(), Arc::new(Semaphore::new(WINDOW_BYTES)));
+        let requests = unfold((requests.fuse(), true), |(mut requests, is_first)| async move {
+            Some((next_request(&mut requests, is_first).await?, (requests, false)))
+        });
         let sent =
             requests.then(move |request| send_entries(link.clone(), window.clone(), request));
         let replies: BoxStream<'s, _> = Box::pin(sent.buffered(WINDOW_MESSAGES));

@@ -27,6 +27,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub(crate) struct Cluster {
     pub(crate) member: Arc<Member>,
+    pub(crate) is_behind_balancer: bool,
     election_timeout: Duration,
     listed_members: usize,
     /// The tenants of the configuration.
@@ -57,8 +58,13 @@ impl Cluster {
         };
         let thread = MemberThread::start(options, listener, tls)?;
         let (member, listed_members) = (thread.member().clone(), cluster.members.len());
-        let cluster =
-            Cluster { member, election_timeout, listed_members, tenants: watch::Sender::default() };
+        let cluster = Cluster {
+            member,
+            is_behind_balancer: cluster.behind_balancer,
+            election_timeout,
+            listed_members,
+            tenants: watch::Sender::default(),
+        };
         cluster.configure(config);
         Ok((cluster, thread))
     }

@@ -325,7 +325,7 @@ async fn welcome(
         principal: grant.principal.clone(),
         role: grant.role.number(),
         leader: shared.leader_address(),
-        members: shared.cluster.as_ref().map(|c| c.member.client_addresses()).unwrap_or_default(),
+        members: shared.member_addresses(),
         max_request_bytes: limit::REQUEST_FRAME_BYTES as u32,
         initial_credit_bytes: limit::INITIAL_CREDIT_BYTES as u32,
         position: shared.engine.position(),

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-use kimberlite_cluster::Role;
+use kimberlite_cluster::{Member, Role};
 use kimberlite_engine::{BoxFuture, Engine, EngineResponse};
 use kimberlite_wire::Error;
 use tokio::sync::{Notify, watch};
@@ -214,10 +214,17 @@ impl SharedState {
 
     /// Where clients should send their writes; empty for here, or if that is unknown.
     pub(crate) fn leader_address(&self) -> String {
-        self.cluster
-            .as_ref()
-            .and_then(|cluster| cluster.member.leader_address())
-            .unwrap_or_default()
+        self.named_member().and_then(Member::leader_address).unwrap_or_default()
+    }
+
+    /// Where else clients can reach the database.
+    pub(crate) fn member_addresses(&self) -> Vec<String> {
+        self.named_member().map(Member::client_addresses).unwrap_or_default()
+    }
+
+    /// This member, if clients can reach members by their own addresses.
+    fn named_member(&self) -> Option<&Member> {
+        self.cluster.as_ref().filter(|cluster| !cluster.is_behind_balancer).map(|c| &*c.member)
     }
 
     /// Enters a stage.

@@ -1,6 +1,7 @@
 //! What the tests of the client share: every kind of backend, and numbered events.
 #![allow(dead_code)]
 
+pub mod cluster;
 pub mod proxy;
 
 use std::any::Any;

@@ -42,10 +42,32 @@ impl Link {
         to: Addressee,
         patience: Duration,
     ) -> Link {
+        Link::start(LinkTask::new(environment, address, to, patience), true)
+    }
+
+    /// The same, but all calls fail once its connection has ended.
+    pub(crate) fn once(
+        environment: Arc<dyn Environment>,
+        address: &str,
+        to: Addressee,
+        patience: Duration,
+    ) -> Link {
+        Link::start(LinkTask::new(environment, address, to, patience), false)
+    }
+
+    fn start(task: LinkTask, connects_again: bool) -> Link {
         let (calls, receiver) = mpsc::unbounded_channel();
-        let (address, unanswered) = (address.to_string(), Mutex::default());
-        tokio::spawn(LinkTask { environment, address, to, patience, unanswered }.run(receiver));
+        tokio::spawn(task.run(receiver, connects_again));
         Link { calls }
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        self.calls.is_closed()
+    }
+
+    /// Whether the other is a clone of this one.
+    pub(crate) fn is(&self, other: &Link) -> bool {
+        self.calls.same_channel(&other.calls)
     }
 
     /// Queues a request before it returns. CLUSTER_UNAVAILABLE if no reply came; the request may
@@ -84,7 +106,17 @@ struct Unanswered {
 }
 
 impl LinkTask {
-    async fn run(self, mut calls: mpsc::UnboundedReceiver<Call>) {
+    fn new(
+        environment: Arc<dyn Environment>,
+        address: &str,
+        to: Addressee,
+        patience: Duration,
+    ) -> LinkTask {
+        let (address, unanswered) = (address.to_string(), Mutex::default());
+        LinkTask { environment, address, to, patience, unanswered }
+    }
+
+    async fn run(self, mut calls: mpsc::UnboundedReceiver<Call>, connects_again: bool) {
         while let Some(first) = calls.recv().await {
             let mut next = Some(first);
             let Err(why) = self.connect_and_send(&mut next, &mut calls).await else { return };
@@ -93,6 +125,9 @@ impl LinkTask {
             let unsent = next.into_iter().chain(std::iter::from_fn(|| calls.try_recv().ok()));
             for reply in sent.map(|(reply, _)| reply).chain(unsent.map(|call| call.reply)) {
                 let _ = reply.send(Err(error.clone()));
+            }
+            if !connects_again {
+                return;
             }
         }
     }

@@ -1,8 +1,13 @@
 //! What members ask of each other: `group 4 | log id 16 | member id 8 | kind 1 | fields`.
 
+use std::time::Duration;
+
+use bytes::Bytes;
 use kimberlite_log::{EntryKind, LogEntry, Vote};
 use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
-use kimberlite_wire::{ChangeClusterRequest, Error, ErrorCode};
+use kimberlite_wire::{
+    ChangeClusterRequest, Error, ErrorCode, Operation, Request as ClientRequest, Role,
+};
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 
 use crate::members::{self, MemberInfo};
@@ -32,6 +37,18 @@ pub(crate) struct Announcement {
     pub is_forwarded: bool,
 }
 
+/// A client's write, for whose caller the member that passes it on vouches.
+#[derive(Debug)]
+pub(crate) struct RelayedWrite {
+    pub principal: String,
+    pub tenant_id: u64,
+    pub role: Role,
+    pub is_admin_of_all: bool,
+    pub timeout: Duration,
+    pub request: ClientRequest,
+    pub payload: Bytes,
+}
+
 #[derive(Debug)]
 pub(crate) enum Request {
     /// Answered with a `Report`, also by a server that is not a member yet.
@@ -50,6 +67,8 @@ pub(crate) enum Request {
     Announce(Announcement),
     /// Answered with the position of the change.
     Change(ChangeClusterRequest),
+    /// Answered with the response or the error for the client.
+    Relay(Box<RelayedWrite>),
 }
 
 impl Request {
@@ -58,6 +77,7 @@ impl Request {
         128 + match self {
             Request::Append(append) => append.entries.iter().map(RaftLogEntry::bytes).sum(),
             Request::Forward(write) => write.len(),
+            Request::Relay(write) => write.payload.len(),
             _ => 0,
         }
     }
@@ -86,6 +106,7 @@ impl Request {
                 is_forwarded.put(out);
             }
             Request::Change(change) => change.encode(kind(10, out)),
+            Request::Relay(write) => put_relayed(&write, kind(11, out)),
         }
     }
 
@@ -115,6 +136,7 @@ impl Request {
             (GROUP, 10) => {
                 Request::Change(ChangeClusterRequest::decode(reader.take(reader.len())?)?)
             }
+            (GROUP, 11) => Request::Relay(Box::new(take_relayed(reader)?)),
             (group, kind) => {
                 let detail =
                     format!("request {kind} of group {group} is unknown; upgrade this member");
@@ -164,6 +186,35 @@ fn take_append(reader: &mut Reader<'_>) -> Result<AppendEntriesRequest<RaftTypes
         entries.push(entry.into());
     }
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
+}
+
+fn put_relayed(write: &RelayedWrite, out: &mut Vec<u8>) {
+    write.principal.put(out);
+    write.tenant_id.put(out);
+    write.role.number().put(out);
+    write.is_admin_of_all.put(out);
+    (write.timeout.as_millis() as u64).put(out);
+    write.request.operation().number().put(out);
+    let mut body = Vec::new();
+    write.request.encode(&mut body);
+    put_bytes(out, &body);
+    put_bytes(out, &write.payload);
+}
+
+fn take_relayed(reader: &mut Reader<'_>) -> Result<RelayedWrite, Error> {
+    let unknown = || Error::protocol("a relayed write has an unknown role or operation");
+    Ok(RelayedWrite {
+        principal: reader.required("principal")?,
+        tenant_id: reader.required("tenant_id")?,
+        role: Role::from_number(reader.required("role")?).ok_or_else(unknown)?,
+        is_admin_of_all: reader.required("is_admin_of_all")?,
+        timeout: Duration::from_millis(reader.required("timeout_ms")?),
+        request: {
+            let operation = Operation::from_number(reader.required("operation")?);
+            ClientRequest::decode(operation.ok_or_else(unknown)?, reader.take_bytes()?)?
+        },
+        payload: Bytes::copy_from_slice(reader.take_bytes()?),
+    })
 }
 
 fn put_vote_request(request: &VoteRequest<RaftTypes>, out: &mut Vec<u8>) {

@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
@@ -12,6 +13,7 @@ use openraft::impls::ProgressResponder;
 use openraft::vote::leader_id_std::CommittedLeaderId;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::gathering::Gathering;
 use super::reads::confirm_term;
 use super::state::{Node, Role};
 use crate::environment::lock;
@@ -19,15 +21,17 @@ use crate::link::request::Request;
 use crate::types::Proposal;
 
 pub(super) async fn run(node: Arc<Node>) -> Error {
+    let mut gathering = Gathering::default();
     loop {
         poll_fn(|cx| lock(&node.committer).poll_waiting(cx, 1)).await;
         match node.role() {
-            Role::Leader { term } => {
-                if commit_group(&node, term).await.is_none() {
-                    // The role may take a tick to follow.
-                    sleep(node.options.heartbeat() / 10).await;
+            Role::Leader { term } => match commit_group(&node, term).await {
+                Some((answered, waiting, took)) => {
+                    gathering.wait(&node, answered, waiting, took).await
                 }
-            }
+                // The role may take a tick to follow.
+                None => sleep(node.options.heartbeat() / 10).await,
+            },
             Role::Follower { .. } => {
                 let forwarded = lock(&node.committer).take_forwarded(&node.refusal());
                 if !forwarded.is_empty() {
@@ -42,8 +46,9 @@ pub(super) async fn run(node: Arc<Node>) -> Error {
     }
 }
 
-/// `None` if the writes that wait, if any are left, need another attempt.
-async fn commit_group(node: &Node, term: u64) -> Option<()> {
+/// Returns how many writes were answered, how many others wait, and how long it took. `None` if the
+/// writes that wait, if any are left, need another attempt.
+async fn commit_group(node: &Node, term: u64) -> Option<(usize, usize, Duration)> {
     let mut epoch_term = node.proposer.lock().await;
     if node.role() != (Role::Leader { term }) || !node.has_agreed_clock() {
         return None;
@@ -62,12 +67,15 @@ async fn commit_group(node: &Node, term: u64) -> Option<()> {
     };
     let mut committer = lock(&node.committer);
     match (is_done, count) {
-        (true, _) => drop(committer.confirm(writes, started.elapsed())),
+        (true, _) => {
+            *epoch_term = Some(term);
+            let (waiting, took) = (committer.waiting(), started.elapsed());
+            return Some((committer.confirm(writes, took), waiting, took));
+        }
         (false, 0) => committer.retract(writes),
         (false, _) => committer.abandon(writes),
     }
-    *epoch_term = is_done.then_some(term);
-    is_done.then_some(())
+    None
 }
 
 /// Proposes entries for this term alone, and returns the index of the last once all are applied.

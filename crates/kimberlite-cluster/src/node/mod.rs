@@ -5,7 +5,9 @@
 
 pub(crate) mod changes;
 mod commit;
+mod gathering;
 pub(crate) mod reads;
+pub(crate) mod relay;
 mod role;
 pub(crate) mod serve;
 pub(crate) mod start;

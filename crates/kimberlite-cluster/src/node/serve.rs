@@ -5,8 +5,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::StreamExt;
+use futures_util::future::Either;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use kimberlite_engine::member::commit_forwarded;
 use kimberlite_wire::{Error, ErrorCode};
 use openraft::raft::AppendEntriesRequest;
@@ -14,6 +15,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
+use super::relay::RelayedCallers;
 use super::state::{Heard, Node, Role};
 use super::{changes, reads, role};
 use crate::environment::{Connection, Environment, unavailable};
@@ -64,6 +66,7 @@ async fn answer_all(
     leader: &mut Option<u64>,
 ) -> io::Result<()> {
     let (mut frames, mut under_way) = (FrameReader::default(), FuturesUnordered::new());
+    let mut callers = RelayedCallers::default();
     let mut idle = std::pin::pin!(tokio::time::sleep(IDLE_TIMEOUT));
     loop {
         tokio::select! {
@@ -80,8 +83,13 @@ async fn answer_all(
             next = frames.next(&mut connection), if under_way.len() < MAX_REQUESTS => {
                 let (id, body) = next?;
                 idle.as_mut().reset(Instant::now() + IDLE_TIMEOUT);
-                let request = receive(answerer, &body, leader);
-                under_way.push(async move { (id, answer(answerer, request).await) });
+                let reply = match (receive(answerer, &body, leader), answerer.node.get()) {
+                    (Ok(Request::Relay(write)), Some(node)) => {
+                        Either::Left(callers.handle(node, *write).map(|done| reply::encode(Ok(done))))
+                    }
+                    (request, _) => Either::Right(answer(answerer, request)),
+                };
+                under_way.push(reply.map(move |body| (id, body)));
             }
             () = &mut idle => return Ok(()),
         }
@@ -165,6 +173,8 @@ async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8>
         ),
         Request::Announce(from) => reply::encode(announced(node, from).await),
         Request::Change(change) => reply::encode(changes::change(node, &change).await),
+        // Its connection has queued it already.
+        Request::Relay(_) => reply::encode::<bool>(Err(node.refusal())),
     }
 }
 

@@ -57,6 +57,7 @@ pub(crate) async fn start(
         environment: environment.clone(),
         term_ends: term_ends.into(),
         cursor: None,
+        added: (0, 0),
     };
     let applier = Applier { tail: tail.clone(), committer: committer.clone(), applied, membership };
     let links = Links::new(environment.clone(), engine.log_id(), options.patience());
@@ -78,6 +79,7 @@ pub(crate) async fn start(
         role,
         proposer,
         forwarding: Arc::default(),
+        relay: Mutex::default(),
         readers,
         failure,
         observed,

@@ -62,6 +62,8 @@ pub(crate) struct Node {
     pub proposer: tokio::sync::Mutex<Option<u64>>,
     /// Shared by the writes that are being forwarded, so that a shutdown can wait for them.
     pub forwarding: Arc<tokio::sync::RwLock<()>>,
+    /// The leader to whom clients' writes are passed on, and the link for them.
+    pub relay: Mutex<Option<(u64, Link)>>,
     /// Those who wait for a position that holds all that was acknowledged.
     pub readers: mpsc::UnboundedSender<oneshot::Sender<u64>>,
     /// The defect or the disk's error that has stopped it.

@@ -21,6 +21,8 @@ use crate::types::{
 
 /// A message takes no more entries once it has this many bytes.
 const MESSAGE_BYTES: usize = 1 << 20;
+/// How fast a busy leader sends old entries.
+const BUSY_BYTES_PER_MS: u64 = 40_000;
 /// The pause before entries that could not be read are tried again.
 const UNREADABLE_PAUSE: Duration = Duration::from_secs(5);
 
@@ -34,6 +36,8 @@ pub(crate) struct LogStore {
     /// Where the last read from the segments has ended, with the entries that it can still give.
     /// Finding an entry anew reads its segment up to it.
     pub cursor: Option<(Range<u64>, Entries)>,
+    /// The last index and the tail's added bytes, as of the last message.
+    pub added: (u64, u64),
 }
 
 impl LogStore {
@@ -64,6 +68,20 @@ impl LogStore {
         let (found, cursor) = run_blocking(&*self.environment, work).await??;
         self.cursor = cursor;
         Ok(found)
+    }
+
+    /// Pauses before a message of old entries if clients have written since the last one. A member
+    /// that is behind still gets twice their bytes, so that it catches up.
+    async fn yield_to_clients(&mut self, start: u64) {
+        let (is_old, added) = {
+            let tail = self.tail.lock();
+            (start < tail.first_index(), (tail.last().index, tail.added_bytes))
+        };
+        let (index, bytes) = std::mem::replace(&mut self.added, added);
+        if is_old && added.0 > index + 1 {
+            let spare = (MESSAGE_BYTES as u64).saturating_sub((added.1 - bytes) * 2);
+            tokio::time::sleep(Duration::from_millis(spare / BUSY_BYTES_PER_MS)).await;
+        }
     }
 
     /// Has the writer do something after all that came before, and waits until it is durable.
@@ -126,6 +144,7 @@ impl RaftLogReader<RaftTypes> for LogStore {
         start: u64,
         end: u64,
     ) -> io::Result<Vec<RaftLogEntry>> {
+        self.yield_to_clients(start).await;
         match self.read(start..end, MESSAGE_BYTES).await {
             Ok(entries) => Ok(entries.into_iter().map(RaftLogEntry::from).collect()),
             Err(error) => {
@@ -165,6 +184,7 @@ impl RaftLogStorage<RaftTypes> for LogStore {
             environment: self.environment.clone(),
             term_ends: self.term_ends.clone(),
             cursor: None,
+            added: (0, 0),
         }
     }
 

@@ -29,6 +29,8 @@ pub(crate) struct TailState {
     entries: VecDeque<TailEntry>,
     bytes: usize,
     segment_bytes: u64,
+    /// Of all entries that were added since the start.
+    pub added_bytes: u64,
     pub applied: u64,
     /// The newest vote, from before it is durable.
     pub vote: Vote,
@@ -74,6 +76,7 @@ impl Tail {
             bytes: entries.iter().map(|kept| entry_bytes(&kept.entry.draft)).sum(),
             entries,
             segment_bytes,
+            added_bytes: 0,
             applied,
             vote,
             writing_since: None,
@@ -156,6 +159,7 @@ impl TailState {
         }
         let end = last.end.after(&entry);
         self.bytes += entry_bytes(&entry.draft);
+        self.added_bytes += entry_bytes(&entry.draft) as u64;
         self.entries.push_back(TailEntry { entry: entry.clone(), end, location: None });
         entry
     }

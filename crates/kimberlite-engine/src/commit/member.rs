@@ -56,10 +56,15 @@ impl MemberCommitter {
         self.decider.machine.cluster.clone().unwrap_or_default()
     }
 
-    /// Ready with the number of writes that wait, if it is at least `least`.
-    pub fn poll_waiting(&mut self, cx: &mut Context<'_>, least: usize) -> Poll<usize> {
-        self.decider.queue.take_or_register(&mut self.waiting, cx.waker());
-        if self.waiting.len() >= least { Poll::Ready(self.waiting.len()) } else { Poll::Pending }
+    /// How many writes wait.
+    pub fn waiting(&mut self) -> usize {
+        self.decider.queue.take_more(&mut self.waiting);
+        self.waiting.len()
+    }
+
+    /// Ready once at least this many writes wait.
+    pub fn poll_waiting(&mut self, cx: &mut Context<'_>, least: usize) -> Poll<()> {
+        self.decider.queue.poll_take(&mut self.waiting, least, cx.waker())
     }
 
     /// Does what is due: ends calls at their deadlines, and queues maintenance. Call it often.

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::PoisonError;
-use std::task::Waker;
+use std::task::{Poll, Waker};
 use std::time::Instant;
 
 use kimberlite_wire::Error;
@@ -32,8 +32,8 @@ struct QueueState {
     bytes: usize,
     /// The commit thread sleeps, or is about to.
     sleeping: bool,
-    /// The task of a member's committer, while it waits for jobs.
-    member: Option<Waker>,
+    /// The task of a member's committer, and for how many more jobs it waits.
+    member: Option<(Waker, usize)>,
     /// A caller commits on its own thread, and will look at the queue once more.
     inline: bool,
     closed: bool,
@@ -64,6 +64,13 @@ impl QueueState {
             self.bytes += job.bytes();
             self.jobs.push_front(job);
         }
+    }
+
+    /// Counts new jobs; returns the waker of a member's committer that has enough now.
+    fn count_for_member(&mut self, jobs: usize) -> Option<Waker> {
+        let (_, missing) = self.member.as_mut()?;
+        *missing = missing.saturating_sub(jobs);
+        self.member.take_if(|(_, missing)| *missing == 0).map(|(waker, _)| waker)
     }
 
     fn take_all(&mut self) -> VecDeque<CommitJob> {
@@ -106,7 +113,7 @@ impl CommitQueue {
         state.bytes += job.bytes();
         state.jobs.push_back(job);
         let wake = !is_taken && std::mem::take(&mut state.sleeping);
-        let member = state.member.take();
+        let member = state.count_for_member(1);
         drop(state);
         if wake {
             self.changed.notify_one();
@@ -179,18 +186,26 @@ impl CommitQueue {
         jobs.append(&mut state.jobs);
     }
 
-    /// Takes the jobs that wait now, for a member's committer; the next one wakes it.
-    pub(crate) fn take_or_register(&self, jobs: &mut VecDeque<CommitJob>, waker: &Waker) {
+    /// Takes the jobs that wait now, for a member's committer. If it has fewer than `least` then,
+    /// the job that makes them enough wakes it.
+    pub(crate) fn poll_take(
+        &self,
+        jobs: &mut VecDeque<CommitJob>,
+        least: usize,
+        waker: &Waker,
+    ) -> Poll<()> {
         let mut state = lock(&self.state);
         state.bytes = 0;
         jobs.append(&mut state.jobs);
-        state.member = Some(waker.clone());
+        let missing = least.saturating_sub(jobs.len());
+        state.member = (missing > 0).then(|| (waker.clone(), missing));
+        if missing > 0 { Poll::Pending } else { Poll::Ready(()) }
     }
 
     /// Adds a member's own jobs, which no limit may refuse.
     pub(crate) fn push_own(&self, jobs: VecDeque<CommitJob>) {
         let mut state = lock(&self.state);
-        let member = state.member.take_if(|_| !jobs.is_empty());
+        let member = state.count_for_member(jobs.len());
         state.put_back(jobs);
         drop(state);
         member.into_iter().for_each(Waker::wake);

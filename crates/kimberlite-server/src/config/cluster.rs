@@ -26,6 +26,8 @@ pub struct ClusterConfig {
     pub listen: String,
     /// Where clients reach this one; empty for the host of `address` with the port of `listen`.
     pub client_address: String,
+    /// Passes writes on to the leader instead of sending clients there, and names no members to them.
+    pub behind_balancer: bool,
     /// Its certificate chain for links between members, in PEM.
     pub certificate_file: PathBuf,
     /// The private key of that certificate.
@@ -45,6 +47,7 @@ impl Default for ClusterConfig {
             address: String::new(),
             listen: String::new(),
             client_address: String::new(),
+            behind_balancer: false,
             certificate_file: PathBuf::new(),
             key_file: PathBuf::new(),
             ca_file: PathBuf::new(),

@@ -4,6 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use kimberlite_cluster::WriteRelay;
 use kimberlite_wire::frame::{Frame, FrameHeader, flag};
 use kimberlite_wire::{CreditBody, Error, ErrorCode, FrameKind, Operation, Request, limit};
 
@@ -273,6 +274,12 @@ impl Connection {
                 return stub(request, payload);
             }
             if let Some(cluster) = &self.shared.cluster {
+                if cluster.is_behind_balancer
+                    && WriteRelay::takes(&request)
+                    && let Some(relay) = self.relay.get_or_init(|| cluster.member.relay())
+                {
+                    return relay.handle(&self.caller, request, payload, timeout);
+                }
                 return cluster.member.handle(&self.caller, request, payload, Some(timeout));
             }
             self.shared.engine.handle_blocking(

@@ -13,10 +13,11 @@ use std::collections::VecDeque;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use kimberlite_cluster::WriteRelay;
 use kimberlite_engine::Caller;
 use kimberlite_wire::frame::FrameDecoder;
 use kimberlite_wire::{Error, ErrorCode, FrameKind, GoawayBody, Operation, limit};
@@ -113,6 +114,8 @@ pub(crate) struct Connection {
     /// Number of consecutive requests that arrived while no other was in flight.
     lone_requests: u32,
     thread: AssignedThread,
+    /// Behind a balancer, where the first write went, and so all later ones; `None` for here.
+    relay: OnceLock<Option<WriteRelay>>,
 }
 
 impl Connection {
@@ -162,6 +165,7 @@ impl Connection {
             request_count: 0,
             lone_requests: 0,
             thread,
+            relay: OnceLock::new(),
             caller,
             shared,
         }

@@ -1,0 +1,189 @@
+//! Real clients and real members over TLS: how a cluster forms, fails over and heals.
+
+mod common;
+
+use std::fs::File;
+use std::path::Path;
+use std::time::Duration;
+
+use common::cluster::{Cluster, eventually};
+use common::proxy::Proxy;
+use common::*;
+use kimberlite_client::blocking::Client;
+use kimberlite_client::{At, CallOptions, Config, DataClass, ErrorCode, ExpectedOffset, StreamId};
+use kimberlite_server::{ClusterConfig, Server, ServerConfig};
+
+fn append(client: &Client, stream: StreamId, range: std::ops::Range<u64>) {
+    for n in range {
+        let appended = client.append(stream, ExpectedOffset::Any, events(n..n + 1), &NONE);
+        assert_eq!(appended.unwrap().first_offset, n);
+    }
+}
+
+fn all_events(client: &Client, stream: StreamId) -> Vec<String> {
+    texts(&client.read(stream, 0, 10_000, 0, &NONE).unwrap())
+}
+
+/// Every stream's name, length and head, from a folder that no server has open.
+fn heads(folder: &Path) -> Vec<String> {
+    let config = Config::new([format!("embedded:{}?read_only=true", folder.display())]);
+    let streams = Client::connect(config).unwrap().list_streams(&NONE).unwrap();
+    streams.iter().map(|stream| format!("{stream:?}")).collect()
+}
+
+/// A folder of the released version becomes the first member, closed or not, and the two empty
+/// members get all of it. Afterwards it refuses to be opened alone.
+#[test]
+fn a_released_folder_becomes_the_first_member() {
+    for state in ["closed", "running"] {
+        let mut cluster = Cluster::prepare();
+        let folder = cluster.configs[1].data_dir.clone();
+        std::fs::create_dir(&folder).unwrap();
+        let released =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../test-fixtures/data/0.1.0-2dc948e");
+        for file in released.join(state).read_dir().unwrap().map(|file| file.unwrap().path()) {
+            let mut packed = flate2::read::GzDecoder::new(File::open(&file).unwrap());
+            let mut unpacked = File::create(folder.join(file.file_stem().unwrap())).unwrap();
+            std::io::copy(&mut packed, &mut unpacked).unwrap();
+        }
+        let before = heads(&folder);
+        assert!(!before.is_empty());
+        cluster.start_all();
+        cluster.servers.clear();
+        for config in &cluster.configs {
+            assert_eq!(heads(&config.data_dir), before, "{state}");
+        }
+        let alone =
+            ServerConfig { cluster: ClusterConfig::default(), ..cluster.configs[1].clone() };
+        assert!(Server::start(alone).unwrap_err().detail.contains("member of a cluster"));
+    }
+}
+
+/// Appends and a subscription go on when the leader stops without a word. A member that comes back
+/// with an empty folder takes the place of its former self, and then counts for the majority.
+#[test]
+fn a_lost_leader_is_replaced_and_rebuilt() {
+    let mut cluster = Cluster::start();
+    let lost = cluster.leader();
+    let client = cluster.client(lost);
+    let id = stream(&client, "visits");
+    let subscription = client.subscribe(id, 0, &NONE).unwrap();
+    append(&client, id, 0..20);
+    cluster.servers[lost] = None;
+    append(&client, id, 20..40);
+    std::fs::remove_dir_all(&cluster.configs[lost].data_dir).unwrap();
+    cluster.start_all();
+    eventually("the end of the old member", || {
+        (client.cluster_status(&NONE).ok()?.members.len() == 3).then_some(())
+    });
+    cluster.servers[(lost + 1) % 3] = None;
+    append(&client, id, 40..60);
+    let mut followed = Vec::new();
+    while followed.len() < 60 {
+        followed.extend(texts(&subscription.next(Some(Duration::from_secs(60))).unwrap().unwrap()));
+    }
+    assert_eq!((followed, all_events(&client, id)), (expected(0..60), expected(0..60)));
+}
+
+/// Members that are shut down and started one after the other cause no error.
+#[test]
+fn a_rolling_restart_goes_unnoticed() {
+    let mut cluster = Cluster::start();
+    let client = cluster.client(0);
+    let id = stream(&client, "visits");
+    for number in 0..3 {
+        let (server, from) = (cluster.servers[number].take().unwrap(), number as u64 * 100);
+        std::thread::scope(|scope| {
+            scope.spawn(|| append(&client, id, from..from + 100));
+            server.shutdown(Duration::from_secs(5)).unwrap();
+        });
+        cluster.start_all();
+    }
+    assert_eq!(all_events(&client, id), expected(0..300));
+}
+
+/// Without a majority nothing is written and only stale reads are answered; with one, all is there.
+#[test]
+fn a_minority_answers_only_stale_reads() {
+    let mut cluster = Cluster::start();
+    let last = cluster.leader();
+    let client = cluster.client(last);
+    let id = stream(&client, "visits");
+    append(&client, id, 0..3);
+    (0..3).filter(|number| *number != last).for_each(|number| cluster.servers[number] = None);
+    eventually("the end of the lead", || {
+        (!cluster.servers[last].as_ref()?.is_ready()).then_some(())
+    });
+    let soon = CallOptions { timeout_ms: Some(4_000), ..NONE };
+    assert_eq!(client.read(id, 0, 10, 0, &soon).unwrap_err().code, ErrorCode::ClusterUnavailable);
+    let refused = client.append(id, ExpectedOffset::Any, events(9..10), &soon).unwrap_err();
+    assert_eq!(refused.code, ErrorCode::ClusterUnavailable, "{refused}");
+    let stale = client.read(id, 0, 10, 0, &CallOptions { stale: true, ..NONE });
+    assert_eq!(texts(&stale.unwrap()), expected(0..3));
+    cluster.start_all();
+    append(&client, id, 3..4);
+}
+
+/// Behind a balancer a follower does it all: it passes writes on, reads what they wrote, and has
+/// the leader log its audit records and the time of a query. It names no other member.
+#[test]
+fn a_follower_behind_a_balancer_serves_everything() {
+    let mut cluster = Cluster::prepare();
+    cluster.configs.iter_mut().for_each(|config| config.cluster.behind_balancer = true);
+    cluster.start_all();
+    let leader = cluster.leader();
+    let balancer = Proxy::start(cluster.servers[(leader + 1) % 3].as_ref().unwrap().local_addr());
+    let client = Client::connect(Config::new([balancer.address()]).token(TOKEN)).unwrap();
+    let id = client.create_stream("visits", DataClass::Phi, &NONE).unwrap();
+    append(&client, id, 0..20);
+    let mismatch = client.append(id, ExpectedOffset::Exact(3), events(0..1), &NONE).unwrap_err();
+    assert_eq!((mismatch.code, mismatch.value), (ErrorCode::OffsetMismatch, 20));
+    assert_eq!(all_events(&client, id), expected(0..20));
+    let count =
+        |sql: &str, at| client.query(sql, &[], at, &NONE).unwrap().row(0).unwrap().i64(0).unwrap();
+    let audited = "SELECT count(*) FROM _audit WHERE data ->> '$.stream' = 'visits'";
+    assert_ne!(count(audited, At::Now), 0);
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_nanos() as u64;
+    assert_eq!(count("SELECT count(*) FROM visits", At::TimestampNs(now)), 20);
+    cluster.servers[leader] = None;
+    append(&client, id, 20..40);
+    balancer.refuse(true);
+    balancer.cut();
+    let soon = CallOptions { timeout_ms: Some(1_000), ..NONE };
+    assert!(client.read(id, 0, 1, 0, &soon).is_err(), "it knows no other address");
+}
+
+/// A server is refused, with the reason, whose certificate is not the cluster's, whose folder holds
+/// another database, or whose folder is that of another member.
+#[test]
+fn strangers_and_copies_do_not_join() {
+    let mut cluster = Cluster::start();
+    cluster.servers[2] = None;
+    let own = cluster.configs[2].clone();
+    let refusal = |config| Server::start(config).map(drop).unwrap_err().detail;
+    let elsewhere = ServerConfig { data_dir: cluster.folder.path().join("new"), ..own.clone() };
+
+    let other = cluster.identity("stranger");
+    let ClusterConfig { members, address, ca_file, .. } = own.cluster.clone();
+    let mut links =
+        ClusterConfig { members, address, form_timeout_ms: 500, ca_file, ..other.clone() };
+    let detail = refusal(ServerConfig { cluster: links.clone(), ..elsewhere.clone() });
+    assert!(detail.contains("other members would refuse cluster.certificate_file"), "{detail}");
+    // It trusts the members, but they do not trust it.
+    let both = [&own.cluster.ca_file, &other.ca_file].map(|file| std::fs::read(file).unwrap());
+    links.ca_file = cluster.folder.path().join("both.pem");
+    std::fs::write(&links.ca_file, both.concat()).unwrap();
+    let detail = refusal(ServerConfig { cluster: links, ..elsewhere.clone() });
+    assert!(detail.contains("no cluster formed within 500 ms"), "{detail}");
+
+    drop(
+        Server::start(ServerConfig { cluster: ClusterConfig::default(), ..elsewhere.clone() })
+            .unwrap(),
+    );
+    let detail = refusal(elsewhere);
+    assert!(detail.contains("a server joins with an empty folder"), "{detail}");
+
+    let links = ClusterConfig { address: common::cluster::free_address(), ..own.cluster.clone() };
+    let detail = refusal(ServerConfig { cluster: links, ..own });
+    assert!(detail.contains("this folder belongs to the member at"), "{detail}");
+}

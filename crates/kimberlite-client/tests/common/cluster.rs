@@ -1,0 +1,107 @@
+//! Three real servers in this process that form a cluster.
+
+use std::net::TcpListener;
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::time::{Duration, Instant};
+
+use kimberlite_client::Config;
+use kimberlite_client::blocking::Client;
+use kimberlite_server::{ClusterConfig, Server, ServerConfig};
+use tempfile::TempDir;
+
+use super::{NONE, TOKEN};
+
+pub struct Cluster {
+    pub servers: Vec<Option<Server>>,
+    pub configs: Vec<ServerConfig>,
+    pub folder: TempDir,
+}
+
+/// An address below the ports that the system gives out, so that it stays free while its member is
+/// down.
+pub fn free_address() -> String {
+    static TAKEN: AtomicU16 = AtomicU16::new(0);
+    let first = 12_000 + (std::process::id() % 100) as u16 * 100;
+    let next = || format!("127.0.0.1:{}", first + TAKEN.fetch_add(1, Ordering::Relaxed));
+    std::iter::repeat_with(next).find(|address| TcpListener::bind(address).is_ok()).unwrap()
+}
+
+/// Waits for something that must come.
+pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
+    let started = Instant::now();
+    loop {
+        if let Some(found) = attempt() {
+            return found;
+        }
+        assert!(started.elapsed() < Duration::from_secs(60), "{what} did not happen");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+impl Cluster {
+    /// Three configurations; no server runs yet.
+    pub fn prepare() -> Cluster {
+        let folder = tempfile::tempdir().unwrap();
+        let members = vec![free_address(), free_address(), free_address()];
+        let mut cluster = Cluster { servers: vec![None, None, None], configs: Vec::new(), folder };
+        let links = ClusterConfig { members: members.clone(), ..cluster.identity("member") };
+        for (number, address) in members.into_iter().enumerate() {
+            cluster.configs.push(ServerConfig {
+                listen: vec![free_address()],
+                memory: false,
+                data_dir: cluster.folder.path().join(number.to_string()),
+                io_threads: 1,
+                cluster: ClusterConfig { address, ..links.clone() },
+                ..ServerConfig::development(TOKEN)
+            });
+        }
+        cluster
+    }
+
+    /// The files of a new certificate that is its own authority.
+    pub fn identity(&self, name: &str) -> ClusterConfig {
+        let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_string()]).unwrap();
+        let [certificate_file, key_file] =
+            ["pem", "key"].map(|kind| self.folder.path().join(name).with_extension(kind));
+        std::fs::write(&certificate_file, made.cert.pem()).unwrap();
+        std::fs::write(&key_file, made.signing_key.serialize_pem()).unwrap();
+        let ca_file = certificate_file.clone();
+        ClusterConfig { certificate_file, key_file, ca_file, ..ClusterConfig::default() }
+    }
+
+    pub fn start() -> Cluster {
+        let mut cluster = Cluster::prepare();
+        cluster.start_all();
+        cluster
+    }
+
+    /// Starts the servers that do not run, and waits until all are ready.
+    pub fn start_all(&mut self) {
+        std::thread::scope(|scope| {
+            for (server, config) in self.servers.iter_mut().zip(&self.configs) {
+                scope
+                    .spawn(|| server.get_or_insert_with(|| Server::start(config.clone()).unwrap()));
+            }
+        });
+        eventually("readiness", || {
+            self.servers.iter().flatten().all(Server::is_ready).then_some(())
+        });
+    }
+
+    /// A client that is given one member's address.
+    pub fn client(&self, number: usize) -> Client {
+        let config = Config::new(&self.configs[number].listen).token(TOKEN);
+        eventually("a connection", || Client::connect(config.clone()).ok())
+    }
+
+    /// The number of the member that leads, as one that runs sees it.
+    pub fn leader(&self) -> usize {
+        let client = self.client(self.servers.iter().position(Option::is_some).unwrap());
+        eventually("an election", || {
+            let status = client.cluster_status(&NONE).ok()?;
+            let leader =
+                status.members.iter().find(|member| member.member_id == status.leader_id)?;
+            self.configs.iter().position(|config| config.cluster.address == leader.address)
+        })
+    }
+}

@@ -1,0 +1,134 @@
+//! Passes the writes of clients on to the leader, for those that reach members only through a
+//! balancer.
+//!
+//! A client's writes stay on one connection to the leader, which is never made again, so that none
+//! overtakes another. When it ends, or the leader refuses, so does the client's own connection.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kimberlite_engine::{BoxFuture, Caller, EngineResponse};
+use kimberlite_wire::{Error, ErrorCode, Request as ClientRequest, Response};
+
+use super::state::{Node, Role};
+use crate::environment::{lock, unavailable};
+use crate::link::client::Link;
+use crate::link::reply::RelayReply;
+use crate::link::request::{RelayedWrite, Request};
+
+/// The most identities whose writes come over one link; its peer then opens another.
+const MAX_CALLERS: usize = 65_536;
+
+/// The way of one client's writes to the leader.
+pub struct WriteRelay {
+    node: Arc<Node>,
+    leader: u64,
+    link: Link,
+}
+
+impl std::fmt::Debug for WriteRelay {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "WriteRelay(to {:016x})", self.leader)
+    }
+}
+
+impl WriteRelay {
+    /// `None` unless this member follows. Clients share a link for as long as it works.
+    pub(crate) fn open(node: &Arc<Node>) -> Option<WriteRelay> {
+        let Role::Follower { leader } = node.role() else { return None };
+        let mut shared = lock(&node.relay);
+        shared.take_if(|(to, link)| *to != leader || link.has_ended());
+        if shared.is_none() {
+            let members = node.members();
+            *shared =
+                Some((leader, node.links.once(leader, members.membership().get_node(&leader)?)));
+        }
+        shared.clone().map(|(leader, link)| WriteRelay { node: node.clone(), leader, link })
+    }
+
+    /// Whether a request is one for [`WriteRelay::handle`].
+    pub fn takes(request: &ClientRequest) -> bool {
+        use ClientRequest::{Append, CreateStream, CreateTenant, DeleteTenant, OpenProducer};
+        matches!(
+            request,
+            Append(_) | CreateStream(_) | OpenProducer(_) | CreateTenant(_) | DeleteTenant(_)
+        )
+    }
+
+    /// Has the leader do a write, with the errors of [`crate::Member::handle`].
+    pub fn handle(
+        &self,
+        caller: &Caller,
+        request: ClientRequest,
+        payload: Bytes,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
+        let (node, leader, link) = (self.node.clone(), self.leader, self.link.clone());
+        if link.has_ended() {
+            return Box::pin(std::future::ready(Err(unavailable(
+                "the leader has changed; connect again",
+            ))));
+        }
+        let operation = request.operation();
+        let write = RelayedWrite {
+            principal: caller.principal().to_string(),
+            tenant_id: caller.tenant_id(),
+            role: caller.role(),
+            is_admin_of_all: caller.is_admin_of_all(),
+            timeout,
+            request,
+            payload,
+        };
+        let reply = link.call(Request::Relay(Box::new(write)));
+        Box::pin(async move {
+            let reply = tokio::select! {
+                biased;
+                reply = reply => reply.ok(),
+                () = node.role_ends(Role::Follower { leader }) => None,
+            };
+            let lost =
+                || Error::new(ErrorCode::Closed, "the leader was lost while it had the write");
+            let result = reply.map_or_else(|| Err(lost()), |RelayReply(result)| result);
+            if result
+                .as_ref()
+                .is_err_and(|e| matches!(e.code, ErrorCode::ClusterUnavailable | ErrorCode::Closed))
+            {
+                // The leader refuses this caller's later appends on that link.
+                lock(&node.relay).take_if(|(_, shared)| shared.is(&link));
+            }
+            Ok(EngineResponse { body: Response::decode(operation, &result?)?, payload: None })
+        })
+    }
+}
+
+/// The callers whose writes have come over one link.
+#[derive(Default)]
+pub(super) struct RelayedCallers(HashMap<(String, u64, u8, bool), Arc<Caller>>);
+
+impl RelayedCallers {
+    /// Queues a write before it returns, so that writes keep their order.
+    pub(super) fn handle(
+        &mut self,
+        node: &Node,
+        write: RelayedWrite,
+    ) -> BoxFuture<'static, RelayReply> {
+        let RelayedWrite { principal, tenant_id, role, is_admin_of_all, timeout, request, payload } =
+            write;
+        if self.0.len() >= MAX_CALLERS || !WriteRelay::takes(&request) {
+            return Box::pin(std::future::ready(RelayReply(Err(node.refusal()))));
+        }
+        let caller = self.0.entry((principal, tenant_id, role.number(), is_admin_of_all));
+        let caller = caller
+            .or_insert_with_key(|key| node.engine.caller(&key.0, tenant_id, role, is_admin_of_all));
+        let response = node.engine.handle(caller, request, payload, Some(timeout));
+        Box::pin(async move {
+            RelayReply(response.await.map(|response| {
+                let mut body = Vec::new();
+                response.body.encode(&mut body);
+                body
+            }))
+        })
+    }
+}
