@@ -64,7 +64,7 @@ pub(super) fn update(node: &Node) {
         observed.current_at = observed.current_at.max(Some(at));
     }
     if observed.target.is_none() {
-        observed.target = observed.heard.map(|heard| (heard.committed, heard.at));
+        observed.target = observed.heard.and_then(|heard| Some((heard.committed?, heard.at)));
     }
     if role == node.role() {
         return;

@@ -118,7 +118,7 @@ fn receive(answerer: &Answerer, body: &Bytes, leader: &mut Option<u64>) -> Resul
 fn hear(node: &Node, append: &AppendEntriesRequest<RaftTypes>) {
     let from = append.vote.leader_id;
     if from.term >= node.tail.lock().vote.term {
-        let committed = append.leader_commit.map_or(u64::MAX, |committed| committed.index());
+        let committed = append.leader_commit.map(|committed| committed.index());
         node.observed().heard =
             Some(Heard { leader: from.voted_for, committed, at: Instant::now() });
     }

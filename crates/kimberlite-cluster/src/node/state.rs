@@ -98,7 +98,8 @@ pub(crate) struct Observed {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Heard {
     pub leader: u64,
-    pub committed: u64,
+    /// `None` until a new leader has committed an entry.
+    pub committed: Option<u64>,
     pub at: Instant,
 }
 
