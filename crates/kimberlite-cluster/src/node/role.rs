@@ -11,6 +11,7 @@ use tracing::{info, warn};
 
 use super::state::{Node, Role};
 use crate::environment::lock;
+use crate::members::is_majority;
 
 const TICK: Duration = Duration::from_millis(20);
 /// A write that waits for a leader is refused this long before its deadline, so that its client
@@ -94,9 +95,11 @@ fn find(node: &Node) -> Option<Role> {
     let metrics = node.raft.metrics();
     let metrics = metrics.borrow_watched();
     if metrics.state == ServerState::Leader {
-        let silence = metrics.last_quorum_acked?.into_inner().elapsed();
-        let term = metrics.current_term;
-        return (silence < node.options.election_timeout).then_some(Role::Leader { term });
+        let silence = metrics.last_quorum_acked.map(|at| at.into_inner().elapsed());
+        // Nobody answers the only voter.
+        let has_majority = silence.is_some_and(|silence| silence < node.options.election_timeout)
+            || is_majority(metrics.membership_config.membership(), |id| id == node.id);
+        return has_majority.then_some(Role::Leader { term: metrics.current_term });
     }
     let leader = metrics.current_leader?;
     let silence = heard.filter(|heard| heard.leader == leader)?.at.elapsed();
