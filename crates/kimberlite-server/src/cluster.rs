@@ -18,6 +18,8 @@ use crate::config::{ServerConfig, TokenConfig};
 /// How long a hello waits for a leader, in election timeouts. Clients go on at once when there is
 /// one, whereas a refusal makes them pause.
 const HELLO_PATIENCE: f32 = 1.5;
+/// Clients take a quicker welcome that names no leader for that of the leader.
+const MIN_HELLO_PATIENCE: Duration = Duration::from_millis(700);
 /// How long a new cluster waits for all its listed members before it takes its first tenant, and
 /// with it its first client.
 const FIRST_TENANT_PATIENCE: Duration = Duration::from_secs(10);
@@ -116,7 +118,8 @@ impl Cluster {
     /// tenant may be on its way. CLUSTER_UNAVAILABLE if it cannot tell whether the tenant exists.
     pub(crate) async fn hold_hello(&self, tenant_id: u64, bound: Duration) -> Result<(), Error> {
         let (started, mut role) = (Instant::now(), self.member.role());
-        let bound = bound.min(self.election_timeout.mul_f32(HELLO_PATIENCE));
+        let bound =
+            bound.min(self.election_timeout.mul_f32(HELLO_PATIENCE).max(MIN_HELLO_PATIENCE));
         let has_leader = |role: &Role| matches!(role, Role::Leader { .. } | Role::Follower { .. });
         // Without a leader the client is welcomed anyway, for reads that may be stale.
         let _ = timeout(bound, async { role.wait_for(has_leader).await.is_ok() }).await;

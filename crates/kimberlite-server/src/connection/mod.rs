@@ -324,7 +324,9 @@ impl Connection {
         }
         match signal.stage {
             ServerStage::Running if before.outages != signal.outages => {
-                let detail = "this member has no leader, so no new events would arrive";
+                let detail = "this member is not in touch with a majority of its cluster";
+                // Clients would stay here, because pings are still answered.
+                self.begin_draining(detail);
                 self.end_subscriptions(&Error::new(ErrorCode::ClusterUnavailable, detail));
             }
             ServerStage::Running => {}
