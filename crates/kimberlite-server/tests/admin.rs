@@ -161,7 +161,6 @@ fn counters_move_with_traffic() {
         "kimberlite_commit_duration_seconds_count",
         "kimberlite_fdatasync_duration_seconds_count",
         "kimberlite_log_position",
-        "kimberlite_backup_timestamp_seconds",
         "kimberlite_received_bytes_total",
         "kimberlite_sent_bytes_total",
     ];
