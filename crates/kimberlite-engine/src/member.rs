@@ -56,7 +56,7 @@ pub fn open(options: &EngineOptions) -> Result<OpenMember, Error> {
         return Err(Error::invalid("read_only is true, but a member must write; open it alone"));
     }
     let (disk, log_options) = engine::disk(options)?;
-    let mut machine = EngineStateMachine::of_member(Arc::new(AppliedState::new()));
+    let mut machine = EngineStateMachine::of_member(Arc::new(AppliedState::of_member()));
     let database = EngineDatabase::of(&machine);
     let (log, reader) = MemberLog::open(disk, log_options, &mut machine, database)?;
     machine.streams_per_tenant = options.streams_per_tenant;

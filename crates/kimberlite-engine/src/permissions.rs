@@ -134,7 +134,7 @@ fn role_on(caller: &Caller, tenant_id: u64) -> Role {
     if is_own || caller.is_admin_of_all() { caller.role() } else { Role::None }
 }
 
-fn check_role(
+pub(crate) fn check_role(
     caller: &Caller,
     operation: Operation,
     role: Role,

@@ -13,6 +13,20 @@ use crate::permissions;
 use crate::queue::{AppendOperation, WriteOperation};
 use crate::state::{AppliedState, stream_names};
 
+/// A member may not have applied the tenant's creation yet, so it leaves the tenant to the
+/// committer, who decides on a state that a majority confirms.
+fn check_caller(
+    applied: &AppliedState,
+    caller: &Caller,
+    operation: Operation,
+) -> Result<(), Error> {
+    applied.check_open()?;
+    match applied.may_lag {
+        true => permissions::check_role(caller, operation, caller.role(), caller.tenant_id()),
+        false => permissions::check(&applied.catalogue(), caller, operation),
+    }
+}
+
 /// Also hashes a large append, so that the committer need not.
 pub(crate) fn append(
     applied: &AppliedState,
@@ -20,8 +34,7 @@ pub(crate) fn append(
     request: &AppendRequest,
     payload: Bytes,
 ) -> Result<WriteOperation, Error> {
-    applied.check_open()?;
-    permissions::check(&applied.catalogue(), caller, Operation::Append)?;
+    check_caller(applied, caller, Operation::Append)?;
     check_producer(request)?;
     let batch = EventBatch::from_wire(request.count, payload, request.payload_crc)?;
     Ok(WriteOperation::Append(AppendOperation {
@@ -62,8 +75,7 @@ pub(crate) fn create_stream(
     caller: &Arc<Caller>,
     request: CreateStreamRequest,
 ) -> Result<WriteOperation, Error> {
-    applied.check_open()?;
-    permissions::check(&applied.catalogue(), caller, Operation::CreateStream)?;
+    check_caller(applied, caller, Operation::CreateStream)?;
     stream_names::check(&request.name)?;
     let data_class = DataClass::from_number(request.data_class).ok_or_else(|| {
         let detail = format!(
@@ -79,8 +91,7 @@ pub(crate) fn open_producer(
     applied: &AppliedState,
     caller: &Arc<Caller>,
 ) -> Result<WriteOperation, Error> {
-    applied.check_open()?;
-    permissions::check(&applied.catalogue(), caller, Operation::OpenProducer)?;
+    check_caller(applied, caller, Operation::OpenProducer)?;
     Ok(WriteOperation::OpenProducer { caller: caller.clone() })
 }
 

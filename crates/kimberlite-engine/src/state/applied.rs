@@ -26,6 +26,8 @@ pub(crate) struct AppliedState {
     closed: AtomicBool,
     /// The defect that ended the engine, if one did.
     failure: OnceLock<Error>,
+    /// Whether other members of a cluster may have applied more.
+    pub(crate) may_lag: bool,
 }
 
 impl AppliedState {
@@ -38,7 +40,12 @@ impl AppliedState {
             waiters: Waiters::default(),
             closed: AtomicBool::new(false),
             failure: OnceLock::new(),
+            may_lag: false,
         }
+    }
+
+    pub(crate) fn of_member() -> AppliedState {
+        AppliedState { may_lag: true, ..AppliedState::new() }
     }
 
     /// The tenants and streams. The committer waits while this is held.
