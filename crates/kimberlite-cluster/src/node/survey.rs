@@ -14,7 +14,7 @@ use super::changes::{self, hand_over, holds_lead, promote, successor};
 use super::state::{MAX_CLOCK_OFFSET_NS, Node, PeerReport, Role};
 use crate::link::reply::Report;
 use crate::link::request::{Announcement, Request};
-use crate::members::{MemberInfo, is_voter};
+use crate::members::{MemberInfo, is_majority, is_voter};
 
 /// An answer that takes longer says too little about the other clock.
 const MAX_CLOCK_ROUND_TRIP: Duration = Duration::from_millis(500);
@@ -70,27 +70,39 @@ async fn describe<'a>(
     (id, info, peer)
 }
 
-/// A clock is wrong if most of three or more are over a second ahead of it, or behind it.
-/// `clock_ns` is how it stood when they were asked.
+/// `clock_ns` is how the clock stood when the others were asked.
 fn judge_clock(node: &Node, clock_ns: i64, peers: &BTreeMap<u64, PeerReport>) {
+    let is_alone = is_majority(node.members().membership(), |id| id == node.id);
+    if peers.is_empty() && !is_alone {
+        // The last verdict stands, and ends by itself if the clock jumps.
+        return;
+    }
     let offsets: Vec<i64> = peers.values().filter_map(|peer| peer.clock_offset_ns).collect();
-    let are_most = |count: usize| count * 2 > offsets.len() + 1;
-    let ahead = offsets.iter().filter(|ns| **ns > MAX_CLOCK_OFFSET_NS).count();
-    let behind = offsets.iter().filter(|ns| **ns < -MAX_CLOCK_OFFSET_NS).count();
     let mut observed = node.observed();
-    let was_wrong = observed.is_clock_wrong;
-    // Of two clocks that differ, the one that was wrong stays wrong.
-    let is_still_wrong = was_wrong && offsets.len() == 1 && ahead + behind == 1;
-    let is_wrong = are_most(ahead) || are_most(behind) || is_still_wrong;
+    let (was_wrong, agreed_ns) = (observed.is_clock_wrong, observed.agreed_clock_ns);
+    let is_steady = |ns: i64| ns.abs_diff(clock_ns) <= MAX_CLOCK_OFFSET_NS.cast_unsigned();
+    let was_right = agreed_ns.map(is_steady).or(was_wrong.then_some(false));
+    let is_wrong = !is_clock_right(&offsets, was_right.filter(|_| !is_alone));
     observed.is_clock_wrong = is_wrong;
     observed.agreed_clock_ns = (!is_wrong).then_some(clock_ns);
     if is_wrong && !was_wrong {
         error!(
             "this member's clock is over a second off the others'; it will not lead until it is set"
         );
-    } else if was_wrong && !is_wrong {
+    } else if agreed_ns.is_none() && !is_wrong {
         node.engine.confirm_clock();
     }
+}
+
+/// A clock is wrong if most of three or more are over a second ahead of it, or behind it, and else
+/// right if another agrees. Otherwise it stays as it was; one that has jumped was not right. Without
+/// a past, the clock that is ahead gives way, because it would bind all later times.
+fn is_clock_right(offsets_ns: &[i64], was_right: Option<bool>) -> bool {
+    let others = offsets_ns.len();
+    let ahead = offsets_ns.iter().filter(|ns| **ns > MAX_CLOCK_OFFSET_NS).count();
+    let behind = offsets_ns.iter().filter(|ns| **ns < -MAX_CLOCK_OFFSET_NS).count();
+    let is_outvoted = ahead.max(behind) * 2 > others + 1;
+    !is_outvoted && (ahead + behind < others || was_right.unwrap_or(behind <= ahead))
 }
 
 /// As the leader, looks after the members; as any other, makes itself known to the leader.
@@ -170,4 +182,20 @@ pub(crate) fn status(node: &Node) -> ClusterStatusResponse {
     members.sort_by(|a, b| a.address.cmp(&b.address));
     let leader_id = node.leader().unwrap_or(0);
     ClusterStatusResponse { member_id: node.id, leader_id, term, position, members }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Two clocks that differ leave exactly one member that may lead, and never one that has jumped.
+    #[test]
+    fn of_two_clocks_the_steady_one_is_right() {
+        let far = MAX_CLOCK_OFFSET_NS * 2;
+        assert!(is_clock_right(&[-far], Some(true)) && !is_clock_right(&[far], Some(false)));
+        assert!(is_clock_right(&[far], None) && !is_clock_right(&[-far], None));
+        assert!(is_clock_right(&[0, far], Some(false)));
+        assert!(!is_clock_right(&[far, far], Some(true)));
+        assert!(is_clock_right(&[], None) && !is_clock_right(&[], Some(false)));
+    }
 }
