@@ -1,6 +1,7 @@
 //! `cargo xtask prove`: breaks real servers and networks under load, and compares what clients were
 //! answered with what is stored. docs/RELIABILITY.md lists the promises.
 
+mod simulation;
 mod threads;
 
 use std::path::Path;
@@ -57,6 +58,24 @@ pub enum Proof {
         #[arg(long, default_value_t = 1)]
         seed: u64,
     },
+    /// Whole clusters under faults in simulated time, one for each seed.
+    Simulation {
+        /// How many seeds.
+        #[arg(long, default_value_t = 2_000)]
+        seeds: u64,
+        /// The first of them.
+        #[arg(long, default_value_t = 1)]
+        first: u64,
+    },
+    /// Plants the faults of reliability/planted in a copy of the code; the simulation must find each.
+    Planted {
+        /// A part of the names of the faults to plant; all by default.
+        #[arg(default_value = "")]
+        only: String,
+        /// How many seeds may be tried on each.
+        #[arg(long, default_value_t = 5_000)]
+        seeds: u64,
+    },
     /// Tests of clients, servers, SQL and the C ABI under the thread sanitizer; needs nightly.
     Threads,
     /// Backups, restores and repairs against MinIO with object lock; needs `minio` and `curl`.
@@ -89,6 +108,8 @@ pub fn run_proof(root: &Path, proof: &Proof) -> Result<(), String> {
             leaks(root, &format!("--calls {calls} --connects {connects} --more-kib {more_kib}"))
         }
         Proof::Schedules { rounds, seed } => threads::schedules(root, *rounds, *seed),
+        Proof::Simulation { seeds, first } => simulation::simulate(root, *first, *seeds),
+        Proof::Planted { only, seeds } => simulation::find_planted(root, only, *seeds),
         Proof::Threads => threads::sanitize(root),
         Proof::Backup => backup(root),
         Proof::History { calls, seed } => history(root, *calls, *seed),

@@ -1,0 +1,297 @@
+//! What goes wrong in a run, and when it is put right.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+
+use kimberlite_log::DiskFault;
+use kimberlite_wire::{ChangeClusterRequest, ClusterChange, Request};
+use tracing::info;
+
+use crate::connection::Connection;
+use crate::disk::{Operation, Trap};
+use crate::machine::{ELECTION_MS, Pause, address};
+use crate::network::Cut;
+use crate::random::{index, one_in, pick, within};
+use crate::trace::{count, now};
+use crate::world::World;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    Kill,
+    PowerCut,
+    /// In the middle of a write.
+    TornWrite,
+    /// Of most or all machines at once.
+    Blackout,
+    Stop,
+    Pause,
+    Isolate,
+    Partition,
+    OneWayCut,
+    ResetConnections,
+    LoseConnections,
+    SlowNetwork,
+    SlowDisk,
+    StalledDisk,
+    FailingDisk,
+    FullDisk,
+    ClockJump,
+    Transfer,
+    Wipe,
+    Remove,
+}
+
+use Fault::*;
+
+const ALL: [Fault; 20] = [
+    Kill,
+    PowerCut,
+    TornWrite,
+    Blackout,
+    Stop,
+    Pause,
+    Isolate,
+    Partition,
+    OneWayCut,
+    ResetConnections,
+    LoseConnections,
+    SlowNetwork,
+    SlowDisk,
+    StalledDisk,
+    FailingDisk,
+    FullDisk,
+    ClockJump,
+    Transfer,
+    Wipe,
+    Remove,
+];
+
+type Repair = Box<dyn FnOnce(&mut World)>;
+
+pub struct Faults {
+    pub kinds: Vec<Fault>,
+    /// Each with its time.
+    repairs: Vec<(u64, Repair)>,
+    /// The machines that may lose their disks or be removed: a minority, or no majority remains.
+    expendable: BTreeSet<usize>,
+    /// The machines that an operator has tried to remove.
+    pub removed: BTreeSet<usize>,
+    /// The one machine whose clock is wrong at times.
+    bad_clock: Option<usize>,
+}
+
+impl Faults {
+    /// One kind, a few, or many: each mixture reaches states that the others hide. A cluster that is
+    /// still forming has no member to spare.
+    pub fn choose(is_formed: bool) -> Faults {
+        let usable = if is_formed { &ALL[..] } else { &ALL[..ALL.len() - 2] };
+        let kinds = (0..pick(&[1, 2, 3, 5, 8, 20])).map(|_| pick(usable)).collect();
+        let (repairs, expendable, removed) = Default::default();
+        Faults { kinds, repairs, expendable, removed, bad_clock: None }
+    }
+
+    pub fn run(&mut self, world: &mut World, for_ms: u64) {
+        let (end, longest_gap_ms) = (now() + for_ms, pick(&[1, 2, 3]) * ELECTION_MS);
+        let mut next = now() + within(0..=100);
+        while now() < end {
+            if now() >= next {
+                self.strike(world);
+                next = now() + within(1..=longest_gap_ms);
+            }
+            let due = self.repairs.extract_if(.., |(at, _)| *at <= now());
+            due.for_each(|(_, repair)| repair(world));
+            world.step();
+        }
+    }
+
+    pub fn heal(&mut self, world: &mut World) {
+        info!("all is healed");
+        self.repairs.drain(..).for_each(|(_, repair)| repair(world));
+        for machine in &mut world.machines {
+            (machine.starts_at, machine.disk.state().trap) = (0, None);
+        }
+    }
+
+    fn strike(&mut self, world: &mut World) {
+        let (fault, any) = (pick(&self.kinds), index(world.machines.len()));
+        let target = world.last_leader().filter(|_| one_in(2)).unwrap_or(any);
+        // Too short for an election, about as long as one, or longer than anybody waits.
+        let until = now() + within(1..=pick(&[ELECTION_MS / 4, ELECTION_MS * 2, ELECTION_MS * 5]));
+        info!("{fault:?} of m{target} until {until} ms");
+        count(&format!("faults: {fault:?}"));
+        let repair = match fault {
+            Kill | PowerCut | TornWrite | Blackout | Stop | Pause => {
+                hit_process(world, fault, target, until)
+            }
+            Isolate | Partition | OneWayCut => Some(cut(world, fault, target)),
+            ResetConnections | LoseConnections | SlowNetwork => hit_network(world, fault, target),
+            SlowDisk | StalledDisk | FailingDisk | FullDisk => hit_disk(world, fault, target),
+            ClockJump => Some(jump(world, *self.bad_clock.get_or_insert(target))),
+            Transfer => {
+                let to = if one_in(2) { address(any) } else { String::new() };
+                change(world, ClusterChange::Transfer, to);
+                None
+            }
+            Wipe | Remove => self.replace(world, fault, target, until),
+        };
+        self.repairs.extend(repair.map(|repair| (until, repair)));
+        if fault == Pause && one_in(2) {
+            // A machine that was suspended gets the packets it has missed only when they are resent.
+            self.repairs.push((until + within(0..=50), cut(world, Isolate, target)));
+        }
+        if self.kinds.contains(&TornWrite) && one_in(2) {
+            // Cuts are too rare for the other traps to hit them.
+            set_trap(world, target, Operation::Cut, DiskFault::Crash);
+        }
+    }
+
+    fn replace(
+        &mut self,
+        world: &mut World,
+        fault: Fault,
+        wanted: usize,
+        until: u64,
+    ) -> Option<Repair> {
+        if self.expendable.len() < world.machines.len() / 2 {
+            self.expendable.insert(wanted);
+        }
+        let target = *self.expendable.range(wanted..).next().or(self.expendable.first())?;
+        if fault == Wipe {
+            world.machines[target].replace_disk();
+            world.machines[target].starts_at = until;
+            return None;
+        }
+        self.removed.insert(target);
+        change(world, ClusterChange::Remove, address(target));
+        Some(Box::new(move |world| change(world, ClusterChange::Add, address(target))))
+    }
+}
+
+/// Asks any member for a change, as an operator would. It may well be refused.
+pub fn change(world: &World, action: ClusterChange, member: String) {
+    let Some(server) = world.machines[index(world.machines.len())].server() else { return };
+    let request = ChangeClusterRequest { action: action.number(), member: member.clone() };
+    let reply = Connection::new(server, "operator").call(Request::ChangeCluster(request));
+    world.spawn(async move {
+        let reply = reply.await;
+        info!("{action:?} {member}: {reply:?}");
+        if reply.is_ok() {
+            count(&format!("changes: {action:?}"));
+        }
+    });
+}
+
+fn set_trap(world: &World, target: usize, after: Operation, fault: DiskFault) {
+    world.machines[target].disk.state().trap =
+        Some(Trap { after, operations: within(0..=6), fault });
+}
+
+fn some_operation() -> Operation {
+    pick(&[Operation::Any, Operation::Any, Operation::Vote, Operation::Cut, Operation::Rename])
+}
+
+fn hit_process(world: &mut World, fault: Fault, target: usize, until: u64) -> Option<Repair> {
+    let machine = &mut world.machines[target];
+    match fault {
+        Kill => machine.kill(),
+        PowerCut => machine.cut_power(),
+        Stop => machine.stop(!one_in(4)),
+        Blackout => {
+            for machine in world.machines.iter_mut().filter(|_| !one_in(6)) {
+                machine.cut_power();
+                machine.starts_at = within(now()..=until);
+            }
+        }
+        TornWrite => {
+            set_trap(world, target, some_operation(), DiskFault::Crash);
+            return None;
+        }
+        _ => {
+            machine.pause.get_or_insert(Pause { since: now(), stops_timers: one_in(2) });
+            return Some(Box::new(move |world| world.machines[target].resume()));
+        }
+    }
+    world.machines[target].starts_at = until;
+    None
+}
+
+fn cut(world: &mut World, fault: Fault, target: usize) -> Repair {
+    let machines = 0..world.machines.len();
+    let inside: Vec<_> =
+        machines.clone().filter(|m| *m == target || (fault == Partition && one_in(3))).collect();
+    let (shape, mut cuts) = (index(4), Vec::new());
+    for b in machines.filter(|m| !inside.contains(m)) {
+        for a in inside.iter().copied().filter(|_| fault == Isolate || !one_in(4)) {
+            let (out, back) = (Cut::Bytes { from: a, to: b }, Cut::Bytes { from: b, to: a });
+            match (fault, shape) {
+                (OneWayCut, 0) => cuts.push(out),
+                (OneWayCut, 1) => cuts.push(back),
+                (OneWayCut, 2) => cuts.push(Cut::Connections { from: a, to: b }),
+                (OneWayCut, _) => cuts.push(Cut::Connections { from: b, to: a }),
+                _ => cuts.extend([out, back]),
+            }
+        }
+    }
+    info!("{cuts:?}");
+    world.network.state().cuts.extend(&cuts);
+    // A leader that is cut off writes these, often into a new segment, and must remove them later.
+    if let (Some(server), Some(_)) =
+        (world.machines[target].server(), world.clients.stream_ids.get())
+    {
+        for _ in 0..index(3) {
+            world.spawn(world.clients.clone().append_once(server.clone(), 40 << 10));
+        }
+    }
+    Box::new(move |world| world.network.state().cuts.retain(|cut| !cuts.contains(cut)))
+}
+
+fn hit_network(world: &mut World, fault: Fault, target: usize) -> Option<Repair> {
+    let mut network = world.network.state();
+    match fault {
+        ResetConnections => network.reset_connections(target),
+        LoseConnections => network.lose_connections(target),
+        _ => {
+            network.slow_ms.insert(target, within(20..=ELECTION_MS));
+            return Some(Box::new(move |world| _ = world.network.state().slow_ms.remove(&target)));
+        }
+    }
+    None
+}
+
+fn hit_disk(world: &mut World, fault: Fault, target: usize) -> Option<Repair> {
+    let disk = world.machines[target].disk.clone();
+    match fault {
+        SlowDisk => {
+            disk.state().slow_ms = within(20..=ELECTION_MS);
+            Some(Box::new(move |_| disk.state().slow_ms = 0))
+        }
+        StalledDisk => {
+            disk.state().is_stalled = true;
+            Some(Box::new(move |_| disk.state().is_stalled = false))
+        }
+        FailingDisk => {
+            set_trap(world, target, some_operation(), DiskFault::Error);
+            None
+        }
+        _ if one_in(4) => {
+            set_trap(world, target, some_operation(), DiskFault::Full);
+            None
+        }
+        _ => {
+            // Members get the same entries, so their disks tend to fill up together.
+            let are_all = one_in(3);
+            for machine in world.machines.iter_mut().filter(|m| are_all || m.number == target) {
+                machine.set_free_bytes(Some(pick(&[0, 300, 20 << 10])));
+            }
+            Some(Box::new(|world| world.machines.iter_mut().for_each(|m| m.set_free_bytes(None))))
+        }
+    }
+}
+
+fn jump(world: &mut World, target: usize) -> Repair {
+    let clock = world.machines[target].clock.clone();
+    let ahead_ms = pick(&[300, 5_000, 7_200_000]) * pick(&[1, -1]);
+    info!("the clock of m{target} is {ahead_ms} ms ahead");
+    clock.ahead_ms.store(ahead_ms, Ordering::Relaxed);
+    Box::new(move |_| clock.ahead_ms.store(0, Ordering::Relaxed))
+}

@@ -1,0 +1,105 @@
+//! Whole clusters under faults, on one thread and in simulated time: real members, engines and logs
+//! over a simulated network, disks and clocks. A seed decides everything, on Linux exactly.
+//!
+//! `KIMBERLITE_SEED` is the first seed and `KIMBERLITE_ROUNDS` the number of seeds.
+//! `KIMBERLITE_TRACE=info` prints what happens, and `KIMBERLITE_KEEP_GOING=1` lists all seeds that
+//! fail.
+
+mod clients;
+mod connection;
+mod disk;
+mod faults;
+mod history;
+mod machine;
+mod network;
+mod processes;
+mod random;
+mod run;
+mod trace;
+mod votes;
+mod world;
+
+use std::collections::BTreeMap;
+use std::env;
+
+use processes::run_seeds;
+
+const DEFAULT_SEEDS: u64 = 30;
+/// What the default seeds must reach, or they would pass for the wrong reason.
+const REACHED: [&str; 8] = [
+    "appends refused",
+    "appends settled by a repeat",
+    "clusters from a single node",
+    "frames cut",
+    "queries as of a time",
+    "reads of entries from disk",
+    "reads of health data",
+    "votes granted",
+];
+
+fn variable(name: &str) -> Option<u64> {
+    env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is no number")))
+}
+
+/// Whatever goes wrong, a cluster keeps what it has acknowledged, shows nothing stale, and recovers.
+#[test]
+fn clusters_keep_their_promises() {
+    let (first, rounds) = (variable("KIMBERLITE_SEED"), variable("KIMBERLITE_ROUNDS"));
+    let (first, seeds) = (first.unwrap_or(1), rounds.or(first.map(|_| 1)));
+    let (mut counts, mut failed) = (BTreeMap::<String, u64>::new(), Vec::new());
+    for (seed, result) in run_seeds(first..first.saturating_add(seeds.unwrap_or(DEFAULT_SEEDS))) {
+        if seed % 1_000 == 0 {
+            println!("at seed {seed}, {} have failed", failed.len());
+        }
+        match result {
+            Ok(printed) if env::var_os("KIMBERLITE_TRACE").is_some() => print!("{printed}"),
+            Ok(printed) => {
+                for (times, what) in printed.lines().filter_map(counted) {
+                    *counts.entry(what.to_string()).or_default() += times;
+                }
+            }
+            Err(printed) => {
+                println!("{printed}\nseed {seed} fails; to replay it:\n    {}", replay(seed));
+                failed.push(seed);
+                if env::var_os("KIMBERLITE_KEEP_GOING").is_none() {
+                    break;
+                }
+            }
+        }
+    }
+    counts.iter().for_each(|(what, times)| println!("{times:>12} {what}"));
+    assert!(failed.is_empty(), "these seeds fail: {failed:?}");
+    for what in REACHED.iter().filter(|_| seeds.is_none()) {
+        assert!(counts.contains_key(*what), "no run had {what}");
+    }
+}
+
+fn counted(line: &str) -> Option<(u64, &str)> {
+    let (times, what) = line.strip_prefix("= ")?.split_once(' ')?;
+    Some((times.parse().ok()?, what))
+}
+
+fn replay(seed: u64) -> String {
+    let command = match cfg!(debug_assertions) {
+        true => {
+            format!("KIMBERLITE_SEED={seed} cargo test -p kimberlite-cluster --test simulation")
+        }
+        false => format!("cargo xtask prove simulation --first {seed} --seeds 1"),
+    };
+    format!("KIMBERLITE_TRACE=info {command}")
+}
+
+/// A seed repeats every byte between members and every answer to a client, at the same times.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_seed_replays_exactly() {
+    let digest = |(seed, result): (u64, Result<String, String>)| {
+        let printed = result.unwrap_or_else(|printed| panic!("seed {seed}: {printed}"));
+        printed.lines().find(|line| line.starts_with("digest ")).expect("a digest").to_string()
+    };
+    let rounds = variable("KIMBERLITE_REPLAYS").unwrap_or(3).max(2);
+    let first: Vec<_> = run_seeds(1_001..1_001 + rounds).map(digest).collect();
+    let alone = (1_001..1_001 + rounds).flat_map(|seed| run_seeds(seed..seed + 1));
+    assert_eq!(first, alone.map(digest).collect::<Vec<_>>());
+    assert_ne!(first[0], first[1]);
+}
