@@ -157,11 +157,16 @@ impl Node {
             let role = self.role();
             let result = match role {
                 Role::Leader { .. } => here().await,
-                Role::Follower { leader } => tokio::select! {
-                    biased;
-                    reply = async { self.link(leader)?.call(request()).await } => reply,
-                    () = self.role_ends(role) => continue,
-                },
+                Role::Follower { leader } => {
+                    let request = request();
+                    // A change may be the very reason why this member no longer hears the leader.
+                    let is_change = matches!(request, Request::Change(_));
+                    tokio::select! {
+                        biased;
+                        reply = async { self.link(leader)?.call(request).await } => reply,
+                        () = self.role_ends(role), if !is_change => continue,
+                    }
+                }
                 Role::Electing => Err(self.refusal()),
                 Role::Unavailable => return Err(self.refusal()),
             };
