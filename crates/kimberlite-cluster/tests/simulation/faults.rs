@@ -74,8 +74,6 @@ pub struct Faults {
     repairs: Vec<(u64, Repair)>,
     /// The machines that may lose their disks or be removed: a minority, or no majority remains.
     expendable: BTreeSet<usize>,
-    /// The machines that an operator has tried to remove.
-    pub removed: BTreeSet<usize>,
     /// The one machine whose clock is wrong at times.
     bad_clock: Option<usize>,
 }
@@ -86,8 +84,7 @@ impl Faults {
     pub fn choose(is_formed: bool) -> Faults {
         let usable = if is_formed { &ALL[..] } else { &ALL[..ALL.len() - 2] };
         let kinds = (0..pick(&[1, 2, 3, 5, 8, 20])).map(|_| pick(usable)).collect();
-        let (repairs, expendable, removed) = Default::default();
-        Faults { kinds, repairs, expendable, removed, bad_clock: None }
+        Faults { kinds, repairs: Vec::new(), expendable: BTreeSet::new(), bad_clock: None }
     }
 
     pub fn run(&mut self, world: &mut World, for_ms: u64) {
@@ -161,14 +158,19 @@ impl Faults {
             world.machines[target].starts_at = until;
             return None;
         }
-        self.removed.insert(target);
+        world.removed.insert(target);
         change(world, ClusterChange::Remove, address(target));
         Some(Box::new(move |world| change(world, ClusterChange::Add, address(target))))
     }
 }
 
+/// Only members that an operator may have removed need an operator to come back.
+pub fn add_removed(world: &World) {
+    world.removed.iter().for_each(|machine| change(world, ClusterChange::Add, address(*machine)));
+}
+
 /// Asks any member for a change, as an operator would. It may well be refused.
-pub fn change(world: &World, action: ClusterChange, member: String) {
+fn change(world: &World, action: ClusterChange, member: String) {
     let Some(server) = world.machines[index(world.machines.len())].server() else { return };
     let request = ChangeClusterRequest { action: action.number(), member: member.clone() };
     let reply = Connection::new(server, "operator").call(Request::ChangeCluster(request));

@@ -6,15 +6,14 @@ use futures_util::FutureExt;
 use kimberlite_engine::Engine;
 use kimberlite_log::{LogEntry, ReadOnlyLog};
 use kimberlite_wire::{
-    AppendRequest, ClusterChange, CreateStreamRequest, QueryRequest, ReadRequest, Request,
-    Response, Role, Value,
+    AppendRequest, CreateStreamRequest, QueryRequest, ReadRequest, Request, Response, Role, Value,
 };
 use tracing::info;
 
 use crate::clients::STREAMS;
 use crate::connection::{Connection, TENANT, only_cell};
-use crate::faults::{Fault, Faults, change};
-use crate::machine::{ELECTION_MS, Machine, address, true_time_ns};
+use crate::faults::{Fault, Faults, add_removed};
+use crate::machine::{ELECTION_MS, Machine, true_time_ns};
 use crate::random::{index, one_in};
 use crate::trace::{self, count, now};
 use crate::world::World;
@@ -50,7 +49,7 @@ pub fn simulate() {
     world.clients.state().is_ending = true;
     let deadline = now() + SETTLING_MS;
     world.run_until("the clients end", deadline, |_| clients.is_finished());
-    bring_all_back(&mut world, &faults, deadline);
+    bring_all_back(&mut world, deadline);
     check_streams(&mut world);
     check_logs(&mut world);
     // The first member has no other clock to go by.
@@ -122,8 +121,8 @@ fn wait_for_append(world: &mut World) -> u64 {
     }
 }
 
-/// Only members that an operator has removed need an operator to come back.
-fn bring_all_back(world: &mut World, faults: &Faults, deadline: u64) {
+/// Waits until all machines have voters that have applied the same entries.
+fn bring_all_back(world: &mut World, deadline: u64) {
     let is_steady = |world: &World| {
         let position = |machine: &Machine| machine.member().map(|m| m.engine().position());
         let first = position(&world.machines[0]);
@@ -131,9 +130,7 @@ fn bring_all_back(world: &mut World, faults: &Faults, deadline: u64) {
     };
     while !(world.is_whole() && is_steady(world)) {
         assert!(now() < deadline, "not all members are back\n{}", world.describe());
-        for machine in &faults.removed {
-            change(world, ClusterChange::Add, address(*machine));
-        }
+        add_removed(world);
         world.run_for(ELECTION_MS / 8);
     }
 }
@@ -147,6 +144,8 @@ fn ask(world: &mut World, machine: usize, request: Request) -> Vec<u8> {
             Ok((_, payload)) => return payload,
             Err(error) => assert!(now() < deadline, "m{machine} does not serve reads: {error}"),
         }
+        // A removal that was held up may take effect even now.
+        add_removed(world);
         world.run_for(10);
     }
 }

@@ -1,6 +1,6 @@
 //! Machines, network and clients, which take turns for a millisecond each.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::FutureExt;
@@ -18,6 +18,8 @@ pub struct World {
     pub machines: Vec<Machine>,
     pub network: Network,
     pub clients: Arc<Clients>,
+    /// The machines that an operator has tried to remove.
+    pub removed: BTreeSet<usize>,
     /// The clients' runtime.
     runtime: Runtime,
     /// The machine and the member that led, by term.
@@ -30,7 +32,8 @@ impl World {
         network.state().delay_ms = pick(&[0, 1, 3, 8]);
         clients.state().servers = vec![None; size];
         let machines = (0..size).map(|n| Machine::new(n, size, network.clone())).collect();
-        World { machines, network, clients, runtime: paused_runtime(), leaders: BTreeMap::new() }
+        let (removed, leaders) = Default::default();
+        World { machines, network, clients, removed, runtime: paused_runtime(), leaders }
     }
 
     pub fn step(&mut self) {
