@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use kimberlite_cluster::{Connection, Environment, Member, MemberOptions};
+use kimberlite_cluster::{ClusterView, Connection, Environment, Member, MemberOptions};
 use kimberlite_engine::{BoxFuture, Clock, EngineOptions, Storage};
 use kimberlite_log::{FaultyDisk, UnsyncedWrites};
 use kimberlite_wire::{Error, ErrorCode};
@@ -134,6 +134,13 @@ impl Machine {
 
     pub fn member(&self) -> Option<&Arc<Member>> {
         self.process.as_ref()?.started.get()?.as_ref().ok()
+    }
+
+    /// Whether its member is ready, and how it sees the cluster.
+    pub fn view(&self) -> Option<(bool, ClusterView)> {
+        // Outside of its runtime, a member would compare its times with the real clock.
+        let _entered = self.process.as_ref()?.runtime.enter();
+        self.member().map(|member| (member.is_ready(), member.view()))
     }
 
     pub fn server(&self) -> Option<Server> {

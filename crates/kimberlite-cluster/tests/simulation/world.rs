@@ -71,9 +71,10 @@ impl World {
 
     pub fn describe(&self) -> String {
         let describe = |machine: &Machine| {
-            let Some(member) = machine.member() else { return "no member\n".to_string() };
-            let (role, ClusterView { status, lag, may_lead, .. }) =
-                (*member.role().borrow(), member.view());
+            let Some((member, (_, view))) = machine.member().zip(machine.view()) else {
+                return "no member\n".to_string();
+            };
+            let (role, ClusterView { status, lag, may_lead, .. }) = (*member.role().borrow(), view);
             let named = status.members.iter().map(|m| (&m.address[..2], m.member_id, m.is_voter));
             format!(
                 "m{} {member:?} {role:x?}, term {}, position {}, lag {lag:?}, may lead {may_lead}; \
@@ -118,12 +119,11 @@ impl World {
 
     /// Whether every machine is ready, and names just the members on these machines, as voters.
     pub fn is_whole(&self) -> bool {
-        let members = || self.machines.iter().map(Machine::member);
-        let ids: Vec<_> = members().map(|member| member.map(|member| member.id())).collect();
-        members().all(|member| {
-            member.filter(|member| member.is_ready()).is_some_and(|member| {
-                let named = member.view().status.members.into_iter();
-                named.map(|named| named.is_voter.then_some(named.member_id)).eq(ids.clone())
+        let ids = || self.machines.iter().map(|machine| machine.member().map(|m| m.id()));
+        self.machines.iter().all(|machine| {
+            machine.view().is_some_and(|(is_ready, view)| {
+                let named = view.status.members.iter();
+                is_ready && named.map(|named| named.is_voter.then_some(named.member_id)).eq(ids())
             })
         })
     }
