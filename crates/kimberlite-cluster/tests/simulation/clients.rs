@@ -109,10 +109,13 @@ impl Clients {
         }
     }
 
-    /// Connects to any member, or mostly to the leader that it names.
+    /// Connects to any member, and mostly goes on to the leader that it names.
     async fn connect(&self) -> Connection {
         pause(20).await;
         let asked = self.any_server().await;
+        if one_in(4) {
+            return Connection::relayed(asked, "writer");
+        }
         let named = asked.member.leader_address().filter(|_| !one_in(8));
         let leader = named.and_then(|address| self.state().servers[machine_at(&address)].clone());
         Connection::new(leader.unwrap_or(asked), "writer")

@@ -9,6 +9,7 @@ use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
+use kimberlite_cluster::WriteRelay;
 use kimberlite_engine::{Caller, Engine};
 use kimberlite_wire::rows::RowBatch;
 use kimberlite_wire::{Error, ErrorCode, Request, Response, Role, Value};
@@ -34,12 +35,19 @@ pub fn only_cell(payload: Vec<u8>) -> Value {
 pub struct Connection {
     pub server: Server,
     caller: Arc<Caller>,
+    relay: Option<Arc<WriteRelay>>,
 }
 
 impl Connection {
     pub fn new(server: Server, principal: &str) -> Connection {
         let caller = server.member.engine().caller(principal, TENANT, Role::Admin, true);
-        Connection { server, caller }
+        Connection { server, caller, relay: None }
+    }
+
+    /// As through a balancer: a follower passes the writes on to the leader.
+    pub fn relayed(server: Server, principal: &str) -> Connection {
+        let relay = server.member.relay().map(Arc::new);
+        Connection { relay, ..Connection::new(server, principal) }
     }
 
     pub fn call(&self, request: Request) -> impl Future<Output = Reply> + use<> {
@@ -49,11 +57,18 @@ impl Connection {
     /// Sends a request before it returns. CLOSED if the process ends or does not answer in time.
     pub fn send(&self, request: Request, payload: Bytes) -> impl Future<Output = Reply> + use<> {
         let (member, caller) = (self.server.member.clone(), self.caller.clone());
+        let relay = self.relay.clone().filter(|_| WriteRelay::takes(&request));
         let answered = self.server.runtime.spawn(async move {
             let uses_threads = matches!(request, Request::Query(_));
             let reply = async {
                 // The engine would measure a timeout in real time.
-                let response = member.handle(&caller, request, payload, None).await?;
+                let response = match relay {
+                    Some(relay) => {
+                        trace::count("relayed writes");
+                        relay.handle(&caller, request, payload, Duration::from_secs(3_600)).await?
+                    }
+                    None => member.handle(&caller, request, payload, None).await?,
+                };
                 let (mut stream, mut bytes) = (response.payload, Vec::new());
                 while let Some(stream) = &mut stream
                     && let Some(chunk) = poll_fn(|cx| stream.poll_chunk(cx, 1 << 20)).await
