@@ -751,3 +751,85 @@ scenarios:
       - append: {stream: s, events: [b], expected_first_offset: 1}
       - close: {client: other}
       - read: {stream: s, expected_events: [a, b]}
+
+  # --- Failover -------------------------------------------------------------------------------------
+  - name: failover_between_calls
+    doc: Appends, reads, queries and a subscription go on, and nothing is lost or there twice.
+    backends: [cluster]
+    setup:
+      - create_stream: {name: s, data_class: PHI, save_stream_id: id}
+      - append: {stream: s, events: [a, b], expected_first_offset: 0, save_position: before}
+      - subscribe: {stream: s}
+      - next: {wanted: 2, timeout_ms: 30000, expected_offsets: [0, 1]}
+      - verify: {stream: s, save_head: head}
+    steps:
+      - cluster: {do: kill_leader}
+      - verify: {stream: s, expected_valid: true, expected_head: $head}
+      - append: {stream: s, events: [c], expected_offset: 2, expected_first_offset: 2}
+      - append: {stream: s, events: [x], expected_offset: 2, expected_error: OFFSET_MISMATCH}
+      - next: {timeout_ms: 30000, expected_offsets: [2], expected_events: [c]}
+      - read: {stream: s, expected_events: [a, b, c]}
+      - query: {sql: "SELECT count(*) FROM s", expected_values: [[3]]}
+      - query: {sql: "SELECT count(*) FROM s", at_position: $before, expected_values: [[2]]}
+      - create_stream: {name: t, data_class: NonPHI, expected_stream_id_at_least: $id+1}
+      - cluster: {do: restart}
+      - append: {stream: s, events: [d], expected_first_offset: 3}
+      - next: {timeout_ms: 30000, expected_offsets: [3], expected_events: [d]}
+
+  - name: failover_loses_the_answer_to_an_append
+    doc: The new leader knows the append that the client repeats, and gives its first outcome.
+    backends: [cluster]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a]}
+    steps:
+      - cluster: {do: kill_before_answer}
+      - append: {stream: s, events: [b, {repeat: c, times: 4000}], expected_offset: 1, expected_first_offset: 1, expected_count: 2}
+      - append: {stream: s, events: [d], expected_first_offset: 3}
+      - query: {sql: "SELECT id, length(data) FROM s", expected_values: [[0, 1], [1, 1], [2, 4000], [3, 1]]}
+      - cluster: {do: restart}
+
+  - name: failover_loses_an_append_on_its_way
+    doc: A client that was given only the leader's address finds the next leader and sends it again.
+    backends: [cluster]
+    setup:
+      - connect: {client: one, addresses: [leader]}
+      - create_stream: {client: one, name: s, data_class: NonPHI}
+      - append: {client: one, stream: s, events: [a]}
+      - subscribe: {client: one, stream: s}
+    steps:
+      - cluster: {do: kill_before_request}
+      - append: {client: one, stream: s, events: [{repeat: b, times: 4000}], expected_first_offset: 1}
+      - append: {client: one, stream: s, events: [c], expected_first_offset: 2}
+      - next: {wanted: 3, timeout_ms: 30000, expected_offsets: [0, 1, 2]}
+      - verify: {client: one, stream: s, expected_valid: true, expected_count: 3}
+      - cluster: {do: restart}
+
+  - name: failover_loses_the_answer_to_a_query
+    doc: A client that was given only a follower's address writes, too.
+    backends: [cluster]
+    setup:
+      - connect: {client: one, addresses: [follower]}
+      - create_stream: {client: one, name: s, data_class: PHI}
+      - append: {client: one, stream: s, events: [a, b], expected_first_offset: 0}
+    steps:
+      - cluster: {do: kill_before_answer}
+      - query: {client: one, sql: "SELECT id, length(?) FROM s", params: [{repeat: x, times: 4000}], expected_values: [[0, 4000], [1, 4000]]}
+      - read_all: {client: one, stream: s, page_events: 1, expected_events: [a, b]}
+      - cluster: {do: restart}
+
+  - name: no_majority
+    doc: Calls end with their deadline and have done nothing; the client goes on with the cluster.
+    backends: [cluster]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a]}
+      - subscribe: {stream: s, from_offset: 1}
+    steps:
+      - cluster: {do: kill_majority}
+      - read: {stream: s, timeout_ms: 2000, expected_error: CLUSTER_UNAVAILABLE, expected_error_retryable: true}
+      - append: {stream: s, events: [x], timeout_ms: 1000, expected_error: CLUSTER_UNAVAILABLE, expected_error_retryable: true}
+      - cluster: {do: restart}
+      - append: {stream: s, events: [b], expected_first_offset: 1}
+      - read: {stream: s, expected_events: [a, b]}
+      - next: {timeout_ms: 30000, expected_offsets: [1], expected_events: [b]}

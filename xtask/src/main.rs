@@ -1,6 +1,7 @@
 //! `cargo xtask`: the commands that build, test and explain Kimberlite.
 
 mod bench;
+mod cluster;
 mod codegen;
 mod contract;
 mod cpp;
@@ -54,6 +55,10 @@ enum Command {
     Quickstart {
         /// The languages to run; by default all whose tools are installed.
         languages: Vec<quickstart::Language>,
+        /// Also runs each against three members, whose leader is killed and started again
+        /// meanwhile.
+        #[arg(long)]
+        cluster: bool,
     },
     /// Sets up what the tests need and runs them; without a part, all of them.
     Test(test::Options),
@@ -104,7 +109,9 @@ fn main() -> ExitCode {
         Command::Codegen { check: true, .. } => codegen::check(&root),
         Command::Codegen { freeze: true, .. } => codegen::freeze(&root),
         Command::Codegen { .. } => codegen::write(&root),
-        Command::Quickstart { languages } => quickstart::run_programs(&root, &languages),
+        Command::Quickstart { languages, cluster } => {
+            quickstart::run_programs(&root, &languages, cluster)
+        }
         Command::Test(options) => test::run(&root, &options),
         Command::Package { packages, profile, others } => {
             package::prepare_and_make(&root, &packages, &profile, &others)

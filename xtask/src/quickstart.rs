@@ -1,5 +1,6 @@
 //! `cargo xtask quickstart`: shows a first database working, then the same program in each language
-//! that is found here, on an embedded database and against a server over TLS.
+//! that is found here, on an embedded database and against a server over TLS, and on request
+//! against a cluster.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -7,6 +8,7 @@ use std::time::Instant;
 
 use clap::ValueEnum;
 
+use crate::cluster::TestCluster;
 use crate::native::{PROFILE, build, build_server, compile_c, library_name};
 use crate::needs;
 use crate::process::{again, cargo, name_of, or_all, run, shown, target, words};
@@ -15,6 +17,10 @@ use crate::{cpp, csharp, files, go, java, python, typescript};
 
 /// The token of the quickstart's own server, which lives as long as this command.
 const TOKEN: &str = "quickstart-token";
+
+/// How many answers a program gets before its leader is killed: more than connecting takes, and
+/// fewer than its calls.
+const ANSWERS_BEFORE_KILL: usize = 8;
 
 /// A language whose quickstart can run here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -79,7 +85,7 @@ impl Language {
 
 /// Shows a first database working, in Rust, then the languages that are named and those that are
 /// found here where none is; ends with those that were left out, and what they need.
-pub fn run_programs(root: &Path, named: &[Language]) -> Result<(), String> {
+pub fn run_programs(root: &Path, named: &[Language], cluster: bool) -> Result<(), String> {
     let (present, left_out): (Vec<Language>, Vec<Language>) =
         or_all(named).iter().partition(|language| language.missing().is_empty());
     let start = Instant::now();
@@ -88,9 +94,11 @@ pub fn run_programs(root: &Path, named: &[Language]) -> Result<(), String> {
         run_first(root, &folder)?;
         println!("\na first database works after {:.0} s", start.elapsed().as_secs_f64());
     }
-    let ran = if present.is_empty() { 0 } else { run_languages(root, &folder, &present)? };
+    let ran = if present.is_empty() { 0 } else { run_languages(root, &folder, &present, cluster)? };
+    let ways =
+        if cluster { "embedded, over TLS and on a cluster" } else { "embedded and over TLS" };
     println!(
-        "\nquickstart: {ran} programs, each embedded and over TLS, passed in {:.0} s",
+        "\nquickstart: {ran} programs, each {ways}, passed in {:.0} s",
         start.elapsed().as_secs_f64()
     );
     for language in &left_out {
@@ -118,14 +126,22 @@ fn build_rust(root: &Path) -> Result<PathBuf, String> {
 }
 
 /// Runs each language's program as soon as it is compiled; returns how many there were.
-fn run_languages(root: &Path, folder: &Path, languages: &[Language]) -> Result<usize, String> {
+fn run_languages(
+    root: &Path,
+    folder: &Path,
+    languages: &[Language],
+    with_cluster: bool,
+) -> Result<usize, String> {
     step("building the C library and kimberlite-server (the first time takes some minutes)");
     // Not quiet, so that there is something to see meanwhile.
     run(build(root, PROFILE).args(["--lib", "--bin", "kimberlite-server"]))?;
     let certificate = Certificate::create(folder)?;
     let ca_file = certificate.certificate_file.clone();
     step("starting kimberlite-server over TLS with a certificate made just now");
-    let server = start_server(root, folder, certificate)?;
+    let (server_program, setup) = (build_server(root)?, setup(folder, certificate));
+    let server = Server::start(&server_program, folder, &setup)?;
+    let cluster = with_cluster.then(|| TestCluster::start(&server_program, folder, &setup));
+    let cluster = cluster.transpose()?;
     let address = server.address.replace("127.0.0.1", "localhost");
     for language in languages {
         let name = name_of(language);
@@ -136,6 +152,12 @@ fn run_languages(root: &Path, folder: &Path, languages: &[Language]) -> Result<u
         show(again(&program).arg(format!("embedded:{}", data.display())))?;
         step(&format!("{name}, tls://{address}"));
         show(again(&program).arg(format!("tls://{address}")).arg(TOKEN).arg(&ca_file))?;
+        if let Some(cluster) = &cluster {
+            let leader = cluster.restart_after(ANSWERS_BEFORE_KILL)?;
+            step(&format!("{name}, three members, of which {leader} leads"));
+            show(again(&program).arg(leader).arg(TOKEN).arg(&ca_file))?;
+            cluster.check()?;
+        }
     }
     Ok(languages.len())
 }
@@ -149,14 +171,13 @@ fn show(command: &mut Command) -> Result<(), String> {
     run(command).map_err(|e| e.replace(TOKEN, "TOKEN"))
 }
 
-fn start_server(root: &Path, folder: &Path, certificate: Certificate) -> Result<Server, String> {
+fn setup(folder: &Path, certificate: Certificate) -> Setup {
     let token =
         Token { name: "quickstart", text: TOKEN.into(), role: "admin", tenants: Some(vec![1]) };
-    let setup = Setup {
+    Setup {
         tokens: vec![token],
         tenants: vec![1],
         data_dir: Some(folder.join("server-data")),
         certificate: Some(certificate),
-    };
-    Server::start(&build_server(root)?, folder, &setup)
+    }
 }

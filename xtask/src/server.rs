@@ -52,7 +52,7 @@ pub struct Setup {
 
 impl Setup {
     /// The configuration.
-    fn toml(&self) -> Result<String, String> {
+    pub fn toml(&self) -> Result<String, String> {
         let tokens = self.tokens.iter().map(|token| {
             let tenants = token.tenants.as_ref().map_or(json!("*"), |tenants| json!(tenants));
             let Token { name, text, role, .. } = token;

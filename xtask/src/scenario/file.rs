@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde_yaml_ng::{Mapping, Value};
 
 use super::language::Shape;
+use crate::cluster::Action;
 
 /// Where a scenario has its database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Deserialize)]
@@ -14,6 +15,7 @@ use super::language::Shape;
 pub enum Backend {
     Embedded,
     Server,
+    Cluster,
 }
 
 impl Backend {
@@ -21,6 +23,7 @@ impl Backend {
         match self {
             Backend::Embedded => "embedded",
             Backend::Server => "server",
+            Backend::Cluster => "cluster",
         }
     }
 }
@@ -29,6 +32,19 @@ impl Backend {
 pub struct Step {
     pub shape: &'static Shape,
     pub keys: Vec<(String, Value)>,
+}
+
+impl Step {
+    /// What a step `cluster` does; `None` for all others.
+    pub fn action(&self) -> Result<Option<Action>, String> {
+        match (self.shape.name, &self.keys[..]) {
+            ("cluster", [(key, action)]) if key == "do" => {
+                Action::deserialize(action).map(Some).map_err(|e| format!("cluster.do: {e}"))
+            }
+            ("cluster", _) => Err("cluster takes `do` and nothing else".into()),
+            _ => Ok(None),
+        }
+    }
 }
 
 /// A scenario; setup and steps are one list.
@@ -94,7 +110,7 @@ pub fn parse(text: &str) -> Result<Vec<Scenario>, String> {
             .chain(raw.steps)
             .enumerate()
             .map(|(i, step)| {
-                parse_step(step)
+                parse_step(step, &raw.backends)
                     .map_err(|e| format!("scenario {name}, step {} (setup included): {e}", i + 1))
             })
             .collect();
@@ -106,7 +122,7 @@ pub fn parse(text: &str) -> Result<Vec<Scenario>, String> {
     Ok(scenarios)
 }
 
-fn parse_step(step: Mapping) -> Result<Step, String> {
+fn parse_step(step: Mapping, backends: &[Backend]) -> Result<Step, String> {
     let mut entries = step.into_iter();
     let (Some((operation, keys)), None) = (entries.next(), entries.next()) else {
         return Err("a step is a map with one key, the operation".into());
@@ -127,7 +143,11 @@ fn parse_step(step: Mapping) -> Result<Step, String> {
         }
         parsed.push((key.to_string(), value));
     }
-    Ok(Step { shape, keys: parsed })
+    let step = Step { shape, keys: parsed };
+    if step.action()?.is_some() && backends != [Backend::Cluster] {
+        return Err("cluster needs `backends: [cluster]`".into());
+    }
+    Ok(step)
 }
 
 #[cfg(test)]
@@ -167,6 +187,9 @@ scenarios:
             ("steps: [{close: {}, close: {}}]", "line 3"),
             ("steps: [{close: {}}]\n    steps: [{close: {}}]", "duplicate field `steps`"),
             ("steps: [{append: {events: [{hex: \"00\", hex: \"01\"}]}}]", "line 3"),
+            ("steps: [{cluster: {do: kill_leader}}]", "backends: [cluster]"),
+            ("backends: [cluster]\n    steps: [{cluster: {do: kill}}]", "kill_leader"),
+            ("backends: [cluster]\n    steps: [{cluster: {}}]", "takes `do`"),
             ("stepz: [{close: {}}]", "stepz"),
         ];
         for (text, wanted) in cases {

@@ -201,6 +201,8 @@ pub const OPERATIONS: &[Shape] = &[
         arguments: &[],
         results: &[("tenants", TENANTS)],
     },
+    // Runners never see it: it is rendered as a connect.
+    Shape { name: "cluster", shows: "", arguments: &[("do", Text)], results: &[] },
 ];
 
 /// What a key of a step means.

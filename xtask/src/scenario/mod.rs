@@ -47,6 +47,8 @@ impl Plan {
             scenario.backends.iter().take(count).map(move |backend| (scenario, *backend))
         });
         backends
+            // Nor would a cluster show more, and a mutant that fails would leave members down.
+            .filter(|(_, backend)| !self.mutants || *backend != Backend::Cluster)
             .zip(0..)
             .map(|((scenario, backend), index)| Entry { scenario, backend, index })
             .collect()
@@ -54,9 +56,17 @@ impl Plan {
 
     /// Tenants that the server has from the start.
     pub fn tenants(&self) -> Result<Vec<u64>, String> {
-        let place = ServerPlace { address: "unknown:1".into(), tokens: Default::default() };
-        let last = self.rendered(Some(&place))?.len() as u64;
-        Ok((0..last).flat_map(render::tenants_of).collect())
+        let place =
+            ServerPlace { address: "unknown:1".into(), tokens: Default::default(), cluster: None };
+        let count =
+            if self.mutants { self.rendered(Some(&place))?.len() } else { self.entries().len() };
+        Ok((0..count as u64).flat_map(render::tenants_of).collect())
+    }
+
+    /// Tenants that the cluster has from the start; none if no scenario needs it.
+    pub fn cluster_tenants(&self) -> Vec<u64> {
+        let entries = self.entries().into_iter().filter(|e| e.backend == Backend::Cluster);
+        entries.flat_map(|entry| render::tenants_of(entry.index)).collect()
     }
 
     /// The JSON that runners read; without a server only those for embedded databases.

@@ -8,6 +8,7 @@ use serde_yaml_ng::{Mapping, Value as Yaml};
 
 use super::file::{Backend, Scenario, Step};
 use super::language::{Kind, Role};
+use crate::cluster::{Action, TestCluster};
 use crate::server::hex;
 
 /// Tenants that one rendered scenario may use; its own are multiples of this apart.
@@ -15,6 +16,9 @@ pub const TENANTS_EACH: u64 = 100;
 
 /// Integers beyond this do not survive a JSON reader that holds numbers as floats.
 const SAFE_INTEGER: i128 = 1 << 53;
+
+/// How long a runner waits for a step `cluster`, which waits for the members.
+const ACTION_TIMEOUT_MS: u64 = 120_000;
 
 /// The tenants that the rendered scenario at this index finds on a server.
 pub fn tenants_of(index: u64) -> [u64; 2] {
@@ -25,10 +29,11 @@ fn base(index: u64) -> u64 {
     (index + 1) * TENANTS_EACH
 }
 
-/// The server's address, and the token of each name.
+/// The server's address, the token of each name, and the cluster if a scenario needs one.
 pub struct ServerPlace {
     pub address: String,
     pub tokens: HashMap<String, String>,
+    pub cluster: Option<TestCluster>,
 }
 
 /// One rendered scenario's place in the list.
@@ -45,13 +50,13 @@ impl Entry<'_> {
         if number == 0 { 0 } else { base(self.index) + number }
     }
 
-    /// The entry's JSON. Only the server backend needs `server`.
+    /// The entry's JSON. An embedded database needs no `server`.
     pub fn render(&self, server: Option<&ServerPlace>) -> Result<Json, String> {
         let renderer = Renderer { entry: self, server };
         let mut steps =
             vec![json!({ "connect": renderer.connect(vec![("client".into(), "main".into())])? })];
         for (i, step) in self.scenario.steps.iter().enumerate() {
-            let rendered = renderer.step(step).map_err(|e| {
+            let rendered = renderer.step(step, i + 1).map_err(|e| {
                 format!("scenario {}, step {} (setup included): {e}", self.scenario.name, i + 1)
             })?;
             steps.push(rendered);
@@ -66,13 +71,30 @@ struct Renderer<'a> {
 }
 
 impl Renderer<'_> {
-    fn step(&self, step: &Step) -> Result<Json, String> {
+    fn step(&self, step: &Step, number: usize) -> Result<Json, String> {
+        if let Some(action) = step.action()? {
+            return self.action(action, number);
+        }
         let keys = if step.shape.name == "connect" {
             self.connect(step.keys.clone())?
         } else {
             self.keys(step, &step.keys)?
         };
         Ok(json!({ step.shape.name: keys }))
+    }
+
+    /// A connect to an address that acts on the cluster and then leads to the single server.
+    fn action(&self, action: Action, number: usize) -> Result<Json, String> {
+        let server = &self.server.ok_or("a server is needed")?.address;
+        let mut keys = self.connect(vec![("client".into(), format!("step_{number}").into())])?;
+        keys["addresses"] = json!([self.cluster()?.address_for(action, server)?]);
+        keys["options"] = json!({ "connect_timeout_ms": ACTION_TIMEOUT_MS });
+        Ok(json!({ "connect": keys }))
+    }
+
+    fn cluster(&self) -> Result<&TestCluster, String> {
+        let cluster = self.server.and_then(|place| place.cluster.as_ref());
+        cluster.ok_or_else(|| "a cluster is needed".into())
     }
 
     fn keys(&self, step: &Step, keys: &[(String, Yaml)]) -> Result<Json, String> {
@@ -100,7 +122,7 @@ impl Renderer<'_> {
         let defaults = [
             ("tenant", Yaml::from(1)),
             ("token", Yaml::from("admin")),
-            ("addresses", Yaml::Sequence(vec![Yaml::from(self.address()?)])),
+            ("addresses", Yaml::from(self.addresses()?)),
             ("options", Yaml::Mapping(Default::default())),
         ];
         for (name, value) in defaults {
@@ -108,18 +130,24 @@ impl Renderer<'_> {
                 keys.push((name.into(), value));
             }
         }
-        self.keys(&Step { shape, keys: Vec::new() }, &keys)
+        let mut keys = self.keys(&Step { shape, keys: Vec::new() }, &keys)?;
+        for address in keys["addresses"].as_array_mut().into_iter().flatten() {
+            if self.entry.backend == Backend::Cluster
+                && let Some(role @ ("leader" | "follower")) = address.as_str()
+            {
+                *address = self.cluster()?.address_of(role == "leader")?.into();
+            }
+        }
+        Ok(keys)
     }
 
-    fn address(&self) -> Result<String, String> {
+    fn addresses(&self) -> Result<Vec<String>, String> {
         match self.entry.backend {
             Backend::Embedded => {
-                Ok(format!("memory:{}_{}", self.entry.scenario.name, self.entry.index))
+                Ok(vec![format!("memory:{}_{}", self.entry.scenario.name, self.entry.index)])
             }
-            Backend::Server => self
-                .server
-                .map(|place| place.address.clone())
-                .ok_or_else(|| "a server is needed".to_string()),
+            Backend::Server => Ok(vec![self.server.ok_or("a server is needed")?.address.clone()]),
+            Backend::Cluster => Ok(self.cluster()?.addresses()),
         }
     }
 

@@ -12,6 +12,7 @@ use super::Plan;
 use super::render::ServerPlace;
 use super::report::{self, Report};
 use super::runners::Sdk;
+use crate::cluster::TestCluster;
 use crate::native;
 use crate::process;
 use crate::server::{Server, Setup, Token};
@@ -57,7 +58,8 @@ pub fn run(root: &Path, options: &ScenarioOptions, mutate: bool) -> Result<(), S
         for (sdk, path, runner) in runners {
             let kind = if mutate { "mutated" } else { "all" };
             println!("--- {kind} scenarios, {}", sdk.name());
-            let (mut json, _server) = prepare(&plan, &server_program, &folder(root, sdk))?;
+            let (place, _server) = prepare(&plan, &server_program, &folder(root, sdk))?;
+            let mut json = plan.json(Some(&place))?;
             let backends = backends(&mut json, sdk);
             let (success, text) = run_one(&mut runner?, &path, &json, mutate)?;
             let report = Report::parse(&text);
@@ -65,6 +67,9 @@ pub fn run(root: &Path, options: &ScenarioOptions, mutate: bool) -> Result<(), S
                 wrong.extend(survivors(&sdk.name(), &json, &report));
             } else if !success || report.backends.values().any(|counts| counts.failed > 0) {
                 wrong.push(format!("{}: see its FAIL lines above", sdk.name()));
+            }
+            if let Some(Err(error)) = place.cluster.as_ref().map(TestCluster::check) {
+                wrong.push(format!("{}: {error}", sdk.name()));
             }
             for backend in report.missing(&backends) {
                 let name = sdk.name();
@@ -113,9 +118,18 @@ fn run_one(
     Ok((success, text))
 }
 
-/// A server for this runner alone, and the scenarios rendered for it.
-fn prepare(plan: &Plan, program: &Path, folder: &Path) -> Result<(Json, Server), String> {
-    let tenants = plan.tenants()?;
+/// A server and a cluster for this runner alone.
+fn prepare(plan: &Plan, program: &Path, folder: &Path) -> Result<(ServerPlace, Server), String> {
+    let single = setup(plan.tenants()?, None);
+    let server = Server::start(program, folder, &single)?;
+    let members = setup(plan.cluster_tenants(), Some(folder.into()));
+    let is_needed = !members.tenants.is_empty();
+    let cluster = is_needed.then(|| TestCluster::start(program, folder, &members)).transpose()?;
+    let tokens = single.tokens.into_iter().map(|t| (t.name.to_string(), t.text)).collect();
+    Ok((ServerPlace { address: server.address.clone(), tokens, cluster }, server))
+}
+
+fn setup(tenants: Vec<u64>, data_dir: Option<PathBuf>) -> Setup {
     let token = |name: &'static str, role: &'static str, tenants: Option<Vec<u64>>| Token {
         name,
         text: format!("scenario-token-{name}"),
@@ -128,11 +142,7 @@ fn prepare(plan: &Plan, program: &Path, folder: &Path) -> Result<(Json, Server),
         token("reader", "reader", Some(tenants.clone())),
         token("stranger", "writer", Some(vec![STRANGERS_TENANT])),
     ];
-    let texts = tokens.iter().map(|t| (t.name.to_string(), t.text.clone())).collect();
-    let setup = Setup { tokens, tenants, data_dir: None, certificate: None };
-    let server = Server::start(program, folder, &setup)?;
-    let place = ServerPlace { address: server.address.clone(), tokens: texts };
-    Ok((plan.json(Some(&place))?, server))
+    Setup { tokens, tenants, data_dir, certificate: None }
 }
 
 /// The mutants that a runner did not fail.

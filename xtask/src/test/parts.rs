@@ -41,7 +41,7 @@ pub enum Part {
     Csharp,
     /// The WebAssembly package: types, style, tests on Node, Deno and Bun, and in Chromium.
     Wasm,
-    /// The shared scenarios in every SDK, embedded and on a server.
+    /// The shared scenarios in every SDK, embedded, on a server and on a cluster.
     Scenarios,
     /// Scenarios made false: every runner must notice.
     Mutants,
@@ -143,7 +143,7 @@ impl Part {
             Part::Arm64 => crate::package::test_emulated(root),
             Part::Quickstart => {
                 let all = crate::quickstart::Language::value_variants();
-                crate::quickstart::run_programs(root, all)
+                crate::quickstart::run_programs(root, all, true)
             }
         }
     }
