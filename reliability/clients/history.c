@@ -1,7 +1,7 @@
 /*
- * Appends to and reads one stream, and records each call's start, end and result.
+ * Appends to and reads one stream on request; reliability/src/callers.rs describes the lines.
  *
- *     history ADDRESS TOKEN STREAM CLIENT CALLS SEED OUT
+ *     history ADDRESS TOKEN STREAM TIMEOUT_MS
  */
 
 #define _POSIX_C_SOURCE 200809L
@@ -10,7 +10,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "kimberlite-ffi.h"
 
@@ -22,13 +21,7 @@ static void check(const char *what, KmbError error, KmbDetail **detail) {
   exit(1);
 }
 
-static uint64_t now_ns(void) {
-  struct timespec now;
-  clock_gettime(CLOCK_MONOTONIC, &now);
-  return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
-}
-
-static KmbClient *connect_to(const char *address, const char *token) {
+static KmbClient *connect_to(const char *address, const char *token, uint64_t timeout_ms) {
   KmbDetail *detail = NULL;
   KmbOptions *options = NULL;
   KmbClient *client = NULL;
@@ -36,7 +29,7 @@ static KmbClient *connect_to(const char *address, const char *token) {
   check("address", kmb_options_add_address(options, address, strlen(address), &detail), &detail);
   check("token", kmb_options_set_auth_token(options, token, strlen(token), &detail), &detail);
   check("keepalive", kmb_options_set_u64(options, "keepalive_ms", 12, 1000, &detail), &detail);
-  check("timeout", kmb_options_set_u64(options, "timeout_ms", 10, 20000, &detail), &detail);
+  check("timeout", kmb_options_set_u64(options, "timeout_ms", 10, timeout_ms, &detail), &detail);
   check("connect", kmb_connect(options, &client, &detail), &detail);
   kmb_options_free(options);
   return client;
@@ -48,77 +41,61 @@ typedef struct {
   uint64_t digest;
 } ReadState;
 
-static void append(KmbClient *client, uint64_t stream, uint64_t value, FILE *out) {
+static void print_error(KmbError error, const KmbDetail *detail) {
+  bool unknown = (detail->flags & KMB_DETAIL_OUTCOME_UNKNOWN) != 0;
+  printf("%s %s\n", unknown ? "unknown" : "error", kmb_error_name(error));
+}
+
+static void append(KmbClient *client, uint64_t stream, uint64_t value) {
   KmbDetail *detail = NULL;
   KmbAppended appended;
   uint8_t event[8];
   uint32_t len = sizeof event;
   for (int i = 0; i < 8; i++) event[i] = (uint8_t)(value >> (8 * i));
-  uint64_t begin = now_ns();
   KmbError error = kmb_append(client, stream, KMB_ANY_OFFSET, event, len, &len, 1, NULL, &appended,
                               &detail);
-  uint64_t end = now_ns();
-  fprintf(out, "\"op\": \"append\", \"value\": %" PRIu64 ", \"begin\": %" PRIu64 ", \"end\": %" PRIu64,
-          value, begin, end);
   if (error == KMB_OK) {
-    fprintf(out, ", \"offset\": %" PRIu64 "}\n", appended.first_offset);
+    printf("offset %" PRIu64 "\n", appended.first_offset);
   } else {
-    bool unknown = (detail->flags & KMB_DETAIL_OUTCOME_UNKNOWN) != 0;
-    fprintf(out, ", \"unknown\": %s, \"error\": \"%s\"}\n", unknown ? "true" : "false",
-            kmb_error_name(error));
+    print_error(error, detail);
   }
   kmb_detail_free(detail);
 }
 
-static void read_more(KmbClient *client, uint64_t stream, ReadState *state, FILE *out) {
+static void read_more(KmbClient *client, uint64_t stream, ReadState *state) {
   KmbDetail *detail = NULL;
   KmbPage *page = NULL;
-  uint64_t begin = now_ns();
   KmbError error = kmb_read_page(client, stream, state->length, 100000, 0, NULL, &page, &detail);
-  uint64_t end = now_ns();
-  fprintf(out, "\"op\": \"read\", \"begin\": %" PRIu64 ", \"end\": %" PRIu64, begin, end);
   if (error == KMB_OK) {
     for (size_t i = 0; i < page->data_len; i++) {
       state->digest = (state->digest ^ page->data[i]) * UINT64_C(0x100000001b3);
     }
     state->length += page->count;
-    fprintf(out, ", \"length\": %" PRIu64 ", \"digest\": \"%" PRIu64 "\"}\n", state->length,
-            state->digest);
+    printf("read %" PRIu64 " %" PRIu64 "\n", state->length, state->digest);
   } else {
-    fprintf(out, ", \"error\": \"%s\"}\n", kmb_error_name(error));
+    print_error(error, detail);
   }
   kmb_page_free(page);
   kmb_detail_free(detail);
 }
 
 int main(int argc, char **argv) {
-  if (argc != 8) {
-    fprintf(stderr, "usage: %s ADDRESS TOKEN STREAM CLIENT CALLS SEED OUT\n", argv[0]);
+  if (argc != 5) {
+    fprintf(stderr, "usage: %s ADDRESS TOKEN STREAM TIMEOUT_MS\n", argv[0]);
     return 2;
   }
-  uint64_t number = strtoull(argv[4], NULL, 10), calls = strtoull(argv[5], NULL, 10);
-  unsigned int seed = (unsigned int)(strtoull(argv[6], NULL, 10) * 1000 + number);
-  FILE *out = fopen(argv[7], "w");
-  if (out == NULL) {
-    perror(argv[7]);
-    return 1;
-  }
-  KmbClient *client = connect_to(argv[1], argv[2]);
-  KmbDetail *detail = NULL;
-  KmbStreamList *found = NULL;
-  check("stream", kmb_stream_by_name(client, argv[3], strlen(argv[3]), NULL, &found, &detail),
-        &detail);
-  uint64_t stream = found->streams[0].stream_id;
-  kmb_stream_list_free(found);
+  KmbClient *client = connect_to(argv[1], argv[2], strtoull(argv[4], NULL, 10));
+  uint64_t stream = strtoull(argv[3], NULL, 10);
   ReadState state = {0, UINT64_C(0xcbf29ce484222325)};
-  for (uint64_t call = 0; call < calls; call++) {
-    fprintf(out, "{\"client\": %" PRIu64 ", ", number);
-    if (rand_r(&seed) & 64) {
-      append(client, stream, number << 32 | call, out);
+  setvbuf(stdout, NULL, _IOLBF, 0);
+  puts("ready");
+  for (char line[32]; fgets(line, sizeof line, stdin) != NULL;) {
+    if (strcmp(line, "read\n") == 0) {
+      read_more(client, stream, &state);
     } else {
-      read_more(client, stream, &state, out);
+      append(client, stream, strtoull(line, NULL, 10));
     }
   }
   kmb_client_disconnect(client);
-  return fclose(out) == 0 ? 0 : 1;
+  return 0;
 }

@@ -1,17 +1,13 @@
-"""Appends to and reads one stream, and records each call's start, end and result.
+"""Appends to and reads one stream on request; reliability/src/callers.rs describes the lines.
 
-python history.py ADDRESS TOKEN STREAM CLIENT CALLS SEED OUT
+python history.py ADDRESS TOKEN STREAM TIMEOUT_MS
 """
 
 from __future__ import annotations
 
-import json
-import random
 import sys
-import time
-from typing import Any
 
-from kimberlite import Client, KimberliteError, StreamId
+from kimberlite import Client, KimberliteError
 
 FNV_OFFSET = 0xCBF29CE484222325
 FNV_PRIME = 0x100000001B3
@@ -24,44 +20,27 @@ def extend(digest: int, event: bytes) -> int:
     return digest
 
 
-def append(client: Client, stream: StreamId, value: int) -> dict[str, Any]:
-    try:
-        return {"offset": client.append(stream, [value.to_bytes(8, "little")])}
-    except KimberliteError as error:
-        return {"unknown": error.append_key is not None, "error": error.name}
-
-
 def main() -> None:
-    address, token, name, number, calls, seed, out = sys.argv[1:]
-    pick = random.Random(int(seed) * 1000 + int(number))
-    known, digest = 0, FNV_OFFSET
-    with (
-        Client.connect([address], 1, token, keepalive_ms=1_000, timeout_ms=20_000) as client,
-        open(out, "w", encoding="utf-8") as file,
-    ):
-        stream = client.stream_info(name).stream_id
-        for call in range(int(calls)):
-            value = int(number) << 32 | call
-            result: dict[str, Any]
-            kind = pick.choice(["append", "read"])
-            begin = time.monotonic_ns()
-            if kind == "append":
-                result = append(client, stream, value)
-                end = time.monotonic_ns()
-            else:
-                try:
-                    page = client.read(stream, known, 100_000)
-                except KimberliteError as error:
-                    result = {"error": error.name}
-                    end = time.monotonic_ns()
-                else:
-                    end = time.monotonic_ns()
+    address, token, stream_id, timeout_ms = sys.argv[1:]
+    stream = int(stream_id)
+    length, digest = 0, FNV_OFFSET
+    with Client.connect(
+        [address], 1, token, keepalive_ms=1_000, timeout_ms=int(timeout_ms)
+    ) as client:
+        print("ready", flush=True)
+        for line in sys.stdin:
+            try:
+                if line == "read\n":
+                    page = client.read(stream, length, 100_000)
                     for data in page.payloads():
                         digest = extend(digest, data)
-                    known += len(page)
-                    result = {"length": known, "digest": str(digest)}
-            line = {"client": int(number), "op": kind, "value": value, "begin": begin, "end": end}
-            file.write(json.dumps({**line, **result}) + "\n")
+                    length += len(page)
+                    answer = f"read {length} {digest}"
+                else:
+                    answer = f"offset {client.append(stream, [int(line).to_bytes(8, 'little')])}"
+            except KimberliteError as error:
+                answer = f"{'error' if error.append_key is None else 'unknown'} {error.name}"
+            print(answer, flush=True)
 
 
 main()

@@ -1,7 +1,10 @@
 //! Injects faults into real servers and networks under load, and checks that no event is lost or
 //! duplicated. `cargo xtask prove` builds and runs it; docs/RELIABILITY.md lists the promises.
 
+mod callers;
+mod cluster;
 mod history;
+mod history_client;
 mod leak_client;
 mod leaks;
 mod ledger;
@@ -16,7 +19,10 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-use history::{HistoryClient, HistoryTest};
+use cluster::failover::FailoverTest;
+use cluster::runs::ClusterTest;
+use history::HistoryTest;
+use history_client::HistoryClient;
 use leak_client::LeakClient;
 use leaks::LeakTest;
 use storm::StormOptions;
@@ -35,6 +41,10 @@ enum Task {
     Storm(StormOptions),
     /// Lets clients append to and read one stream under faults, and records their calls.
     History(HistoryTest),
+    /// Runs clusters of three servers under load and faults, and checks everything afterwards.
+    Cluster(ClusterTest),
+    /// Measures how long appends wait after the leader is killed.
+    Failover(FailoverTest),
     /// Lets client programs make many calls and connects, and checks that their resources do not
     /// grow.
     Leaks(LeakTest),
@@ -47,13 +57,12 @@ enum Task {
 fn run(task: Task) -> Result<String, String> {
     match task {
         Task::Storm(options) => storm::run(&options),
-        Task::History(test) => {
-            history::run(&test).map(|files| format!("{} histories", files.len()))
-        }
+        Task::History(test) => history::run(&test),
+        Task::Cluster(test) => cluster::runs::run(&test),
+        Task::Failover(test) => cluster::failover::run(&test),
         Task::Leaks(test) => leaks::run(&test),
         Task::Caller(client) => leak_client::run(&client).map(|()| String::new()),
-        Task::Client(client) => history::record(&client)
-            .map(|()| format!("client {}: {} calls", client.number, client.calls)),
+        Task::Client(client) => history_client::run(&client).map(|()| String::new()),
     }
 }
 

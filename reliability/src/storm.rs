@@ -228,33 +228,12 @@ impl Environment {
                 Some(head) => head,
                 None => genesis_of(1, &info).map_err(to_text)?,
             };
-            let (events, head) = self.verify(*stream, start, info.next_offset)?;
+            let read =
+                read_verified(self.client()?, *stream, start, info.next_offset, &long_timeout());
+            let (events, head) = read.map_err(to_text)?;
             self.shared.ledger.check(*stream, start.next_offset, &events, head)?;
         }
         self.shared.ledger.finish()
-    }
-
-    /// Reads a stream's events from its verified position to its end, and verifies their chain.
-    fn verify(
-        &self,
-        stream: StreamId,
-        start: VerifiedHead,
-        end: u64,
-    ) -> Result<(Vec<Vec<u8>>, VerifiedHead), String> {
-        let (mut head, mut events) = (start, Vec::new());
-        while head.next_offset < end {
-            let client = self.client()?;
-            let blocks = client.read_blocks(stream, head.next_offset, 50_000, 0, &long_timeout());
-            let blocks = blocks.map_err(to_text)?;
-            for block in blocks.iter() {
-                let block = block.map_err(to_text)?;
-                if block.header.first_offset >= head.next_offset {
-                    events.extend(block.events().map(<[u8]>::to_vec));
-                }
-            }
-            head = verify_blocks(head, blocks.bytes()).map_err(to_text)?;
-        }
-        Ok((events, head))
     }
 
     /// Reads of health data that were answered before the fault are in the audit log afterwards.
@@ -312,6 +291,28 @@ impl Environment {
         }
         Ok(())
     }
+}
+
+/// Reads a stream's events from a verified position to `end`, and verifies their chain.
+pub fn read_verified(
+    client: &Client,
+    stream: StreamId,
+    start: VerifiedHead,
+    end: u64,
+    options: &CallOptions,
+) -> Result<(Vec<Vec<u8>>, VerifiedHead), Error> {
+    let (mut head, mut events) = (start, Vec::new());
+    while head.next_offset < end {
+        let blocks = client.read_blocks(stream, head.next_offset, 50_000, 0, options)?;
+        for block in blocks.iter() {
+            let block = block?;
+            if block.header.first_offset >= head.next_offset {
+                events.extend(block.events().map(<[u8]>::to_vec));
+            }
+        }
+        head = verify_blocks(head, blocks.bytes())?;
+    }
+    Ok((events, head))
 }
 
 /// Stream names repeat after this many rounds and then mean the existing streams; otherwise the

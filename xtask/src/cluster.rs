@@ -45,6 +45,8 @@ struct State {
 }
 
 type Shared = Arc<Mutex<State>>;
+/// Unset before the first connection, and `None` if choosing has failed.
+type Target = Arc<OnceLock<Option<SocketAddr>>>;
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // A panic has been printed, and leaves servers that must still be stopped.
@@ -55,8 +57,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 pub struct TestCluster {
     state: Shared,
     fronts: Vec<Relay>,
-    /// Relays for one use each, and whether it has come.
-    others: Mutex<Vec<(Relay, Arc<OnceLock<Option<SocketAddr>>>)>>,
+    /// Relays that choose their target at the first connection.
+    others: Mutex<Vec<(Relay, Target)>>,
     scheme: &'static str,
 }
 
@@ -118,8 +120,8 @@ impl TestCluster {
         Ok(address)
     }
 
-    /// Waits for all members, and returns the leader's address. After `answers` answers from now on,
-    /// the member that sends the next one is killed instead, and started again.
+    /// Waits for all members, and returns the leader's address. After `answers` answers from now
+    /// on, the member that sends the next one is killed instead, and started again.
     pub fn restart_after(&self, answers: usize) -> Result<String, String> {
         let mut state = lock(&self.state);
         let leader = state.cluster.start_all()?;

@@ -9,8 +9,8 @@ use std::process::Command;
 
 use clap::Subcommand;
 
-use crate::process::{cargo, cmd, exists, output, run, target, words};
-use crate::{files, native, python};
+use crate::process::{cargo, cmd, exists, run, target, words};
+use crate::{files, go, native, python, typescript};
 
 /// What to prove.
 #[derive(Subcommand)]
@@ -80,15 +80,44 @@ pub enum Proof {
     Threads,
     /// Backups, restores and repairs against MinIO with object lock; needs `minio` and `curl`.
     Backup,
-    /// Clients in Rust, C and Python on one stream under faults; porcupine judges the answers.
+    /// Clusters of three servers under kills, pauses, cuts, slow and full disks and clock jumps.
+    Cluster(ClusterRuns),
+    /// Measures the time from SIGKILL of a cluster's leader to the next acknowledged append.
+    Failover {
+        /// How many kills.
+        #[arg(long, default_value_t = 100)]
+        kills: u64,
+    },
+    /// Clients in five languages on one stream under faults; porcupine judges the answers.
     History {
-        /// How many calls each of six clients makes.
+        /// How many calls each client makes.
         #[arg(long, default_value_t = 2_000)]
         calls: u64,
         /// The seed of everything random.
         #[arg(long, default_value_t = 1)]
         seed: u64,
     },
+}
+
+/// The runs of `prove cluster`.
+#[derive(clap::Args)]
+pub struct ClusterRuns {
+    /// How many runs, each with a new cluster.
+    #[arg(long, default_value_t = 100)]
+    runs: u64,
+    /// How long each run has faults.
+    #[arg(long, default_value_t = 60)]
+    seconds: u64,
+    /// How many run at a time.
+    #[arg(long, default_value_t = 10)]
+    parallel: u64,
+    /// The seed of the first run; the others follow it.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// Some of kill,pause,cut,slow-disk,full-disk,clock. By default odd seeds mix all, and even
+    /// ones take each alone in turn.
+    #[arg(long)]
+    faults: Option<String>,
 }
 
 /// Builds what it needs and runs it.
@@ -112,7 +141,11 @@ pub fn run_proof(root: &Path, proof: &Proof) -> Result<(), String> {
         Proof::Planted { only, seeds } => simulation::find_planted(root, only, *seeds),
         Proof::Threads => threads::sanitize(root),
         Proof::Backup => backup(root),
-        Proof::History { calls, seed } => history(root, *calls, *seed),
+        Proof::History { calls, seed } => {
+            run(with_history(root, "history", &format!("--calls {calls} --seed {seed}"))?)
+        }
+        Proof::Cluster(runs) => cluster(root, runs),
+        Proof::Failover { kills } => run(harness(root, "failover", &format!("--kills {kills}"))?),
     }
 }
 
@@ -124,6 +157,7 @@ pub fn test(root: &Path) -> Result<(), String> {
     run(go(root).args(["vet", "./..."]))?;
     run(go(root).args(["test", "./..."]))?;
     run_proof(root, &Proof::History { calls: 300, seed: 13 })?;
+    cluster(root, &ClusterRuns { runs: 6, seconds: 20, parallel: 6, seed: 1, faults: None })?;
     run_proof(root, &Proof::Leaks { calls: 2_000, connects: 60, more_kib: 8_192 })
 }
 
@@ -147,7 +181,6 @@ fn harness(root: &Path, task: &str, flags: &str) -> Result<Command, String> {
 
 /// The commands of a task's clients in C and Python, whose environment the harness gets.
 fn clients(root: &Path, task: &str, harness: &mut Command) -> Result<[String; 2], String> {
-    python::install_tools(root)?;
     let source = root.join("reliability/clients").join(task);
     let c = native::compile_c(root, &[source.with_extension("c")], task, &[])?;
     let python = python::command(root)?;
@@ -157,6 +190,7 @@ fn clients(root: &Path, task: &str, harness: &mut Command) -> Result<[String; 2]
 }
 
 fn leaks(root: &Path, flags: &str) -> Result<(), String> {
+    python::install_tools(root)?;
     let mut leaks = harness(root, "leaks", flags)?;
     let [c, python] = clients(root, "leaks", &mut leaks)?;
     let callers = [
@@ -168,17 +202,32 @@ fn leaks(root: &Path, flags: &str) -> Result<(), String> {
     run(leaks.args(callers.iter().flat_map(|caller| ["--client", caller])))
 }
 
-fn history(root: &Path, calls: u64, seed: u64) -> Result<(), String> {
-    let mut history = harness(root, "history", &format!("--calls {calls} --seed {seed}"))?;
-    let [c, python] = clients(root, "history", &mut history)?;
-    for client in [format!("{} client", history.get_program().display()), c, python] {
-        history.args(words!("--client {client} --client {client}"));
+/// The harness with the clients of a history in five languages, and its judge.
+fn with_history(root: &Path, task: &str, flags: &str) -> Result<Command, String> {
+    let mut harness = harness(root, task, flags)?;
+    let rust = format!("{} client", harness.get_program().display());
+    let [c, python] = clients(root, "history", &mut harness)?;
+    // The examples' module knows where the SDK is.
+    let go = go::build(root, "examples/go", "../../reliability/clients/history.go", "history")?;
+    harness.env("KIMBERLITE_NODE_ADDON", typescript::build_addon(root, native::PROFILE)?);
+    typescript::compile(root)?;
+    let node = format!("node {}", root.join("reliability/clients/history.mjs").display());
+    for client in [rust, c, python, go.display().to_string(), node] {
+        harness.args(["--client", &client]);
     }
-    run(history)?;
-    let files = (0..6).map(|n| target(root).join(format!("prove/history/client-{n}.jsonl")));
-    let (well, text) = output(go(root).args(["run", "."]).args(files))?;
-    print!("{text}");
-    if well { Ok(()) } else { Err(format!("seed {seed}: the history is not linearizable")) }
+    harness.arg("--judge").arg(go::build(root, "reliability/history", ".", "judge")?);
+    Ok(harness)
+}
+
+fn cluster(root: &Path, options: &ClusterRuns) -> Result<(), String> {
+    let ClusterRuns { runs, seconds, parallel, seed, faults } = options;
+    let flags = format!("--runs {runs} --seconds {seconds} --parallel {parallel} --seed {seed}");
+    let mut harness = with_history(root, "cluster", &flags)?;
+    harness.args(faults.iter().flat_map(|faults| ["--faults", faults]));
+    let (cc, library) = (native::cc(), target(root).join("c/faults.so"));
+    let source = root.join("reliability/faults.c");
+    run(cmd!("{cc} -O1 -Wall -Wextra -Werror -shared -fPIC {source} -o {library} -ldl"))?;
+    run(harness.arg("--library").arg(library))
 }
 
 /// Go, in the folder of the judge.

@@ -46,6 +46,8 @@ impl Member {
         command.arg("--data-dir").arg(self.folder.join("data"));
         command.args(["--listen", &self.clients.to_string()]);
         command.args(["--admin-listen", &self.admin.to_string()]);
+        // Without a line for each connection, the end of the log tells what the member did.
+        command.args(["--log-level", "info,kimberlite_server::accept=warn"]);
         command.args(arguments).envs(self.environment.clone());
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors).spawn();
         self.child = Some(child.map_err(|e| format!("{}: {e}", program.display()))?);

@@ -26,8 +26,8 @@ pub struct Relay {
 }
 
 impl Relay {
-    /// `route` gets each connection's origin, and returns its target and filter, or nothing to close
-    /// it. It may block.
+    /// `route` gets each connection's origin, and returns its target and filter, or nothing to
+    /// close it. It may block.
     pub fn start(
         route: impl Fn(SocketAddr) -> Option<(SocketAddr, Filter)> + Send + Sync + 'static,
     ) -> Result<Relay, String> {

@@ -1,0 +1,10 @@
+//! Breaks clusters of three real servers under load, and checks that they lose nothing.
+
+pub mod failover;
+mod faults;
+mod links;
+mod load;
+mod machine;
+mod one_run;
+pub mod runs;
+mod verdict;
