@@ -131,6 +131,8 @@ impl Connection {
         decoder.set_max_frame_bytes(limit::REQUEST_FRAME_BYTES as usize);
         let now = Instant::now();
         let mut receiver = shared.signal.subscribe();
+        // Outages before the connection began do not concern it.
+        let signal = ServerSignal { outages: receiver.borrow().outages, ..ServerSignal::default() };
         // The stage may have changed during the handshake, so the first turn checks it.
         receiver.mark_changed();
         let mut buffered = ConnectionBuffers::new(&shared.buffers);
@@ -155,7 +157,7 @@ impl Connection {
             next_deadline: None,
             phase: ConnectionPhase::Open,
             closing_since: None,
-            signal: ServerSignal::default(),
+            signal,
             signal_changed: changed(receiver),
             timer: Box::pin(tokio::time::sleep_until(now.into())),
             timer_at: now,
