@@ -159,7 +159,8 @@ impl LinkTask {
                 *next = calls.recv().await;
             }
             let Some(Call { request, reply }) = next.take() else { break };
-            if reply.is_closed() {
+            // Later writes would overtake the repeat of a relayed one that is left out.
+            if reply.is_closed() && !matches!(request, Request::Relay(_)) {
                 continue;
             }
             let frame = frame(id, request.bytes(), |out| request.encode(self.to, out));
