@@ -89,7 +89,8 @@ fn judge_clock(node: &Node, clock_ns: i64, peers: &BTreeMap<u64, PeerReport>) {
         error!(
             "this member's clock is over a second off the others'; it will not lead until it is set"
         );
-    } else if agreed_ns.is_none() && !is_wrong {
+    } else if !is_wrong && agreed_ns.is_none_or(|ns| !is_steady(ns) && !is_alone) {
+        // Also after a jump that another clock agrees with, such as that of a clock that is set.
         node.engine.confirm_clock();
     }
 }
