@@ -105,7 +105,9 @@ pub(crate) fn in_blocking_wait() -> bool {
 /// Runs a future to completion on this thread, which is parked whenever the future is pending. It
 /// needs no runtime, and it works inside one.
 pub fn block_on<F: Future>(future: F) -> F::Output {
-    let mut future = pin!(future);
+    // Inside a task, tokio's channels stop being ready after a budget of 128 operations, until the
+    // task yields, which a blocking caller never does.
+    let mut future = pin!(tokio::task::coop::unconstrained(future));
     // A thread that is being torn down has no locals any more; a new waker works as well.
     let (thread_waker, waker) =
         IDLE_WAKER.try_with(Cell::take).ok().flatten().unwrap_or_else(|| {
@@ -148,6 +150,21 @@ mod tests {
         assert_eq!(block_on(receiver), Ok(7));
         assert_eq!(block_on(async { 8 }), 8);
         assert_eq!(other.join().ok(), Some(Ok(())));
+    }
+
+    /// Inside a task, more waits succeed than tokio's budget for it allows.
+    #[test]
+    fn outlasts_the_budget_of_a_task() {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        runtime.block_on(async {
+            for number in 0..1_000 {
+                let (sender, receiver) = tokio::sync::oneshot::channel();
+                sender.send(number).unwrap();
+                let mut receiver = pin!(receiver);
+                let first_poll = std::future::poll_fn(|cx| Poll::Ready(receiver.as_mut().poll(cx)));
+                assert_eq!(block_on(first_poll), Poll::Ready(Ok(number)));
+            }
+        });
     }
 
     /// A wait inside a wait (a future that blocks within its poll) loses no wake-up.
