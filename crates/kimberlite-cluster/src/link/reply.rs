@@ -43,6 +43,8 @@ pub(crate) struct Report {
     pub has_room: bool,
     /// Whether its clock and its disk allow it to lead.
     pub may_lead: bool,
+    /// Whether its clock has made no long jump ahead that nobody has vouched for.
+    pub is_clock_accepted: bool,
 }
 
 impl Field for Report {
@@ -57,6 +59,7 @@ impl Field for Report {
         }
         self.has_room.put(out);
         self.may_lead.put(out);
+        self.is_clock_accepted.put(out);
     }
 
     fn take(reader: &mut Reader<'_>) -> Result<Report, DecodeError> {
@@ -72,6 +75,7 @@ impl Field for Report {
             config_digest: reader.required("config_digest")?,
             has_room: reader.required("has_room")?,
             may_lead: reader.required("may_lead")?,
+            is_clock_accepted: reader.required("is_clock_accepted")?,
         })
     }
 }

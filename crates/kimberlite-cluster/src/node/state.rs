@@ -87,6 +87,7 @@ pub(crate) struct Observed {
     /// The wall clock less the monotonic one, when the clock last agreed with the others.
     pub agreed_clock_ns: Option<i64>,
     pub is_clock_wrong: bool,
+    pub is_clock_accepted: bool,
     pub config_digest: u64,
     /// The last term in which it led or followed, and how many such terms it has seen.
     pub led_term: u64,
@@ -236,7 +237,7 @@ impl Node {
 
     pub(crate) fn report(&self) -> Report {
         let has_room = self.tail.lock().no_room.is_none();
-        let config_digest = self.observed().config_digest;
+        let Observed { config_digest, is_clock_accepted, .. } = *self.observed();
         Report {
             member_id: self.id,
             log_id: self.engine.log_id(),
@@ -248,6 +249,7 @@ impl Node {
             wall_ns: self.options.engine.clock.wall_ns(),
             config_digest,
             has_room,
+            is_clock_accepted,
             may_lead: has_room && self.has_agreed_clock() && !self.is_disk_stalled(),
         }
     }

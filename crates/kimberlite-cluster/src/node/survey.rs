@@ -12,6 +12,7 @@ use tracing::{debug, error, info, warn};
 
 use super::changes::{self, hand_over, holds_lead, promote, successor};
 use super::state::{MAX_CLOCK_OFFSET_NS, Node, PeerReport, Role};
+use crate::environment::lock;
 use crate::link::reply::Report;
 use crate::link::request::{Announcement, Request};
 use crate::members::{MemberInfo, is_majority, is_voter};
@@ -41,6 +42,7 @@ pub(super) async fn watch_members(node: Arc<Node>) -> Error {
             peers.extend(answer.ok().map(|peer| (id, peer)));
         }
         judge_clock(&node, clock_ns, &peers);
+        confirm_clock(&node, &peers);
         node.observed().peers = peers;
         // As a last resort it stands anyway, to pass on entries that only it has.
         let may_stand = node.has_agreed_clock() || node.role() == Role::Unavailable;
@@ -89,10 +91,21 @@ fn judge_clock(node: &Node, clock_ns: i64, peers: &BTreeMap<u64, PeerReport>) {
         error!(
             "this member's clock is over a second off the others'; it will not lead until it is set"
         );
-    } else if !is_wrong && agreed_ns.is_none_or(|ns| !is_steady(ns) && !is_alone) {
-        // Also after a jump that another clock agrees with, such as that of a clock that is set.
+    }
+}
+
+/// The engine gives no times after its clock has jumped far ahead, also if that has set it right. A
+/// member whose clock agrees and has not jumped vouches for it; if all have jumped, nobody does.
+fn confirm_clock(node: &Node, peers: &BTreeMap<u64, PeerReport>) {
+    let agrees = |ns: i64| ns.unsigned_abs() <= MAX_CLOCK_OFFSET_NS.cast_unsigned();
+    let vouches = |peer: &PeerReport| {
+        peer.report.is_clock_accepted && peer.clock_offset_ns.is_some_and(agrees)
+    };
+    if node.has_agreed_clock() && peers.values().any(vouches) {
         node.engine.confirm_clock();
     }
+    let is_accepted = lock(&node.committer).accepts_clock();
+    node.observed().is_clock_accepted = is_accepted;
 }
 
 /// A clock is wrong if most of three or more are over a second ahead of it, or behind it, and else

@@ -56,6 +56,11 @@ impl MemberCommitter {
         self.decider.machine.cluster.clone().unwrap_or_default()
     }
 
+    /// Whether it would give times by its clock, which it does not after a long jump ahead.
+    pub fn accepts_clock(&self) -> bool {
+        self.decider.clock.commit_ns(0).is_ok()
+    }
+
     /// How many writes wait.
     pub fn waiting(&mut self) -> usize {
         self.decider.queue.take_more(&mut self.waiting);
