@@ -110,12 +110,15 @@
             </goals>
             <configuration>
               <rules>
-                <requireFilesExist>
+                <!-- requireFilesExist refuses a path with "..", although the file is there. -->
+                <requireFilesSize>
+                  <minsize>1</minsize>
+                  <maxsize>4000000000</maxsize>
                   <message>the native library is missing; build it with: cargo build --profile fast --lib -p kimberlite-jni</message>
                   <files>
                     <file>${native.folder}/${native.library}</file>
                   </files>
-                </requireFilesExist>
+                </requireFilesSize>
               </rules>
             </configuration>
           </execution>
