@@ -9,6 +9,7 @@ use crate::files;
 use crate::process::{cargo, output, run, target, words};
 
 const TEST: &str = "clusters_keep_their_promises";
+const SEEDS_AT_A_TIME: u64 = 200;
 
 /// A fault that the simulation must find: a file in reliability/planted.
 #[derive(Deserialize)]
@@ -18,7 +19,7 @@ struct PlantedFault {
     /// Occurs once in the file.
     find: String,
     replace: String,
-    /// The simulation's report must contain one of these, or it has found something else.
+    /// The simulation's report must contain one of these.
     reports: Vec<String>,
 }
 
@@ -68,18 +69,37 @@ pub fn find_planted(root: &Path, only: &str, seeds: u64) -> Result<(), String> {
         let fault = PlantedFault::read(path)?;
         copy_sources(root, &copy)?;
         files::write(&copy.join(&fault.file), &fault.planted(root)?)?;
-        let mut simulation = command(&copy, 1, seeds);
-        // Cargo would take the copy's crates for the real ones in a folder that they share.
-        simulation.env("CARGO_TARGET_DIR", folder.join("target"));
-        let (_, text) = output(simulation.env_remove("KIMBERLITE_KEEP_GOING"))?;
-        let report = text.lines().find(|line| fault.reports.iter().any(|part| line.contains(part)));
-        let seed = text.lines().find_map(|line| line.strip_prefix("seed ")?.split(' ').next());
-        match report.zip(seed) {
-            Some((report, seed)) => println!("{name}: seed {seed} finds it: {report}"),
-            None => return Err(format!("{text}\n{name}: {seeds} seeds did not find the fault")),
-        }
+        let report = seek(&fault, &copy, &folder.join("target"), seeds)?;
+        let missed = || format!("{name}: {seeds} seeds did not find the fault");
+        println!("{name}: {}", report.ok_or_else(missed)?);
     }
     Ok(())
+}
+
+/// The first seed that reports the fault, with the report. Other failures may be its effects too,
+/// but do not show that the check for it works.
+fn seek(
+    fault: &PlantedFault,
+    copy: &Path,
+    target: &Path,
+    seeds: u64,
+) -> Result<Option<String>, String> {
+    for done in (0..seeds).step_by(SEEDS_AT_A_TIME as usize) {
+        let mut simulation = command(copy, done + 1, SEEDS_AT_A_TIME.min(seeds - done));
+        // Cargo would take the copy's crates for the real ones in a folder that they share.
+        simulation.env("CARGO_TARGET_DIR", target).env("RUST_BACKTRACE", "0");
+        let (_, text) = output(simulation.env("KIMBERLITE_KEEP_GOING", "1"))?;
+        if !text.contains(TEST) {
+            return Err(format!("{} does not build with its fault", fault.file.display()));
+        }
+        let mut lines = text.lines();
+        let report = lines.find(|line| fault.reports.iter().any(|part| line.contains(part)));
+        let seed = lines.find_map(|line| line.strip_prefix("seed ")?.split(' ').next());
+        if let Some((report, seed)) = report.zip(seed) {
+            return Ok(Some(format!("seed {seed} finds it: {report}")));
+        }
+    }
+    Ok(None)
 }
 
 /// Leaves files alone that are the same already, so that Cargo builds only what has changed.
