@@ -56,6 +56,8 @@ async fn commit_group(node: &Node, term: u64) -> Option<(usize, usize, Duration)
     if epoch_term.take() != Some(term) {
         // Once it is applied, so is all before it, and whatever else was proposed is void.
         propose(node, term, vec![EntryDraft::of_kind(EntryKind::Begin)]).await?;
+        // The clock may have jumped meanwhile.
+        node.has_agreed_clock().then_some(())?;
     }
     let (started, position) = (Instant::now(), node.engine.position());
     let (drafts, writes) = lock(&node.committer).decide(node.no_room().as_ref());
