@@ -80,10 +80,11 @@ pub struct Faults {
 
 impl Faults {
     /// One kind, a few, or many: each mixture reaches states that the others hide. A cluster that is
-    /// still forming has no member to spare.
+    /// still forming has no member to spare, and no other clock to go by.
     pub fn choose(is_formed: bool) -> Faults {
-        let usable = if is_formed { &ALL[..] } else { &ALL[..ALL.len() - 2] };
-        let kinds = (0..pick(&[1, 2, 3, 5, 8, 20])).map(|_| pick(usable)).collect();
+        let mut usable = ALL.to_vec();
+        usable.retain(|fault| is_formed || !matches!(fault, ClockJump | Wipe | Remove));
+        let kinds = (0..pick(&[1, 2, 3, 5, 8, 20])).map(|_| pick(&usable)).collect();
         Faults { kinds, repairs: Vec::new(), expendable: BTreeSet::new(), bad_clock: None }
     }
 

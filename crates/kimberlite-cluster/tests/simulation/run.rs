@@ -52,12 +52,9 @@ pub fn simulate() {
     bring_all_back(&mut world, deadline);
     check_streams(&mut world);
     check_logs(&mut world);
-    // The first member has no other clock to go by.
-    if is_formed {
-        let last_ns = world.clients.state().history.last_timestamp_ns;
-        let ahead_ms = last_ns.saturating_sub(true_time_ns()) / 1_000_000;
-        assert!(ahead_ms <= 1_000, "a wrong clock has put the log {ahead_ms} ms ahead");
-    }
+    let last_ns = world.clients.state().history.last_timestamp_ns;
+    let ahead_ms = last_ns.saturating_sub(true_time_ns()) / 1_000_000;
+    assert!(ahead_ms <= 1_000, "a wrong clock has put the log {ahead_ms} ms ahead");
     trace::add("terms with a leader", world.terms_with_a_leader());
     trace::add("simulated ms", now());
     // The process ends, and closing engines would only take time.
