@@ -104,6 +104,8 @@ async fn follow_until_error(
         let next = run.position() + 1;
         loop {
             tokio::time::sleep(options.interval).await;
+            // The wait tells the server that the backup has everything.
+            Catalogue::check_present(store).await?;
             if source.wait_for(next, options.interval).await? != run.position() {
                 break;
             }

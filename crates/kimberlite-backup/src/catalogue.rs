@@ -44,6 +44,32 @@ impl Catalogue {
         })
     }
 
+    /// CORRUPTION if the backup that is being written is gone from its place.
+    pub(crate) async fn check_present(store: &Store) -> Result<(), Error> {
+        store.get(MARKER, MAX_MARKER_BYTES).await?.map(drop).ok_or_else(|| {
+            let detail = format!(
+                "the backup in {} is gone: its file {MARKER} was removed, or its disk unmounted; \
+                 bring it back, or begin a new backup in an empty place",
+                store.location()
+            );
+            Error::new(ErrorCode::Corruption, detail)
+        })
+    }
+
+    /// The last entry that the backup is known to have had before it is listed: a folder of smaller
+    /// objects is named after the entry that follows the larger ones. This lists all such folders,
+    /// which only a restore can afford.
+    pub(crate) async fn proven_end(store: &Store) -> Result<u64, Error> {
+        let Some(marker) = store.get(MARKER, MAX_MARKER_BYTES).await? else { return Ok(0) };
+        let mut end = 0;
+        for parent in Tier::parents(&decode_marker(&marker, store.location())?) {
+            let names = store.list(&parent).await?;
+            let starts = names.iter().filter(|name| name.len() == 20).flat_map(|name| name.parse());
+            end = starts.fold(end, |end, start: u64| end.max(start.saturating_sub(1)));
+        }
+        Ok(end)
+    }
+
     pub(crate) fn empty(store: &Store, log_id: LogId) -> Catalogue {
         Catalogue { store: store.clone(), log_id, objects: Vec::new(), large_end: 0, medium_end: 0 }
     }
@@ -76,15 +102,20 @@ impl Catalogue {
         if name.first <= next {
             return Ok(name.last + 1);
         }
+        Err(self.gap(next, name.first - 1))
+    }
+
+    /// CORRUPTION for the entries from `next` to `last`.
+    pub(crate) fn gap(&self, next: u64, last: u64) -> Error {
         let detail = format!(
             "the backup in {} lacks the object with the entries {next} to {}; take it from \
              another copy of the backup, or begin a new backup in another place; --at-position \
              {} restores what comes before it",
             self.store.location(),
-            name.first - 1,
+            last,
             next - 1
         );
-        Err(Error::new(ErrorCode::Corruption, detail))
+        Error::new(ErrorCode::Corruption, detail)
     }
 
     /// Reads an object and checks its bytes.

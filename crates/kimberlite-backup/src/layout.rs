@@ -32,6 +32,11 @@ pub(crate) enum Tier {
 }
 
 impl Tier {
+    /// The folders that hold those of medium and small objects.
+    pub(crate) fn parents(log_id: &LogId) -> [String; 2] {
+        ["medium", "small"].map(|size| format!("{}/{size}", hex(log_id)))
+    }
+
     pub(crate) fn folder(self, log_id: &LogId) -> String {
         let log_id = hex(log_id);
         match self {

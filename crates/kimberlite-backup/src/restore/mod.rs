@@ -70,8 +70,9 @@ pub async fn restore(
     point: RestorePoint,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<RestoreReport, Error> {
+    let proven_end = Catalogue::proven_end(store).await?;
     let catalogue = Catalogue::load(store).await?;
-    let end = catalogue.end();
+    let end = catalogue.end().max(proven_end);
     let wanted = if let RestorePoint::Position(position) = point { position } else { end };
     if !(1..=end).contains(&wanted) {
         let detail = match end {
@@ -92,7 +93,7 @@ pub async fn restore(
         }
         let Some((name, object)) = ahead.pop_front() else {
             // The wanted entry is in a gap.
-            return catalogue.check_whole().and(Err(Error::protocol("the backup has a gap")));
+            return catalogue.check_whole().and(Err(catalogue.gap(catalogue.end() + 1, end)));
         };
         catalogue.check_next(&name, writer.position() + 1)?;
         let (object, place) = (joined(object).await?, store.place(&name.path()));

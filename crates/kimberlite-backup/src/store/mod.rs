@@ -32,6 +32,16 @@ impl Store {
             ));
         }
         let url = location.split_once("://");
+        // Libraries that join paths make one slash of two.
+        let scheme = location.split_once(':').map_or("", |(scheme, _)| scheme);
+        if url.is_none()
+            && ["s3", "az", "gs", "embedded"].iter().any(|s| s.eq_ignore_ascii_case(scheme))
+        {
+            return Err(Error::invalid(format!(
+                "the backup's location is {location:?}; write a bucket as s3://BUCKET/PATH, with two \
+                 slashes, or put ./ before a folder of this name"
+            )));
+        }
         let bucket = url.map(|(scheme, rest)| Bucket::open(scheme, rest, options)).transpose()?;
         Ok(Store { location: location.into(), bucket })
     }

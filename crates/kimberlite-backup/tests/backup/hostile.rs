@@ -86,6 +86,38 @@ fn damaged_and_forged_objects_are_refused() {
     assert_refused(place.back_up("db"), Corruption, "lacks the object");
 }
 
+/// The smaller objects prove that the last large one existed, and a mistyped bucket is no folder.
+#[test]
+fn losses_that_look_like_success_are_refused() {
+    let place = backed_up();
+    assert!(!place.objects("small").is_empty());
+    let object = place.objects("large").pop().unwrap();
+    let first: u64 = object.file_name().unwrap().to_str().unwrap()[..20].parse().unwrap();
+    std::fs::remove_file(object).unwrap();
+    for point in [Latest, Position(first), Time(u64::MAX)] {
+        assert_refused(place.restored(point), Corruption, &format!("the entries {first} to"));
+    }
+    assert_eq!(place.restored(Position(first - 1)).unwrap().len() as u64, first - 1);
+    assert_refused(
+        Store::open("s3:/bucket/x", &StoreOptions::default()),
+        InvalidArgument,
+        "two slashes",
+    );
+}
+
+/// A follower ends when its backup is removed, instead of writing fragments in its place.
+#[test]
+fn a_follower_notices_that_its_backup_is_gone() {
+    let place = backed_up();
+    let options = BackupOptions { interval: std::time::Duration::from_millis(10), ..small() };
+    let followed = block_on(async {
+        let mut source = Source::folder(&place.path("db")).await?;
+        let mut remove = |_: Result<_, &_>| std::fs::remove_dir_all(place.path("backup")).unwrap();
+        follow(&mut source, &place.store(), options, &mut remove).await
+    });
+    assert_refused(followed, Corruption, "is gone");
+}
+
 /// Other names among the objects are ignored; a marker of another version or a damaged one is not.
 #[test]
 fn names_and_markers_are_checked() {

@@ -6,7 +6,7 @@ use kimberlite_backup::{RepairedSegment, Source, repair};
 
 use super::salvage;
 use crate::connect::ConnectionOptions;
-use crate::failure::CliResult;
+use crate::failure::{CliResult, Failure};
 use crate::output::{Output, escape};
 use crate::signals::Signals;
 use crate::stores::{BucketOptions, failure, with_source};
@@ -43,6 +43,14 @@ pub(crate) struct Args {
 
 /// Repairs, and says what was done.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    // Whoever gives one of these does not expect the log to be ended.
+    if args.connection.read_only {
+        return Err(Failure::usage("a repair changes the folder, so --read-only cannot hold")
+            .hint("use --dry-run"));
+    }
+    if !args.connection.address.is_empty() {
+        return Err(Failure::usage("a repair takes no --address").hint("name the copy with --from"));
+    }
     let Some(from) = &args.from else { return salvage::run(&args.folder, &args.salvage) };
     let work = async |mut source: Source| repair(&args.folder, &mut source).await.map_err(failure);
     let repaired = if is_address(from) {

@@ -78,7 +78,7 @@ fn repairs_and_exit_codes() {
     }
     let other = server();
     let other = other.local_addr().to_string();
-    let rows: [(&[&str], i32, &str); 9] = [
+    let rows: [(&[&str], i32, &str); 11] = [
         (&["backup", "db"], 6, "other files"),
         (&["backup", "backup", "--address", &other], 6, "holds the backup of"),
         (&["backup", "backup", "--address", &other, "--token", "wrong"], 4, "token"),
@@ -87,12 +87,36 @@ fn repairs_and_exit_codes() {
         (&["restore", "nothing", "new"], 3, "there is no backup"),
         (&["restore", "backup", "db"], 6, "not empty"),
         (&["restore", "backup", "new", "--at-time", "2001-01-01"], 3, "before the backup's"),
+        (&["repair", "db", "--read-only"], 2, "--dry-run"),
+        (&["repair", "db", "--address", &other], 2, "--from"),
         (&["repair", "db", "--from", &other], 6, "the copy is of"),
     ];
     for (args, code, words) in rows {
         let ran = home.run(args);
         assert!(ran.code == code && ran.err.contains(words), "{args:?}: {ran:?}");
     }
+}
+
+/// A copy that ends at damage does not verify, although the streams that precede it do.
+#[test]
+fn a_copy_that_ends_early_does_not_verify() {
+    let home = Home::new();
+    for event in ["first", "second"] {
+        home.ok(&["append", "visits", event, "--create", "non-phi", "--quiet"]);
+    }
+    home.ok(&["verify", "--read-only"]);
+    for file in home.path("db").read_dir().unwrap().map(|file| file.unwrap().path()) {
+        if file.file_name().unwrap().to_str().unwrap().starts_with("state-") {
+            std::fs::remove_file(file).unwrap();
+        }
+    }
+    let segment = home.path("db/segment-00000000000000000001");
+    let mut bytes = std::fs::read(&segment).unwrap();
+    let at = bytes.windows(6).position(|found| found == b"second").unwrap();
+    bytes[at] ^= 1;
+    std::fs::write(segment, bytes).unwrap();
+    let ran = home.run(&["verify", "--read-only"]);
+    assert!(ran.code == 7 && ran.err.contains("can be read only up to position"), "{ran:?}");
 }
 
 /// Starts one of the members with these addresses, which share a certificate.
