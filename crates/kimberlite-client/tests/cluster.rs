@@ -3,6 +3,7 @@
 mod common;
 
 use std::fs::File;
+use std::io::{Seek, SeekFrom, Write};
 use std::path::Path;
 use std::time::Duration;
 
@@ -24,10 +25,13 @@ fn all_events(client: &Client, stream: StreamId) -> Vec<String> {
     texts(&client.read(stream, 0, 10_000, 0, &NONE).unwrap())
 }
 
+fn read_only(folder: &Path) -> Config {
+    Config::new([format!("embedded:{}?read_only=true", folder.display())])
+}
+
 /// Every stream's name, length and head, from a folder that no server has open.
 fn heads(folder: &Path) -> Vec<String> {
-    let config = Config::new([format!("embedded:{}?read_only=true", folder.display())]);
-    let streams = Client::connect(config).unwrap().list_streams(&NONE).unwrap();
+    let streams = Client::connect(read_only(folder)).unwrap().list_streams(&NONE).unwrap();
     streams.iter().map(|stream| format!("{stream:?}")).collect()
 }
 
@@ -186,4 +190,73 @@ fn strangers_and_copies_do_not_join() {
     let links = ClusterConfig { address: common::cluster::free_address(), ..own.cluster.clone() };
     let detail = refusal(ServerConfig { cluster: links, ..own });
     assert!(detail.contains("this folder belongs to the member at"), "{detail}");
+}
+
+/// A member that is started from an older copy of its folder stops and says why; its leader goes on.
+#[test]
+fn an_older_copy_of_a_member_stops() {
+    let mut cluster = Cluster::prepare();
+    // Only the leader that the member has answered can notice, so it must stay.
+    cluster.configs.iter_mut().for_each(|config| config.cluster.election_timeout_ms = 5_000);
+    cluster.start_all();
+    let (leader, copy) = (cluster.leader(), cluster.folder.path().join("copy"));
+    let (client, number) = (cluster.client(leader), (leader + 1) % 3);
+    let (id, config) = (stream(&client, "visits"), cluster.configs[number].clone());
+    cluster.servers[number] = None;
+    std::fs::create_dir(&copy).unwrap();
+    for file in config.data_dir.read_dir().unwrap().map(Result::unwrap) {
+        std::fs::copy(file.path(), copy.join(file.file_name())).unwrap();
+    }
+    cluster.start_all();
+    append(&client, id, 0..5);
+    wait_until_stored(&config.data_dir, 5);
+    cluster.servers[number] = None;
+    let older = Server::start(ServerConfig { data_dir: copy, ..config }).unwrap();
+    let failure = eventually("the member's end", || older.failure());
+    assert!(failure.detail.contains("its folder is an older copy"), "{failure}");
+    append(&client, id, 5..10);
+    assert_eq!(cluster.servers[leader].as_ref().unwrap().failure(), None);
+}
+
+/// The folder of an idle member shows all events of the stream `visits`, the last ones too.
+fn wait_until_stored(folder: &Path, count: u64) {
+    eventually("storing the committed index", || {
+        let client = Client::connect(read_only(folder)).ok()?;
+        (client.stream_by_name("visits", &NONE).ok()?.next_offset == count).then_some(())
+    });
+}
+
+/// A leader that cannot read what a new member lacks hands over to one that can.
+#[test]
+fn a_damaged_leader_hands_over() {
+    let mut cluster = Cluster::start();
+    let client = cluster.client(0);
+    append(&client, stream(&client, "visits"), 0..5);
+    // After a restart old entries come from the disk.
+    cluster.configs.iter().for_each(|config| wait_until_stored(&config.data_dir, 5));
+    cluster.servers.fill_with(|| None);
+    cluster.start_all();
+    let leader = cluster.leader();
+    let segment = cluster.configs[leader].data_dir.join("segment-00000000000000000001");
+    let at = std::fs::read(&segment).unwrap().windows(7).position(|bytes| bytes == b"{\"n\":0}");
+    let mut file = File::options().write(true).open(segment).unwrap();
+    file.seek(SeekFrom::Start(at.unwrap() as u64)).and_then(|_| file.write_all(b"damage")).unwrap();
+    let new = (leader + 1) % 3;
+    cluster.servers[new] = None;
+    std::fs::remove_dir_all(&cluster.configs[new].data_dir).unwrap();
+    cluster.start_all();
+    wait_until_stored(&cluster.configs[new].data_dir, 5);
+}
+
+/// An emptied member that starts while the others are opening their folders waits, and joins them.
+#[test]
+fn an_emptied_member_starts_together_with_the_others() {
+    let mut cluster = Cluster::start();
+    let client = cluster.client(1);
+    let id = stream(&client, "visits");
+    append(&client, id, 0..5);
+    cluster.servers.fill_with(|| None);
+    std::fs::remove_dir_all(&cluster.configs[0].data_dir).unwrap();
+    cluster.start_all();
+    assert_eq!(all_events(&cluster.client(0), id), expected(0..5));
 }

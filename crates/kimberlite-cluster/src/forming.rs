@@ -103,8 +103,8 @@ fn next_step(own: &Report, answers: &[Result<Report, Error>]) -> Result<Step, Er
         if other.has_database && founder.has_database {
             let first = &founder.info.address;
             return Err(Error::invalid(format!(
-                "{first} and {at} both hold a database; a cluster begins with one, so empty the \
-                 other folder"
+                "{first} and {at} both hold a database; a cluster begins with one, so move one \
+                 of the two folders away"
             )));
         }
         if other.has_database || (!founder.has_database && *at < founder.info.address) {

@@ -79,13 +79,14 @@ impl Member {
         };
         let engine = options.engine.clone();
         let kind = run_blocking(&*environment, move || folder_kind(&engine)).await??;
-        let has_database = kind != FolderKind::Empty;
+        let has_database = kind == FolderKind::Database;
         let forming = Report { info: info.clone(), listed, has_database, ..Report::default() };
+        let forming = (kind != FolderKind::Member).then_some(forming);
         let answerer = Arc::new(Answerer { forming, node: OnceLock::new() });
         let mut accepting = JoinSet::new();
         accepting.spawn(accept(environment.clone(), answerer.clone()));
-        if kind != FolderKind::Member {
-            become_member(&options, &answerer.forming, &environment).await?;
+        if let Some(own) = &answerer.forming {
+            become_member(&options, own, &environment).await?;
         }
         let tasks = start(options, info, environment).await?;
         let node = answerer.node.get_or_init(|| tasks.node.clone()).clone();
@@ -109,7 +110,7 @@ impl Member {
 
     /// Whether clients should connect: it has a leader, votes, and is at most a second behind.
     pub fn is_ready(&self) -> bool {
-        let is_current = self.node.lag().is_some_and(|lag| lag <= changes::MAX_LAG);
+        let is_current = self.node.lag().is_some_and(|lag| lag <= self.node.options.max_lag());
         let is_voter = is_voter(self.node.members().membership(), self.node.id);
         self.node.leader().is_some() && is_current && is_voter
     }

@@ -35,6 +35,9 @@ const COMMIT_DELAY: Duration = Duration::from_millis(1);
 
 type RpcResult<T> = Result<T, RPCError<RaftTypes>>;
 
+/// The highest index that a member has acknowledged to this one, behind the term in which it did.
+type Acknowledged = Arc<Mutex<(u64, u64)>>;
+
 /// The links of one member.
 #[derive(Clone, Debug)]
 pub(crate) struct Links {
@@ -42,6 +45,7 @@ pub(crate) struct Links {
     log_id: [u8; 16],
     patience: Duration,
     shared: Arc<Mutex<BTreeMap<u64, Link>>>,
+    acknowledged: Arc<Mutex<BTreeMap<u64, Acknowledged>>>,
 }
 
 impl Links {
@@ -50,7 +54,13 @@ impl Links {
         log_id: [u8; 16],
         patience: Duration,
     ) -> Links {
-        Links { environment, log_id, patience, shared: Arc::default() }
+        Links {
+            environment,
+            log_id,
+            patience,
+            shared: Arc::default(),
+            acknowledged: Arc::default(),
+        }
     }
 
     /// The link to a member that all short messages share.
@@ -85,6 +95,12 @@ impl Links {
     /// Closes the shared links to all others.
     pub(crate) fn retain(&self, members: &Membership) {
         lock(&self.shared).retain(|id, _| members.get_node(id).is_some());
+        lock(&self.acknowledged).retain(|id, _| members.get_node(id).is_some());
+    }
+
+    fn peer(&self, member_id: u64, info: &MemberInfo, entries: Link) -> Peer {
+        let acknowledged = lock(&self.acknowledged).entry(member_id).or_default().clone();
+        Peer { shared: self.to(member_id, info), entries, acknowledged }
     }
 }
 
@@ -93,22 +109,20 @@ impl RaftNetworkFactory<RaftTypes> for Links {
 
     async fn new_client(&mut self, target: u64, info: &MemberInfo) -> Peer {
         // It connects only if entries are sent.
-        Peer {
-            shared: self.to(target, info),
-            entries: self.open(self.addressee(target), &info.address),
-        }
+        self.peer(target, info, self.open(self.addressee(target), &info.address))
     }
 
     async fn new_heartbeat_client(&mut self, target: u64, info: &MemberInfo) -> Peer {
-        let shared = self.to(target, info);
-        Peer { entries: shared.clone(), shared }
+        self.peer(target, info, self.to(target, info))
     }
 }
 
 /// Another member, as openraft calls it.
+#[derive(Clone)]
 pub(crate) struct Peer {
     shared: Link,
     entries: Link,
+    acknowledged: Acknowledged,
 }
 
 fn unreachable(error: Error) -> RPCError<RaftTypes> {
@@ -133,22 +147,28 @@ where
 
 /// Sends entries once the window has room; the result waits for the reply.
 async fn send_entries(
-    link: Link,
+    peer: Peer,
     window: Arc<Semaphore>,
     request: AppendEntriesRequest<RaftTypes>,
 ) -> impl Future<Output = RpcResult<StreamAppendResult<RaftTypes>>> {
     let before = request.prev_log_id;
     let last = request.entries.last().map(RaftEntry::log_id).or(before);
-    let request = Request::Append(request);
+    let (term, (known_term, known)) = (request.vote.leader_id.term, *lock(&peer.acknowledged));
+    let request = Request::Append(request, if known_term == term { known } else { 0 });
     let room = window.acquire_many_owned(request.bytes().min(WINDOW_BYTES) as u32).await;
-    let reply = link.call(request);
+    let reply = peer.entries.call(request);
     async move {
         let AppendReply(reply) = reply.await.map_err(unreachable)?;
         drop(room);
         if reply.is_conflict() && before.is_none() {
             return Err(unreachable(Error::protocol("a conflict before the first entry")));
         }
-        Ok(reply.into_stream_result(before, last))
+        let result = reply.into_stream_result(before, last);
+        if let Ok(Some(last)) = &result {
+            let mut acknowledged = lock(&peer.acknowledged);
+            *acknowledged = (term, last.index()).max(*acknowledged);
+        }
+        Ok(result)
     }
 }
 
@@ -160,8 +180,8 @@ impl RaftNetworkV2<RaftTypes> for Peer {
         request: AppendEntriesRequest<RaftTypes>,
         _: RPCOption,
     ) -> RpcResult<AppendEntriesResponse<RaftTypes>> {
-        let reply = self.entries.call(Request::Append(request)).await;
-        reply.map(|AppendReply(reply)| reply).map_err(unreachable)
+        let window = Arc::new(Semaphore::new(WINDOW_BYTES));
+        send_entries(self.clone(), window, request).await.await.map(Into::into)
     }
 
     fn stream_append<'s, S>(
@@ -172,12 +192,12 @@ impl RaftNetworkV2<RaftTypes> for Peer {
     where
         S: Stream<Item = AppendEntriesRequest<RaftTypes>> + Send + Unpin + 'static,
     {
-        let (link, window) = (self.entries.clone(), Arc::new(Semaphore::new(WINDOW_BYTES)));
+        let (peer, window) = (self.clone(), Arc::new(Semaphore::new(WINDOW_BYTES)));
         let requests = unfold((requests.fuse(), true), |(mut requests, is_first)| async move {
             Some((next_request(&mut requests, is_first).await?, (requests, false)))
         });
         let sent =
-            requests.then(move |request| send_entries(link.clone(), window.clone(), request));
+            requests.then(move |request| send_entries(peer.clone(), window.clone(), request));
         let replies: BoxStream<'s, _> = Box::pin(sent.buffered(WINDOW_MESSAGES));
         Box::pin(std::future::ready(Ok(replies)))
     }

@@ -32,6 +32,12 @@ impl MemberOptions {
         self.election_timeout * 3
     }
 
+    /// A member that is no further behind than this may vote, lead and take clients. Only heartbeats
+    /// tell an idle one that it is not behind.
+    pub(crate) fn max_lag(&self) -> Duration {
+        (self.heartbeat() * 3).max(Duration::from_secs(1))
+    }
+
     pub(crate) fn heartbeat(&self) -> Duration {
         self.election_timeout / 10
     }

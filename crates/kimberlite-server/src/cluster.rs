@@ -21,7 +21,7 @@ const HELLO_PATIENCE: f32 = 1.5;
 /// Clients take a quicker welcome that names no leader for that of the leader.
 const MIN_HELLO_PATIENCE: Duration = Duration::from_millis(700);
 /// How long a new cluster waits for all its listed members before it takes its first tenant, and
-/// with it its first client.
+/// with it its first client. After that a majority of them is enough.
 const FIRST_TENANT_PATIENCE: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
@@ -92,9 +92,7 @@ impl Cluster {
                 let _ = wanted.changed().await;
                 continue;
             };
-            let is_complete = self.member.client_addresses().len() >= self.listed_members;
-            if self.member.is_ready() && (is_complete || started.elapsed() > FIRST_TENANT_PATIENCE)
-            {
+            if self.member.is_ready() && self.has_enough_voters(started.elapsed()) {
                 let engine = self.member.engine().clone();
                 let created = tokio::task::spawn_blocking(move || engine.ensure_tenant(tenant_id));
                 if let Ok(Ok(())) = created.await {
@@ -103,6 +101,14 @@ impl Cluster {
             }
             sleep(RETRY_PAUSE).await;
         }
+    }
+
+    /// A new cluster must not acknowledge its first appends on one disk.
+    fn has_enough_voters(&self, waited: Duration) -> bool {
+        let voters = self.member.client_addresses().len();
+        let is_in_use = self.tenants.borrow().iter().any(|id| !self.is_missing(*id));
+        let has_waited = waited > FIRST_TENANT_PATIENCE && voters * 2 > self.listed_members;
+        is_in_use || voters >= self.listed_members || has_waited
     }
 
     fn is_missing(&self, tenant_id: u64) -> bool {

@@ -53,7 +53,8 @@ pub(crate) struct RelayedWrite {
 pub(crate) enum Request {
     /// Answered with a `Report`, also by a server that is not a member yet.
     Describe,
-    Append(AppendEntriesRequest<RaftTypes>),
+    /// With the highest index that the member has acknowledged to this leader.
+    Append(AppendEntriesRequest<RaftTypes>, u64),
     Vote(VoteRequest<RaftTypes>),
     PreVote(VoteRequest<RaftTypes>),
     TakeOver(TransferLeaderRequest<RaftTypes>),
@@ -75,7 +76,7 @@ impl Request {
     /// About how long it is.
     pub(crate) fn bytes(&self) -> usize {
         128 + match self {
-            Request::Append(append) => append.entries.iter().map(RaftLogEntry::bytes).sum(),
+            Request::Append(append, _) => append.entries.iter().map(RaftLogEntry::bytes).sum(),
             Request::Forward(write) => write.len(),
             Request::Relay(write) => write.payload.len(),
             _ => 0,
@@ -88,7 +89,10 @@ impl Request {
         to.member_id.put(out);
         match self {
             Request::Describe => out.push(1),
-            Request::Append(append) => put_append(append, kind(2, out)),
+            Request::Append(append, acknowledged) => {
+                put_append(append, kind(2, out));
+                acknowledged.put(out);
+            }
             Request::Vote(vote) => put_vote_request(&vote, kind(3, out)),
             Request::PreVote(vote) => put_vote_request(&vote, kind(4, out)),
             Request::TakeOver(transfer) => {
@@ -116,7 +120,7 @@ impl Request {
         let (log_id, member_id) = (reader.required("log_id")?, reader.required("member_id")?);
         let request = match (group, reader.required::<u8>("kind")?) {
             (GROUP, 1) => Request::Describe,
-            (GROUP, 2) => Request::Append(take_append(reader)?),
+            (GROUP, 2) => Request::Append(take_append(reader)?, reader.required("acknowledged")?),
             (GROUP, 3) => Request::Vote(take_vote_request(reader)?),
             (GROUP, 4) => Request::PreVote(take_vote_request(reader)?),
             (GROUP, 5) => Request::TakeOver(TransferLeaderRequest::new(
@@ -185,6 +189,7 @@ fn take_append(reader: &mut Reader<'_>) -> Result<AppendEntriesRequest<RaftTypes
         before = Some(log_id(entry.term, entry.index));
         entries.push(entry.into());
     }
+    *reader = Reader::new(rest);
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
 }
 

@@ -1,7 +1,6 @@
 //! What a leader does to its cluster: admits, promotes and removes members, and hands over.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use kimberlite_wire::{ChangeClusterRequest, ClusterChange, Error};
 use openraft::ChangeMembers;
@@ -19,8 +18,6 @@ use crate::options::check_address;
 
 /// The most members, those that are catching up included.
 const MAX_MEMBERS: usize = 15;
-/// A member that is no further behind than this may vote and lead.
-pub(crate) const MAX_LAG: Duration = Duration::from_secs(1);
 
 type Change = ChangeMembers<u64, MemberInfo>;
 
@@ -167,10 +164,10 @@ pub(super) async fn promote(node: &Node) -> Result<(), Error> {
     let members = members.membership();
     let mut voters = members.get_joint_config().last().cloned().unwrap_or_default();
     if members.get_joint_config().len() == 1 {
-        let is_current =
-            |id: &u64| node.observed().peers.get(id).is_some_and(|p| is_current(&p.report));
+        let has_caught_up =
+            |id: &u64| node.observed().peers.get(id).is_some_and(|p| is_current(node, &p.report));
         for (id, info) in
-            members.nodes().filter(|(id, _)| !is_voter(members, **id) && is_current(id))
+            members.nodes().filter(|(id, _)| !is_voter(members, **id) && has_caught_up(id))
         {
             info!(member = %format!("{id:016x}"), info.address, "a member has caught up and votes");
             voters.retain(|old| !has_address(members, *old, &info.address));
@@ -184,8 +181,8 @@ pub(super) async fn promote(node: &Node) -> Result<(), Error> {
     log_change(node, Change::ReplaceAllVoters(voters)).await.map(drop)
 }
 
-fn is_current(report: &Report) -> bool {
-    u128::from(report.lag_ms) <= MAX_LAG.as_millis()
+fn is_current(node: &Node, report: &Report) -> bool {
+    u128::from(report.lag_ms) <= node.options.max_lag().as_millis()
 }
 
 /// The voter that could lead at once: the wanted one, or the most advanced.
@@ -196,7 +193,7 @@ pub(super) fn successor(node: &Node, wanted: Option<u64>) -> Option<u64> {
         is_wanted
             && is_voter(members.membership(), **id)
             && peer.report.may_lead
-            && is_current(&peer.report)
+            && is_current(node, &peer.report)
     });
     able.max_by_key(|(_, peer)| peer.report.position).map(|(id, _)| *id)
 }

@@ -32,8 +32,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Who answers at a member's address.
 pub(crate) struct Answerer {
-    /// What the server says of itself until it is a member.
-    pub forming: Report,
+    /// What the server says of itself until it is a member; `None` if its folder is a member's.
+    pub forming: Option<Report>,
     pub node: OnceLock<Arc<Node>>,
 }
 
@@ -87,6 +87,10 @@ async fn answer_all(
                     (Ok(Request::Relay(write)), Some(node)) => {
                         Either::Left(callers.handle(node, *write).map(|done| reply::encode(Ok(done))))
                     }
+                    // Relayed writes that follow a refused one would overtake its repeat.
+                    (Err(_), None) if matches!(Request::decode(&body), Ok((_, Request::Relay(_)))) => {
+                        return Ok(());
+                    }
                     (request, _) => Either::Right(answer(answerer, request)),
                 };
                 under_way.push(reply.map(move |body| (id, body)));
@@ -108,11 +112,32 @@ fn receive(answerer: &Answerer, body: &Bytes, leader: &mut Option<u64>) -> Resul
         let address = &node.info.address;
         return Err(unavailable(format!("another member or database is at {address} now")));
     }
-    if let Request::Append(append) = &request {
+    if let Request::Append(append, acknowledged) = &request {
+        check_memory(node, append.vote.leader_id.term, *acknowledged)?;
         *leader = Some(append.vote.leader_id.voted_for);
         hear(node, append);
     }
     Ok(request)
+}
+
+/// Stops a member that lacks entries which it has acknowledged to its leader: it may have forgotten
+/// votes as well. Only the leader of a later term has such entries cut.
+fn check_memory(node: &Node, term: u64, acknowledged: u64) -> Result<(), Error> {
+    let tail = node.tail.lock();
+    let last = tail.last().index;
+    if acknowledged <= last || term < tail.vote.term {
+        return Ok(());
+    }
+    drop(tail);
+    let detail = format!(
+        "the member at {} has acknowledged entry {acknowledged}, but its log ends with entry \
+         {last}: its folder is an older copy, or its disk has lost writes; empty the folder and \
+         start the server again",
+        node.info.address
+    );
+    let error = Error::new(ErrorCode::Corruption, detail);
+    node.tail.end(error.clone());
+    Err(error)
 }
 
 fn hear(node: &Node, append: &AppendEntriesRequest<RaftTypes>) {
@@ -135,7 +160,7 @@ fn ended(why: impl std::fmt::Display) -> Error {
 async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8> {
     let (node, request) = match (answerer.node.get(), request) {
         (_, Err(error)) => return reply::encode::<bool>(Err(error)),
-        (None, Ok(_)) => return reply::encode(Ok(answerer.forming.clone())),
+        (None, Ok(_)) => return reply::encode(answerer.forming.clone().ok_or_else(starting)),
         (Some(node), Ok(request)) => (node, request),
     };
     let raft = &node.raft;
@@ -145,7 +170,7 @@ async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8>
     };
     match request {
         Request::Describe => reply::encode(Ok(node.report())),
-        Request::Append(append) => {
+        Request::Append(append, _) => {
             reply::encode(raft.append_entries(append).await.map(AppendReply).map_err(ended))
         }
         Request::Vote(vote) => reply::encode(raft.vote(vote).await.map(VoteReply).map_err(ended)),

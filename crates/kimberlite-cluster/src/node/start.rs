@@ -103,7 +103,7 @@ fn nothing_observed(is_new: bool) -> Observed {
         peers: BTreeMap::new(),
         agreed_clock_ns: None,
         is_clock_wrong: false,
-        is_clock_accepted: false,
+        is_clock_accepted: true,
         config_digest: 0,
         led_term: 0,
         leader_changes: 0,
@@ -118,6 +118,7 @@ async fn fail_with_first(node: Arc<Node>, mut tasks: JoinSet<Error>) {
         _ => Error::new(ErrorCode::Panic, "a task of this member panicked; restart the server"),
     };
     tracing::error!(%error, "this member has failed");
+    lock(&node.committer).close_queue();
     drop(tasks);
     node.failure.get_or_init(|| error.clone());
     node.role.send_replace(Role::Unavailable);
@@ -139,6 +140,7 @@ impl Tasks {
             drop(node.forwarding.write().await);
         };
         let _ = timeout(AUDIT_TIMEOUT, audited).await;
+        lock(&node.committer).close_queue();
         self.end_tasks();
         let _ = node.raft.shutdown().await;
         let _ = self.commands.send(LogCommand::Stop);

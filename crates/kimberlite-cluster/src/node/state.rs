@@ -26,6 +26,8 @@ use crate::types::RaftTypes;
 
 /// How far a member's clock may be from the median of all, or jump, for it to give times.
 pub(super) const MAX_CLOCK_OFFSET_NS: i64 = 1_000_000_000;
+/// For how long a member that could not read its log leaves the lead to others.
+const DAMAGE_MEMORY: Duration = Duration::from_secs(60);
 
 /// What a member can do for its clients at the moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -215,6 +217,11 @@ impl Node {
         since.is_some_and(|since| since.elapsed() > self.options.election_timeout * 2)
     }
 
+    /// Whether it has lately failed to read entries for another member, who needs another leader.
+    fn is_damaged(&self) -> bool {
+        self.tail.lock().unreadable_at.is_some_and(|at| at.elapsed() < DAMAGE_MEMORY)
+    }
+
     /// Why only what may use the reserve is logged: this member's disk is full, or too many others.
     pub(super) fn no_room(&self) -> Option<Error> {
         let own = self.tail.lock().no_room.clone();
@@ -250,7 +257,10 @@ impl Node {
             config_digest,
             has_room,
             is_clock_accepted,
-            may_lead: has_room && self.has_agreed_clock() && !self.is_disk_stalled(),
+            may_lead: has_room
+                && self.has_agreed_clock()
+                && !self.is_disk_stalled()
+                && !self.is_damaged(),
         }
     }
 }

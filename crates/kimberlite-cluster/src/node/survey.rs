@@ -104,7 +104,8 @@ fn confirm_clock(node: &Node, peers: &BTreeMap<u64, PeerReport>) {
     if node.has_agreed_clock() && peers.values().any(vouches) {
         node.engine.confirm_clock();
     }
-    let is_accepted = lock(&node.committer).accepts_clock();
+    // Asking makes the engine remember the clock, so it must not be a wrong one.
+    let is_accepted = node.has_agreed_clock() && lock(&node.committer).accepts_clock();
     node.observed().is_clock_accepted = is_accepted;
 }
 

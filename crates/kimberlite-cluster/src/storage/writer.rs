@@ -38,6 +38,8 @@ pub(crate) struct LogWriterTask {
     /// Entries that the next write takes, and who waits for them.
     entries: Vec<LogEntry>,
     callbacks: Vec<IOFlushed<RaftTypes>>,
+    /// Whether nothing was appended since the last maintenance.
+    is_idle: bool,
 }
 
 impl LogWriterTask {
@@ -48,7 +50,15 @@ impl LogWriterTask {
         environment: Arc<dyn Environment>,
     ) -> LogWriterTask {
         let (entries, callbacks) = (Vec::new(), Vec::new());
-        LogWriterTask { log: Some(log), tail, engine, environment, entries, callbacks }
+        LogWriterTask {
+            log: Some(log),
+            tail,
+            engine,
+            environment,
+            entries,
+            callbacks,
+            is_idle: false,
+        }
     }
 
     /// Works until it is stopped or the log fails; returns the log, to be closed.
@@ -94,6 +104,7 @@ impl LogWriterTask {
         let done = match command {
             LogCommand::Append(entries, callback) => {
                 self.entries.extend(entries);
+                self.is_idle = false;
                 self.callbacks.push(callback);
                 return Ok(());
             }
@@ -126,6 +137,9 @@ impl LogWriterTask {
 
     async fn maintain(&mut self) -> Result<(), Error> {
         self.tail.lock().writing_since = Some(Instant::now());
+        if std::mem::replace(&mut self.is_idle, true) {
+            self.attempt(MemberLog::store_committed).await??;
+        }
         let no_room = self.attempt(MemberLog::check_room).await?.err();
         self.tail.lock().writing_since = None;
         self.note_room(no_room);

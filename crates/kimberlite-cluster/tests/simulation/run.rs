@@ -167,7 +167,7 @@ fn check_streams(world: &mut World) {
     let sql = "SELECT group_concat(text) FROM _audit".to_string();
     let audit = ask(world, 0, Request::Query(QueryRequest { sql, ..QueryRequest::default() }));
     let history = &clients.state().history;
-    let Value::String(audit) = only_cell(audit) else { panic!("the audit trail is empty") };
+    let audit = if let Value::String(records) = only_cell(audit) { records } else { String::new() };
     history.check_audit(&audit);
     for (stream, payload) in payloads.iter().enumerate() {
         history.check_stream(stream, &history.events(stream, payload));

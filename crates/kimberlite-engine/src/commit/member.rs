@@ -199,6 +199,11 @@ impl MemberCommitter {
         Ok(())
     }
 
+    /// Takes no more writes. Whoever waits for one that is dropped from now on gets CLOSED.
+    pub fn close_queue(&self) {
+        self.decider.queue.close();
+    }
+
     /// Ends the engine and closes its log.
     pub fn close(&mut self, mut log: MemberLog) -> Result<(), Error> {
         let applied = self.decider.machine.applied.clone();

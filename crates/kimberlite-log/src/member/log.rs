@@ -266,6 +266,12 @@ impl MemberLog {
         Ok(())
     }
 
+    /// Stores the committed index, if it has grown since the last time. Without it, whoever reads the
+    /// folder of an idle member lacks the last group.
+    pub fn store_committed(&mut self) -> Result<(), Error> {
+        self.writer.mark_clean_shutdown().map_err(|error| self.writer.fail(error))
+    }
+
     /// Removes the entries after this one, durably. INVALID_ARGUMENT if one of them is committed.
     pub fn cut_after(&mut self, index: u64) -> Result<(), Error> {
         let committed = self.committed();

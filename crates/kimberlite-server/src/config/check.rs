@@ -33,6 +33,7 @@ impl ServerConfig {
             problems.add(format!("admin.listen has {count} addresses; give at most {MAX_LISTEN}"));
         }
         find_repeated("listen", &self.listen, problems);
+        find_repeated("cluster.members", &self.cluster.members, problems);
         find_repeated("admin.listen", &self.admin.listen, problems);
         let count = self.tenants.len();
         if count > MAX_TENANTS {
