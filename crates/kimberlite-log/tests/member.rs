@@ -132,6 +132,8 @@ fn wrong_folders_are_refused() {
     assert!(
         open(Arc::new(FaultyDisk::new(3))).err().unwrap().detail.contains("lacks the file vote")
     );
+    // Before its first vote, a member without a segment is one that joins.
+    open(disk.clone()).unwrap().0.save_vote(Vote { term: 1, ..Vote::default() }).unwrap();
     disk.remove(&segment_file(1)).unwrap();
     assert!(open(disk).err().unwrap().detail.contains("the file vote proves"));
 }
