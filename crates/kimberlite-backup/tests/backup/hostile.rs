@@ -89,7 +89,9 @@ fn damaged_and_forged_objects_are_refused() {
 /// The smaller objects prove that the last large one existed, and a mistyped bucket is no folder.
 #[test]
 fn losses_that_look_like_success_are_refused() {
-    let place = backed_up();
+    let place = Place::new();
+    Database::open(&place.path("db")).append(12, 12_500).append(250, 1);
+    place.back_up_with("db", BackupOptions { object_bytes: 75_000, ..small() }).unwrap();
     assert!(!place.objects("small").is_empty());
     let object = place.objects("large").pop().unwrap();
     let first: u64 = object.file_name().unwrap().to_str().unwrap()[..20].parse().unwrap();

@@ -75,6 +75,10 @@ fn a_backup_goes_on_after_any_object() {
         objects[kept..].iter().for_each(|object| std::fs::remove_file(object).unwrap());
         let half = objects[kept].with_file_name(".unfinished-1");
         std::fs::write(&half, "half").unwrap();
+        // The folders of later objects do not exist yet either; one that is in use stays.
+        objects[kept..]
+            .iter()
+            .for_each(|object| drop(std::fs::remove_dir(object.parent().unwrap())));
         if kept > 0 {
             assert!(all.starts_with(&place.restored(Latest).unwrap()));
         }
