@@ -227,8 +227,17 @@ impl Member {
     }
 }
 
+/// CLUSTER_UNAVAILABLE if no leader was asked, and TIMEOUT if one was and has not finished.
 async fn change(node: Arc<Node>, request: ChangeClusterRequest) -> Result<u64, Error> {
+    reads::catch_up(&node, node.options.patience()).await?;
     let ask = || MemberRequest::Change(request.clone());
     let changed = node.ask_leader(ask, || changes::change(&node, &request));
-    timeout(node.options.patience() * 3, changed).await.unwrap_or_else(|_| Err(node.refusal()))
+    match timeout(node.options.patience() * 3, changed).await {
+        Ok(Err(Error { code: ErrorCode::ClusterUnavailable, .. })) | Err(_) => {
+            let detail = "no majority has confirmed the change in time; it may still take effect, \
+                          and repeating it is harmless";
+            Err(Error::new(ErrorCode::Timeout, detail))
+        }
+        Ok(result) => result,
+    }
 }

@@ -103,7 +103,7 @@ async fn change(client: &Client, action: ClusterChange, member: &str) -> CliResu
         let is_open = !error.is_refusal();
         let failure = Failure::from(error);
         match is_open {
-            true => failure.hint("it may still happen: see `kimberlite cluster status`"),
+            true => failure.hint("`kimberlite cluster status` shows whether it has happened"),
             false => failure,
         }
     })?;

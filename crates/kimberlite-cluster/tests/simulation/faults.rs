@@ -178,8 +178,10 @@ fn change(world: &World, action: ClusterChange, member: String) {
     world.spawn(async move {
         let reply = reply.await;
         info!("{action:?} {member}: {reply:?}");
-        if reply.is_ok() {
-            count(&format!("changes: {action:?}"));
+        match reply {
+            Ok(_) => count(&format!("changes: {action:?}")),
+            Err(error) if !error.is_refusal() => count("changes left open"),
+            Err(_) => {}
         }
     });
 }
