@@ -88,7 +88,11 @@ fn next_step(own: &Report, answers: &[Result<Report, Error>]) -> Result<Step, Er
         return Ok(Step::Join(member.log_id));
     }
     if !own.listed.contains(&own.info.address) {
-        return Ok(Step::Wait("no server in cluster.members is a member".to_string()));
+        return Ok(Step::Wait(format!(
+            "no server in cluster.members is a member, and the list lacks this server's \
+             cluster.address {}, so it cannot found the cluster with them",
+            own.info.address
+        )));
     }
     let mut founder = own;
     for answer in answers {

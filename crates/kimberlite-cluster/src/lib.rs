@@ -27,5 +27,6 @@ pub use member::{ClusterView, Member};
 pub use node::relay::WriteRelay;
 pub use node::state::Role;
 pub use options::{MemberOptions, check_address};
+pub use storage::open::check_folder;
 pub use thread::MemberThread;
 pub use tls::LinkTls;

@@ -34,6 +34,15 @@ pub fn folder_kind(options: &EngineOptions) -> Result<FolderKind, Error> {
     FolderKind::of(&*disk, &log_options)
 }
 
+/// A member's id, and the members and terms of its committed entries. Nothing is written, and the
+/// member may be running. STORAGE for any other folder.
+pub fn read_history(options: &EngineOptions) -> Result<(u64, ClusterHistory), Error> {
+    let options = EngineOptions { read_only: true, ..options.clone() };
+    let member_id = MemberLog::read_member_id(&*engine::disk(&options)?.0)?;
+    let (machine, ..) = engine::recover(&options)?;
+    Ok((member_id, machine.cluster.unwrap_or_default()))
+}
+
 /// Makes a single node's folder, or an empty one, that of a cluster's first member. It has at least
 /// one entry then, which tells it from a member that joins.
 pub fn found(options: &EngineOptions) -> Result<(), Error> {

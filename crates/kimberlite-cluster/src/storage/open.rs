@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kimberlite_engine::EngineOptions;
 use kimberlite_engine::member::{self, OpenMember};
-use kimberlite_log::{EntryDraft, EntryKind, LogEntry, Vote};
+use kimberlite_log::{EntryDraft, EntryKind, FolderKind, LogEntry, Vote};
 use kimberlite_wire::{Error, ErrorCode};
 use openraft::alias::StoredMembershipOf;
 
@@ -50,7 +50,7 @@ pub(crate) fn open(options: &EngineOptions, own: &MemberInfo) -> Result<OpenStor
         }
     }
     if let Some((_, membership)) = &membership {
-        check_address(membership, member.log.member_id(), own)?;
+        check_address(membership, member.log.member_id(), &own.address)?;
     }
     let id_at = |index| {
         let start = term_starts.iter().rfind(|(_, first)| *first <= index);
@@ -65,6 +65,18 @@ pub(crate) fn open(options: &EngineOptions, own: &MemberInfo) -> Result<OpenStor
         membership: applied_membership.map(stored_at).unwrap_or_default(),
         member,
     })
+}
+
+/// Finds out whether a server at `address` could start with this folder. Nothing is written, and
+/// a member may be running with it.
+pub fn check_folder(options: &EngineOptions, address: &str) -> Result<(), Error> {
+    if member::folder_kind(options)? != FolderKind::Member {
+        return Ok(());
+    }
+    // A member that has only just joined has no log yet, and a start reports all other causes.
+    let Ok((member_id, history)) = member::read_history(options) else { return Ok(()) };
+    let Some((index, body)) = history.membership else { return Ok(()) };
+    check_address(&decode(index, &body)?.1, member_id, address)
 }
 
 /// Alone, the first member is the majority: it logs by itself that it is the only voter.
@@ -89,12 +101,12 @@ fn decode(index: u64, body: &[u8]) -> Result<(u64, Membership), Error> {
 }
 
 /// A copy of a member's folder on another machine would vote a second time under its id.
-fn check_address(membership: &Membership, id: u64, own: &MemberInfo) -> Result<(), Error> {
+fn check_address(membership: &Membership, id: u64, address: &str) -> Result<(), Error> {
     match membership.get_node(&id) {
-        Some(known) if known.address != own.address => Err(Error::invalid(format!(
-            "cluster.address is {}, but this folder belongs to the member at {}; a member keeps \
-             its address, so join with an empty folder and remove the old member",
-            own.address, known.address
+        Some(known) if known.address != address => Err(Error::invalid(format!(
+            "cluster.address is {address}, but this folder belongs to the member at {}; a member \
+             keeps its address, so join with an empty folder and remove the old member",
+            known.address
         ))),
         _ => Ok(()),
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::cut::cut_after;
-use super::vote_file::VoteFile;
+use super::vote_file::{self, VoteFile};
 use crate::disk::Disk;
 use crate::disk::open_files::OpenFiles;
 use crate::errors::{WriteError, lock_failed};
@@ -113,6 +113,12 @@ impl MemberLog {
         let reader = LogReader::new(files.clone(), recovered.index.clone());
         let writer = LogWriter::new(files, options, lock, recovered);
         Ok((MemberLog { vote_file, writer, is_full: false }, reader))
+    }
+
+    /// The id of the member whose folder this is, which may be open. STORAGE for any other folder.
+    pub fn read_member_id(disk: &dyn Disk) -> Result<u64, Error> {
+        recovery::folder::check_member(disk)?;
+        vote_file::read(disk).map(|record| record.member_id)
     }
 
     /// The member's id, which is never 0.

@@ -78,7 +78,7 @@ fn check_folder(config: &ServerConfig, folder: &Path) -> Result<(), Error> {
         return kimberlite_engine::check_folder(folder, config.create);
     }
     let options = EngineOptions { create: config.create, ..EngineOptions::folder(folder) };
-    kimberlite_engine::member::folder_kind(&options).map(drop)
+    kimberlite_cluster::check_folder(&options, &config.cluster.address)
 }
 
 #[cfg(unix)]

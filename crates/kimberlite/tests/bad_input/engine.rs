@@ -60,6 +60,9 @@ fn membership(t: &mut Table) {
     t.refused("member::found", "other files", storage, &["Cargo.toml"], || member::found(&other));
     let options = EngineOptions { storage: Storage::Disk(disk), ..EngineOptions::default() };
     t.refused("member::open", "an empty folder", storage, &["vote"], || member::open(&options));
+    t.refused("member::read_history", "an empty folder", storage, &["vote"], || {
+        member::read_history(&options)
+    });
     member::found(&options).expect("founds");
     t.refused("member::join", "a database", storage, &["empty"], || {
         member::join(&options, [1; 16])

@@ -159,6 +159,9 @@ fn member(t: &mut Table, mut log: MemberLog, reader: &LogReader) {
     t.refused("MemberLog::join", "other files", ErrorCode::Storage, &["Cargo.toml"], || {
         MemberLog::join(&other, &options, [1; 16])
     });
+    t.refused("MemberLog::read_member_id", "other files", ErrorCode::Storage, &["vote"], || {
+        MemberLog::read_member_id(&other)
+    });
     let (last, blank) = (u64::MAX, Arc::new(EntryDraft::of_kind(EntryKind::Blank)));
     t.holds("EntryDraft::of_kind", "any kind", || blank.command.is_empty());
     let far =
