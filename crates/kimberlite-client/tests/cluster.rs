@@ -12,7 +12,7 @@ use common::proxy::Proxy;
 use common::*;
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{At, CallOptions, Config, DataClass, ErrorCode, ExpectedOffset, StreamId};
-use kimberlite_server::{ClusterConfig, Server, ServerConfig};
+use kimberlite_server::{ClusterConfig, Purpose, Server, ServerConfig};
 
 fn append(client: &Client, stream: StreamId, range: std::ops::Range<u64>) {
     for n in range {
@@ -187,9 +187,44 @@ fn strangers_and_copies_do_not_join() {
     let detail = refusal(elsewhere);
     assert!(detail.contains("a server joins with an empty folder"), "{detail}");
 
-    let links = ClusterConfig { address: common::cluster::free_address(), ..own.cluster.clone() };
-    let detail = refusal(ServerConfig { cluster: links, ..own });
-    assert!(detail.contains("this folder belongs to the member at"), "{detail}");
+    let links = ClusterConfig {
+        address: kimberlite_testbed::reserve_address().unwrap(),
+        ..own.cluster.clone()
+    };
+    let moved = ServerConfig { cluster: links, ..own.clone() };
+    let check = |config: &ServerConfig| {
+        let given = |checked: &mut ServerConfig| {
+            *checked = config.clone();
+            Vec::new()
+        };
+        ServerConfig::assemble(None, Purpose::Check, given)
+    };
+    check(&own).unwrap();
+    for detail in [check(&moved).unwrap_err().detail, refusal(moved)] {
+        assert!(detail.contains("this folder belongs to the member at"), "{detail}");
+    }
+}
+
+/// A server's ports are free as soon as it is dropped, and as soon as its start has failed.
+#[test]
+fn ports_are_free_at_once() {
+    let own = Cluster::prepare();
+    let mut config = own.configs[0].clone();
+    let assert_free = |config: &ServerConfig| {
+        for address in [&config.cluster.address, &config.listen[0]] {
+            std::net::TcpListener::bind(address).expect(address);
+        }
+    };
+    config.cluster.form_timeout_ms = 100;
+    for _ in 0..10 {
+        Server::start(config.clone()).unwrap_err();
+        assert_free(&config);
+    }
+    config.cluster.members.truncate(1);
+    for _ in 0..10 {
+        drop(Server::start(config.clone()).unwrap());
+        assert_free(&config);
+    }
 }
 
 /// A member that is started from an older copy of its folder stops and says why; its leader goes on.

@@ -12,13 +12,18 @@ use crate::member::Member;
 use crate::options::MemberOptions;
 use crate::tls::{LinkTls, SystemEnvironment};
 
-/// The thread `kimberlite-member`, which ends when this is dropped. [`Member::stop`] comes first.
+/// The thread `kimberlite-member`, which ends and frees its port when this is dropped.
+/// [`Member::stop`] comes first.
 #[derive(Debug)]
 pub struct MemberThread {
     member: Arc<Member>,
     environment: Arc<SystemEnvironment>,
-    end: Option<(oneshot::Sender<()>, std::thread::JoinHandle<()>)>,
+    _running: Running,
 }
+
+/// Ends the thread and waits for it when dropped, after a failed start too.
+#[derive(Debug)]
+struct Running(Option<(oneshot::Sender<()>, std::thread::JoinHandle<()>)>);
 
 impl MemberThread {
     /// Blocks until the member has started, and fails like [`Member::start`].
@@ -35,7 +40,8 @@ impl MemberThread {
             let _entered = runtime.enter();
             tokio::net::TcpListener::from_std(listener)
         });
-        let environment = Arc::new(SystemEnvironment::new(listener.map_err(failed)?, tls));
+        let listener = Arc::new(listener.map_err(failed)?);
+        let environment = Arc::new(SystemEnvironment::new(Arc::downgrade(&listener), tls));
         let ((sender, started), (end, ended)) = (mpsc::sync_channel(1), oneshot::channel::<()>());
         let starting = Member::start(options, environment.clone());
         let thread = std::thread::Builder::new().name("kimberlite-member".to_string());
@@ -46,10 +52,12 @@ impl MemberThread {
             });
             // A disk that hangs must not keep the server from ending.
             runtime.shutdown_background();
+            drop(listener);
         });
-        let end = Some((end, thread.map_err(failed)?));
+        let _running = Running(Some((end, thread.map_err(failed)?)));
         let panicked = |_| Error::new(ErrorCode::Panic, "starting the member panicked");
-        Ok(MemberThread { member: Arc::new(started.recv().map_err(panicked)??), environment, end })
+        let member = Arc::new(started.recv().map_err(panicked)??);
+        Ok(MemberThread { member, environment, _running })
     }
 
     /// The member.
@@ -63,9 +71,9 @@ impl MemberThread {
     }
 }
 
-impl Drop for MemberThread {
+impl Drop for Running {
     fn drop(&mut self) {
-        if let Some((end, thread)) = self.end.take() {
+        if let Some((end, thread)) = self.0.take() {
             drop(end);
             // A panic was reported when it happened.
             let _ = thread.join();

@@ -1,7 +1,7 @@
 //! The real network: TCP with TLS, in which both sides show a certificate of the cluster's CA.
 
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use kimberlite_engine::BoxFuture;
@@ -95,12 +95,13 @@ fn server_name(address: &str) -> Result<ServerName<'static>, Error> {
 #[derive(Debug)]
 pub(crate) struct SystemEnvironment {
     pub tls: Mutex<LinkTls>,
-    listener: TcpListener,
+    /// The member's thread owns it, so that the port is free once that has ended.
+    listener: Weak<TcpListener>,
     handshakes: tokio::sync::Mutex<JoinSet<io::Result<Box<dyn Connection>>>>,
 }
 
 impl SystemEnvironment {
-    pub(crate) fn new(listener: TcpListener, tls: LinkTls) -> SystemEnvironment {
+    pub(crate) fn new(listener: Weak<TcpListener>, tls: LinkTls) -> SystemEnvironment {
         SystemEnvironment { tls: Mutex::new(tls), listener, handshakes: Default::default() }
     }
 }
@@ -124,6 +125,7 @@ impl Environment for SystemEnvironment {
 
     fn accept(&self) -> BoxFuture<'_, Option<Box<dyn Connection>>> {
         Box::pin(async {
+            let listener = self.listener.upgrade()?;
             let mut handshakes = self.handshakes.lock().await;
             loop {
                 tokio::select! {
@@ -134,7 +136,7 @@ impl Environment for SystemEnvironment {
                         Ok(Err(error)) => tracing::debug!(%error, "a link was refused"),
                         Err(_) => {}
                     },
-                    accepted = self.listener.accept() => match accepted {
+                    accepted = listener.accept() => match accepted {
                         Ok((tcp, _)) => {
                             if handshakes.len() >= MAX_HANDSHAKES {
                                 *handshakes = JoinSet::new();

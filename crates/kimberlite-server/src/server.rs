@@ -159,7 +159,7 @@ impl Server {
 
     fn stop(&mut self, grace: Duration) -> Result<(), Error> {
         let Some(runtimes) = self.runtimes.take() else { return Ok(()) };
-        let shared = self.shared.clone();
+        let (shared, listening) = (self.shared.clone(), std::mem::take(&mut self.listening));
         let (done, finished) = mpsc::sync_channel(1);
         runtimes.first().spawn(async move {
             if let Some(cluster) = shared.cluster.as_ref().filter(|_| !grace.is_zero()) {
@@ -170,6 +170,11 @@ impl Server {
                 shared.enter(ServerStage::Closing);
                 // Tasks that remain are dropped with the runtime.
                 let _ = tokio::time::timeout(CLOSING_TIMEOUT, shared.all_tasks_done()).await;
+            }
+            // The runtime ends in the background, but the ports must be free for a next start.
+            for task in listening {
+                task.abort();
+                let _ = task.await;
             }
             // The receiver waits below.
             let _ = done.send(());

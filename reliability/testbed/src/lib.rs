@@ -8,4 +8,5 @@ mod relay;
 
 pub use cluster::{Cluster, MEMBERS};
 pub use member::Member;
+pub use ports::reserve_address;
 pub use relay::{Direction, Filter, Relay};

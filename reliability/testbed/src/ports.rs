@@ -28,3 +28,8 @@ impl Ports {
         (Ipv4Addr::LOCALHOST, self.first + index as u16).into()
     }
 }
+
+/// An address that no other test takes for as long as this process runs.
+pub fn reserve_address() -> Result<String, String> {
+    Ok(Box::leak(Box::new(Ports::reserve()?)).address(0).to_string())
+}

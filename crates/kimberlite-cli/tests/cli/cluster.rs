@@ -9,7 +9,7 @@ use kimberlite::{Config, DataClass, Offset, Role};
 use kimberlite_server::{ClusterConfig, Server, ServerConfig, Tenants, TokenConfig};
 use serde_json::Value;
 
-use crate::common::{Home, TOKEN, dead_address, signal};
+use crate::common::{Home, TOKEN, signal};
 
 /// `kimberlite dev --members 3` with the folder `db`. It is killed if the test fails.
 struct DevCluster(Child);
@@ -74,7 +74,8 @@ fn change(home: &Home, args: &[&str]) -> String {
         if ran.code == 0 {
             return ran.out;
         }
-        assert!(ran.err.contains("answer") && Instant::now() < deadline, "{ran:?}");
+        let may_pass = ran.err.contains("answer") || ran.err.contains("may still take effect");
+        assert!(may_pass && Instant::now() < deadline, "{ran:?}");
         std::thread::sleep(Duration::from_millis(100));
     }
 }
@@ -131,7 +132,7 @@ fn a_member_is_added_and_removed() {
     let mut home = Home::new();
     let dev = DevCluster::start(&mut home);
     home.ok(&["append", "s", "--create", "non-phi", "before"]);
-    let address = dead_address();
+    let address = kimberlite_testbed::reserve_address().unwrap();
     let ran = home.run(&["cluster", "add", &address]);
     assert!(ran.code == 2 && ran.err.contains("start it first"), "{ran:?}");
     let ran = home.run(&["cluster", "remove", &address]);

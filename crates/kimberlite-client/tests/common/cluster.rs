@@ -1,12 +1,11 @@
 //! Three real servers in this process that form a cluster.
 
-use std::net::TcpListener;
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 use kimberlite_client::Config;
 use kimberlite_client::blocking::Client;
 use kimberlite_server::{ClusterConfig, Server, ServerConfig};
+use kimberlite_testbed::reserve_address;
 use tempfile::TempDir;
 
 use super::{NONE, TOKEN};
@@ -15,15 +14,6 @@ pub struct Cluster {
     pub servers: Vec<Option<Server>>,
     pub configs: Vec<ServerConfig>,
     pub folder: TempDir,
-}
-
-/// An address below the ports that the system gives out, so that it stays free while its member is
-/// down.
-pub fn free_address() -> String {
-    static TAKEN: AtomicU16 = AtomicU16::new(0);
-    let first = 12_000 + (std::process::id() % 100) as u16 * 100;
-    let next = || format!("127.0.0.1:{}", first + TAKEN.fetch_add(1, Ordering::Relaxed));
-    std::iter::repeat_with(next).find(|address| TcpListener::bind(address).is_ok()).unwrap()
 }
 
 /// Waits for something that must come.
@@ -42,12 +32,16 @@ impl Cluster {
     /// Three configurations; no server runs yet.
     pub fn prepare() -> Cluster {
         let folder = tempfile::tempdir().unwrap();
-        let members = vec![free_address(), free_address(), free_address()];
+        let members = vec![
+            reserve_address().unwrap(),
+            reserve_address().unwrap(),
+            reserve_address().unwrap(),
+        ];
         let mut cluster = Cluster { servers: vec![None, None, None], configs: Vec::new(), folder };
         let links = ClusterConfig { members: members.clone(), ..cluster.identity("member") };
         for (number, address) in members.into_iter().enumerate() {
             cluster.configs.push(ServerConfig {
-                listen: vec![free_address()],
+                listen: vec![reserve_address().unwrap()],
                 memory: false,
                 data_dir: cluster.folder.path().join(number.to_string()),
                 io_threads: 1,
