@@ -62,6 +62,11 @@ impl Source {
         Ok(Source { log_id: catalogue.log_id, kind: SourceKind::Backup(catalogue) })
     }
 
+    /// The position of its last entry.
+    pub async fn position(&mut self) -> Result<u64, Error> {
+        Ok(self.read(u64::MAX).await?.position)
+    }
+
     pub(crate) fn log_id(&self) -> LogId {
         self.log_id
     }
@@ -103,7 +108,7 @@ impl Source {
             }
             SourceKind::Backup(_) => self.refresh().await?,
         }
-        Ok(self.read(u64::MAX).await?.position)
+        self.position().await
     }
 
     /// Looks at a folder or a backup again, which may have grown since it was opened.

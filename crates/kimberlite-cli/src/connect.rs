@@ -1,9 +1,11 @@
 //! Connection options, and how every command connects to its database.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::Args;
 use kimberlite::{Client, Config, StreamInfo};
+use kimberlite_log::{FsDisk, ReadOnlyLog};
 
 use crate::failure::{CliResult, Failure, exit};
 use crate::signals::Signals;
@@ -88,32 +90,14 @@ impl ConnectionOptions {
         signals: &Signals,
         work: impl AsyncFnOnce(Client) -> CliResult<T>,
     ) -> CliResult<T> {
-        let client = signals.interruptible(self.connect(mode)).await?;
+        let config = self.config()?;
+        let client = signals.interruptible(connect(config.clone(), mode)).await?;
         let result = work(client.clone()).await;
         let closed = client.close().await;
         let value = result?;
         closed.map_err(|e| Failure::from(e).during("closing"))?;
+        check_end(&config)?;
         Ok(value)
-    }
-
-    async fn connect(&self, mode: DatabaseMode) -> CliResult<Client> {
-        let config = self.config()?;
-        if config.is_read_only() {
-            show_warnings();
-        }
-        if mode == DatabaseMode::MustExist {
-            check_exists(&config)?;
-        }
-        let with_token = config.auth_token.is_some();
-        Client::connect(config).await.map_err(|e| {
-            let refused = e.code == kimberlite::ErrorCode::AuthFailed;
-            let failure = Failure::from(e).during("connecting");
-            if refused && with_token {
-                failure.hint("check the token: the server does not know it")
-            } else {
-                failure
-            }
-        })
     }
 
     /// The client configuration from options and environment.
@@ -171,6 +155,36 @@ impl ConnectionOptions {
             (None, None) => env_variable(TOKEN_VARIABLE),
         }
     }
+}
+
+async fn connect(config: Config, mode: DatabaseMode) -> CliResult<Client> {
+    if config.is_read_only() {
+        show_warnings();
+    }
+    if mode == DatabaseMode::MustExist {
+        check_exists(&config)?;
+    }
+    let with_token = config.auth_token.is_some();
+    Client::connect(config).await.map_err(|e| {
+        let refused = e.code == kimberlite::ErrorCode::AuthFailed;
+        let failure = Failure::from(e).during("connecting");
+        if refused && with_token {
+            failure.hint("check the token: the server does not know it")
+        } else {
+            failure
+        }
+    })
+}
+
+/// A read-only folder shows only what precedes its damage, which must not pass for all of it.
+fn check_end(config: &Config) -> CliResult<()> {
+    let Some(folder) = config.folder()?.filter(|_| config.is_read_only()) else { return Ok(()) };
+    let log = ReadOnlyLog::open(Arc::new(FsDisk::new(folder)))?;
+    let Some(damage) = log.reader.early_end() else { return Ok(()) };
+    let message =
+        format!("the database can be read only up to position {}: {damage}", log.last_index);
+    Err(Failure::new(exit::NOT_VERIFIED, message)
+        .hint("`kimberlite repair FOLDER --dry-run` says more"))
 }
 
 fn read_only_address(config: &Config) -> CliResult<String> {

@@ -1,8 +1,10 @@
 //! The command `kimberlite repair`: makes a damaged folder whole again.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use kimberlite_backup::{RepairedSegment, Source, repair};
+use kimberlite_log::{FsDisk, ReadOnlyLog};
 
 use super::salvage;
 use crate::connect::ConnectionOptions;
@@ -51,9 +53,15 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     if !args.connection.address.is_empty() {
         return Err(Failure::usage("a repair takes no --address").hint("name the copy with --from"));
     }
+    if !args.salvage.dry_run {
+        check_owner(&args.folder)?;
+    }
     let Some(from) = &args.from else { return salvage::run(&args.folder, &args.salvage) };
-    let work = async |mut source: Source| repair(&args.folder, &mut source).await.map_err(failure);
-    let repaired = if is_address(from) {
+    let work = async |mut source: Source| {
+        let copy_end = source.position().await.map_err(failure)?;
+        Ok((repair(&args.folder, &mut source).await.map_err(failure)?, copy_end))
+    };
+    let (repaired, copy_end) = if is_address(from) {
         let address = vec![from.clone()];
         with_source(&ConnectionOptions { address, ..args.connection.clone() }, signals, work)
             .await?
@@ -66,8 +74,39 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     repaired.iter().try_for_each(|segment| out.line(&describe(segment)))?;
     if repaired.is_empty() {
         out.line("every segment is whole; nothing was changed")?;
+        // A log that was cut short between two entries looks whole.
+        let end = ReadOnlyLog::open(Arc::new(FsDisk::new(&args.folder)))?.last_index;
+        if end < copy_end {
+            out.line(&format!(
+                "the folder ends with position {end}, but the copy goes on to position {copy_end}: \
+                 a member catches up by itself; for a single node, restore a backup instead"
+            ))?;
+        }
     }
     out.flush()
+}
+
+/// New files belong to whoever repairs, and the folder's owner could not open them.
+#[cfg(unix)]
+fn check_owner(folder: &Path) -> CliResult<()> {
+    use std::os::unix::fs::MetadataExt;
+    let owner = folder.metadata().map(|found| found.uid());
+    match owner {
+        Ok(owner) if owner != 0 && rustix::process::geteuid().is_root() => {
+            Err(Failure::usage(format!(
+                "{} belongs to user {owner}, who could not open the files that root writes",
+                folder.display()
+            ))
+            .hint(format!("run the repair as that user: sudo -u '#{owner}' kimberlite repair ...")))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Elsewhere new files inherit their rights from the folder.
+#[cfg(not(unix))]
+fn check_owner(_: &Path) -> CliResult<()> {
+    Ok(())
 }
 
 /// Whether this names a database rather than a backup. Addresses have a colon; folders rarely do.

@@ -16,7 +16,7 @@ use crate::time::rfc3339;
 pub(crate) struct Options {
     /// Says what would be set aside, and changes nothing
     #[arg(long, conflicts_with = "from")]
-    dry_run: bool,
+    pub(super) dry_run: bool,
 
     /// Ends the log at its first damage, even if the database opens around it; everything later is
     /// set aside

@@ -1,10 +1,6 @@
 //! The command `kimberlite verify`: checks that stored data is unchanged.
 
-use std::path::Path;
-use std::sync::Arc;
-
 use kimberlite::{Client, ErrorCode, StreamId, StreamInfo};
-use kimberlite_log::{FsDisk, ReadOnlyLog};
 
 use super::streams::hex;
 use crate::connect::{AUDIT_STREAM, ConnectionOptions, DatabaseMode, find_stream};
@@ -36,18 +32,7 @@ pub(crate) struct Args {
 /// Verifies the streams, reports on each, and fails at the end if one is bad.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let work = async |client: Client| signals.interruptible(verify(args, &client)).await;
-    args.connection.with_client(DatabaseMode::MustExist, signals, work).await?;
-    args.connection.config()?.folder()?.map_or(Ok(()), |folder| check_end(&folder))
-}
-
-/// A folder that is opened read-only shows only what precedes its damage, and that part verifies.
-fn check_end(folder: &Path) -> CliResult<()> {
-    let log = ReadOnlyLog::open(Arc::new(FsDisk::new(folder)))?;
-    let Some(damage) = log.reader.early_end() else { return Ok(()) };
-    let message =
-        format!("the database can be read only up to position {}: {damage}", log.last_index);
-    Err(Failure::new(exit::NOT_VERIFIED, message)
-        .hint("`kimberlite repair FOLDER --dry-run` says more"))
+    args.connection.with_client(DatabaseMode::MustExist, signals, work).await
 }
 
 async fn verify(args: &Args, client: &Client) -> CliResult<()> {

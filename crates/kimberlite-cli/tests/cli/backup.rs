@@ -7,7 +7,7 @@ use kimberlite::DataClass;
 use kimberlite_server::{ClusterConfig, Server, ServerConfig};
 use rustix::process::Signal;
 
-use crate::common::{Home, TOKEN, client, dead_address, server, signal};
+use crate::common::{Home, TOKEN, client, server, signal};
 
 pub fn wait_until(mut is_true: impl FnMut() -> bool) {
     let started = Instant::now();
@@ -97,9 +97,9 @@ fn repairs_and_exit_codes() {
     }
 }
 
-/// A copy that ends at damage does not verify, although the streams that precede it do.
+/// No command succeeds on a copy that ends at damage, although it shows what precedes that.
 #[test]
-fn a_copy_that_ends_early_does_not_verify() {
+fn a_copy_that_ends_early_is_no_success() {
     let home = Home::new();
     for event in ["first", "second"] {
         home.ok(&["append", "visits", event, "--create", "non-phi", "--quiet"]);
@@ -115,8 +115,38 @@ fn a_copy_that_ends_early_does_not_verify() {
     let at = bytes.windows(6).position(|found| found == b"second").unwrap();
     bytes[at] ^= 1;
     std::fs::write(segment, bytes).unwrap();
-    let ran = home.run(&["verify", "--read-only"]);
-    assert!(ran.code == 7 && ran.err.contains("can be read only up to position"), "{ran:?}");
+    for (args, shown) in [
+        (&["verify"][..], "1 events"),
+        (&["read", "visits"], "first"),
+        (&["export", "visits"], "first"),
+        (&["query", "SELECT text FROM visits"], "first"),
+    ] {
+        let ran = home.run(&[args, &["--read-only"]].concat());
+        assert!(ran.code == 7 && ran.err.contains("can be read only up to position"), "{ran:?}");
+        assert!(ran.out.contains(shown), "{ran:?}");
+    }
+}
+
+/// A folder that is whole but shorter than the copy is not called whole without a word, and one
+/// of another user is left alone.
+#[test]
+fn a_repair_says_what_it_cannot_do() {
+    let home = Home::new();
+    home.ok(&["append", "visits", "first", "--create", "non-phi", "--quiet"]);
+    std::fs::create_dir(home.path("older")).unwrap();
+    for file in home.path("db").read_dir().unwrap().map(Result::unwrap) {
+        std::fs::copy(file.path(), home.path("older").join(file.file_name())).unwrap();
+    }
+    home.ok(&["append", "visits", "second", "--quiet"]);
+    home.ok(&["backup", "backup"]);
+    let repair = |folder| home.run(&["repair", folder, "--from", "backup"]);
+    assert!(repair("older").out.contains("but the copy goes on to position"));
+    assert_eq!(repair("db").out, "every segment is whole; nothing was changed\n");
+    // Only root can give a folder away.
+    if std::os::unix::fs::chown(home.path("db"), Some(65_534), None).is_ok() {
+        let ran = repair("db");
+        assert!(ran.code == 2 && ran.err.contains("sudo -u '#65534'"), "{ran:?}");
+    }
 }
 
 /// Starts one of the members with these addresses, which share a certificate.
@@ -134,20 +164,27 @@ fn member(home: &Home, members: &[String], number: usize) -> Server {
     Server::start(ServerConfig { memory: false, data_dir, cluster, ..development }).unwrap()
 }
 
+/// Starts all three, and makes them the home's address.
+fn start_members(home: &mut Home, members: &[String]) -> [Server; 3] {
+    let servers = std::thread::scope(|scope| {
+        let home = &*home;
+        [0, 1, 2].map(|n| scope.spawn(move || member(home, members, n))).map(|t| t.join().unwrap())
+    });
+    wait_until(|| servers.iter().all(Server::is_ready));
+    home.address = servers.each_ref().map(|server| server.local_addr().to_string()).join(",");
+    servers
+}
+
 /// A backup goes on while a member is stopped, repaired from the others and started again; it
-/// restores to a single node with the cluster's events and audit trail.
+/// restores to a single node with the cluster's events and audit trail, which founds a new cluster.
 #[test]
 fn a_cluster_is_backed_up_and_repairs_its_member() {
     let mut home = Home::new();
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_string()]).unwrap();
     home.write("member.pem", made.cert.pem());
     home.write("member.key", made.signing_key.serialize_pem());
-    let members = [(); 3].map(|()| dead_address());
-    let [first, second, third] = std::thread::scope(|scope| {
-        let (home, members) = (&home, &members);
-        [0, 1, 2].map(|n| scope.spawn(move || member(home, members, n))).map(|t| t.join().unwrap())
-    });
-    home.address = [&first, &second, &third].map(|s| s.local_addr().to_string()).join(",");
+    let members = [(); 3].map(|()| kimberlite_testbed::reserve_address().unwrap());
+    let [first, second, third] = start_members(&mut home, &members);
     home.ok(&["append", "visits", "before", "--create", "phi", "--quiet"]);
     assert!(home.ok(&["backup", "backup"]).contains("backed up"));
     let position = [&first, &second, &third].map(|s| s.engine().position()).into_iter().max();
@@ -170,4 +207,11 @@ fn a_cluster_is_backed_up_and_repairs_its_member() {
     assert_eq!(visits(&home, "embedded:alone"), expected);
     let audit = home.ok(&["query", "SELECT text FROM _audit", "--address", "embedded:alone"]);
     assert!(expected.contains("meanwhile") && audit.contains("log_read"), "{audit}");
+
+    drop((first, second, third));
+    (0..3).for_each(|n| std::fs::remove_dir_all(home.path(&format!("member-{n}"))).unwrap());
+    std::fs::rename(home.path("alone"), home.path("member-2")).unwrap();
+    let [first, _second, founder] = start_members(&mut home, &members);
+    drop(founder);
+    assert_eq!(visits(&home, &first.local_addr().to_string()), expected);
 }
