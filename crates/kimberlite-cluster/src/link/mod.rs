@@ -7,3 +7,5 @@ pub(crate) mod client;
 pub(crate) mod frame;
 pub(crate) mod reply;
 pub(crate) mod request;
+#[cfg(test)]
+mod tests;
