@@ -4,6 +4,7 @@
 //! `cargo xtask bench` builds everything and runs this program for each experiment; see
 //! docs/BENCHMARKS.md.
 
+mod bare_cluster;
 mod cluster;
 mod context;
 mod coprocess;
@@ -83,8 +84,12 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
+    let mut arguments = Arguments::parse();
     let experiment = arguments.experiment;
+    if experiment == experiment::Experiment::Join {
+        // Each round would write 40 GB.
+        arguments.rounds = 1;
+    }
     let context = BenchContext::new(arguments);
     match experiment
         .run(&context)

@@ -16,7 +16,7 @@ const SAMPLE: Duration = Duration::from_secs(2);
 /// The time limit for the fourth member to catch up.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(1_200);
 
-/// Measures once, whatever the number of rounds.
+/// Measures once.
 pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     let gigabytes: f64 = context.amount(10.0, 0.5);
     check_free_space(context, gigabytes * 4.0)?;
