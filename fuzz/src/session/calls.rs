@@ -258,11 +258,18 @@ impl Calls {
             let last = call.copies.last().filter(|_| is_open && *other != id);
             if let Some(key) = last.and_then(|copy| copy.key)
                 && key.producer_id == producer_id
+                && !(call.given == Some(key) && self.is_settled(key))
                 && !last.is_some_and(|copy| copy.fate == Fate::Answered(ErrorCode::ProducerExpired))
             {
                 assert!(append.acked_below <= key.sequence, "an open append is given up");
             }
         }
+    }
+
+    /// Whether a caller has learned what became of this key. A second call that asks for it
+    /// meanwhile is like one that asks afterwards: the server may have forgotten.
+    fn is_settled(&self, AppendKey { producer_id, sequence }: AppendKey) -> bool {
+        !self.unknown.contains(&(producer_id, sequence)) || self.settles(producer_id, sequence)
     }
 
     /// Whether a call that ends now settles what was unknown under this key.
