@@ -34,13 +34,12 @@ async fn main() -> Outcome<()> {
     fs::remove_dir_all(path("database"))?;
 
     let disk_seconds = write_plainly(&path("plain"), backup.written_bytes)?;
-    let (started, mut written_seconds) = (Instant::now(), 0.0);
-    let mut progress = |_, _| written_seconds = started.elapsed().as_secs_f64();
-    restore(&store, &path("restored"), RestorePoint::Latest, &mut progress).await?;
+    let started = Instant::now();
+    restore(&store, &path("restored"), RestorePoint::Latest, &mut |_, _| {}).await?;
     let restore_seconds = started.elapsed().as_secs_f64();
 
     let megabytes = backup.written_bytes as f64 / 1e6;
-    println!("{megabytes:.0} MB; the restore had written them after {written_seconds:.1} s");
+    println!("{megabytes:.0} MB");
     for (what, seconds) in
         [("disk", disk_seconds), ("backup", backup_seconds), ("restore", restore_seconds)]
     {

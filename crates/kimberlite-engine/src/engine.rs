@@ -356,6 +356,11 @@ impl Database for EngineDatabase {
     }
 }
 
+/// A single node's database as a log's indexer needs it, for a log that no engine has open.
+pub fn database_for_indexer() -> Arc<dyn Database> {
+    EngineDatabase::of(&EngineStateMachine::new(Arc::new(AppliedState::new())))
+}
+
 /// Creates a database's folder and those above it if they are missing, for their owner alone, and
 /// makes their names durable, so that a crash cannot lose the database with a folder's name. For
 /// callers that need the folder's canonical path before they open the database.

@@ -41,7 +41,7 @@ mod waiters;
 
 pub use caller::Caller;
 pub use clock::{Clock, SystemClock};
-pub use engine::{Engine, check_folder, make_folder};
+pub use engine::{Engine, check_folder, database_for_indexer, make_folder};
 pub use heap::release_free_memory;
 #[cfg(unix)]
 pub use kimberlite_log::held_locks;

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
 
-use kimberlite_engine::{ChainCheck, Engine, EngineOptions};
+use kimberlite_engine::{ChainCheck, Engine, EngineOptions, database_for_indexer};
 use kimberlite_log::{FsDisk, LogEntry, RestoredLog};
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -132,7 +132,8 @@ struct Restoring {
 impl Restoring {
     fn begin(folder: &Path, point: RestorePoint) -> Result<Restoring, Error> {
         let staging = Staging::create(folder)?;
-        let log = RestoredLog::create(Arc::new(FsDisk::new(staging.database())))?;
+        let disk = Arc::new(FsDisk::new(staging.database()));
+        let log = RestoredLog::create(disk, Some(database_for_indexer()))?;
         let chains = ChainCheck::default();
         Ok(Restoring { log, staging, point, chains, last: None, is_past_point: false, bytes: 0 })
     }
@@ -170,7 +171,7 @@ impl Restoring {
             return Err(Error::new(ErrorCode::OffsetOutOfRange, detail));
         };
         self.log.finish()?;
-        // Opening reads and applies every entry, and leaves an index and a checkpoint behind.
+        // Opening applies the entries that the indexer has not, or could not.
         let options = EngineOptions::folder(self.staging.database());
         let engine = Engine::open(EngineOptions { create: false, ..options })?;
         let position = engine.position();

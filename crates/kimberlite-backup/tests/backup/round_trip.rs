@@ -5,7 +5,7 @@ use std::path::Path;
 use kimberlite::ErrorCode;
 use kimberlite_backup::RestorePoint::{Latest, Position, Time};
 use kimberlite_backup::*;
-use kimberlite_log::EntryKind;
+use kimberlite_log::{EntryKind, FsDisk, RestoredLog};
 
 use crate::common::*;
 
@@ -37,6 +37,23 @@ fn increments_restore_to_any_point() {
     assert_ne!(Database::open(&place.path("new")).append(20, 5000).0.log_id(), log_id);
     assert_eq!(verified(&place.path("new")).0, 425);
     assert_refused(place.back_up("new"), ErrorCode::OffsetMismatch, "after a restore");
+}
+
+/// A restored log has footers and a checkpoint before it is first opened, and they are right.
+#[test]
+fn segments_are_indexed_while_they_are_restored() {
+    let place = Place::new();
+    Database::open(&place.path("db")).append(200, 5000);
+    let disk = std::sync::Arc::new(FsDisk::new(place.path("new")));
+    let database = kimberlite_engine::database_for_indexer();
+    let mut log = RestoredLog::create(disk, Some(database)).unwrap();
+    log.append(&entries(&place.path("db"))).unwrap();
+    log.finish().unwrap();
+    for name in [format!("footer-0-{:020}", 1), "state-".to_string()] {
+        let has_name = |file: &std::path::PathBuf| file.to_string_lossy().contains(&name);
+        assert!(files(&place.path("new")).iter().any(has_name), "{name}");
+    }
+    assert_eq!(verified(&place.path("new")), verified(&place.path("db")));
 }
 
 /// Small objects are replaced by larger ones, after which nobody reads them, also if runs differ in

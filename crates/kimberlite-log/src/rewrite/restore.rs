@@ -6,6 +6,7 @@ use std::thread::JoinHandle;
 
 use kimberlite_wire::{Error, ErrorCode};
 
+use super::early_index::EarlyIndex;
 use super::segment_file::{Framing, SegmentFile};
 use crate::disk::{Disk, DiskFile, DiskLock};
 use crate::errors::{lock_failed, storage};
@@ -14,6 +15,7 @@ use crate::format::file_names;
 use crate::format::log_entry::LogEntry;
 use crate::format::segment::LogIdentity;
 use crate::format::segment_summary::LogCursor;
+use crate::index::state_machine::Database;
 use crate::recovery::create::random_identity;
 
 /// No log has this many empty segments in a row; an entry that says so would fill the folder.
@@ -32,12 +34,18 @@ pub struct RestoredLog {
     active: SegmentFile,
     /// Syncs the previous segment while the next is written.
     syncing: Option<JoinHandle<io::Result<()>>>,
+    /// Declared before the lock, so that its thread ends first.
+    index: Option<EarlyIndex>,
     _lock: Box<dyn DiskLock>,
 }
 
 impl RestoredLog {
-    /// Locks the folder and begins the log. STORAGE if the folder has one already.
-    pub fn create(disk: Arc<dyn Disk>) -> Result<RestoredLog, Error> {
+    /// Locks the folder and begins the log. STORAGE if the folder has one already. With the
+    /// `database` that will open it, complete segments get their footers and checkpoints meanwhile.
+    pub fn create(
+        disk: Arc<dyn Disk>,
+        database: Option<Arc<dyn Database>>,
+    ) -> Result<RestoredLog, Error> {
         let folder = disk.description();
         let lock = disk.lock().map_err(|e| lock_failed(&folder, &e))?;
         let listed = disk.list().map_err(|e| storage(format_args!("list {folder}"), &e))?;
@@ -47,7 +55,8 @@ impl RestoredLog {
         }
         let identity = random_identity()?;
         let active = begin_segment(&*disk, identity, 1, LogCursor::START)?;
-        Ok(RestoredLog { disk, identity, active, syncing: None, _lock: lock })
+        let index = database.map(|database| EarlyIndex::new(disk.clone(), identity, database));
+        Ok(RestoredLog { disk, identity, active, syncing: None, index, _lock: lock })
     }
 
     /// Writes the next entries, the more at a time the faster. CORRUPTION if they do not continue
@@ -64,6 +73,9 @@ impl RestoredLog {
             for next in current + 1..=*segment {
                 let complete = self.active.seal(true)?;
                 self.start_sync(complete)?;
+                if let Some(index) = &mut self.index {
+                    index.add(self.active.summary());
+                }
                 self.active =
                     begin_segment(&*self.disk, self.identity, next, self.active.cursor())?;
             }
@@ -77,6 +89,7 @@ impl RestoredLog {
         let last = self.active.shut_down()?;
         self.start_sync(last)?;
         self.finish_sync()?;
+        self.index = None;
         self.disk.sync_names().map_err(|e| storage("sync the restored folder", &e))
     }
 

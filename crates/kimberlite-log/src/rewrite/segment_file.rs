@@ -12,7 +12,7 @@ use crate::format::log_entry::LogEntry;
 use crate::format::segment::{
     GroupFrame, LogIdentity, SEAL_BYTES, SEGMENT_HEADER_BYTES, Seal, SegmentHeader,
 };
-use crate::format::segment_summary::LogCursor;
+use crate::format::segment_summary::{LogCursor, SegmentSummary};
 
 /// The position of a block has 32 bits in the index.
 const MAX_SEGMENT_BYTES: u64 = u32::MAX as u64;
@@ -65,6 +65,11 @@ impl SegmentFile {
 
     pub(super) fn cursor(&self) -> LogCursor {
         self.cursor
+    }
+
+    /// What the index needs to know of it once it is sealed.
+    pub(super) fn summary(&self) -> SegmentSummary {
+        self.cursor.summary(self.header.first_index, self.end)
     }
 
     /// Appends the next entries. CORRUPTION if they do not continue the log.

@@ -223,7 +223,7 @@ fn copies(t: &mut Table, reader: &LogReader) {
             &[words],
             || {
                 let entry = LogEntry { term: 1, index, segment, draft: Arc::new(draft()) };
-                RestoredLog::create(Arc::new(MemoryDisk::new()))?.append(&[entry])
+                RestoredLog::create(Arc::new(MemoryDisk::new()), None)?.append(&[entry])
             },
         );
     }
@@ -231,9 +231,9 @@ fn copies(t: &mut Table, reader: &LogReader) {
     t.refused("LogRepair::open", "no log", storage, &["no database"], || {
         LogRepair::open(disk.clone())
     });
-    RestoredLog::create(disk.clone()).and_then(RestoredLog::finish).expect("an empty log");
+    RestoredLog::create(disk.clone(), None).and_then(RestoredLog::finish).expect("an empty log");
     t.refused("RestoredLog::create", "a log", storage, &["has a database"], || {
-        RestoredLog::create(disk.clone())
+        RestoredLog::create(disk.clone(), None)
     });
     t.refused("LogRepair::rewrite", "a whole log", invalid, &["not damaged"], || {
         LogRepair::open(disk.clone())?.rewrite(&[])
