@@ -31,7 +31,7 @@ pub(crate) struct Addressee {
 pub(crate) struct Announcement {
     pub member_id: u64,
     pub info: MemberInfo,
-    /// Whether it started without entries and has never been a member.
+    /// Whether it has never been a member, as far as it knows.
     pub is_new: bool,
     /// Whether a follower has passed it on, which happens once.
     pub is_forwarded: bool,

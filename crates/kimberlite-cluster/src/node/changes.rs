@@ -21,18 +21,20 @@ const MAX_MEMBERS: usize = 15;
 
 type Change = ChangeMembers<u64, MemberInfo>;
 
-/// Logs a change between two groups, whose answers name the positions of their entries.
-async fn log_change(node: &Node, change: Change) -> Result<u64, Error> {
+/// Logs a change between two groups, whose answers name the positions of their entries. It is
+/// refused unless the members are still those on which it was decided; callers then decide again.
+async fn log_change(node: &Node, decided_on: &Membership, change: Change) -> Result<u64, Error> {
     let logged = async {
         let mut epoch_term = node.proposer.lock().await;
+        if node.members().membership() != decided_on {
+            return Err(unavailable("another change of members came first"));
+        }
         *epoch_term = None;
-        node.raft.change_membership(change, false).await
+        let done = node.raft.change_membership(change, false).await;
+        done.map(|done| done.log_id.index())
+            .map_err(|why| unavailable(format!("the members could not be changed: {why}")))
     };
-    match timeout(node.options.patience(), logged).await {
-        Ok(Ok(done)) => Ok(done.log_id.index()),
-        Ok(Err(why)) => Err(unavailable(format!("the members could not be changed: {why}"))),
-        Err(_) => Err(node.refusal()),
-    }
+    timeout(node.options.patience(), logged).await.unwrap_or_else(|_| Err(node.refusal()))
 }
 
 /// Does what an operator asks for. A repeat changes nothing more.
@@ -112,8 +114,12 @@ async fn admit(node: &Node, id: u64, info: MemberInfo) -> Result<u64, Error> {
     // A server that was emptied before it had caught up is gone under its earlier id.
     let is_gone = |old: &u64| *old != id && has_address(members, *old, &info.address);
     let gone = Change::RemoveNodes(members.learner_ids().filter(is_gone).collect());
-    log_change(node, Change::Batch(vec![gone, Change::SetNodes(BTreeMap::from([(id, info)]))]))
-        .await
+    log_change(
+        node,
+        members,
+        Change::Batch(vec![gone, Change::SetNodes(BTreeMap::from([(id, info)]))]),
+    )
+    .await
 }
 
 fn has_address(members: &Membership, id: u64, address: &str) -> bool {
@@ -137,7 +143,7 @@ pub(super) async fn welcome(node: &Node, from: Announcement) -> Result<bool, Err
 
 async fn remove(node: &Node, members: &Membership, id: u64) -> Result<u64, Error> {
     if !is_voter(members, id) {
-        return log_change(node, Change::RemoveNodes(BTreeSet::from([id]))).await;
+        return log_change(node, members, Change::RemoveNodes(BTreeSet::from([id]))).await;
     }
     let left: BTreeSet<u64> = members.voter_ids().filter(|other| *other != id).collect();
     let answers = |id: &&u64| **id == node.id || node.observed().peers.contains_key(id);
@@ -154,7 +160,7 @@ async fn remove(node: &Node, members: &Membership, id: u64) -> Result<u64, Error
         return Err(node.refusal());
     }
     info!(member = %format!("{id:016x}"), "removing a member");
-    log_change(node, Change::RemoveVoters(BTreeSet::from([id]))).await
+    log_change(node, members, Change::RemoveVoters(BTreeSet::from([id]))).await
 }
 
 /// Finishes a change that an earlier leader began, and lets members vote that have caught up, each
@@ -164,8 +170,11 @@ pub(super) async fn promote(node: &Node) -> Result<(), Error> {
     let members = members.membership();
     let mut voters = members.get_joint_config().last().cloned().unwrap_or_default();
     if members.get_joint_config().len() == 1 {
-        let has_caught_up =
-            |id: &u64| node.observed().peers.get(id).is_some_and(|p| is_current(node, &p.report));
+        // A leader is a learner if it was added again just after it had finished its own removal.
+        let has_caught_up = |id: &u64| {
+            *id == node.id
+                || node.observed().peers.get(id).is_some_and(|p| is_current(node, &p.report))
+        };
         for (id, info) in
             members.nodes().filter(|(id, _)| !is_voter(members, **id) && has_caught_up(id))
         {
@@ -178,7 +187,7 @@ pub(super) async fn promote(node: &Node) -> Result<(), Error> {
     if members.get_joint_config()[..] == [voters.clone()] || !is_majority(members, answers) {
         return Ok(());
     }
-    log_change(node, Change::ReplaceAllVoters(voters)).await.map(drop)
+    log_change(node, members, Change::ReplaceAllVoters(voters)).await.map(drop)
 }
 
 fn is_current(node: &Node, report: &Report) -> bool {

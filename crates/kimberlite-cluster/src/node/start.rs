@@ -43,9 +43,9 @@ pub(crate) async fn start(
 ) -> Result<Tasks, Error> {
     let (config, opening) = (Arc::new(options.raft()?), (options.engine.clone(), info.clone()));
     let opened = run_blocking(&*environment, move || open(&opening.0, &opening.1)).await??;
-    let OpenStorage { member, tail, term_ends, applied, membership } = opened;
+    let OpenStorage { member, tail, term_ends, applied, membership, is_new } = opened;
     let OpenMember { engine, committer, log, reader } = member;
-    let (id, is_new) = (log.member_id(), log.last_index() == 0);
+    let id = log.member_id();
     let committer = Arc::new(Mutex::new(committer));
     let (commands, to_write) = mpsc::unbounded_channel();
     let writer = LogWriterTask::new(log, tail.clone(), engine.clone(), environment.clone());

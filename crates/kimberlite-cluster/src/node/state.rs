@@ -94,7 +94,7 @@ pub(crate) struct Observed {
     /// The last term in which it led or followed, and how many such terms it has seen.
     pub led_term: u64,
     pub leader_changes: u64,
-    /// Whether it started without entries and has never been a member.
+    /// Whether it has never been a member, as far as it knows.
     pub is_new: bool,
 }
 

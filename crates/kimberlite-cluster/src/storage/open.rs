@@ -24,6 +24,8 @@ pub(crate) struct OpenStorage {
     pub applied: LogId,
     /// The members as of the last applied entry.
     pub membership: StoredMembershipOf<RaftTypes>,
+    /// Whether it has no entries, or only an uncommitted one admits it, which may be lost.
+    pub is_new: bool,
 }
 
 /// Blocks until the folder is open.
@@ -52,6 +54,11 @@ pub(crate) fn open(options: &EngineOptions, own: &MemberInfo) -> Result<OpenStor
     if let Some((_, membership)) = &membership {
         check_address(membership, member.log.member_id(), &own.address)?;
     }
+    let own_id = member.log.member_id();
+    let names_it = |entry: &Option<(u64, Membership)>| {
+        entry.as_ref().is_some_and(|(_, members)| members.get_node(&own_id).is_some())
+    };
+    let is_new = last == 0 || (names_it(&membership) && !names_it(&applied_membership));
     let id_at = |index| {
         let start = term_starts.iter().rfind(|(_, first)| *first <= index);
         log_id(start.map_or(0, |(term, _)| *term), index)
@@ -64,6 +71,7 @@ pub(crate) fn open(options: &EngineOptions, own: &MemberInfo) -> Result<OpenStor
         applied: id_at(applied),
         membership: applied_membership.map(stored_at).unwrap_or_default(),
         member,
+        is_new,
     })
 }
 
