@@ -102,9 +102,11 @@ impl Credentials {
     /// Reads the files. INVALID_ARGUMENT names the one that is unusable.
     pub(crate) fn load(config: &ServerConfig) -> Result<Credentials, Error> {
         let tls = config.tls.as_ref().map(tls::load).transpose()?;
+        let for_clients = tls.as_ref().and_then(|tls| tls.valid_until);
+        let ends = for_clients.into_iter().chain(config.cluster.note_certificate_validity());
         Ok(Credentials {
             tokens: Arc::new(TokenRegistry::new(config.tokens.clone())),
-            certificate_valid_until: tls.as_ref().and_then(|tls| tls.valid_until),
+            certificate_valid_until: ends.min(),
             tls: tls.map(|tls| TlsAcceptor::from(tls.rustls)),
         })
     }
@@ -177,7 +179,7 @@ impl SharedState {
         self.credentials.read().unwrap_or_else(PoisonError::into_inner).tls.clone()
     }
 
-    /// When the current certificate expires, in seconds since the Unix epoch.
+    /// When the first of the current certificates expires, in seconds since the Unix epoch.
     pub(crate) fn certificate_valid_until(&self) -> Option<u64> {
         let credentials = self.credentials.read().unwrap_or_else(PoisonError::into_inner);
         credentials.certificate_valid_until

@@ -53,7 +53,7 @@ fn metrics_are_in_the_format() {
     assert!(!page.contains("a-private-name") && !page.contains(TOKEN));
 }
 
-/// Every metric and label in the alert rules exists.
+/// Every metric and label in the alert rules exists. The only certificate is that for members.
 #[test]
 fn alerts_name_metrics_that_exist() {
     let folder = tempfile::tempdir().unwrap();
@@ -62,8 +62,7 @@ fn alerts_name_metrics_that_exist() {
     std::fs::write(path("server.pem"), made.cert.pem()).unwrap();
     std::fs::write(path("server.key"), made.signing_key.serialize_pem()).unwrap();
     let server = ServerProcess::start_on_disk(&format!(
-        "[tls]\ncertificate_file = {0:?}\nkey_file = {1:?}\n\
-         [cluster]\ncertificate_file = {0:?}\nkey_file = {1:?}\nca_file = {0:?}\n\
+        "[cluster]\ncertificate_file = {0:?}\nkey_file = {1:?}\nca_file = {0:?}\n\
          members = [{only:?}]\naddress = {only:?}\nlisten = \"127.0.0.1:0\"\n",
         path("server.pem"),
         path("server.key"),

@@ -190,7 +190,7 @@ fn operation(page: &mut MetricsPage, shared: &SharedState, is_healthy: bool, dis
         ),
         (
             "kimberlite_certificate_expiry_timestamp_seconds",
-            "When the server's certificate expires, in seconds since the Unix epoch.",
+            "When the first of the server's certificates expires, in seconds since the Unix epoch.",
             shared.certificate_valid_until(),
         ),
     ];

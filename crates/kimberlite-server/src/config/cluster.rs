@@ -7,7 +7,7 @@ use kimberlite_wire::{Error, pem};
 use serde::{Deserialize, Serialize};
 
 use super::problems::Problems;
-use super::tls::read;
+use super::tls::{note_validity, read};
 
 /// The most servers that can form a cluster.
 const MAX_MEMBERS: usize = 15;
@@ -116,6 +116,12 @@ impl ClusterConfig {
         let key = read(key.0, key.1, pem::private_key)?;
         let authority = read(authority.0, authority.1, pem::certificates)?;
         LinkTls::new(chain, key, authority, &self.address).map(Some)
+    }
+
+    /// When the certificate for links expires, with a warning if that is soon; `None` without one.
+    pub(crate) fn note_certificate_validity(&self) -> Option<u64> {
+        let (option, file) = Some(self.files()[0]).filter(|_| self.is_on())?;
+        note_validity(&read(option, file, pem::certificates).ok()?, file)
     }
 
     /// Whether nothing is missing that [`ClusterConfig::load_tls`] needs.

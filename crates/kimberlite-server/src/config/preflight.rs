@@ -32,6 +32,9 @@ pub(super) fn check(config: &ServerConfig, purpose: Purpose, problems: &mut Prob
     }
     if config.cluster.is_complete() {
         problems.note(config.cluster.load_tls());
+        if purpose == Purpose::Check {
+            config.cluster.note_certificate_validity();
+        }
     }
     // At startup the server opens the database itself, which finds more.
     if purpose == Purpose::Check && !config.memory && !config.data_dir.as_os_str().is_empty() {

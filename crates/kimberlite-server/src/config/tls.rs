@@ -31,16 +31,7 @@ pub(crate) fn load(config: &TlsConfig) -> Result<TlsSettings, Error> {
     let chain = read("tls.certificate_file", &config.certificate_file, pem::certificates)?;
     let key = read("tls.key_file", &config.key_file, pem::private_key)?;
     let provider = Arc::new(ring::default_provider());
-    let now = UnixTime::now();
-    let valid_until = valid_until(&chain, &provider);
-    let file = config.certificate_file.display();
-    let days_left = valid_until.map(|end| end.saturating_sub(now.as_secs()) / 86_400);
-    if let Some(problem) = validity_problem(&chain, &provider, now) {
-        // Only a warning: clients may choose to accept it, and the clock may be wrong.
-        tracing::warn!(%file, "the server's certificate {problem}; clients will refuse it");
-    } else if let Some(days) = days_left.filter(|days| *days < WARN_BEFORE.as_secs() / 86_400) {
-        tracing::warn!(%file, days, "the server's certificate expires soon");
-    }
+    let valid_until = note_validity(&chain, &config.certificate_file);
     let builder = Rustls::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
         .map_err(|e| Error::invalid(format!("tls: {e}")))?;
@@ -62,6 +53,21 @@ pub(crate) fn load(config: &TlsConfig) -> Result<TlsSettings, Error> {
         Error::invalid(format!("tls.certificate_file and tls.key_file do not match: {e}"))
     })?;
     Ok(TlsSettings { rustls: Arc::new(rustls), valid_until })
+}
+
+/// Warns of a certificate that is not valid or expires soon, and returns when it does.
+pub(super) fn note_validity(chain: &[CertificateDer<'static>], file: &Path) -> Option<u64> {
+    let (provider, now, file) =
+        (Arc::new(ring::default_provider()), UnixTime::now(), file.display());
+    let valid_until = valid_until(chain, &provider);
+    let days_left = valid_until.map(|end| end.saturating_sub(now.as_secs()) / 86_400);
+    if let Some(problem) = validity_problem(chain, &provider, now) {
+        // Only a warning: clients may choose to accept it, and the clock may be wrong.
+        tracing::warn!(%file, "the server's certificate {problem}; clients will refuse it");
+    } else if let Some(days) = days_left.filter(|days| *days < WARN_BEFORE.as_secs() / 86_400) {
+        tracing::warn!(%file, days, "the server's certificate expires soon");
+    }
+    valid_until
 }
 
 /// When the server's certificate expires, in seconds since the Unix epoch.
