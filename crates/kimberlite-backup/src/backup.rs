@@ -59,9 +59,13 @@ pub async fn back_up(
 ) -> Result<BackupReport, Error> {
     let mut run = BackupRun::start(source, store, options).await?;
     run.catch_up(source, progress).await?;
-    // This only informs the server's metrics; the backup is complete without it.
-    if let Err(error) = source.wait_for(run.position() + 1, Duration::ZERO).await {
-        tracing::warn!(%error, "the server has not learned that the backup is complete");
+    // This informs the server's metrics, and lets a read-only one say that damage follows.
+    match source.wait_for(run.position() + 1, Duration::ZERO).await {
+        Err(error) if error.code == ErrorCode::Corruption => return Err(error),
+        Err(error) => {
+            tracing::warn!(%error, "the server has not learned that the backup is complete")
+        }
+        Ok(_) => {}
     }
     Ok(run.report())
 }

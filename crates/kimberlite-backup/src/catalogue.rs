@@ -4,7 +4,7 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use crate::blocking::blocking;
 use crate::layout::{LogId, MARKER, ObjectName, Tier, decode_marker};
-use crate::object::{MAX_OBJECT_BYTES, Object};
+use crate::object::{MAX_OBJECT_BYTES, Object, remedies};
 use crate::store::Store;
 
 const MAX_MARKER_BYTES: u64 = 4096;
@@ -108,12 +108,9 @@ impl Catalogue {
     /// CORRUPTION for the entries from `next` to `last`.
     pub(crate) fn gap(&self, next: u64, last: u64) -> Error {
         let detail = format!(
-            "the backup in {} lacks the object with the entries {next} to {}; take it from \
-             another copy of the backup, or begin a new backup in another place; --at-position \
-             {} restores what comes before it",
+            "the backup in {} lacks the object with the entries {next} to {last}; {}",
             self.store.location(),
-            last,
-            next - 1
+            remedies(next)
         );
         Error::new(ErrorCode::Corruption, detail)
     }

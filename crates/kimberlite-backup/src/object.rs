@@ -70,6 +70,15 @@ pub(crate) fn decode_entries(mut bytes: &[u8], first: u64) -> Result<Vec<LogEntr
     Ok(entries)
 }
 
+/// What to do about an object that is damaged or missing and begins with this entry.
+pub(crate) fn remedies(first: u64) -> String {
+    let always = "take it from another copy of the backup, or begin a new backup in another place";
+    match first - 1 {
+        0 => always.to_string(),
+        before => format!("{always}; --at-position {before} restores what comes before it"),
+    }
+}
+
 fn named_header(name: &ObjectName) -> Vec<u8> {
     let (first, last) = (name.first.to_le_bytes(), name.last.to_le_bytes());
     [&MAGIC[..], &FORMAT_VERSION.to_le_bytes(), &[0; 2], &name.log_id, &first, &last].concat()
@@ -89,11 +98,7 @@ impl Object {
     /// CORRUPTION unless these are the bytes of an object with this name. `place` names it.
     pub(crate) fn decode(name: &ObjectName, bytes: &[u8], place: &str) -> Result<Object, Error> {
         let damaged = |why: &str| {
-            let detail = format!(
-                "{place} is damaged: {why}; take it from another copy of the backup, or restore \
-                 what comes before it with --at-position {}",
-                name.first - 1
-            );
+            let detail = format!("{place} is damaged: {why}; {}", remedies(name.first));
             Error::new(ErrorCode::Corruption, detail)
         };
         let too_short = || damaged("it is too short");

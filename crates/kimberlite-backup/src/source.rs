@@ -67,7 +67,8 @@ impl Source {
         Ok(self.read(u64::MAX).await?.position)
     }
 
-    pub(crate) fn log_id(&self) -> LogId {
+    /// The id of its database.
+    pub fn log_id(&self) -> [u8; 16] {
         self.log_id
     }
 

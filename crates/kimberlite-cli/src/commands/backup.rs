@@ -5,9 +5,10 @@ use std::time::Duration;
 use indicatif::HumanBytes;
 use kimberlite::Error;
 use kimberlite_backup::{BackupOptions, BackupReport, Source, Store, back_up, follow};
+use tokio::sync::Notify;
 
 use crate::connect::ConnectionOptions;
-use crate::failure::{CliResult, Failure};
+use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, note, progress};
 use crate::signals::Signals;
 use crate::stores::{BucketOptions, failure, with_source};
@@ -62,7 +63,14 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         let mut out = Output::stdout();
         out.line(&summary(&report.map_err(failure)?))?;
         out.flush()?;
-        if args.follow { keep_up(&mut source, &store, options).await } else { Ok(()) }
+        if !args.follow {
+            return Ok(());
+        }
+        let (log_id, is_unreachable) = (source.log_id(), Notify::new());
+        tokio::select! {
+            ended = keep_up(&mut source, &store, options, &is_unreachable) => ended,
+            failure = replaced(&args.connection, log_id, &is_unreachable, signals) => Err(failure),
+        }
     };
     with_source(&args.connection, signals, work).await
 }
@@ -78,7 +86,12 @@ fn summary(report: &BackupReport) -> String {
 }
 
 /// Says when an outage begins and ends, and nothing else: the command runs for months.
-async fn keep_up(source: &mut Source, store: &Store, options: BackupOptions) -> CliResult<()> {
+async fn keep_up(
+    source: &mut Source,
+    store: &Store,
+    options: BackupOptions,
+    is_unreachable: &Notify,
+) -> CliResult<()> {
     let mut is_behind = false;
     let mut observe = |state: Result<BackupReport, &Error>| {
         match (state, is_behind) {
@@ -88,7 +101,28 @@ async fn keep_up(source: &mut Source, store: &Store, options: BackupOptions) -> 
             (Err(error), true) => tracing::info!(%error, "trying again"),
         }
         is_behind = state.is_err();
+        if is_behind {
+            is_unreachable.notify_one();
+        }
     };
     let Err(error) = follow(source, store, options, &mut observe).await;
     Err(failure(error))
+}
+
+/// Ends once the address serves another database. A client takes that for an outage, so after each
+/// failure a new one looks.
+async fn replaced(
+    connection: &ConnectionOptions,
+    log_id: [u8; 16],
+    is_unreachable: &Notify,
+    signals: &Signals,
+) -> Failure {
+    loop {
+        is_unreachable.notified().await;
+        let found = with_source(connection, signals, async |source| Ok(source.log_id())).await;
+        if found.is_ok_and(|found| found != log_id) {
+            return Failure::new(exit::CONFLICT, "the address serves another database now")
+                .hint("back it up to a new place, as you must after a restore");
+        }
+    }
 }

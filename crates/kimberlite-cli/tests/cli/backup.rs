@@ -125,6 +125,28 @@ fn a_copy_that_ends_early_is_no_success() {
         assert!(ran.code == 7 && ran.err.contains("can be read only up to position"), "{ran:?}");
         assert!(ran.out.contains(shown), "{ran:?}");
     }
+    let (data_dir, development) = (home.path("db"), ServerConfig::development(TOKEN));
+    let config = ServerConfig { memory: false, data_dir, read_only: true, ..development };
+    let server = Server::start(config).unwrap();
+    let ran = Home::of(&server).run(&["backup", "backup"]);
+    assert!(ran.code == 7 && ran.err.contains("can be read only up to position"), "{ran:?}");
+}
+
+/// A follower ends when its address serves another database, as after a restore.
+#[test]
+fn a_follower_ends_with_its_database() {
+    let listen = vec![kimberlite_testbed::reserve_address().unwrap()];
+    let config = ServerConfig { listen, ..ServerConfig::development(TOKEN) };
+    let first = Server::start(config.clone()).unwrap();
+    let home = Home::of(&first);
+    let args = "backup backup --follow --interval-ms 50 --timeout-ms 5000";
+    let mut command = home.command(&args.split(' ').collect::<Vec<_>>());
+    let mut follower = command.stdout(std::process::Stdio::piped()).spawn().unwrap();
+    std::io::Read::read_exact(follower.stdout.as_mut().unwrap(), &mut [0]).unwrap();
+    drop(first);
+    let _second = Server::start(config).unwrap();
+    wait_until(|| follower.try_wait().unwrap().is_some());
+    assert_eq!(follower.wait().unwrap().code(), Some(6));
 }
 
 /// A folder that is whole but shorter than the copy is not called whole without a word, and one

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use kimberlite_log::{CommittedEntries, LogEntry, LogReader};
+use kimberlite_log::{CommittedEntries, LogEntry, LogReader, SegmentDamage};
 use kimberlite_wire::block::BlockHeader;
 use kimberlite_wire::{
     Error, ErrorCode, Operation, ReadLogRequest, ReadLogResponse, Response, limit,
@@ -36,13 +36,16 @@ pub struct BackupProgress {
 pub(crate) struct LogReads {
     log_id: [u8; 16],
     entries: CommittedEntries,
+    /// The damage before which a read-only log ends.
+    early_end: Option<SegmentDamage>,
     clock: Arc<dyn Clock>,
     progress: Mutex<Option<BackupProgress>>,
 }
 
 impl LogReads {
     pub(crate) fn new(log_id: [u8; 16], log: LogReader, clock: Arc<dyn Clock>) -> LogReads {
-        LogReads { log_id, entries: log.into(), clock, progress: Mutex::default() }
+        let early_end = log.early_end().cloned();
+        LogReads { log_id, entries: log.into(), early_end, clock, progress: Mutex::default() }
     }
 
     /// The most recent state that any backup has reported.
@@ -83,6 +86,10 @@ pub(crate) async fn read_log(
     };
     deadline.bound("waiting for the log to grow", waited).await?;
     let position = reads.applied.position();
+    if let Some(damage) = log.early_end.as_ref().filter(|_| from_index == position + 1) {
+        let detail = format!("the database can be read only up to position {position}: {damage}");
+        return Err(Error::new(ErrorCode::Corruption, detail));
+    }
     let mut entries = Vec::new();
     if from_index <= position {
         let max_bytes = if max_bytes == 0 { u64::MAX } else { max_bytes }.min(limit::READ_BYTES);
