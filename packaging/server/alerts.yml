@@ -18,7 +18,7 @@ groups:
           summary: "{{ $labels.instance }} accepts no writes"
           action: /healthz reports the reason. Restart the server; if the disk failed, repair it first.
       - alert: KimberliteDataDamaged
-        expr: kimberlite_corruption_total > 0
+        expr: kimberlite_corruption_total > 0 or kimberlite_damaged_places > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} found damaged data"
@@ -129,5 +129,5 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has a wrong clock, or a disk that is full or stalls"
-          action: Its log says which. Set the clock, or free space.
+          summary: "{{ $labels.instance }} has a wrong clock, damaged data, or a disk that is full or stalls"
+          action: Its log says which. Set the clock, repair the folder, or free space.

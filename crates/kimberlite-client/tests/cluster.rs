@@ -221,6 +221,7 @@ fn ports_are_free_at_once() {
         assert_free(&config);
     }
     config.cluster.members.truncate(1);
+    config.cluster.election_timeout_ms = 200;
     for _ in 0..10 {
         drop(Server::start(config.clone()).unwrap());
         assert_free(&config);
@@ -261,9 +262,8 @@ fn wait_until_stored(folder: &Path, count: u64) {
     });
 }
 
-/// A leader that cannot read what a new member lacks hands over to one that can.
-#[test]
-fn a_damaged_leader_hands_over() {
+/// Three members, and the number of the leader, whose first event of `visits` is damaged.
+fn with_damaged_leader() -> (Cluster, usize) {
     let mut cluster = Cluster::start();
     let client = cluster.client(0);
     append(&client, stream(&client, "visits"), 0..5);
@@ -276,6 +276,37 @@ fn a_damaged_leader_hands_over() {
     let at = std::fs::read(&segment).unwrap().windows(7).position(|bytes| bytes == b"{\"n\":0}");
     let mut file = File::options().write(true).open(segment).unwrap();
     file.seek(SeekFrom::Start(at.unwrap() as u64)).and_then(|_| file.write_all(b"damage")).unwrap();
+    (cluster, leader)
+}
+
+/// Once a reader has met damage on the leader, it is served by an intact member.
+#[test]
+fn a_leader_that_fails_a_read_hands_over() {
+    let (cluster, leader) = with_damaged_leader();
+    let client = cluster.client(leader);
+    let id = client.stream_by_name("visits", &NONE).map(|info| StreamId(info.stream_id)).unwrap();
+    let page = eventually("an intact read", || client.read(id, 0, 10, 0, &NONE).ok());
+    assert_eq!(texts(&page), expected(0..5));
+}
+
+/// A server that has lost its disk and lists only itself founds no second database while the
+/// cluster calls for it.
+#[test]
+fn an_expected_server_does_not_found() {
+    let mut cluster = Cluster::start();
+    cluster.servers[0] = None;
+    let mut config = cluster.configs[0].clone();
+    std::fs::remove_dir_all(&config.data_dir).unwrap();
+    config.cluster.members.truncate(1);
+    (config.cluster.election_timeout_ms, config.cluster.form_timeout_ms) = (5_000, 100);
+    let detail = Server::start(config).map(drop).unwrap_err().detail;
+    assert!(detail.contains("a cluster expects a member at this address"), "{detail}");
+}
+
+/// A leader that cannot read what a new member lacks hands over to one that can.
+#[test]
+fn a_damaged_leader_hands_over() {
+    let (mut cluster, leader) = with_damaged_leader();
     let new = (leader + 1) % 3;
     cluster.servers[new] = None;
     std::fs::remove_dir_all(&cluster.configs[new].data_dir).unwrap();

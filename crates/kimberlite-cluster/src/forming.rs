@@ -4,6 +4,7 @@
 //! founds a second cluster, and every server can have the same configuration.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -21,6 +22,9 @@ use crate::options::MemberOptions;
 /// How often a server says what it is waiting for.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
+const UNLISTED_CLUSTER: &str = "a cluster expects a member at this address, but none of its \
+    servers is in cluster.members; list them there and restart this server";
+
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
     Found,
@@ -29,10 +33,12 @@ enum Step {
     Wait(String),
 }
 
-/// Makes a folder that is empty or a single node's that of a member.
+/// Makes a folder that is empty or a single node's that of a member. `is_expected` is set once a
+/// cluster has called for a member at this address.
 pub(crate) async fn become_member(
     options: &MemberOptions,
     own: &Report,
+    is_expected: &AtomicBool,
     environment: &Arc<dyn Environment>,
 ) -> Result<(), Error> {
     let others = own.listed.iter().filter(|address| **address != own.info.address);
@@ -43,7 +49,17 @@ pub(crate) async fn become_member(
     let mut logged_at = started;
     loop {
         let answers = join_all(links.iter().map(|link| link.call(Request::Describe))).await;
-        match next_step(own, &answers)? {
+        let mut step = next_step(own, &answers)?;
+        if step == Step::Found && !own.has_database {
+            if links.is_empty() {
+                // With nobody to ask, it can only listen for a cluster that has outgrown the list.
+                sleep(options.election_timeout * 2).await;
+            }
+            if is_expected.load(Ordering::Relaxed) {
+                step = Step::Wait(UNLISTED_CLUSTER.to_string());
+            }
+        }
+        match step {
             Step::Found => {
                 info!("founding the cluster");
                 return run_blocking(&**environment, move || member::found(&engine)).await?;
@@ -82,7 +98,8 @@ fn next_step(own: &Report, answers: &[Result<Report, Error>]) -> Result<Step, Er
         if own.has_database {
             return Err(Error::invalid(format!(
                 "data_dir holds a database, but {at} is a member of a cluster already; a server \
-                 joins with an empty folder, so move this one away"
+                 joins with an empty folder. If this database is to found a new cluster, as after \
+                 a restore, empty the other servers' folders; otherwise move this one away"
             )));
         }
         return Ok(Step::Join(member.log_id));

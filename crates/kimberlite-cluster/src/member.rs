@@ -82,11 +82,12 @@ impl Member {
         let has_database = kind == FolderKind::Database;
         let forming = Report { info: info.clone(), listed, has_database, ..Report::default() };
         let forming = (kind != FolderKind::Member).then_some(forming);
-        let answerer = Arc::new(Answerer { forming, node: OnceLock::new() });
+        let answerer =
+            Arc::new(Answerer { forming, node: OnceLock::new(), is_expected: false.into() });
         let mut accepting = JoinSet::new();
         accepting.spawn(accept(environment.clone(), answerer.clone()));
         if let Some(own) = &answerer.forming {
-            become_member(&options, own, &environment).await?;
+            become_member(&options, own, &answerer.is_expected, &environment).await?;
         }
         let tasks = start(options, info, environment).await?;
         let node = answerer.node.get_or_init(|| tasks.node.clone()).clone();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
 
-use crate::errors::corruption;
+use crate::damage::SegmentDamage;
 use crate::format::bytes::padded;
 use crate::format::entry::{ENTRY_HEADER_BYTES, EntryHeader, EntryLocation};
 use crate::format::log_entry::LogEntry;
@@ -68,9 +68,11 @@ impl Entries {
     }
 
     fn find(&mut self, index: u64) -> Result<(LogEntry, EntryLocation), Error> {
+        let segments = self.index.clone();
         loop {
             let (segment, position) = (self.segment, self.content.start);
-            let damaged = |why: &str| corruption(segment, position, why);
+            let damaged =
+                |why: &str| segments.note_damage(SegmentDamage::new(segment, position, why));
             let missing = || damaged(&format!("entry {index} is missing"));
             if self.content.is_empty() {
                 let is_unwritten = self.window.bytes(position, FRAME_BYTES)?.is_none_or(is_zero);

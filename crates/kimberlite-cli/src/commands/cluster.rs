@@ -201,6 +201,13 @@ fn warnings(status: &ClusterStatusResponse) -> Vec<String> {
     let mut warnings = Vec::new();
     for member in &status.members {
         let name = escape::text(&member.address);
+        let shares = |other: &&MemberStatus| {
+            other.address < member.address && other.client_address == member.client_address
+        };
+        if let Some(other) = status.members.iter().find(shares) {
+            let other = escape::text(&other.address);
+            warnings.push(format!("{name} has the same cluster.client_address as {other}"));
+        }
         if !member.is_reachable {
             warnings.push(format!("{own_name} does not reach {name}"));
             continue;
@@ -229,6 +236,7 @@ mod tests {
         let member = |member_id, config_digest, clock_offset_ms| MemberStatus {
             member_id,
             address: format!("db{member_id}:1"),
+            client_address: format!("db{}:2", member_id.min(3)),
             is_reachable: config_digest != 0,
             config_digest,
             clock_offset_ms,
@@ -240,6 +248,7 @@ mod tests {
         let expected = [
             "db3:1 has other tokens or tenants configured than db1:1",
             "the clock of db3:1 is 1500 ms behind that of db1:1",
+            "db4:1 has the same cluster.client_address as db3:1",
             "db1:1 does not reach db4:1",
         ];
         assert_eq!(warnings(&status), expected);

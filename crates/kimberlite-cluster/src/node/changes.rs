@@ -217,7 +217,7 @@ pub(crate) async fn hand_over(node: &Node, wanted: Option<u64>) -> Result<(), Er
             wanted.map_or("no other member is".into(), |id| format!("member {id:016x} is not"));
         Error::invalid(format!(
             "the lead was not handed over: {who} a voter that answers, is up to date, and has a \
-             right clock and room on its disk; see `kimberlite cluster status`"
+             right clock, room on its disk and no damaged data; see `kimberlite cluster status`"
         ))
     })?;
     let handed_over = async {

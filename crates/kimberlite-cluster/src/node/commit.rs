@@ -13,6 +13,7 @@ use openraft::impls::ProgressResponder;
 use openraft::vote::leader_id_std::CommittedLeaderId;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::changes::{hand_over, successor};
 use super::gathering::Gathering;
 use super::reads::confirm_term;
 use super::state::{Node, Role};
@@ -25,6 +26,10 @@ pub(super) async fn run(node: Arc<Node>) -> Error {
     loop {
         poll_fn(|cx| lock(&node.committer).poll_waiting(cx, 1)).await;
         match node.role() {
+            // The writes that wait are sent on once the role has followed.
+            Role::Leader { .. } if gives_way(&node).await => {
+                sleep(node.options.heartbeat() / 10).await
+            }
             Role::Leader { term } => match commit_group(&node, term).await {
                 Some((answered, waiting, took)) => {
                     gathering.wait(&node, answered, waiting, took).await
@@ -44,6 +49,12 @@ pub(super) async fn run(node: Arc<Node>) -> Error {
             Role::Unavailable => lock(&node.committer).refuse(&node.refusal(), None),
         }
     }
+}
+
+/// Hands over if this member's disk is full and another could take the writes that it would refuse.
+async fn gives_way(node: &Node) -> bool {
+    let is_full = node.tail.lock().no_room.is_some();
+    is_full && successor(node, None).is_some() && hand_over(node, None).await.is_ok()
 }
 
 /// Returns how many writes were answered, how many others wait, and how long it took. `None` if the

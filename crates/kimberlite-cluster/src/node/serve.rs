@@ -1,6 +1,7 @@
 //! Answers the requests of other members.
 
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -35,6 +36,8 @@ pub(crate) struct Answerer {
     /// What the server says of itself until it is a member; `None` if its folder is a member's.
     pub forming: Option<Report>,
     pub node: OnceLock<Arc<Node>>,
+    /// Whether a cluster has called for one of its members here before there was one.
+    pub is_expected: AtomicBool,
 }
 
 /// Serves connections until the task is ended.
@@ -106,7 +109,10 @@ fn receive(answerer: &Answerer, body: &Bytes, leader: &mut Option<u64>) -> Resul
     if to == Addressee::default() && matches!(request, Request::Describe) {
         return Ok(request);
     }
-    let node = answerer.node.get().ok_or_else(starting)?;
+    let Some(node) = answerer.node.get() else {
+        answerer.is_expected.fetch_or(to.member_id != 0, Ordering::Relaxed);
+        return Err(starting());
+    };
     let is_for_any = to.member_id == 0 && matches!(request, Request::Announce(_));
     if to.log_id != node.engine.log_id() || !(to.member_id == node.id || is_for_any) {
         let address = &node.info.address;

@@ -217,9 +217,12 @@ impl Node {
         since.is_some_and(|since| since.elapsed() > self.options.election_timeout * 2)
     }
 
-    /// Whether it has lately failed to read entries for another member, who needs another leader.
+    /// Whether it knows of damage in its log, or has lately failed to read entries for another
+    /// member. Clients and members that need them are better served by another leader.
     fn is_damaged(&self) -> bool {
-        self.tail.lock().unreadable_at.is_some_and(|at| at.elapsed() < DAMAGE_MEMORY)
+        let unreadable_at = self.tail.lock().unreadable_at;
+        unreadable_at.is_some_and(|at| at.elapsed() < DAMAGE_MEMORY)
+            || !self.engine.damage().places().is_empty()
     }
 
     /// Why only what may use the reserve is logged: this member's disk is full, or too many others.

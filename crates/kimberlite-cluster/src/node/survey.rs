@@ -122,9 +122,10 @@ fn is_clock_right(offsets_ns: &[i64], was_right: Option<bool>) -> bool {
 
 /// As the leader, looks after the members; as any other, makes itself known to the leader.
 pub(super) async fn supervise(node: Arc<Node>) -> Error {
-    let mut is_refused = false;
+    let (mut is_refused, mut unlisted) = (false, BTreeSet::new());
     loop {
         sleep(pause(&node)).await;
+        warn_of_unlisted(&node, &mut unlisted);
         let result =
             if holds_lead(&node) && !node.report().may_lead && successor(&node, None).is_some() {
                 hand_over(&node, None).await
@@ -142,6 +143,17 @@ pub(super) async fn supervise(node: Arc<Node>) -> Error {
             warn!("this server is not a member; `kimberlite cluster add {address}` makes it one");
         }
         is_refused = !is_member;
+    }
+}
+
+/// A server that has lost its disk finds its cluster only by its configuration.
+fn warn_of_unlisted(node: &Node, warned: &mut BTreeSet<String>) {
+    let members = node.members();
+    for (id, MemberInfo { address, .. }) in members.membership().nodes() {
+        let is_listed = *id == node.id || node.options.members.contains(address);
+        if !is_listed && warned.insert(address.clone()) {
+            warn!(address, "cluster.members lacks this member; add it for the next start");
+        }
     }
 }
 

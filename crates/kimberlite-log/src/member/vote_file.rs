@@ -83,8 +83,8 @@ fn read_slots(
     }
     let record = copies[0].or(copies[1]).ok_or_else(|| {
         let detail = format!(
-            "the file vote in {folder} is damaged; replace this member by a new one, because \
-                 with an older vote it could vote twice"
+            "the file vote in {folder} is damaged, and with an older vote this member could vote \
+             twice; if a majority of other members is intact, replace it by a new one"
         );
         Error::new(ErrorCode::Corruption, detail)
     })?;

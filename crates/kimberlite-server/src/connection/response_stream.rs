@@ -53,6 +53,8 @@ pub(super) enum StreamStep {
     Blocked,
     /// The last frame was added.
     Done,
+    /// The response has ended with an error.
+    Failed(ErrorCode),
 }
 
 /// A response whose payload is being sent.
@@ -96,7 +98,7 @@ impl ResponseStream {
                 }
                 FetchOutcome::Failed(error) => {
                     outbound.error(to.operation, to.request_id, &error);
-                    return StreamStep::Done;
+                    return StreamStep::Failed(error.code);
                 }
             }
         }
@@ -118,7 +120,7 @@ impl ResponseStream {
             FetchOutcome::End => StreamStep::Done,
             FetchOutcome::Failed(error) => {
                 outbound.error(to.operation, to.request_id, &error);
-                StreamStep::Done
+                StreamStep::Failed(error.code)
             }
         }
     }

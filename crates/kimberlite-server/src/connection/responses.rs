@@ -90,12 +90,21 @@ impl Connection {
 
     /// Ends a request with an error. Dropping its future cancels the work.
     pub(super) fn fail_request(&mut self, slot: u32, error: &Error) {
+        self.avoid_damage(error.code);
         if self.shared.cluster.is_some() && error.code == ErrorCode::ClusterUnavailable {
             self.begin_draining(&error.detail);
         }
         if let Some(entry) = self.remove(slot) {
             self.shared.metrics.failed(entry.operation, error);
             self.outbound.error(entry.operation.number(), entry.request_id, error);
+        }
+    }
+
+    /// Sends a client that has met damage on a follower to the leader, which has a copy of its own,
+    /// and hands over if that is damaged.
+    fn avoid_damage(&mut self, code: ErrorCode) {
+        if code == ErrorCode::Corruption && !self.shared.leader_address().is_empty() {
+            self.begin_draining("this member has damaged data");
         }
     }
 
@@ -142,6 +151,10 @@ impl Connection {
                 StreamStep::Blocked => entry.queued = false,
                 StreamStep::Done => {
                     self.remove(slot);
+                }
+                StreamStep::Failed(code) => {
+                    self.remove(slot);
+                    self.avoid_damage(code);
                 }
             }
         }
