@@ -49,11 +49,28 @@ pub async fn repair(folder: &Path, source: &mut Source) -> Result<Vec<RepairedSe
         let Some(damage) = found else {
             return blocking(move || log.finish().map(|()| repaired)).await;
         };
+        check_history(source, &damage).await?;
         let copy = entries_of(source, &damage).await?;
         let result;
         (result, log) = blocking(move || Ok((log.rewrite(&copy)?, log))).await?;
         repaired.push(RepairedSegment { damage, result });
     }
+}
+
+/// A segment that is lost with its footer has nothing left to compare, so the entry before it must
+/// show that the source continues this log.
+async fn check_history(source: &mut Source, damage: &DamagedSegment) -> Result<(), Error> {
+    let (segment, index) = (damage.segment, damage.first_index - 1);
+    let before =
+        if index == 0 { None } else { source.read(index).await?.entries.into_iter().next() };
+    if before.is_none_or(|entry| entry.draft.timestamp_ns == damage.previous_timestamp_ns) {
+        return Ok(());
+    }
+    let detail = format!(
+        "cannot repair segment {segment}: the copy's entry {index} is not the one before it, so the \
+         copy has another history; repair from another copy"
+    );
+    Err(Error::new(ErrorCode::Corruption, detail))
 }
 
 /// The source's entries of a segment, and the one after them if it has that.

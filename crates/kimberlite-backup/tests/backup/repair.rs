@@ -136,6 +136,23 @@ fn wrong_copies_are_refused() {
     assert!(!segment(&place, 3).exists());
 }
 
+/// Where a segment is lost with its index, the entries around it tell the histories apart: they
+/// part in the first, which only the entry after it shows, and the last has only one before it.
+#[test]
+fn another_history_does_not_fill_a_gap() {
+    let place = Place::new();
+    Database::open(&place.path("db"));
+    place.copy("db", "fork");
+    ["db", "fork"].iter().for_each(|name| _ = Database::open(&place.path(name)).append(40, 4000));
+    for number in [1, entries(&place.path("db")).last().unwrap().segment] {
+        place.copy("db", "damaged");
+        remove_index(&place);
+        std::fs::remove_file(segment(&place, number)).unwrap();
+        assert_refused(from_folder(&place, "fork"), Corruption, "another history");
+        assert_eq!(from_folder(&place, "db").unwrap().len(), 1);
+    }
+}
+
 /// A member keeps its terms, and its last entry stays uncommitted. One that has lost its end is not
 /// repaired.
 #[test]

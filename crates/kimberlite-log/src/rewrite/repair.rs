@@ -50,6 +50,8 @@ pub struct DamagedSegment {
     pub segment: u64,
     /// The index of its first entry.
     pub first_index: u64,
+    /// The time of the entry before that, which tells this history of the log from others.
+    pub previous_timestamp_ns: u64,
     /// What is wrong with it.
     pub why: String,
 }
@@ -131,8 +133,12 @@ impl LogRepair {
             match self.check(&mut cursor) {
                 Ok(end) => self.advance(cursor, end.next_segment),
                 Err(Error { code: ErrorCode::Corruption, detail, .. }) => {
-                    let (segment, first_index) = (self.segment, self.cursor.next_index);
-                    return Ok(Some(DamagedSegment { segment, first_index, why: detail }));
+                    return Ok(Some(DamagedSegment {
+                        segment: self.segment,
+                        first_index: self.cursor.next_index,
+                        previous_timestamp_ns: self.cursor.last_timestamp_ns,
+                        why: detail,
+                    }));
                 }
                 Err(error) => return Err(error),
             }
@@ -200,6 +206,9 @@ impl LogRepair {
         let may_lack_entries = if is_complete {
             let copy_goes_on = copy.last().is_some_and(|entry| entry.segment > segment);
             self.check_complete(&entries, footer.as_ref(), &remains, copy_goes_on)?;
+            if let Some(next) = copy.last().filter(|_| copy_goes_on && footer.is_none()) {
+                self.check_next_entry(next)?;
+            }
             false
         } else {
             self.check_last(&mut entries, &remains)?
@@ -230,6 +239,20 @@ impl LogRepair {
             _ => return Err(self.missing_entry(last_index + 1)),
         }
         footer.map_or(Ok(()), |footer| self.check_digests(footer, entries))
+    }
+
+    /// Without digests, only the entry after a segment shows that the histories have not parted
+    /// within it. A member's may differ from the copy's until it is committed.
+    fn check_next_entry(&self, next: &LogEntry) -> Result<(), Error> {
+        let Ok(file) = self.disk.open(&file_names::segment(next.segment)) else { return Ok(()) };
+        let remains = Remains::of(&file, next.segment, self.identity.salt);
+        let is_final = !self.is_member || next.index <= remains.committed;
+        match remains.entries.get(&next.index) {
+            Some(kept) if is_final && kept != next => {
+                Err(self.other_history(self.cursor.next_index))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Checks that the log's last segment gets every entry that it is known to have had. Returns
