@@ -11,7 +11,9 @@ use common::cluster::{Cluster, eventually};
 use common::proxy::Proxy;
 use common::*;
 use kimberlite_client::blocking::Client;
-use kimberlite_client::{At, CallOptions, Config, DataClass, ErrorCode, ExpectedOffset, StreamId};
+use kimberlite_client::{
+    At, CallOptions, ClusterChange, Config, DataClass, ErrorCode, ExpectedOffset, StreamId,
+};
 use kimberlite_server::{ClusterConfig, Purpose, Server, ServerConfig};
 
 fn append(client: &Client, stream: StreamId, range: std::ops::Range<u64>) {
@@ -205,6 +207,29 @@ fn strangers_and_copies_do_not_join() {
     }
 }
 
+/// Clusters that were founded from copies of one single node take no members from each other.
+#[test]
+fn a_member_of_a_twin_cluster_is_not_added() {
+    let mut cluster = Cluster::prepare();
+    let [own, twin] = [0, 1].map(|number| cluster.configs[number].clone());
+    drop(Server::start(ServerConfig { cluster: ClusterConfig::default(), ..own.clone() }).unwrap());
+    copy_folder(&own.data_dir, &twin.data_dir);
+    cluster.configs.truncate(2);
+    for config in &mut cluster.configs {
+        config.cluster.members = vec![config.cluster.address.clone()];
+    }
+    cluster.start_all();
+    let added = cluster.client(0).change_cluster(ClusterChange::Add, &twin.cluster.address, &NONE);
+    assert!(added.unwrap_err().detail.contains("it belongs to another cluster"));
+}
+
+fn copy_folder(from: &Path, to: &Path) {
+    std::fs::create_dir(to).unwrap();
+    for file in from.read_dir().unwrap().map(Result::unwrap) {
+        std::fs::copy(file.path(), to.join(file.file_name())).unwrap();
+    }
+}
+
 /// A server's ports are free as soon as it is dropped, and as soon as its start has failed.
 #[test]
 fn ports_are_free_at_once() {
@@ -239,10 +264,7 @@ fn an_older_copy_of_a_member_stops() {
     let (client, number) = (cluster.client(leader), (leader + 1) % 3);
     let (id, config) = (stream(&client, "visits"), cluster.configs[number].clone());
     cluster.servers[number] = None;
-    std::fs::create_dir(&copy).unwrap();
-    for file in config.data_dir.read_dir().unwrap().map(Result::unwrap) {
-        std::fs::copy(file.path(), copy.join(file.file_name())).unwrap();
-    }
+    copy_folder(&config.data_dir, &copy);
     cluster.start_all();
     append(&client, id, 0..5);
     wait_until_stored(&config.data_dir, 5);

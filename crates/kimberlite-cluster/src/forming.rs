@@ -28,7 +28,10 @@ const UNLISTED_CLUSTER: &str = "a cluster expects a member at this address, but 
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
     Found,
-    Join([u8; 16]),
+    Join {
+        log_id: [u8; 16],
+        cluster_id: [u8; 16],
+    },
     /// Says for what.
     Wait(String),
 }
@@ -64,9 +67,12 @@ pub(crate) async fn become_member(
                 info!("founding the cluster");
                 return run_blocking(&**environment, move || member::found(&engine)).await?;
             }
-            Step::Join(log_id) => {
+            Step::Join { log_id, cluster_id } => {
                 info!("joining the cluster");
-                return run_blocking(&**environment, move || member::join(&engine, log_id)).await?;
+                return run_blocking(&**environment, move || {
+                    member::join(&engine, log_id, cluster_id)
+                })
+                .await?;
             }
             Step::Wait(why) if started.elapsed() >= options.form_timeout => {
                 let ms = options.form_timeout.as_millis();
@@ -88,7 +94,7 @@ fn next_step(own: &Report, answers: &[Result<Report, Error>]) -> Result<Step, Er
     let mut members = answers.iter().flatten().filter(|other| other.member_id != 0);
     if let Some(member) = members.next() {
         let at = &member.info.address;
-        if let Some(other) = members.find(|other| other.log_id != member.log_id) {
+        if let Some(other) = members.find(|other| other.cluster_id != member.cluster_id) {
             let other = &other.info.address;
             return Err(Error::invalid(format!(
                 "cluster.members lists {at} and {other}, which belong to different clusters; list \
@@ -102,7 +108,7 @@ fn next_step(own: &Report, answers: &[Result<Report, Error>]) -> Result<Step, Er
                  a restore, empty the other servers' folders; otherwise move this one away"
             )));
         }
-        return Ok(Step::Join(member.log_id));
+        return Ok(Step::Join { log_id: member.log_id, cluster_id: member.cluster_id });
     }
     if !own.listed.contains(&own.info.address) {
         return Ok(Step::Wait(format!(
@@ -176,9 +182,12 @@ mod tests {
     /// An empty server joins any member that answers; a second database is never given up.
     #[test]
     fn only_empty_servers_join() {
-        let member = |id| Report { member_id: 7, log_id: [id; 16], ..with_database("b:1") };
+        let member = |id| Report { member_id: 7, cluster_id: [id; 16], ..with_database("b:1") };
         let answers = [Ok(member(1)), Err(unavailable("silent"))];
-        assert_eq!(next_step(&server("a:1"), &answers), Ok(Step::Join([1; 16])));
+        assert_eq!(
+            next_step(&server("a:1"), &answers),
+            Ok(Step::Join { log_id: [0; 16], cluster_id: [1; 16] })
+        );
         assert!(next_step(&with_database("a:1"), &answers).is_err());
         assert!(next_step(&server("a:1"), &[Ok(member(1)), Ok(member(2))]).is_err());
         assert!(next_step(&with_database("a:1"), &[Ok(with_database("b:1"))]).is_err());

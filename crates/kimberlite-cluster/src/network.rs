@@ -42,7 +42,7 @@ type Acknowledged = Arc<Mutex<(u64, u64)>>;
 #[derive(Clone, Debug)]
 pub(crate) struct Links {
     environment: Arc<dyn Environment>,
-    log_id: [u8; 16],
+    pub cluster_id: [u8; 16],
     patience: Duration,
     shared: Arc<Mutex<BTreeMap<u64, Link>>>,
     acknowledged: Arc<Mutex<BTreeMap<u64, Acknowledged>>>,
@@ -51,12 +51,12 @@ pub(crate) struct Links {
 impl Links {
     pub(crate) fn new(
         environment: Arc<dyn Environment>,
-        log_id: [u8; 16],
+        cluster_id: [u8; 16],
         patience: Duration,
     ) -> Links {
         Links {
             environment,
-            log_id,
+            cluster_id,
             patience,
             shared: Arc::default(),
             acknowledged: Arc::default(),
@@ -69,7 +69,7 @@ impl Links {
         lock(&self.shared).entry(member_id).or_insert_with(open).clone()
     }
 
-    /// A new link to whichever member of this database has the address.
+    /// A new link to whichever member of this cluster has the address.
     pub(crate) fn any_at(&self, address: &str) -> Link {
         self.open(self.addressee(0), address)
     }
@@ -89,7 +89,7 @@ impl Links {
     }
 
     fn addressee(&self, member_id: u64) -> Addressee {
-        Addressee { log_id: self.log_id, member_id }
+        Addressee { cluster_id: self.cluster_id, member_id }
     }
 
     /// Closes the shared links to all others.

@@ -53,10 +53,10 @@ pub fn found(options: &EngineOptions) -> Result<(), Error> {
     MemberLog::adopt(writer).map(drop)
 }
 
-/// Makes an empty folder that of a new member of the database with this id.
-pub fn join(options: &EngineOptions, log_id: [u8; 16]) -> Result<(), Error> {
+/// Makes an empty folder that of a new member of the database and cluster with these ids.
+pub fn join(options: &EngineOptions, log_id: [u8; 16], cluster_id: [u8; 16]) -> Result<(), Error> {
     let (disk, log_options) = engine::disk(options)?;
-    MemberLog::join(&*disk, &log_options, log_id)
+    MemberLog::join(&*disk, &log_options, log_id, cluster_id)
 }
 
 /// Opens a member's folder. Fails like [`Engine::open`], and with STORAGE for any other folder.

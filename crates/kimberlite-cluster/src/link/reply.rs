@@ -30,6 +30,7 @@ pub(crate) fn decode<T: Field>(body: &[u8]) -> Result<T, Error> {
 pub(crate) struct Report {
     pub member_id: u64,
     pub log_id: [u8; 16],
+    pub cluster_id: [u8; 16],
     pub info: MemberInfo,
     /// The addresses in its configuration, in order; only before it is a member.
     pub listed: Vec<String>,
@@ -51,6 +52,7 @@ impl Field for Report {
     fn put(&self, out: &mut Vec<u8>) {
         self.member_id.put(out);
         self.log_id.put(out);
+        self.cluster_id.put(out);
         self.info.put(out);
         self.listed.put(out);
         self.has_database.put(out);
@@ -66,6 +68,7 @@ impl Field for Report {
         Ok(Report {
             member_id: reader.required("member_id")?,
             log_id: reader.required("log_id")?,
+            cluster_id: reader.required("cluster_id")?,
             info: reader.required("info")?,
             listed: reader.required("listed")?,
             has_database: reader.required("has_database")?,

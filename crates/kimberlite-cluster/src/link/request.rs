@@ -1,4 +1,4 @@
-//! What members ask of each other: `group 4 | log id 16 | member id 8 | kind 1 | fields`.
+//! What members ask of each other: `group 4 | cluster id 16 | member id 8 | kind 1 | fields`.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ const GROUP: u32 = 0;
 /// Whom a request is for. Zeroes stand for whoever listens at the address.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Addressee {
-    pub log_id: [u8; 16],
+    pub cluster_id: [u8; 16],
     pub member_id: u64,
 }
 
@@ -85,7 +85,7 @@ impl Request {
 
     pub(crate) fn encode(self, to: Addressee, out: &mut Vec<u8>) {
         GROUP.put(out);
-        to.log_id.put(out);
+        to.cluster_id.put(out);
         to.member_id.put(out);
         match self {
             Request::Describe => out.push(1),
@@ -117,7 +117,8 @@ impl Request {
     pub(crate) fn decode(body: &[u8]) -> Result<(Addressee, Request), Error> {
         let reader = &mut Reader::new(body);
         let group: u32 = reader.required("group")?;
-        let (log_id, member_id) = (reader.required("log_id")?, reader.required("member_id")?);
+        let (cluster_id, member_id) =
+            (reader.required("cluster_id")?, reader.required("member_id")?);
         let request = match (group, reader.required::<u8>("kind")?) {
             (GROUP, 1) => Request::Describe,
             (GROUP, 2) => Request::Append(take_append(reader)?, reader.required("acknowledged")?),
@@ -147,7 +148,7 @@ impl Request {
                 return Err(Error::new(ErrorCode::VersionMismatch, detail));
             }
         };
-        Ok((Addressee { log_id, member_id }, request))
+        Ok((Addressee { cluster_id, member_id }, request))
     }
 }
 

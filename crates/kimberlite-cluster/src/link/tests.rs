@@ -84,7 +84,7 @@ fn encode((to, request): (Addressee, Request)) -> Vec<u8> {
 #[test]
 fn changed_requests_are_refused_or_decoded() {
     for request in requests() {
-        let bytes = encode((Addressee { log_id: [9; 16], member_id: 8 }, request));
+        let bytes = encode((Addressee { cluster_id: [9; 16], member_id: 8 }, request));
         assert_eq!(encode(Request::decode(&bytes).unwrap()), bytes);
         assert!(Request::decode(&bytes[..bytes.len() - 1]).is_err());
         for decoded in variants(&bytes).flat_map(|changed| Request::decode(&changed)) {

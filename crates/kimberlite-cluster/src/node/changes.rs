@@ -80,7 +80,7 @@ async fn add(node: &Node, address: &str) -> Result<u64, Error> {
     if report.member_id == 0 {
         return Err(refused("it has not found this cluster yet; check its cluster.members"));
     }
-    if report.log_id != node.engine.log_id() {
+    if report.cluster_id != node.links.cluster_id {
         return Err(refused("it belongs to another cluster; start it with an empty folder"));
     }
     if report.info.address != address {

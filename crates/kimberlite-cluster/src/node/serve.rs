@@ -114,9 +114,9 @@ fn receive(answerer: &Answerer, body: &Bytes, leader: &mut Option<u64>) -> Resul
         return Err(starting());
     };
     let is_for_any = to.member_id == 0 && matches!(request, Request::Announce(_));
-    if to.log_id != node.engine.log_id() || !(to.member_id == node.id || is_for_any) {
+    if to.cluster_id != node.links.cluster_id || !(to.member_id == node.id || is_for_any) {
         let address = &node.info.address;
-        return Err(unavailable(format!("another member or database is at {address} now")));
+        return Err(unavailable(format!("another member or cluster is at {address} now")));
     }
     if let Request::Append(append, acknowledged) = &request {
         check_memory(node, append.vote.leader_id.term, *acknowledged)?;

@@ -45,7 +45,7 @@ pub(crate) async fn start(
     let opened = run_blocking(&*environment, move || open(&opening.0, &opening.1)).await??;
     let OpenStorage { member, tail, term_ends, applied, membership, is_new } = opened;
     let OpenMember { engine, committer, log, reader } = member;
-    let id = log.member_id();
+    let (id, cluster_id) = (log.member_id(), log.cluster_id());
     let committer = Arc::new(Mutex::new(committer));
     let (commands, to_write) = mpsc::unbounded_channel();
     let writer = LogWriterTask::new(log, tail.clone(), engine.clone(), environment.clone());
@@ -60,7 +60,7 @@ pub(crate) async fn start(
         added: (0, 0),
     };
     let applier = Applier { tail: tail.clone(), committer: committer.clone(), applied, membership };
-    let links = Links::new(environment.clone(), engine.log_id(), options.patience());
+    let links = Links::new(environment.clone(), cluster_id, options.patience());
     let raft = Raft::new(id, config, links.clone(), store, applier).await;
     let raft =
         raft.map_err(|e| Error::new(ErrorCode::Internal, format!("cannot replicate: {e}")))?;

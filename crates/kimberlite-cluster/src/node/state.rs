@@ -251,6 +251,7 @@ impl Node {
         Report {
             member_id: self.id,
             log_id: self.engine.log_id(),
+            cluster_id: self.links.cluster_id,
             info: self.info.clone(),
             listed: Vec::new(),
             has_database: true,

@@ -1,14 +1,15 @@
 //! The file `vote`, which makes a folder that of a cluster's member: two copies of one record.
 //!
 //! ```text
-//! record, 64 bytes at the bytes 0 and 4096
-//!   0 magic 4 "KMBV"   4 crc 4 (CRC-32C of 8..64)   8 version 2   10 is_elected 1   11 reserved 5
+//! record, 80 bytes at the bytes 0 and 4096
+//!   0 magic 4 "KMBV"   4 crc 4 (CRC-32C of 8..80)   8 version 2   10 is_elected 1   11 reserved 5
 //!  16 log_id 16       32 member_id 8   40 joined_at 8   48 term 8   56 candidate 8
+//!  64 cluster_id 16
 //! ```
 
 use super::bytes::{u16_at, u32_at, u64_at};
 
-pub(crate) const VOTE_RECORD_BYTES: usize = 64;
+pub(crate) const VOTE_RECORD_BYTES: usize = 80;
 /// The distance between the copies, so that a torn page holds only one of them.
 pub(crate) const VOTE_SLOT_BYTES: usize = 4096;
 
@@ -29,6 +30,8 @@ pub struct Vote {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct VoteRecord {
     pub log_id: [u8; 16],
+    /// Tells apart clusters that were founded from copies of one single node.
+    pub cluster_id: [u8; 16],
     pub member_id: u64,
     /// The last entry when the folder became a member's. Entries up to it are committed, whatever
     /// their frames say.
@@ -44,7 +47,8 @@ impl VoteRecord {
         out[10] = self.vote.is_elected.into();
         out[16..32].copy_from_slice(&self.log_id);
         let words = [self.member_id, self.joined_at, self.vote.term, self.vote.candidate];
-        out[32..].copy_from_slice(words.map(u64::to_le_bytes).as_flattened());
+        out[32..64].copy_from_slice(words.map(u64::to_le_bytes).as_flattened());
+        out[64..].copy_from_slice(&self.cluster_id);
         let crc = crc32c::crc32c(&out[8..]);
         out[4..8].copy_from_slice(&crc.to_le_bytes());
         out
@@ -60,7 +64,8 @@ impl VoteRecord {
         }
         let [member_id, joined_at, term, candidate] = [32, 40, 48, 56].map(|at| u64_at(bytes, at));
         let vote = Vote { term, candidate, is_elected: bytes[10] != 0 };
-        let log_id = std::array::from_fn(|at| bytes[16 + at]);
-        Ok(Some(VoteRecord { log_id, member_id, joined_at, vote }))
+        let [log_id, cluster_id] =
+            [16, 64].map(|start| std::array::from_fn(|at| bytes[start + at]));
+        Ok(Some(VoteRecord { log_id, cluster_id, member_id, joined_at, vote }))
     }
 }

@@ -61,20 +61,25 @@ pub struct MemberLog {
 }
 
 impl MemberLog {
-    /// Makes a single node's log that of a member with a new, random id. Its entries count as
-    /// committed, and only [`MemberLog::open`] opens the folder from now on.
+    /// Makes a single node's log that of a new cluster's first member; both get random ids. Its
+    /// entries count as committed, and only [`MemberLog::open`] opens the folder from now on.
     pub fn adopt(mut writer: LogWriter) -> Result<MemberLog, Error> {
         repair(&mut writer)?;
         let joined_at = writer.next_index() - 1;
-        let record = new_member(writer.log_id(), joined_at)?;
+        let record = new_member(writer.log_id(), random()?, joined_at)?;
         let vote_file = VoteFile::create(writer.index.segments.files.disk(), record)?;
         writer.tail = UncommittedTail::after(joined_at);
         Ok(MemberLog { vote_file, writer, is_full: false })
     }
 
-    /// Makes an empty folder that of a member of the database with this id, with a new, random id
-    /// and no entries. STORAGE unless the folder is empty.
-    pub fn join(disk: &dyn Disk, options: &LogOptions, log_id: [u8; 16]) -> Result<(), Error> {
+    /// Makes an empty folder that of a member of the database and cluster with these ids, with a
+    /// new, random id and no entries. STORAGE unless the folder is empty.
+    pub fn join(
+        disk: &dyn Disk,
+        options: &LogOptions,
+        log_id: [u8; 16],
+        cluster_id: [u8; 16],
+    ) -> Result<(), Error> {
         let folder = disk.description();
         let check_empty = || match FolderKind::of(disk, options)? {
             FolderKind::Empty => Ok(()),
@@ -87,7 +92,7 @@ impl MemberLog {
         let _lock = disk.lock().map_err(|e| lock_failed(&folder, &e))?;
         // Another process may have filled the folder before it was locked.
         check_empty()?;
-        VoteFile::create(disk, new_member(log_id, 0)?).map(drop)
+        VoteFile::create(disk, new_member(log_id, cluster_id, 0)?).map(drop)
     }
 
     /// Opens a member's folder like [`crate::open_database`], but `machine` gets only the entries
@@ -124,6 +129,11 @@ impl MemberLog {
     /// The member's id, which is never 0.
     pub fn member_id(&self) -> u64 {
         self.vote_file.record.member_id
+    }
+
+    /// The id that its cluster has got when it was founded.
+    pub fn cluster_id(&self) -> [u8; 16] {
+        self.vote_file.record.cluster_id
     }
 
     /// The database's id.
@@ -297,10 +307,16 @@ impl MemberLog {
     }
 }
 
-fn new_member(log_id: [u8; 16], joined_at: u64) -> Result<VoteRecord, Error> {
-    let random = getrandom::u64()
-        .map_err(|e| Error::new(ErrorCode::Internal, format!("cannot draw a member's id: {e}")))?;
-    Ok(VoteRecord { log_id, member_id: random.max(1), joined_at, vote: Vote::default() })
+fn new_member(log_id: [u8; 16], cluster_id: [u8; 16], joined_at: u64) -> Result<VoteRecord, Error> {
+    let member_id = u64::from_le_bytes(random()?).max(1);
+    Ok(VoteRecord { log_id, cluster_id, member_id, joined_at, vote: Vote::default() })
+}
+
+fn random<const BYTES: usize>() -> Result<[u8; BYTES], Error> {
+    let mut id = [0; BYTES];
+    getrandom::fill(&mut id)
+        .map_err(|e| Error::new(ErrorCode::Internal, format!("cannot draw a random id: {e}")))?;
+    Ok(id)
 }
 
 fn has_data(listed: &[String]) -> bool {

@@ -65,7 +65,7 @@ fn membership(t: &mut Table) {
     });
     member::found(&options).expect("founds");
     t.refused("member::join", "a database", storage, &["empty"], || {
-        member::join(&options, [1; 16])
+        member::join(&options, [1; 16], [2; 16])
     });
     let mut opened = member::open(&options).expect("opens");
     for bytes in [&[][..], &[9; 9], &[1; 30]] {

@@ -157,7 +157,7 @@ fn member(t: &mut Table, mut log: MemberLog, reader: &LogReader) {
         FolderKind::of(&other, &options)
     });
     t.refused("MemberLog::join", "other files", ErrorCode::Storage, &["Cargo.toml"], || {
-        MemberLog::join(&other, &options, [1; 16])
+        MemberLog::join(&other, &options, [1; 16], [2; 16])
     });
     t.refused("MemberLog::read_member_id", "other files", ErrorCode::Storage, &["vote"], || {
         MemberLog::read_member_id(&other)
