@@ -234,6 +234,8 @@ fn a_cluster_is_backed_up_and_repairs_its_member() {
     (0..3).for_each(|n| std::fs::remove_dir_all(home.path(&format!("member-{n}"))).unwrap());
     std::fs::rename(home.path("alone"), home.path("member-2")).unwrap();
     let [first, _second, founder] = start_members(&mut home, &members);
+    // An append waits until the last change of members is committed.
+    home.ok(&["append", "later", "event", "--create", "non-phi", "--quiet"]);
     drop(founder);
     assert_eq!(visits(&home, &first.local_addr().to_string()), expected);
 }
