@@ -45,7 +45,7 @@ impl SegmentDamage {
     /// entries. A member may not end its log early: it has told others that it has them.
     pub(crate) fn refusal(&self, is_member: bool) -> Error {
         let remedy = match is_member {
-            true => "or, if a majority of other members is intact, replace this one by a new one",
+            true => "or, if a majority of the others is intact, replace this member by a new one",
             false => {
                 "or, if the folder is a copy of a running database, end the log here with \
                  `kimberlite repair FOLDER`, which keeps what it sets aside"
