@@ -205,6 +205,8 @@ fn strangers_and_copies_do_not_join() {
     for detail in [check(&moved).unwrap_err().detail, refusal(moved)] {
         assert!(detail.contains("this folder belongs to the member at"), "{detail}");
     }
+    std::fs::write(own.data_dir.join("vote"), [0; 8192]).unwrap();
+    assert!(check(&own).unwrap_err().detail.contains("the file vote"));
 }
 
 /// Clusters that were founded from copies of one single node take no members from each other.

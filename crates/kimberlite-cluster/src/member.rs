@@ -48,7 +48,7 @@ pub struct ClusterView {
     pub lag: Option<Duration>,
     /// In how many terms it has had a leader since its start.
     pub leader_changes: u64,
-    /// Whether its clock and its disk allow it to lead.
+    /// Whether its clock is right, its disk works and it knows of no damage.
     pub may_lead: bool,
 }
 

@@ -164,11 +164,14 @@ fn a_repair_says_what_it_cannot_do() {
     let repair = |folder| home.run(&["repair", folder, "--from", "backup"]);
     assert!(repair("older").out.contains("but the copy goes on to position"));
     assert_eq!(repair("db").out, "every segment is whole; nothing was changed\n");
-    // Only root can give a folder away.
-    if std::os::unix::fs::chown(home.path("db"), Some(65_534), None).is_ok() {
-        let ran = repair("db");
-        assert!(ran.code == 2 && ran.err.contains("sudo -u '#65534'"), "{ran:?}");
+    if !rustix::process::geteuid().is_root() {
+        // Written past the test runner's capture, so that it is seen.
+        let note = b"not tested, because it needs root: a repair of another user's folder\n";
+        return std::io::Write::write_all(&mut std::io::stderr(), note).unwrap();
     }
+    std::os::unix::fs::chown(home.path("db"), Some(65_534), None).unwrap();
+    let ran = repair("db");
+    assert!(ran.code == 2 && ran.err.contains("sudo -u '#65534'"), "{ran:?}");
 }
 
 /// Starts one of the members with these addresses, which share a certificate.

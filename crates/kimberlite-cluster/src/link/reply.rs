@@ -42,7 +42,7 @@ pub(crate) struct Report {
     pub wall_ns: u64,
     pub config_digest: u64,
     pub has_room: bool,
-    /// Whether its clock and its disk allow it to lead.
+    /// Whether its clock is right, its disk works and it knows of no damage.
     pub may_lead: bool,
     /// Whether its clock has made no long jump ahead that nobody has vouched for.
     pub is_clock_accepted: bool,

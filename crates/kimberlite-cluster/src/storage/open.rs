@@ -81,8 +81,11 @@ pub fn check_folder(options: &EngineOptions, address: &str) -> Result<(), Error>
     if member::folder_kind(options)? != FolderKind::Member {
         return Ok(());
     }
-    // A member that has only just joined has no log yet, and a start reports all other causes.
-    let Ok((member_id, history)) = member::read_history(options) else { return Ok(()) };
+    let (member_id, history) = match member::read_history(options) {
+        // A member that has only just joined has no log yet.
+        Err(error) if error.code == ErrorCode::Storage => return Ok(()),
+        read => read?,
+    };
     let Some((index, body)) = history.membership else { return Ok(()) };
     check_address(&decode(index, &body)?.1, member_id, address)
 }

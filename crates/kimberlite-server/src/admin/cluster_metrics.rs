@@ -12,7 +12,7 @@ pub(super) fn render(page: &mut MetricsPage, cluster: &Cluster) {
     page.gauge("kimberlite_cluster_has_leader", help, u8::from(status.leader_id != 0));
     let is_leader = status.leader_id == status.member_id;
     page.gauge("kimberlite_cluster_is_leader", "1 while this member leads.", u8::from(is_leader));
-    let help = "1 while this member's clock and disk allow it to lead.";
+    let help = "1 while this member's clock is right, its disk works and it knows of no damage.";
     page.gauge("kimberlite_cluster_may_lead", help, u8::from(view.may_lead));
     page.gauge("kimberlite_cluster_term", "The number of the last election.", status.term);
     let help = "Leaders that this member has had since its start.";
