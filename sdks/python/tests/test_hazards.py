@@ -113,11 +113,11 @@ import os, signal, time, warnings
 warnings.simplefilter("ignore")
 from kimberlite import Client
 client = Client.connect(["embedded:{tmp_path}/database"], 1)
-child = os.fork()
-if child == 0:
+if os.fork() == 0:
+    # A child lets go of the folder when it first runs, which may be after its parent's end.
+    print(os.getpid(), flush=True)
     time.sleep(60)
     os._exit(0)
-print(child, flush=True)
 os.kill(os.getpid(), signal.SIGKILL)
 """
     with subprocess.Popen(
