@@ -26,7 +26,7 @@ use crate::node::relay::WriteRelay;
 use crate::node::serve::{Answerer, accept};
 use crate::node::start::{Tasks, start};
 use crate::node::state::{Node, Role};
-use crate::node::{changes, reads, survey};
+use crate::node::{changes, handover, reads, survey};
 use crate::options::{MemberOptions, check_address};
 use crate::storage::writer::stopped;
 
@@ -138,7 +138,7 @@ impl Member {
     pub fn view(&self) -> ClusterView {
         let (status, lag) = (survey::status(&self.node), self.node.lag());
         let leader_changes = self.node.observed().leader_changes;
-        ClusterView { status, lag, leader_changes, may_lead: self.node.report().may_lead }
+        ClusterView { status, lag, leader_changes, may_lead: self.node.problem().is_none() }
     }
 
     /// Sets the digest of its tokens and tenants, by which operators see where members differ.
@@ -215,7 +215,7 @@ impl Member {
         let node = self.node.clone();
         if node.leader() == Some(node.id) {
             // Without a successor the others hold an election, as after a crash.
-            let _ = self.runtime.spawn(async move { changes::hand_over(&node, None).await }).await;
+            let _ = self.runtime.spawn(async move { handover::hand_over(&node, None).await }).await;
         }
     }
 

@@ -123,6 +123,8 @@ pub struct MemberStatus {
     pub config_digest: u64,
     /// How far its clock is ahead of the answering member's.
     pub clock_offset_ms: i64,
+    /// Why it leaves the lead to others, such as a full disk; empty if nothing is known.
+    pub problem: String,
 }
 
 impl MemberStatus {
@@ -137,6 +139,7 @@ impl MemberStatus {
         self.version.put(out);
         self.config_digest.put(out);
         self.clock_offset_ms.put(out);
+        self.problem.put(out);
     }
 
     /// Reads a body. Every field of the first version must be there; bytes
@@ -153,6 +156,7 @@ impl MemberStatus {
             version: reader.required("version")?,
             config_digest: reader.required("config_digest")?,
             clock_offset_ms: reader.required("clock_offset_ms")?,
+            problem: reader.required("problem")?,
         })
     }
 }

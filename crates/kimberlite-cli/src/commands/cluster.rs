@@ -148,7 +148,7 @@ async fn status(client: &Client, format: RowFormat) -> CliResult<()> {
 }
 
 /// The columns. A table for people has only the first few, so that it fits a terminal.
-const COLUMNS: [&str; 10] = [
+const COLUMNS: [&str; 11] = [
     "member",
     "address",
     "role",
@@ -159,6 +159,7 @@ const COLUMNS: [&str; 10] = [
     "config_digest",
     "clock_offset_ms",
     "term",
+    "problem",
 ];
 const TABLE_COLUMNS: usize = 6;
 
@@ -188,6 +189,7 @@ fn cells(status: &ClusterStatusResponse, member: &MemberStatus) -> [Value; COLUM
         known(member.config_digest != 0, Value::String(format!("{:016x}", member.config_digest))),
         known(member.is_reachable, Value::Int64(member.clock_offset_ms)),
         number(status.term),
+        known(!member.problem.is_empty(), Value::String(member.problem.clone())),
     ]
 }
 
@@ -212,6 +214,9 @@ fn warnings(status: &ClusterStatusResponse) -> Vec<String> {
             warnings.push(format!("{own_name} does not reach {name}"));
             continue;
         }
+        if !member.problem.is_empty() {
+            warnings.push(format!("{name} has a problem: {}", escape::text(&member.problem)));
+        }
         if member.config_digest != 0 && member.config_digest != own.config_digest {
             warnings.push(format!("{name} has other tokens or tenants configured than {own_name}"));
         }
@@ -229,8 +234,8 @@ fn warnings(status: &ClusterStatusResponse) -> Vec<String> {
 mod tests {
     use super::*;
 
-    /// Members that are away, configured differently or have another time are named, and others
-    /// are not.
+    /// Members that are away, unwell, configured differently or have another time are named, and
+    /// others are not.
     #[test]
     fn differences_are_named() {
         let member = |member_id, config_digest, clock_offset_ms| MemberStatus {
@@ -240,12 +245,14 @@ mod tests {
             is_reachable: config_digest != 0,
             config_digest,
             clock_offset_ms,
+            problem: if member_id == 2 { "its disk is full".into() } else { String::new() },
             ..MemberStatus::default()
         };
         let members =
             vec![member(1, 7, 0), member(2, 7, 900), member(3, 8, -1500), member(4, 0, 0)];
         let status = ClusterStatusResponse { member_id: 1, members, ..Default::default() };
         let expected = [
+            "db2:1 has a problem: its disk is full",
             "db3:1 has other tokens or tenants configured than db1:1",
             "the clock of db3:1 is 1500 ms behind that of db1:1",
             "db4:1 has the same cluster.client_address as db3:1",

@@ -42,10 +42,20 @@ pub(crate) struct Report {
     pub wall_ns: u64,
     pub config_digest: u64,
     pub has_room: bool,
-    /// Whether its clock is right, its disk works and it knows of no damage.
-    pub may_lead: bool,
-    /// Whether its clock has made no long jump ahead that nobody has vouched for.
-    pub is_clock_accepted: bool,
+    pub clock: ClockState,
+    /// Why it should not lead; empty if it may.
+    pub problem: String,
+}
+
+/// What a member thinks of its clock.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum ClockState {
+    /// It is off the others', or has not been compared since the start or since it was set.
+    #[default]
+    Doubted = 0,
+    /// It agrees with the others after a long jump ahead, for which nobody has vouched.
+    Jumped = 1,
+    Right = 2,
 }
 
 impl Field for Report {
@@ -60,8 +70,8 @@ impl Field for Report {
             number.put(out);
         }
         self.has_room.put(out);
-        self.may_lead.put(out);
-        self.is_clock_accepted.put(out);
+        (self.clock as u8).put(out);
+        self.problem.put(out);
     }
 
     fn take(reader: &mut Reader<'_>) -> Result<Report, DecodeError> {
@@ -77,8 +87,12 @@ impl Field for Report {
             wall_ns: reader.required("wall_ns")?,
             config_digest: reader.required("config_digest")?,
             has_room: reader.required("has_room")?,
-            may_lead: reader.required("may_lead")?,
-            is_clock_accepted: reader.required("is_clock_accepted")?,
+            clock: match reader.required::<u8>("clock")? {
+                1 => ClockState::Jumped,
+                2 => ClockState::Right,
+                _ => ClockState::Doubted,
+            },
+            problem: reader.required("problem")?,
         })
     }
 }

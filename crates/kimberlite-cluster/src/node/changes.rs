@@ -1,13 +1,13 @@
-//! What a leader does to its cluster: admits, promotes and removes members, and hands over.
+//! What a leader does to its cluster: admits, promotes and removes members.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use kimberlite_wire::{ChangeClusterRequest, ClusterChange, Error};
 use openraft::ChangeMembers;
-use openraft::async_runtime::WatchReceiver;
 use tokio::time::timeout;
 use tracing::info;
 
+use super::handover::{hand_over, transfer};
 use super::reads::catch_up;
 use super::state::Node;
 use crate::environment::unavailable;
@@ -54,7 +54,7 @@ pub(crate) async fn change(node: &Node, request: &ChangeClusterRequest) -> Resul
         Some(ClusterChange::Transfer) => {
             let not_found = || Error::invalid(format!("{name:?} is not a member of this cluster"));
             let wanted = (!name.is_empty()).then(|| find(members, name)?.ok_or_else(not_found));
-            hand_over(node, wanted.transpose()?).await.map(|()| node.engine.position())
+            transfer(node, wanted.transpose()?).await.map(|()| node.engine.position())
         }
         None => Err(Error::invalid(format!("action is {}, which is unknown", request.action))),
     }
@@ -173,7 +173,7 @@ pub(super) async fn promote(node: &Node) -> Result<(), Error> {
         // A leader is a learner if it was added again just after it had finished its own removal.
         let has_caught_up = |id: &u64| {
             *id == node.id
-                || node.observed().peers.get(id).is_some_and(|p| is_current(node, &p.report))
+                || node.observed().peers.get(id).is_some_and(|p| node.is_current(&p.report))
         };
         for (id, info) in
             members.nodes().filter(|(id, _)| !is_voter(members, **id) && has_caught_up(id))
@@ -188,58 +188,4 @@ pub(super) async fn promote(node: &Node) -> Result<(), Error> {
         return Ok(());
     }
     log_change(node, members, Change::ReplaceAllVoters(voters)).await.map(drop)
-}
-
-fn is_current(node: &Node, report: &Report) -> bool {
-    u128::from(report.lag_ms) <= node.options.max_lag().as_millis()
-}
-
-/// The voter that could lead at once: the wanted one, or the most advanced.
-pub(super) fn successor(node: &Node, wanted: Option<u64>) -> Option<u64> {
-    let (members, observed) = (node.members(), node.observed());
-    let able = observed.peers.iter().filter(|(id, peer)| {
-        let is_wanted = wanted.is_none_or(|wanted| wanted == **id);
-        is_wanted
-            && is_voter(members.membership(), **id)
-            && peer.report.may_lead
-            && is_current(node, &peer.report)
-    });
-    able.max_by_key(|(_, peer)| peer.report.position).map(|(id, _)| *id)
-}
-
-/// Gives the lead to another voter, between two groups, and waits until it has it.
-pub(crate) async fn hand_over(node: &Node, wanted: Option<u64>) -> Result<(), Error> {
-    if wanted == Some(node.id) {
-        return Ok(());
-    }
-    let next = successor(node, wanted).ok_or_else(|| {
-        let who =
-            wanted.map_or("no other member is".into(), |id| format!("member {id:016x} is not"));
-        Error::invalid(format!(
-            "the lead was not handed over: {who} a voter that answers, is up to date, and has a \
-             right clock, room on its disk and no damaged data; see `kimberlite cluster status`"
-        ))
-    })?;
-    let handed_over = async {
-        let mut epoch_term = node.proposer.lock().await;
-        *epoch_term = None;
-        info!(to = %format!("{next:016x}"), "handing the lead over");
-        node.raft.trigger().transfer_leader(next).await.ok()?;
-        // Nothing else tells a member whose disk has stalled.
-        while node.observed().heard.is_none_or(|heard| {
-            heard.leader != next || heard.at.elapsed() > node.options.heartbeat()
-        }) {
-            tokio::time::sleep(node.options.heartbeat() / 20).await;
-        }
-        Some(())
-    };
-    let done = timeout(node.options.election_timeout * 2, handed_over).await;
-    done.ok()
-        .flatten()
-        .ok_or_else(|| unavailable(format!("member {next:016x} did not take the lead")))
-}
-
-/// Whether openraft takes this member for the leader, whatever it can do for clients.
-pub(super) fn holds_lead(node: &Node) -> bool {
-    node.raft.server_metrics().borrow_watched().state.is_leader()
 }

@@ -13,8 +13,8 @@ use openraft::impls::ProgressResponder;
 use openraft::vote::leader_id_std::CommittedLeaderId;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::changes::{hand_over, successor};
 use super::gathering::Gathering;
+use super::handover::give_way;
 use super::reads::confirm_term;
 use super::state::{Node, Role};
 use crate::environment::lock;
@@ -25,9 +25,10 @@ pub(super) async fn run(node: Arc<Node>) -> Error {
     let mut gathering = Gathering::default();
     loop {
         poll_fn(|cx| lock(&node.committer).poll_waiting(cx, 1)).await;
+        let is_full = node.tail.lock().no_room.is_some();
         match node.role() {
-            // The writes that wait are sent on once the role has followed.
-            Role::Leader { .. } if gives_way(&node).await => {
+            // Another leader takes the writes that this one would refuse, once the role has followed.
+            Role::Leader { .. } if is_full && give_way(&node).await => {
                 sleep(node.options.heartbeat() / 10).await
             }
             Role::Leader { term } => match commit_group(&node, term).await {
@@ -51,24 +52,18 @@ pub(super) async fn run(node: Arc<Node>) -> Error {
     }
 }
 
-/// Hands over if this member's disk is full and another could take the writes that it would refuse.
-async fn gives_way(node: &Node) -> bool {
-    let is_full = node.tail.lock().no_room.is_some();
-    is_full && successor(node, None).is_some() && hand_over(node, None).await.is_ok()
-}
-
 /// Returns how many writes were answered, how many others wait, and how long it took. `None` if the
 /// writes that wait, if any are left, need another attempt.
 async fn commit_group(node: &Node, term: u64) -> Option<(usize, usize, Duration)> {
     let mut epoch_term = node.proposer.lock().await;
-    if node.role() != (Role::Leader { term }) || !node.has_agreed_clock() {
+    if node.role() != (Role::Leader { term }) || !node.is_clock_settled() {
         return None;
     }
     if epoch_term.take() != Some(term) {
         // Once it is applied, so is all before it, and whatever else was proposed is void.
         propose(node, term, vec![EntryDraft::of_kind(EntryKind::Begin)]).await?;
         // The clock may have jumped meanwhile.
-        node.has_agreed_clock().then_some(())?;
+        node.is_clock_settled().then_some(())?;
     }
     let (started, position) = (Instant::now(), node.engine.position());
     let (drafts, writes) = lock(&node.committer).decide(node.no_room().as_ref());

@@ -4,8 +4,11 @@
 //! of an earlier entry is open; no answer from a state that a majority has not confirmed.
 
 pub(crate) mod changes;
+mod clocks;
 mod commit;
 mod gathering;
+pub(crate) mod handover;
+mod health;
 pub(crate) mod reads;
 pub(crate) mod relay;
 mod role;

@@ -103,7 +103,6 @@ fn nothing_observed(is_new: bool) -> Observed {
         peers: BTreeMap::new(),
         agreed_clock_ns: None,
         is_clock_wrong: false,
-        is_clock_accepted: true,
         config_digest: 0,
         led_term: 0,
         leader_changes: 0,

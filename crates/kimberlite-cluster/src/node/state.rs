@@ -17,17 +17,12 @@ use crate::environment::{lock, unavailable};
 use crate::link::client::Link;
 use crate::link::reply::Report;
 use crate::link::request::Request;
-use crate::members::{MemberInfo, is_majority};
+use crate::members::MemberInfo;
 use crate::network::Links;
 use crate::options::MemberOptions;
 use crate::storage::apply::Applier;
 use crate::storage::tail::Tail;
 use crate::types::RaftTypes;
-
-/// How far a member's clock may be from the median of all, or jump, for it to give times.
-pub(super) const MAX_CLOCK_OFFSET_NS: i64 = 1_000_000_000;
-/// For how long a member that could not read its log leaves the lead to others.
-const DAMAGE_MEMORY: Duration = Duration::from_secs(60);
 
 /// What a member can do for its clients at the moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +84,6 @@ pub(crate) struct Observed {
     /// The wall clock less the monotonic one, when the clock last agreed with the others.
     pub agreed_clock_ns: Option<i64>,
     pub is_clock_wrong: bool,
-    pub is_clock_accepted: bool,
     pub config_digest: u64,
     /// The last term in which it led or followed, and how many such terms it has seen.
     pub led_term: u64,
@@ -199,72 +193,8 @@ impl Node {
         })
     }
 
-    /// The wall clock less the monotonic one, which changes when the former jumps.
-    pub(super) fn clock_ns(&self) -> i64 {
-        let clock = &self.options.engine.clock;
-        clock.wall_ns().wrapping_sub(clock.monotonic_ns()).cast_signed()
-    }
-
-    /// Whether its clock agrees with the others. One that is ahead would bind all later times.
-    pub(crate) fn has_agreed_clock(&self) -> bool {
-        let agreed = self.observed().agreed_clock_ns;
-        agreed.is_some_and(|ns| ns.abs_diff(self.clock_ns()) <= MAX_CLOCK_OFFSET_NS.cast_unsigned())
-    }
-
-    /// Whether the disk has kept a write waiting for so long that others must do without it.
-    pub(super) fn is_disk_stalled(&self) -> bool {
-        let since = self.tail.lock().writing_since;
-        since.is_some_and(|since| since.elapsed() > self.options.election_timeout * 2)
-    }
-
-    /// Whether it knows of damage in its log, or has lately failed to read entries for another
-    /// member. Clients and members that need them are better served by another leader.
-    fn is_damaged(&self) -> bool {
-        let unreadable_at = self.tail.lock().unreadable_at;
-        unreadable_at.is_some_and(|at| at.elapsed() < DAMAGE_MEMORY)
-            || !self.engine.damage().places().is_empty()
-    }
-
-    /// Why only what may use the reserve is logged: this member's disk is full, or too many others.
-    pub(super) fn no_room(&self) -> Option<Error> {
-        let own = self.tail.lock().no_room.clone();
-        let observed = self.observed();
-        let is_full = |id| observed.peers.get(&id).is_some_and(|peer| !peer.report.has_room);
-        if own.is_some() || !observed.peers.keys().any(|id| is_full(*id)) {
-            return own;
-        }
-        let is_usable = |id| id == self.id || (observed.peers.contains_key(&id) && !is_full(id));
-        (!is_majority(self.members().membership(), is_usable)).then(|| {
-            let detail = "the disks of too many members are full; nothing was written: free space";
-            Error::new(ErrorCode::Storage, detail)
-        })
-    }
-
     /// How long ago it had applied all that was committed; `None` if it has not since its start.
     pub(crate) fn lag(&self) -> Option<Duration> {
         self.observed().current_at.map(|at| at.elapsed())
-    }
-
-    pub(crate) fn report(&self) -> Report {
-        let has_room = self.tail.lock().no_room.is_none();
-        let Observed { config_digest, is_clock_accepted, .. } = *self.observed();
-        Report {
-            member_id: self.id,
-            log_id: self.engine.log_id(),
-            cluster_id: self.links.cluster_id,
-            info: self.info.clone(),
-            listed: Vec::new(),
-            has_database: true,
-            position: self.engine.position(),
-            lag_ms: self.lag().map_or(u64::MAX, |lag| lag.as_millis() as u64),
-            wall_ns: self.options.engine.clock.wall_ns(),
-            config_digest,
-            has_room,
-            is_clock_accepted,
-            may_lead: has_room
-                && self.has_agreed_clock()
-                && !self.is_disk_stalled()
-                && !self.is_damaged(),
-        }
     }
 }

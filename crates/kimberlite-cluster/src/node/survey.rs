@@ -8,14 +8,14 @@ use futures_util::future::join_all;
 use kimberlite_wire::{ClusterStatusResponse, Error, MemberStatus};
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::{debug, error, info, warn};
+use tracing::{debug, info, warn};
 
-use super::changes::{self, hand_over, holds_lead, promote, successor};
-use super::state::{MAX_CLOCK_OFFSET_NS, Node, PeerReport, Role};
-use crate::environment::lock;
+use super::changes::{self, promote};
+use super::state::{Node, PeerReport, Role};
+use super::{clocks, handover};
 use crate::link::reply::Report;
 use crate::link::request::{Announcement, Request};
-use crate::members::{MemberInfo, is_majority, is_voter};
+use crate::members::{MemberInfo, is_voter};
 
 /// An answer that takes longer says too little about the other clock.
 const MAX_CLOCK_ROUND_TRIP: Duration = Duration::from_millis(500);
@@ -41,8 +41,8 @@ pub(super) async fn watch_members(node: Arc<Node>) -> Error {
             }
             peers.extend(answer.ok().map(|peer| (id, peer)));
         }
-        judge_clock(&node, clock_ns, &peers);
-        confirm_clock(&node, &peers);
+        clocks::judge(&node, clock_ns, &peers);
+        clocks::confirm(&node, &peers);
         node.observed().peers = peers;
         // As a last resort it stands anyway, to pass on entries that only it has.
         let may_stand = node.has_agreed_clock() || node.role() == Role::Unavailable;
@@ -72,70 +72,17 @@ async fn describe<'a>(
     (id, info, peer)
 }
 
-/// `clock_ns` is how the clock stood when the others were asked.
-fn judge_clock(node: &Node, clock_ns: i64, peers: &BTreeMap<u64, PeerReport>) {
-    let is_alone = is_majority(node.members().membership(), |id| id == node.id);
-    if peers.is_empty() && !is_alone {
-        // The last verdict stands, and ends by itself if the clock jumps.
-        return;
-    }
-    let offsets: Vec<i64> = peers.values().filter_map(|peer| peer.clock_offset_ns).collect();
-    let mut observed = node.observed();
-    let (was_wrong, agreed_ns) = (observed.is_clock_wrong, observed.agreed_clock_ns);
-    let is_steady = |ns: i64| ns.abs_diff(clock_ns) <= MAX_CLOCK_OFFSET_NS.cast_unsigned();
-    let was_right = agreed_ns.map(is_steady).or(was_wrong.then_some(false));
-    let is_wrong = !is_clock_right(&offsets, was_right.filter(|_| !is_alone));
-    observed.is_clock_wrong = is_wrong;
-    observed.agreed_clock_ns = (!is_wrong).then_some(clock_ns);
-    if is_wrong && !was_wrong {
-        error!(
-            "this member's clock is over a second off the others'; it will not lead until it is set"
-        );
-    }
-}
-
-/// The engine gives no times after its clock has jumped far ahead, also if that has set it right. A
-/// member whose clock agrees and has not jumped vouches for it; if all have jumped, nobody does.
-fn confirm_clock(node: &Node, peers: &BTreeMap<u64, PeerReport>) {
-    let agrees = |ns: i64| ns.unsigned_abs() <= MAX_CLOCK_OFFSET_NS.cast_unsigned();
-    let vouches = |peer: &PeerReport| {
-        peer.report.is_clock_accepted && peer.clock_offset_ns.is_some_and(agrees)
-    };
-    if node.has_agreed_clock() && peers.values().any(vouches) {
-        node.engine.confirm_clock();
-    }
-    // Asking makes the engine remember the clock, so it must not be a wrong one.
-    let is_accepted = node.has_agreed_clock() && lock(&node.committer).accepts_clock();
-    node.observed().is_clock_accepted = is_accepted;
-}
-
-/// A clock is wrong if most of three or more are over a second ahead of it, or behind it, and else
-/// right if another agrees. Otherwise it stays as it was; one that has jumped was not right. Without
-/// a past, the clock that is ahead gives way, because it would bind all later times.
-fn is_clock_right(offsets_ns: &[i64], was_right: Option<bool>) -> bool {
-    let others = offsets_ns.len();
-    let ahead = offsets_ns.iter().filter(|ns| **ns > MAX_CLOCK_OFFSET_NS).count();
-    let behind = offsets_ns.iter().filter(|ns| **ns < -MAX_CLOCK_OFFSET_NS).count();
-    let is_outvoted = ahead.max(behind) * 2 > others + 1;
-    !is_outvoted && (ahead + behind < others || was_right.unwrap_or(behind <= ahead))
-}
-
 /// As the leader, looks after the members; as any other, makes itself known to the leader.
 pub(super) async fn supervise(node: Arc<Node>) -> Error {
     let (mut is_refused, mut unlisted) = (false, BTreeSet::new());
     loop {
         sleep(pause(&node)).await;
         warn_of_unlisted(&node, &mut unlisted);
-        let result =
-            if holds_lead(&node) && !node.report().may_lead && successor(&node, None).is_some() {
-                hand_over(&node, None).await
-            } else if node.leader() == Some(node.id) {
-                promote(&node).await
-            } else {
-                Ok(())
-            };
-        if let Err(error) = result {
-            debug!(%error, "the cluster could not be changed");
+        if !handover::give_way(&node).await
+            && node.leader() == Some(node.id)
+            && let Err(error) = promote(&node).await
+        {
+            debug!(%error, "the members could not be changed");
         }
         let Some(is_member) = announce(&node).await else { continue };
         if !is_member && !is_refused {
@@ -203,26 +150,11 @@ pub(crate) fn status(node: &Node) -> ClusterStatusResponse {
             version: report.map_or(info, |report| &report.info).release.clone(),
             config_digest: report.map_or(0, |report| report.config_digest),
             clock_offset_ms: peer.and_then(|peer| peer.clock_offset_ns).unwrap_or(0) / 1_000_000,
+            problem: report.map_or_else(String::new, |report| report.problem.clone()),
         }
     };
     let mut members: Vec<MemberStatus> = members.membership().nodes().map(describe).collect();
     members.sort_by(|a, b| a.address.cmp(&b.address));
     let leader_id = node.leader().unwrap_or(0);
     ClusterStatusResponse { member_id: node.id, leader_id, term, position, members }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Two clocks that differ leave exactly one member that may lead, and never one that has jumped.
-    #[test]
-    fn of_two_clocks_the_steady_one_is_right() {
-        let far = MAX_CLOCK_OFFSET_NS * 2;
-        assert!(is_clock_right(&[-far], Some(true)) && !is_clock_right(&[far], Some(false)));
-        assert!(is_clock_right(&[far], None) && !is_clock_right(&[-far], None));
-        assert!(is_clock_right(&[0, far], Some(false)));
-        assert!(!is_clock_right(&[far, far], Some(true)));
-        assert!(is_clock_right(&[], None) && !is_clock_right(&[], Some(false)));
-    }
 }

@@ -15,6 +15,7 @@ mod network;
 mod processes;
 mod random;
 mod run;
+mod stories;
 mod trace;
 mod votes;
 mod world;
@@ -44,7 +45,8 @@ fn clusters_keep_their_promises() {
     let (first, rounds) = (variable("KIMBERLITE_SEED"), variable("KIMBERLITE_ROUNDS"));
     let (first, seeds) = (first.unwrap_or(1), rounds.or(first.map(|_| 1)));
     let (mut counts, mut failed) = (BTreeMap::<String, u64>::new(), Vec::new());
-    for (seed, result) in run_seeds(first..first.saturating_add(seeds.unwrap_or(DEFAULT_SEEDS))) {
+    for (seed, result) in run_seeds("", first..first.saturating_add(seeds.unwrap_or(DEFAULT_SEEDS)))
+    {
         if seed % 1_000 == 0 {
             println!("at seed {seed}, {} have failed", failed.len());
         }
@@ -86,6 +88,16 @@ fn replay(seed: u64) -> String {
     format!("KIMBERLITE_TRACE=info {command}")
 }
 
+/// Situations that random faults reach too seldom.
+#[test]
+fn stories_end_well() {
+    for (story, _) in stories::ALL {
+        for (seed, result) in run_seeds(story, 1..4) {
+            result.unwrap_or_else(|printed| panic!("{story}, seed {seed}: {printed}"));
+        }
+    }
+}
+
 /// A seed repeats every byte between members and every answer to a client, at the same times.
 #[cfg(target_os = "linux")]
 #[test]
@@ -95,8 +107,8 @@ fn a_seed_replays_exactly() {
         printed.lines().find(|line| line.starts_with("digest ")).expect("a digest").to_string()
     };
     let rounds = variable("KIMBERLITE_REPLAYS").unwrap_or(2).max(2);
-    let first: Vec<_> = run_seeds(1_001..1_001 + rounds).map(digest).collect();
-    let alone = (1_001..1_001 + rounds).flat_map(|seed| run_seeds(seed..seed + 1));
+    let first: Vec<_> = run_seeds("", 1_001..1_001 + rounds).map(digest).collect();
+    let alone = (1_001..1_001 + rounds).flat_map(|seed| run_seeds("", seed..seed + 1));
     assert_eq!(first, alone.map(digest).collect::<Vec<_>>());
     assert_ne!(first[0], first[1]);
 }

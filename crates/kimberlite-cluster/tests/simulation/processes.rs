@@ -7,9 +7,10 @@ use std::process::{Command, exit};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use crate::{random, run, trace};
+use crate::{random, run, stories, trace};
 
 const BATCH: &str = "KIMBERLITE_SIMULATED_SEEDS";
+const STORY: &str = "KIMBERLITE_SIMULATED_STORY";
 const BATCH_SEEDS: u64 = if cfg!(target_os = "linux") { 20 } else { 1 };
 /// Lines of a batch's output: before each seed, and after one that has passed.
 const BEGINS: &str = "\n--- a run begins\n";
@@ -17,13 +18,17 @@ const PASSED: &str = "\n--- it has passed\n";
 /// In real time. A task that never waits stops the simulated time.
 const HANG_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Each seed with what it has printed, as an error if it has failed.
-pub fn run_seeds(seeds: Range<u64>) -> impl Iterator<Item = (u64, Result<String, String>)> {
+/// Each seed with what it has printed, as an error if it has failed. Without the name of a story,
+/// the faults are random.
+pub fn run_seeds(
+    story: &str,
+    seeds: Range<u64>,
+) -> impl Iterator<Item = (u64, Result<String, String>)> {
     seeds.clone().step_by(BATCH_SEEDS as usize).flat_map(move |first| {
         let end = seeds.end.min(first.saturating_add(BATCH_SEEDS));
         let mut batch = Command::new(env::current_exe().unwrap());
         batch.args(["--exact", "processes::batch", "--ignored", "--nocapture", "--test-threads=1"]);
-        let output = batch.env(BATCH, format!("{first} {end}")).output().unwrap();
+        let output = batch.env(STORY, story).env(BATCH, format!("{first} {end}")).output().unwrap();
         let printed = String::from_utf8_lossy(&output.stdout);
         let results = printed.split(BEGINS).skip(1).map(|run| match run.split_once(PASSED) {
             Some((printed, _)) => Ok(printed.to_string()),
@@ -73,7 +78,10 @@ fn run_and_exit(seed: u64) -> ! {
     let (sender, summary) = mpsc::channel();
     let thread = std::thread::Builder::new().stack_size(16 << 20).spawn(move || {
         random::seed(seed);
-        run::simulate();
+        match stories::ALL.iter().find(|(name, _)| env::var(STORY).as_deref() == Ok(name)) {
+            Some((_, story)) => stories::tell(*story),
+            None => run::simulate(),
+        }
         sender.send(trace::summary())
     });
     thread.unwrap();

@@ -23,7 +23,7 @@ const FAULTS_MS: u64 = ELECTION_MS * 8;
 /// election timeout, a connection that is lost is given up after four, and an election follows.
 const RECOVERY_MS: u64 = ELECTION_MS * 10;
 /// How soon every member must have caught up and vote.
-const SETTLING_MS: u64 = ELECTION_MS * 40;
+pub const SETTLING_MS: u64 = ELECTION_MS * 40;
 
 pub fn simulate() {
     let mut world = World::new(if one_in(4) { 5 } else { 3 });
@@ -100,7 +100,7 @@ fn fill_single_node(world: &World) {
 }
 
 /// Offers appends to the last leader until one is acknowledged; returns how long that took.
-fn wait_for_append(world: &mut World) -> u64 {
+pub fn wait_for_append(world: &mut World) -> u64 {
     let (began, mut attempts) = (now(), Vec::new());
     // A cluster that has yet to form, with tenant and streams, takes longer.
     let has_streams = |world: &World| world.clients.stream_ids.get().is_some();

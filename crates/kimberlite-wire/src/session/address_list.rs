@@ -283,7 +283,8 @@ impl AddressList {
     /// that failed.
     pub(super) fn no_leader(&self) -> Error {
         let mut detail = String::from(
-            "No leader was reached: a majority of the members must run and reach each other.",
+            "No leader was reached: a majority of the members must run and reach each other, and \
+             the leader must admit this client at its client_address.",
         );
         for address in self.current() {
             if let Some(error) = &address.error {

@@ -1,0 +1,111 @@
+//! Whether a member may give times by its clock, as judged by the clocks of the others.
+
+use std::collections::BTreeMap;
+
+use tracing::error;
+
+use super::state::{Node, PeerReport};
+use crate::environment::lock;
+use crate::link::reply::ClockState;
+use crate::members::is_majority;
+
+/// How far a member's clock may be from the median of all, or jump, for it to give times.
+const MAX_CLOCK_OFFSET_NS: i64 = 1_000_000_000;
+
+impl Node {
+    /// The wall clock less the monotonic one, which changes when the former jumps.
+    pub(super) fn clock_ns(&self) -> i64 {
+        let clock = &self.options.engine.clock;
+        clock.wall_ns().wrapping_sub(clock.monotonic_ns()).cast_signed()
+    }
+
+    /// Whether its clock agrees with the others. One that is ahead would bind all later times.
+    pub(crate) fn has_agreed_clock(&self) -> bool {
+        let agreed = self.observed().agreed_clock_ns;
+        agreed.is_some_and(|ns| ns.abs_diff(self.clock_ns()) <= MAX_CLOCK_OFFSET_NS.cast_unsigned())
+    }
+
+    pub(super) fn clock_state(&self) -> ClockState {
+        // Asking makes the engine remember the clock, so it must not be a wrong one.
+        if !self.has_agreed_clock() {
+            ClockState::Doubted
+        } else if lock(&self.committer).accepts_clock() {
+            ClockState::Right
+        } else {
+            ClockState::Jumped
+        }
+    }
+
+    /// Whether writes can be decided on. They wait while another member may still vouch for the
+    /// clock; once most clocks have jumped, the engine refuses them and says why.
+    pub(super) fn is_clock_settled(&self) -> bool {
+        let state = self.clock_state();
+        let has_jumped = |id| {
+            let peer = self.observed().peers.get(&id).map(|peer| peer.report.clock);
+            id == self.id || peer == Some(ClockState::Jumped)
+        };
+        state == ClockState::Right
+            || (state == ClockState::Jumped && is_majority(self.members().membership(), has_jumped))
+    }
+}
+
+/// `clock_ns` is how the clock stood when the others were asked.
+pub(super) fn judge(node: &Node, clock_ns: i64, peers: &BTreeMap<u64, PeerReport>) {
+    let is_alone = is_majority(node.members().membership(), |id| id == node.id);
+    if peers.is_empty() && !is_alone {
+        // The last verdict stands, and ends by itself if the clock jumps.
+        return;
+    }
+    let offsets: Vec<i64> = peers.values().filter_map(|peer| peer.clock_offset_ns).collect();
+    let mut observed = node.observed();
+    let (was_wrong, agreed_ns) = (observed.is_clock_wrong, observed.agreed_clock_ns);
+    let is_steady = |ns: i64| ns.abs_diff(clock_ns) <= MAX_CLOCK_OFFSET_NS.cast_unsigned();
+    let was_right = agreed_ns.map(is_steady).or(was_wrong.then_some(false));
+    let is_wrong = !is_clock_right(&offsets, was_right.filter(|_| !is_alone));
+    observed.is_clock_wrong = is_wrong;
+    observed.agreed_clock_ns = (!is_wrong).then_some(clock_ns);
+    if is_wrong && !was_wrong {
+        error!(
+            "this member's clock is over a second off the others'; it will not lead until it is set"
+        );
+    }
+}
+
+/// The engine gives no times after its clock has jumped far ahead, also if that has set it right. A
+/// member whose clock agrees and has not jumped vouches for it; if all have jumped, nobody does.
+pub(super) fn confirm(node: &Node, peers: &BTreeMap<u64, PeerReport>) {
+    let agrees = |ns: i64| ns.unsigned_abs() <= MAX_CLOCK_OFFSET_NS.cast_unsigned();
+    let vouches = |peer: &PeerReport| {
+        peer.report.clock == ClockState::Right && peer.clock_offset_ns.is_some_and(agrees)
+    };
+    if node.has_agreed_clock() && peers.values().any(vouches) {
+        node.engine.confirm_clock();
+    }
+}
+
+/// A clock is wrong if most of three or more are over a second ahead of it, or behind it, and else
+/// right if another agrees. Otherwise it stays as it was; one that has jumped was not right. Without
+/// a past, the clock that is ahead gives way, because it would bind all later times.
+fn is_clock_right(offsets_ns: &[i64], was_right: Option<bool>) -> bool {
+    let others = offsets_ns.len();
+    let ahead = offsets_ns.iter().filter(|ns| **ns > MAX_CLOCK_OFFSET_NS).count();
+    let behind = offsets_ns.iter().filter(|ns| **ns < -MAX_CLOCK_OFFSET_NS).count();
+    let is_outvoted = ahead.max(behind) * 2 > others + 1;
+    !is_outvoted && (ahead + behind < others || was_right.unwrap_or(behind <= ahead))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Two clocks that differ leave exactly one member that may lead, and never one that has jumped.
+    #[test]
+    fn of_two_clocks_the_steady_one_is_right() {
+        let far = MAX_CLOCK_OFFSET_NS * 2;
+        assert!(is_clock_right(&[-far], Some(true)) && !is_clock_right(&[far], Some(false)));
+        assert!(is_clock_right(&[far], None) && !is_clock_right(&[-far], None));
+        assert!(is_clock_right(&[0, far], Some(false)));
+        assert!(!is_clock_right(&[far, far], Some(true)));
+        assert!(is_clock_right(&[], None) && !is_clock_right(&[], Some(false)));
+    }
+}

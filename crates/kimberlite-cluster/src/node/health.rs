@@ -1,0 +1,83 @@
+//! What is wrong with a member, and what it tells the others about itself.
+
+use std::time::Duration;
+
+use kimberlite_wire::{Error, ErrorCode};
+
+use super::state::Node;
+use crate::link::reply::{ClockState, Report};
+use crate::members::is_majority;
+
+/// For how long a member that could not read its log leaves the lead to others.
+const DAMAGE_MEMORY: Duration = Duration::from_secs(60);
+
+impl Node {
+    /// Whether the disk has kept a write waiting for so long that others must do without it.
+    pub(super) fn is_disk_stalled(&self) -> bool {
+        let since = self.tail.lock().writing_since;
+        since.is_some_and(|since| since.elapsed() > self.options.election_timeout * 2)
+    }
+
+    /// Why clients and members are better served by another leader, if they are.
+    pub(crate) fn problem(&self) -> Option<&'static str> {
+        let (is_full, unreadable_at) = {
+            let tail = self.tail.lock();
+            (tail.no_room.is_some(), tail.unreadable_at)
+        };
+        if is_full {
+            Some("its disk is full")
+        } else if self.is_disk_stalled() {
+            Some("its disk has stalled")
+        } else if unreadable_at.is_some_and(|at| at.elapsed() < DAMAGE_MEMORY) {
+            Some("it cannot read entries that another member lacks; its log names the place")
+        } else if !self.engine.damage().places().is_empty() {
+            Some("its data is damaged; its log names the place")
+        } else {
+            match self.clock_state() {
+                ClockState::Right => None,
+                ClockState::Doubted => Some("the other members' clocks do not agree with its own"),
+                ClockState::Jumped => Some("its clock has jumped more than an hour ahead"),
+            }
+        }
+    }
+
+    /// Why only what may use the reserve is logged: this member's disk is full, or too many others.
+    pub(super) fn no_room(&self) -> Option<Error> {
+        let own = self.tail.lock().no_room.clone();
+        let observed = self.observed();
+        let is_full = |id| observed.peers.get(&id).is_some_and(|peer| !peer.report.has_room);
+        if own.is_some() || !observed.peers.keys().any(|id| is_full(*id)) {
+            return own;
+        }
+        let is_usable = |id| id == self.id || (observed.peers.contains_key(&id) && !is_full(id));
+        (!is_majority(self.members().membership(), is_usable)).then(|| {
+            let detail = "the disks of too many members are full; nothing was written: free space";
+            Error::new(ErrorCode::Storage, detail)
+        })
+    }
+
+    /// Whether the member that has sent this report has caught up.
+    pub(super) fn is_current(&self, report: &Report) -> bool {
+        u128::from(report.lag_ms) <= self.options.max_lag().as_millis()
+    }
+
+    pub(crate) fn report(&self) -> Report {
+        let has_room = self.tail.lock().no_room.is_none();
+        let config_digest = self.observed().config_digest;
+        Report {
+            member_id: self.id,
+            log_id: self.engine.log_id(),
+            cluster_id: self.links.cluster_id,
+            info: self.info.clone(),
+            listed: Vec::new(),
+            has_database: true,
+            position: self.engine.position(),
+            lag_ms: self.lag().map_or(u64::MAX, |lag| lag.as_millis() as u64),
+            wall_ns: self.options.engine.clock.wall_ns(),
+            config_digest,
+            has_room,
+            clock: self.clock_state(),
+            problem: self.problem().unwrap_or_default().to_string(),
+        }
+    }
+}

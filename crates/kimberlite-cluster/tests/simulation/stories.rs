@@ -1,0 +1,146 @@
+//! Runs whose faults follow a script. Each begins with three members that serve.
+
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use kimberlite_cluster::Role;
+use kimberlite_wire::{
+    ChangeClusterRequest, ClusterChange, CreateStreamRequest, DataClass, Error, ErrorCode, Request,
+};
+
+use crate::connection::{Connection, TENANT};
+use crate::machine::{ELECTION_MS, address};
+use crate::network::Cut;
+use crate::run::{SETTLING_MS, wait_for_append};
+use crate::trace::now;
+use crate::world::World;
+
+/// It gets the numbers of the leader and of the two followers.
+type Story = fn(&mut World, [usize; 3]);
+
+pub const ALL: [(&str, Story); 5] = [
+    ("a full leader hands over", a_full_leader_hands_over),
+    ("a clock that was set right waits", a_clock_that_was_set_right_waits),
+    ("all clocks jump", all_clocks_jump),
+    ("a member that is ready takes the lead", a_member_that_is_ready_takes_the_lead),
+    ("a change without a majority stays open", a_change_without_a_majority_stays_open),
+];
+
+const TWO_HOURS_MS: i64 = 7_200_000;
+
+pub fn tell(story: Story) {
+    let mut world = World::new(3);
+    // The clients only create their tenant and streams.
+    world.clients.state().is_ending = true;
+    let clients = world.spawn(world.clients.clone().run());
+    wait(&mut world, "the cluster forms", |world| world.is_whole() && clients.is_finished());
+    wait_for_append(&mut world);
+    world.run_for(ELECTION_MS);
+    let leader = world.last_leader().unwrap();
+    story(&mut world, [leader, (leader + 1) % 3, (leader + 2) % 3]);
+    // The process ends, and closing engines would only take time.
+    std::mem::forget(world);
+}
+
+fn wait(world: &mut World, what: &str, holds: impl Fn(&World) -> bool) {
+    world.run_until(what, now() + SETTLING_MS, holds);
+}
+
+fn leads(world: &World, machine: usize) -> bool {
+    let member = world.machines[machine].member();
+    member.is_some_and(|member| matches!(*member.role().borrow(), Role::Leader { .. }))
+}
+
+fn set_clock(world: &World, machine: usize, ahead_ms: i64) {
+    world.machines[machine].clock.ahead_ms.store(ahead_ms, Ordering::Relaxed);
+}
+
+/// What one member knows to be wrong with another.
+fn problem(world: &World, asked: usize, machine: usize) -> String {
+    let members = world.machines[asked].view().unwrap().1.status.members;
+    members.into_iter().find(|member| member.address == address(machine)).unwrap().problem
+}
+
+/// Creates a new stream; CLOSED if no answer comes.
+fn write(world: &mut World, machine: usize) -> Result<(), Error> {
+    let (name, data_class) = (format!("s{}", now()), DataClass::NonPhi.number());
+    let connection = Connection::new(world.machines[machine].server().unwrap(), "writer");
+    let request = Request::CreateStream(CreateStreamRequest { name, data_class });
+    world.finish(connection.call(request)).map(drop)
+}
+
+/// Waits for the answer, however long it takes.
+fn change(world: &mut World, asked: usize, action: ClusterChange, of: usize) -> Result<(), Error> {
+    let server = world.machines[asked].server().unwrap();
+    let caller =
+        server.member.engine().caller("operator", TENANT, kimberlite_wire::Role::Admin, true);
+    let request = ChangeClusterRequest { action: action.number(), member: address(of) };
+    let reply = server.member.handle(&caller, Request::ChangeCluster(request), Bytes::new(), None);
+    let answered = server.runtime.spawn(reply);
+    wait(world, "the change is answered", |_| answered.is_finished());
+    answered.now_or_never().unwrap().unwrap().map(drop)
+}
+
+/// No writer is told that the disk is full while others have room, and operators are.
+fn a_full_leader_hands_over(world: &mut World, [leader, follower, _]: [usize; 3]) {
+    world.machines[leader].set_free_bytes(Some(0));
+    let server = world.machines[leader].server().unwrap();
+    while world.finish(world.clients.clone().append_once(server.clone(), 24 << 10)) {}
+    let refused = write(world, leader).unwrap_err();
+    assert_eq!(refused.code, ErrorCode::ClusterUnavailable, "{refused}");
+    wait_for_append(world);
+    assert_ne!(world.last_leader(), Some(leader));
+    wait(world, "it is reported", |world| problem(world, follower, leader) == "its disk is full");
+}
+
+/// Its only peer cannot vouch for its clock yet, having compared its own with nobody's.
+fn a_clock_that_was_set_right_waits(world: &mut World, [leader, peer, absent]: [usize; 3]) {
+    world.machines.iter_mut().for_each(|machine| machine.kill());
+    world.machines[absent].starts_at = u64::MAX;
+    world.network.state().cuts.push(Cut::Connections { from: peer, to: leader });
+    set_clock(world, leader, -TWO_HOURS_MS);
+    wait(world, "it starts", |world| world.machines[leader].member().is_some());
+    set_clock(world, leader, 0);
+    wait(world, "it leads", |world| leads(world, leader));
+    world.run_for(ELECTION_MS);
+    let unanswered = write(world, leader).unwrap_err();
+    assert_eq!(unanswered.code, ErrorCode::Closed, "{unanswered}");
+    world.network.state().cuts.clear();
+    wait_for_append(world);
+}
+
+/// The time would bind all later events, so writers are told, as by a single node.
+fn all_clocks_jump(world: &mut World, _: [usize; 3]) {
+    (0..3).for_each(|machine| set_clock(world, machine, TWO_HOURS_MS));
+    // The leader may hand over before it knows that the others are no better.
+    world.run_for(ELECTION_MS * 2);
+    let refused = write(world, world.last_leader().unwrap()).unwrap_err();
+    assert!(refused.code == ErrorCode::Internal && refused.detail.contains("jumped"), "{refused}");
+    // A restart confirms the time.
+    let follower = (world.last_leader().unwrap() + 1) % 3;
+    world.machines[follower].kill();
+    world.run_for(ELECTION_MS * 3);
+    wait_for_append(world);
+}
+
+/// As in a rolling restart: the leader's last survey has not seen it yet.
+fn a_member_that_is_ready_takes_the_lead(world: &mut World, [leader, follower, _]: [usize; 3]) {
+    world.machines[follower].kill();
+    world.machines[follower].starts_at = u64::MAX;
+    world.run_for(ELECTION_MS * 2);
+    let refused = change(world, leader, ClusterChange::Transfer, follower).unwrap_err();
+    assert!(refused.detail.contains("cannot lead: it does not answer"), "{refused}");
+    world.machines[follower].starts_at = 0;
+    let is_ready = |world: &World| world.machines[follower].view().is_some_and(|view| view.0);
+    wait(world, "it is ready", is_ready);
+    change(world, leader, ClusterChange::Transfer, follower).unwrap();
+    wait(world, "it leads", |world| leads(world, follower));
+}
+
+/// The leader has logged it, so the answer must not say that nothing was done.
+fn a_change_without_a_majority_stays_open(world: &mut World, [leader, one, other]: [usize; 3]) {
+    [one, other].iter().for_each(|at| world.machines[*at].disk.state().is_stalled = true);
+    let open = change(world, leader, ClusterChange::Remove, other).unwrap_err();
+    assert!(open.code == ErrorCode::Timeout && !open.is_refusal(), "{open}");
+}
