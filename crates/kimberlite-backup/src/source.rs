@@ -126,11 +126,7 @@ impl Source {
     pub(crate) fn check_end(&self) -> Result<(), Error> {
         let SourceKind::Folder(Folder { log, .. }) = &self.kind else { return Ok(()) };
         let Some(damage) = log.reader.early_end() else { return Ok(()) };
-        let detail = format!(
-            "the database can be read only up to position {}, which the backup has now: {damage}",
-            log.last_index
-        );
-        Err(Error::new(ErrorCode::Corruption, detail))
+        Err(damage.as_early_end(log.last_index))
     }
 }
 

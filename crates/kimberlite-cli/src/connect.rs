@@ -181,9 +181,7 @@ fn check_end(config: &Config) -> CliResult<()> {
     let Some(folder) = config.folder()?.filter(|_| config.is_read_only()) else { return Ok(()) };
     let log = ReadOnlyLog::open(Arc::new(FsDisk::new(folder)))?;
     let Some(damage) = log.reader.early_end() else { return Ok(()) };
-    let message =
-        format!("the database can be read only up to position {}: {damage}", log.last_index);
-    Err(Failure::new(exit::NOT_VERIFIED, message)
+    Err(Failure::new(exit::NOT_VERIFIED, damage.as_early_end(log.last_index).detail)
         .hint("`kimberlite repair FOLDER --dry-run` says more"))
 }
 

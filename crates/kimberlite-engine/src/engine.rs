@@ -283,7 +283,8 @@ impl Engine {
                 Box::pin(read::subscribe(reads.clone(), caller.clone(), request, deadline))
             }
             Request::Verify(request) => {
-                Box::pin(read::verify(reads.clone(), caller.clone(), request, deadline))
+                let paths = (reads.clone(), self.inner.log_reads.clone());
+                Box::pin(read::verify(paths, caller.clone(), request, deadline))
             }
             Request::Query(request) => {
                 Box::pin(query::run_query(queries.clone(), caller.clone(), request, deadline))

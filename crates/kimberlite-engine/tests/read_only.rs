@@ -138,8 +138,8 @@ fn without_a_checkpoint_only_the_past_can_be_read() {
     assert!(error.detail.contains("--read-only") && error.detail.contains("repair"), "{error}");
     let engine = read_only(&disk);
     assert_eq!(engine.damage().places()[0].file, segment_file(3));
-    assert_eq!(
-        (read(&engine, visits, 0), writer(&engine).verify(visits).unwrap().count),
-        (Ok(6), 6)
-    );
+    assert_eq!(read(&engine, visits, 0), Ok(6));
+    let error = writer(&engine).verify(visits).unwrap_err();
+    assert_eq!(error.code, ErrorCode::Corruption);
+    assert!(error.detail.starts_with("the first 6 events are intact, but"), "{error}");
 }

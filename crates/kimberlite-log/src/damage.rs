@@ -36,6 +36,12 @@ impl SegmentDamage {
         SegmentDamage::new(segment, 0, "the file is missing")
     }
 
+    /// CORRUPTION for a caller who wanted all of a log that ends before this damage.
+    pub fn as_early_end(&self, last_index: u64) -> Error {
+        let detail = format!("the database can be read only up to position {last_index}: {self}");
+        Error::new(ErrorCode::Corruption, detail)
+    }
+
     /// CORRUPTION for a caller who wanted these bytes; the error's value is the position.
     pub(crate) fn error(&self) -> Error {
         self.with_advice(REPAIR_ADVICE)

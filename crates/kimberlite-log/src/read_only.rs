@@ -29,7 +29,7 @@ pub fn open_read_only(
     let files = Arc::new(OpenFiles::new(Arc::new(ReadOnlyDisk(disk))));
     let listed = recovery::folder::list_existing(files.disk())?;
     let is_member = recovery::folder::has_vote(&listed);
-    let member = is_member.then(|| vote_file::read(files.disk())).transpose()?;
+    let member = is_member.then(|| vote_file::read_if_intact(files.disk())).transpose()?;
     let (recovered, early_end) =
         recovery::read_only::recover(&files, &options, &listed, member.as_ref(), machine)?;
     let reader = LogReader::new(files.clone(), recovered.index.clone()).ending_early(early_end);

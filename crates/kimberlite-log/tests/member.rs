@@ -7,8 +7,8 @@ use std::sync::Arc;
 use common::counting::Counting;
 use common::{append, command, open_log};
 use kimberlite_log::{
-    Disk, FaultyDisk, FsDisk, LogEntry, LogOptions, LogReader, MemberLog, Vote, check_folder,
-    segment_file,
+    Disk, FaultyDisk, FsDisk, LogEntry, LogOptions, LogReader, MemberLog, ReadOnlyLog, Vote,
+    check_folder, segment_file,
 };
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -105,18 +105,21 @@ fn a_footer_waits_for_the_next_segment() {
     assert_eq!((count_files(&disk, "footer"), count_files(&disk, "state")), (1, 1));
 }
 
-/// One damaged copy of the vote is repaired from the other; two are CORRUPTION.
+/// One damaged copy of the vote is repaired from the other; two are CORRUPTION, except to those
+/// who only read.
 #[test]
 fn damage_never_brings_an_older_vote_back() {
     let disk = Arc::new(FaultyDisk::new(1));
     let vote = Vote { term: 3, candidate: 9, is_elected: true };
     create(disk.clone()).save_vote(vote).unwrap();
+    let log_id = ReadOnlyLog::open(disk.clone()).unwrap().log_id;
     for byte in (0..64).flat_map(|byte| [byte, 4096 + byte]) {
         assert!(disk.flip("vote", byte, 1));
         assert_eq!(open(disk.clone()).unwrap().0.vote(), vote);
     }
     assert!(disk.flip("vote", 50, 1) && disk.flip("vote", 4096 + 50, 1));
-    assert_eq!(open(disk).err().unwrap().code, ErrorCode::Corruption);
+    assert_eq!(open(disk.clone()).err().unwrap().code, ErrorCode::Corruption);
+    assert_eq!(ReadOnlyLog::open(disk).unwrap().log_id, log_id);
 }
 
 /// A member's folder does not open alone, with the vote of another database, or without segments.

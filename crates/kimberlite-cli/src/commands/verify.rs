@@ -65,22 +65,26 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
     for info in &streams {
         let id = StreamId(info.stream_id);
         let found = match args.local && info.name != AUDIT_STREAM {
-            true => client.verify_locally(id).await?,
-            false => client.verify(id).await?,
+            true => client.verify_locally(id).await,
+            false => client.verify(id).await,
         };
         let name = escape::text(&info.name);
-        if found.valid {
-            // In a terminal the head gets a separate line, which fits 80 columns.
-            let gap = if out.is_terminal { "\n     " } else { " " };
-            let head = hex(&found.head);
-            out.line(&format!("ok   {name}: {} events,{gap}head {head}", found.count))?;
-        } else {
-            bad += 1;
-            let offset = found.first_bad_offset;
-            out.line(&format!(
-                "BAD  {name}: the block at offset {offset} does not match the hash chain"
-            ))?;
-        }
+        bad += usize::from(!found.as_ref().is_ok_and(|found| found.valid));
+        out.line(&match found {
+            Ok(found) if found.valid => {
+                // In a terminal the head gets a separate line, which fits 80 columns.
+                let gap = if out.is_terminal { "\n     " } else { " " };
+                format!("ok   {name}: {} events,{gap}head {}", found.count, hex(&found.head))
+            }
+            Ok(found) => {
+                let offset = found.first_bad_offset;
+                format!("BAD  {name}: the block at offset {offset} does not match the hash chain")
+            }
+            Err(error) if error.code == ErrorCode::Corruption => {
+                format!("BAD  {name}: {}", escape::text(&error.detail))
+            }
+            Err(error) => return Err(error.into()),
+        })?;
         out.flush()?;
     }
     if bad == 0 {

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use kimberlite::DataClass;
 use kimberlite_server::{ClusterConfig, Server, ServerConfig};
+use kimberlite_testbed::{reserve_address, wait_until_free};
 use rustix::process::Signal;
 
 use crate::common::{Home, TOKEN, client, server, signal};
@@ -116,7 +117,7 @@ fn a_copy_that_ends_early_is_no_success() {
     bytes[at] ^= 1;
     std::fs::write(segment, bytes).unwrap();
     for (args, shown) in [
-        (&["verify"][..], "1 events"),
+        (&["verify", "visits", "--local"][..], "1 events"),
         (&["read", "visits"], "first"),
         (&["export", "visits"], "first"),
         (&["query", "SELECT text FROM visits"], "first"),
@@ -130,20 +131,26 @@ fn a_copy_that_ends_early_is_no_success() {
     let server = Server::start(config).unwrap();
     let ran = Home::of(&server).run(&["backup", "backup"]);
     assert!(ran.code == 7 && ran.err.contains("can be read only up to position"), "{ran:?}");
+    for ran in [Home::of(&server).run(&["verify"]), home.run(&["verify", "--read-only"])] {
+        let line = "BAD  visits: the first 1 events are intact, but the database can be read only";
+        assert!(ran.code == 7 && ran.out.contains(line), "{ran:?}");
+    }
 }
 
 /// A follower ends when its address serves another database, as after a restore.
 #[test]
 fn a_follower_ends_with_its_database() {
-    let listen = vec![kimberlite_testbed::reserve_address().unwrap()];
+    let listen = vec![reserve_address().unwrap()];
     let config = ServerConfig { listen, ..ServerConfig::development(TOKEN) };
     let first = Server::start(config.clone()).unwrap();
     let home = Home::of(&first);
-    let args = "backup backup --follow --interval-ms 50 --timeout-ms 5000";
+    // Connecting, which must succeed, gets only a third of the timeout.
+    let args = "backup backup --follow --interval-ms 50 --timeout-ms 7500";
     let mut command = home.command(&args.split(' ').collect::<Vec<_>>());
     let mut follower = command.stdout(std::process::Stdio::piped()).spawn().unwrap();
     std::io::Read::read_exact(follower.stdout.as_mut().unwrap(), &mut [0]).unwrap();
     drop(first);
+    wait_until_free(&home.address).unwrap();
     let _second = Server::start(config).unwrap();
     wait_until(|| follower.try_wait().unwrap().is_some());
     assert_eq!(follower.wait().unwrap().code(), Some(6));
@@ -174,11 +181,17 @@ fn a_repair_says_what_it_cannot_do() {
     assert!(ran.code == 2 && ran.err.contains("sudo -u '#65534'"), "{ran:?}");
 }
 
-/// Starts one of the members with these addresses, which share a certificate.
-fn member(home: &Home, members: &[String], number: usize) -> Server {
+/// Where each member listens for members and for clients. No other test gets these ports while it
+/// is down.
+type Addresses = [[String; 2]; 3];
+
+/// Starts one of the members, which share a certificate.
+fn member(home: &Home, members: &Addresses, number: usize) -> Server {
+    members[number].iter().for_each(|address| wait_until_free(address).unwrap());
+    let [address, clients] = members[number].clone();
     let cluster = ClusterConfig {
-        members: members.to_vec(),
-        address: members[number].clone(),
+        members: members.iter().map(|[address, _]| address.clone()).collect(),
+        address,
         certificate_file: home.path("member.pem"),
         key_file: home.path("member.key"),
         ca_file: home.path("member.pem"),
@@ -186,11 +199,12 @@ fn member(home: &Home, members: &[String], number: usize) -> Server {
     };
     let (data_dir, development) =
         (home.path(&format!("member-{number}")), ServerConfig::development(TOKEN));
-    Server::start(ServerConfig { memory: false, data_dir, cluster, ..development }).unwrap()
+    let listen = vec![clients];
+    Server::start(ServerConfig { memory: false, data_dir, listen, cluster, ..development }).unwrap()
 }
 
 /// Starts all three, and makes them the home's address.
-fn start_members(home: &mut Home, members: &[String]) -> [Server; 3] {
+fn start_members(home: &mut Home, members: &Addresses) -> [Server; 3] {
     let servers = std::thread::scope(|scope| {
         let home = &*home;
         [0, 1, 2].map(|n| scope.spawn(move || member(home, members, n))).map(|t| t.join().unwrap())
@@ -208,7 +222,7 @@ fn a_cluster_is_backed_up_and_repairs_its_member() {
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_string()]).unwrap();
     home.write("member.pem", made.cert.pem());
     home.write("member.key", made.signing_key.serialize_pem());
-    let members = [(); 3].map(|()| kimberlite_testbed::reserve_address().unwrap());
+    let members = [(); 3].map(|()| [(); 2].map(|()| reserve_address().unwrap()));
     let [first, second, third] = start_members(&mut home, &members);
     home.ok(&["append", "visits", "before", "--create", "phi", "--quiet"]);
     assert!(home.ok(&["backup", "backup"]).contains("backed up"));

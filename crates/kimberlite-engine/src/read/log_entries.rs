@@ -48,6 +48,11 @@ impl LogReads {
         LogReads { log_id, entries: log.into(), early_end, clock, progress: Mutex::default() }
     }
 
+    /// CORRUPTION if the log ends at this position only because damage follows.
+    pub(super) fn check_end(&self, position: u64) -> Result<(), Error> {
+        self.early_end.as_ref().map_or(Ok(()), |damage| Err(damage.as_early_end(position)))
+    }
+
     /// The most recent state that any backup has reported.
     pub(crate) fn progress(&self) -> Option<BackupProgress> {
         *lock(&self.progress)
@@ -86,9 +91,8 @@ pub(crate) async fn read_log(
     };
     deadline.bound("waiting for the log to grow", waited).await?;
     let position = reads.applied.position();
-    if let Some(damage) = log.early_end.as_ref().filter(|_| from_index == position + 1) {
-        let detail = format!("the database can be read only up to position {position}: {damage}");
-        return Err(Error::new(ErrorCode::Corruption, detail));
+    if from_index == position + 1 {
+        log.check_end(position)?;
     }
     let mut entries = Vec::new();
     if from_index <= position {

@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use super::catalogue::visible_stream;
 use super::events::stream_access;
 use super::loader::BlockLoader;
+use super::log_entries::LogReads;
 use super::read_path::ReadPath;
 use crate::caller::Caller;
 use crate::errors;
@@ -26,7 +27,7 @@ use crate::state::Stream;
 const CHUNK_BYTES: usize = 256 << 10;
 
 pub(crate) async fn verify(
-    reads: Arc<ReadPath>,
+    (reads, log): (Arc<ReadPath>, Arc<LogReads>),
     caller: Arc<Caller>,
     request: VerifyRequest,
     mut deadline: Deadline,
@@ -51,14 +52,19 @@ pub(crate) async fn verify(
     let (loader, work) = (reads.loader.clone(), pipe.clone());
     let run = move || {
         let checked = guarded(|| check_chain(&stream, &loader, end_offset, &work));
-        let _ = sender.send(checked.map(|checked| Response::Verify(checked.response(position))));
+        let _ = sender.send(checked.map(|checked| checked.response(position)));
     };
     reads.pool.submit(&pipe, Box::new(run))?;
     // The pool drops waiting work when it closes.
     let response = async { response.await.unwrap_or_else(|_| Err(reads.applied.end_error())) };
-    let body = deadline.bound("the verification", response).await?;
+    let found = deadline.bound("the verification", response).await?;
     drop(guard);
-    Ok(EngineResponse::new(body))
+    // Any stream may have had more events behind the damage.
+    if let (true, Err(end)) = (found.valid, log.check_end(position)) {
+        let detail = format!("the first {} events are intact, but {}", found.count, end.detail);
+        return Err(Error::new(end.code, detail));
+    }
+    Ok(EngineResponse::new(Response::Verify(found)))
 }
 
 /// How far a chain was checked.

@@ -40,6 +40,15 @@ pub(crate) struct VoteRecord {
 }
 
 impl VoteRecord {
+    /// In place of a damaged record: it proves nothing about the log beside it.
+    pub(crate) const UNKNOWN: VoteRecord = VoteRecord {
+        log_id: [0; 16],
+        cluster_id: [0; 16],
+        member_id: 0,
+        joined_at: 0,
+        vote: Vote { term: 0, candidate: 0, is_elected: false },
+    };
+
     pub(crate) fn encode(&self) -> [u8; VOTE_RECORD_BYTES] {
         let mut out = [0; VOTE_RECORD_BYTES];
         out[..4].copy_from_slice(&VOTE_MAGIC);

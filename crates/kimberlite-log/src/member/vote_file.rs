@@ -63,6 +63,14 @@ pub(crate) fn read(disk: &dyn Disk) -> Result<VoteRecord, Error> {
     Ok(read_slots(&*file, &folder)?.0)
 }
 
+/// Like [`read`], for those who cast no vote: a damaged file must not keep them from the entries.
+pub(crate) fn read_if_intact(disk: &dyn Disk) -> Result<VoteRecord, Error> {
+    match read(disk) {
+        Err(error) if error.code == ErrorCode::Corruption => Ok(VoteRecord::UNKNOWN),
+        other => other,
+    }
+}
+
 /// The vote, and what each slot has.
 fn read_slots(
     file: &dyn DiskFile,

@@ -6,6 +6,7 @@ use super::Recovery;
 use super::evidence::DurableExtent;
 use crate::errors::storage;
 use crate::format::segment::{FRAME_BYTES, LogIdentity, SEGMENT_HEADER_BYTES};
+use crate::format::vote::VoteRecord;
 use crate::scan::FileWindow;
 use crate::space::repairs::refresh;
 use crate::uncommitted::UncommittedTail;
@@ -20,7 +21,7 @@ impl Recovery<'_> {
         extents: &[DurableExtent],
     ) -> Result<UncommittedTail, Error> {
         let Some(member) = self.member else { return Ok(UncommittedTail::ALONE) };
-        if member.log_id != identity.log_id {
+        if member.log_id != identity.log_id && *member != VoteRecord::UNKNOWN {
             let detail = "the file vote and the segments beside it belong to different databases; \
                           replace this member by a new one";
             return Err(Error::new(ErrorCode::Corruption, detail));

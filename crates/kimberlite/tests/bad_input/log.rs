@@ -72,6 +72,7 @@ fn log() {
         ("encode_timestamps", "writes every time"),
         ("open_read_only", "refuses what ReadOnlyLog::open, its caller, does"),
         ("segment_file", "takes every number"),
+        ("SegmentDamage::as_early_end", "takes every number"),
         ("open_database", "refuses what open does; Engine::open, its caller, has rows too"),
     ]);
 }
