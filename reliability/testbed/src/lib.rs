@@ -8,5 +8,5 @@ mod relay;
 
 pub use cluster::{Cluster, MEMBERS};
 pub use member::Member;
-pub use ports::reserve_address;
+pub use ports::{reserve_address, wait_until_free};
 pub use relay::{Direction, Filter, Relay};
