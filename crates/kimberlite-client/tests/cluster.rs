@@ -7,7 +7,7 @@ use std::io::{Seek, SeekFrom, Write};
 use std::path::Path;
 use std::time::Duration;
 
-use common::cluster::{Cluster, eventually};
+use common::cluster::Cluster;
 use common::proxy::Proxy;
 use common::*;
 use kimberlite_client::blocking::Client;
@@ -75,15 +75,23 @@ fn a_lost_leader_is_replaced_and_rebuilt() {
     let id = stream(&client, "visits");
     let subscription = client.subscribe(id, 0, &NONE).unwrap();
     append(&client, id, 0..20);
+    let address = cluster.configs[lost].cluster.address.clone();
+    let ids_at_address = || {
+        let members = client.cluster_status(&NONE).ok()?.members.into_iter();
+        Some(members.filter(|m| m.address == address).map(|m| m.member_id).collect::<Vec<u64>>())
+    };
+    let old = ids_at_address().unwrap();
     cluster.servers[lost] = None;
     append(&client, id, 20..40);
     std::fs::remove_dir_all(&cluster.configs[lost].data_dir).unwrap();
     cluster.start_all();
     eventually("the end of the old member", || {
-        (client.cluster_status(&NONE).ok()?.members.len() == 3).then_some(())
+        ids_at_address().filter(|ids| ids.len() == 1 && *ids != old)
     });
+    // The status shows a change before it is committed, which a later append waits for.
+    append(&client, id, 40..41);
     cluster.servers[(lost + 1) % 3] = None;
-    append(&client, id, 40..60);
+    append(&client, id, 41..60);
     let mut followed = Vec::new();
     while followed.len() < 60 {
         followed.extend(texts(&subscription.next(Some(Duration::from_secs(60))).unwrap().unwrap()));
@@ -116,6 +124,10 @@ fn a_minority_answers_only_stale_reads() {
     let client = cluster.client(last);
     let id = stream(&client, "visits");
     append(&client, id, 0..3);
+    // Another member may have got the lead, and have committed without this one.
+    let position = |number: usize| cluster.servers[number].as_ref().unwrap().engine().position();
+    let newest = (0..3).map(position).max().unwrap();
+    eventually("catching up", || (position(last) >= newest).then_some(()));
     (0..3).filter(|number| *number != last).for_each(|number| cluster.servers[number] = None);
     eventually("the end of the lead", || {
         (!cluster.servers[last].as_ref()?.is_ready()).then_some(())
@@ -139,7 +151,9 @@ fn a_follower_behind_a_balancer_serves_everything() {
     cluster.start_all();
     let leader = cluster.leader();
     let balancer = Proxy::start(cluster.servers[(leader + 1) % 3].as_ref().unwrap().local_addr());
-    let client = Client::connect(Config::new([balancer.address()]).token(TOKEN)).unwrap();
+    // A hello waits for an election.
+    let config = Config::new([balancer.address()]).token(TOKEN).connect_timeout_ms(60_000);
+    let client = Client::connect(config).unwrap();
     let id = client.create_stream("visits", DataClass::Phi, &NONE).unwrap();
     append(&client, id, 0..20);
     let mismatch = client.append(id, ExpectedOffset::Exact(3), events(0..1), &NONE).unwrap_err();

@@ -4,7 +4,7 @@ mod common;
 
 use std::time::{Duration, Instant};
 
-use common::{NONE, events, expected, memory, stream, texts};
+use common::{NONE, SOON, events, expected, memory, stream, texts};
 use kimberlite_client::{
     CallOptions, Config, DataClass, ErrorCode, EventBatch, ExpectedOffset, blocking::Client,
 };
@@ -28,7 +28,7 @@ fn a_folder_keeps_its_events() {
             client.append(stream, ExpectedOffset::Exact(round * 10), batch, &NONE).expect("done");
         assert_eq!(appended.first_offset, round * 10);
         if round % 2 == 0 {
-            client.close(5_000).expect("it closes");
+            client.close(60_000).expect("it closes");
         }
     }
     let client = folder_client(&path);
@@ -105,7 +105,7 @@ fn close_ends_a_waiting_subscription() {
     closer.close(5_000).expect("it closes");
     let (code, waited) = waiting.join().expect("no panic");
     assert_eq!(code, ErrorCode::Closed);
-    assert!(waited < Duration::from_secs(3), "{waited:?}");
+    assert!(waited < SOON, "{waited:?}");
     closer.close(5_000).expect("a second close is fine");
 }
 
@@ -119,7 +119,7 @@ fn a_deadline_fires() {
     let error = client.read(stream, 0, 1, 0, &options).expect_err("not there");
     assert_eq!(error.code, ErrorCode::Timeout);
     assert!(started.elapsed() >= Duration::from_millis(75), "{:?}", started.elapsed());
-    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
+    assert!(started.elapsed() < SOON, "{:?}", started.elapsed());
 }
 
 /// Where a block is damaged, everything before it can be read, the read that begins at it says so,

@@ -6,18 +6,24 @@ use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, RwLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use common::proxy::Proxy;
-use common::{NONE, TOKEN, config, connect, events, expected, server, stream, texts};
+use common::{
+    NONE, SOON, TOKEN, config, connect, events, eventually, expected, server, stream, texts,
+};
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
     CallOptions, Config, Error, ErrorCode, EventBatch, ExpectedOffset, Stop, StreamId, block_on,
 };
 use kimberlite_server::{Server, ServerConfig};
+use kimberlite_testbed::{Direction, Filter, Relay, reserve_address};
+
+/// So long that a client which waits for a part of it is not done [`SOON`].
+const LONG_MS: u64 = 600_000;
 
 fn through(proxy: &Proxy) -> Config {
     let mut config = Config::new([proxy.address()]).token(TOKEN);
@@ -25,10 +31,9 @@ fn through(proxy: &Proxy) -> Config {
     config
 }
 
-/// A port without a listener.
-fn dead_address() -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    listener.local_addr().expect("an address")
+/// A port without a listener, which no other test gets meanwhile.
+fn dead_address() -> String {
+    reserve_address().expect("a port")
 }
 
 /// All events of a stream as numbers.
@@ -46,15 +51,15 @@ fn number(n: u64) -> EventBatch {
 #[test]
 fn dead_addresses_are_passed_over() {
     let server = server();
-    let (dead, alive) = (dead_address().to_string(), server.local_addr().to_string());
+    let (dead, alive) = (dead_address(), server.local_addr().to_string());
     for addresses in [[&dead, &alive], [&alive, &dead]] {
         let started = Instant::now();
-        let client =
-            Client::connect(Config::new(addresses.map(String::clone)).token(TOKEN)).expect("one");
-        assert!(started.elapsed() < Duration::from_secs(2));
+        let config = Config::new(addresses.map(String::clone)).token(TOKEN);
+        let client = Client::connect(config.connect_timeout_ms(LONG_MS)).expect("one");
+        assert!(started.elapsed() < SOON, "{:?}", started.elapsed());
         stream(&client, "s");
     }
-    let other = dead_address().to_string();
+    let other = dead_address();
     let e = Client::connect(Config::new([dead.clone(), other.clone()])).expect_err("all dead");
     assert_eq!(e.code, ErrorCode::ConnectionFailed);
     assert!(e.detail.contains(&dead) && e.detail.contains(&other), "{e}");
@@ -69,8 +74,8 @@ fn a_silent_address_is_passed_over() {
     hole.black_hole(true);
     let config = Config::new([hole.address(), server.local_addr().to_string()]).token(TOKEN);
     let started = Instant::now();
-    let client = Client::connect(config).expect("the second one answers");
-    assert!(started.elapsed() < Duration::from_secs(3), "{:?}", started.elapsed());
+    let client = Client::connect(config.connect_timeout_ms(LONG_MS)).expect("the second answers");
+    assert!(started.elapsed() < SOON, "{:?}", started.elapsed());
     stream(&client, "s");
     let e = Client::connect(through(&hole).connect_timeout_ms(400)).expect_err("silence");
     assert_eq!(e.code, ErrorCode::ConnectionFailed);
@@ -120,15 +125,17 @@ fn stranger(says: fn(&[u8]) -> &'static [u8]) -> SocketAddr {
 fn calls_outlive_a_sleep() {
     let server = server();
     let proxy = Proxy::start(server.local_addr());
-    let client = Client::connect(through(&proxy)).expect("connects");
+    let mut config = through(&proxy);
+    config.options.keepalive_ms = LONG_MS;
+    let client = Client::connect(config).expect("connects");
     let s = stream(&client, "s");
     let subscription = client.subscribe(s, 0, &NONE).expect("subscribes");
     client.append(s, ExpectedOffset::Any, number(0), &NONE).expect("done");
     proxy.sleep();
-    let options = CallOptions { timeout_ms: Some(5_000), ..NONE };
+    let options = CallOptions { timeout_ms: Some(60_000), ..NONE };
     let started = Instant::now();
     client.append(s, ExpectedOffset::Any, number(1), &options).expect("it is sent again");
-    assert!(started.elapsed() < Duration::from_millis(3_500), "{:?}", started.elapsed());
+    assert!(started.elapsed() < SOON, "{:?}", started.elapsed());
     assert_eq!(numbers(&client, s), [0, 1]);
     let mut followed = 0;
     while followed < 2 {
@@ -142,12 +149,13 @@ fn calls_outlive_a_sleep() {
 fn refusals_are_final() {
     let server = server();
     let started = Instant::now();
-    let e = Client::connect(config(&server).token("wrong")).expect_err("refused");
+    let patient = || config(&server).connect_timeout_ms(LONG_MS);
+    let e = Client::connect(patient().token("wrong")).expect_err("refused");
     assert_eq!(e.code, ErrorCode::AuthFailed);
     assert!(!e.to_string().contains("wrong"), "a token is in no error: {e}");
-    let e = Client::connect(config(&server).tenant(42)).expect_err("refused");
+    let e = Client::connect(patient().tenant(42)).expect_err("refused");
     assert_eq!(e.code, ErrorCode::TenantNotFound);
-    assert!(started.elapsed() < Duration::from_secs(3), "{:?}", started.elapsed());
+    assert!(started.elapsed() < SOON, "{:?}", started.elapsed());
 }
 
 /// Two listeners of one database are two ways to it; when the one in use goes silent, work goes on
@@ -185,15 +193,16 @@ fn another_database_is_refused() {
     stream(&client, "s");
     proxy.retarget(two.local_addr());
     proxy.cut();
-    // The client sees the cut first: a call that is sent into it may have happened.
-    thread::sleep(Duration::from_millis(150));
-    let options = CallOptions { timeout_ms: Some(700), ..NONE };
-    let e = client.list_streams(&options).expect_err("another database");
-    assert_eq!(e.code, ErrorCode::ClusterUnavailable, "{e}");
     let hex = |id: [u8; 16]| id.map(|byte| format!("{byte:02x}")).concat();
-    let text = e.detail.replace('-', "");
-    assert!(text.contains(&hex(client.log_id())), "{e}");
-    assert!(text.contains(&hex(connect(&two).log_id())), "{e}");
+    let (own, other) = (hex(client.log_id()), hex(connect(&two).log_id()));
+    let options = CallOptions { timeout_ms: Some(400), ..NONE };
+    // A call that is sent into the cut may have happened, and one may end before the next hello.
+    let e = eventually("the refusal", || {
+        let e = client.list_streams(&options).expect_err("another database");
+        let is_named = e.detail.replace('-', "").contains(&other);
+        (is_named && e.code == ErrorCode::ClusterUnavailable).then_some(e)
+    });
+    assert!(e.detail.replace('-', "").contains(&own), "{e}");
 }
 
 /// A silent server costs no more than the deadline; an append says that its outcome is unknown, and
@@ -211,7 +220,7 @@ fn deadlines_fire_in_silence() {
     let e = client.read(s, 0, 1, 0, &options).expect_err("silence");
     assert_eq!(e.code, ErrorCode::Timeout);
     let waited = started.elapsed();
-    assert!((295..2000).contains(&waited.as_millis()), "{waited:?}");
+    assert!((Duration::from_millis(295)..SOON).contains(&waited), "{waited:?}");
     let e = client.append(s, ExpectedOffset::Any, number(1), &options).expect_err("silence");
     assert_eq!(e.code, ErrorCode::Timeout);
     let key = e.outcome_unknown.expect("it was sent");
@@ -234,19 +243,19 @@ fn a_stopped_append_tells_its_key() {
     client.append(s, ExpectedOffset::Any, number(0), &NONE).expect("done");
     proxy.black_hole(true);
     let stop = Arc::new(Stop::default());
-    let stopper = Arc::clone(&stop);
-    let stopping = thread::spawn(move || {
-        thread::sleep(Duration::from_millis(100));
-        stopper.request();
-    });
     let started = Instant::now();
     let core = client.to_async();
     let any = ExpectedOffset::Any;
-    let e = block_on(core.append_until(&stop, None, s, any, number(1), &NONE));
+    let e = thread::scope(|scope| {
+        scope.spawn(|| {
+            proxy.wait_until_swallowed();
+            stop.request();
+        });
+        block_on(core.append_until(&stop, None, s, any, number(1), &NONE))
+    });
     let e = e.expect_err("stopped");
     assert_eq!(e.code, ErrorCode::Cancelled);
-    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
-    stopping.join().expect("no panic");
+    assert!(started.elapsed() < SOON, "{:?}", started.elapsed());
     proxy.black_hole(false);
     proxy.cut();
     let key = e.outcome_unknown.expect("it was sent");
@@ -271,7 +280,7 @@ fn a_lost_server_is_unavailable() {
     }
     let e = client.subscribe(s, 0, &options).expect_err("gone");
     assert_eq!(e.code, ErrorCode::ClusterUnavailable, "{e}");
-    assert!(started.elapsed() < Duration::from_secs(5));
+    assert!(started.elapsed() < SOON);
 }
 
 /// Connections are cut again and again in the middle of frames while several threads append and one
@@ -285,26 +294,24 @@ fn cuts_lose_and_duplicate_nothing() {
     let proxy = Arc::new(Proxy::start(server.local_addr()));
     let client = Client::connect(through(&proxy)).expect("connects");
     let s = stream(&client, "s");
-    let done = Arc::new(AtomicBool::new(false));
+    let (done, rounds) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let cutter = {
-        let (proxy, done) = (Arc::clone(&proxy), Arc::clone(&done));
+        let (proxy, done, rounds) = (Arc::clone(&proxy), Arc::clone(&done), Arc::clone(&rounds));
         thread::spawn(move || {
-            for round in 0u64.. {
-                if done.load(Ordering::SeqCst) {
-                    return round;
-                }
+            while !done.load(Ordering::SeqCst) {
                 thread::sleep(Duration::from_millis(15));
-                proxy.cut_after(1 + round * 7919 % 9000);
+                proxy.cut_after(1 + rounds.fetch_add(1, Ordering::SeqCst) * 7919 % 9000);
             }
-            0
         })
     };
     let subscription = client.subscribe(s, 0, &NONE).expect("subscribes");
     let writers: Vec<_> = (0..THREADS)
         .map(|t| {
-            let client = client.clone();
+            let (client, rounds) = (client.clone(), Arc::clone(&rounds));
             thread::spawn(move || {
                 for i in 0..EACH {
+                    // The writers must not outrun the cutter.
+                    eventually("a cut", || (rounds.load(Ordering::SeqCst) >= i / 20).then_some(()));
                     let n = number(t * 1_000_000 + i);
                     client.append(s, ExpectedOffset::Any, n, &NONE).expect("done in the end");
                 }
@@ -320,7 +327,8 @@ fn cuts_lose_and_duplicate_nothing() {
     }
     writers.into_iter().for_each(|writer| writer.join().expect("no panic"));
     done.store(true, Ordering::SeqCst);
-    assert!(cutter.join().expect("no panic") > 5, "there were cuts");
+    cutter.join().expect("no panic");
+    assert!(proxy.accepted() > 1, "there were cuts");
     proxy.cut_after(0);
     assert_eq!(numbers(&client, s), followed);
     assert_eq!(followed.iter().collect::<BTreeSet<_>>().len() as u64, THREADS * EACH);
@@ -425,11 +433,12 @@ fn close_completes_pending_calls() {
     client.append(s, ExpectedOffset::Any, number(0), &NONE).expect("done");
     let subscription = client.subscribe(s, 1, &NONE).expect("subscribes");
     proxy.black_hole(true);
+    let append =
+        spawn_with(&client, move |c| c.append(s, ExpectedOffset::Any, number(1), &NONE).map(drop));
+    proxy.wait_until_swallowed();
     let calls: Vec<thread::JoinHandle<Error>> = vec![
         spawn_with(&client, move |c| c.read(s, 0, 1, 0, &NONE).map(|_| ())),
-        spawn_with(&client, move |c| {
-            c.append(s, ExpectedOffset::Any, number(1), &NONE).map(|_| ())
-        }),
+        append,
         spawn_with(&client, move |c| c.subscribe(s, 0, &NONE).map(|_| ())),
         thread::spawn(move || subscription.next(None).map(|_| ()).expect_err("closed")),
     ];
@@ -437,7 +446,7 @@ fn close_completes_pending_calls() {
     let started = Instant::now();
     client.close(5_000).expect("it closes");
     let errors: Vec<Error> = calls.into_iter().map(|c| c.join().expect("no panic")).collect();
-    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
+    assert!(started.elapsed() < SOON, "{:?}", started.elapsed());
     assert!(errors.iter().all(|e| e.code == ErrorCode::Closed), "{errors:?}");
     assert!(errors[1].outcome_unknown.is_some());
     assert_eq!(client.list_streams(&NONE).expect_err("closed").code, ErrorCode::Closed);
@@ -475,21 +484,26 @@ fn dropping_a_future_cancels_the_call() {
         });
     }
     let started = Instant::now();
+    // It follows the cancelled ones, so the server has got them all.
     let quick = client.query("SELECT 1", &[], kimberlite_client::At::Now, &NONE);
     assert_eq!(quick.expect("rows").row_count(), 1);
-    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
+    eventually("the end of the queries", || {
+        let load = server.engine().load();
+        // A slow query no longer counts as running, but it holds memory.
+        (load.queries_running + load.queries_waiting == 0 && load.query_bytes == 0).then_some(())
+    });
+    assert!(started.elapsed() < SOON, "{:?}", started.elapsed());
 }
 
-/// A slow line slows calls but breaks none, and many are in flight at a time.
+/// A slow line slows calls but breaks none.
 #[test]
-fn a_slow_line_pipelines() {
+fn a_slow_line_breaks_nothing() {
     let server = server();
     let proxy = Proxy::start(server.local_addr());
     let client = Client::connect(through(&proxy)).expect("connects");
     let s = stream(&client, "s");
     client.append(s, ExpectedOffset::Any, events(0..100), &NONE).expect("done");
     proxy.delay_ms(30);
-    let started = Instant::now();
     let threads: Vec<_> = (0..16)
         .map(|_| {
             let client = client.clone();
@@ -500,5 +514,26 @@ fn a_slow_line_pipelines() {
         })
         .collect();
     threads.into_iter().for_each(|t| t.join().expect("no panic"));
-    assert!(started.elapsed() < Duration::from_millis(1500), "{:?}", started.elapsed());
+}
+
+/// Many calls are in flight at a time: all reach the server before the first answer comes back.
+#[test]
+fn calls_are_pipelined() {
+    let server = server();
+    let answers = Arc::new(RwLock::new(()));
+    let (target, gate) = (server.local_addr(), Arc::clone(&answers));
+    let filter: Filter = Arc::new(move |way, _| way == Direction::Request || gate.read().is_ok());
+    let relay = Relay::start(move |_| Some((target, filter.clone()))).expect("a port");
+    let config = Config::new([relay.address.to_string()]).token(TOKEN);
+    let (client, direct) = (Client::connect(config).expect("connects"), connect(&server));
+    let s = stream(&client, "s");
+    let append = || client.append(s, ExpectedOffset::Any, number(0), &NONE).expect("done");
+    append();
+    thread::scope(|scope| {
+        let _held = answers.write().expect("no panic");
+        (0..16).for_each(|_| drop(scope.spawn(append)));
+        eventually("the arrival of all appends", || {
+            (direct.stream_info(s, &NONE).expect("it is there").next_offset == 17).then_some(())
+        });
+    });
 }

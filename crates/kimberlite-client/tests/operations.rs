@@ -4,7 +4,7 @@ mod common;
 
 use std::time::{Duration, Instant};
 
-use common::{Backend, NONE, backends, events, expected, stream, texts};
+use common::{Backend, NONE, SOON, backends, events, eventually, expected, stream, texts};
 use kimberlite_client::{
     AppendKey, At, CallOptions, DataClass, ErrorCode, EventBatch, ExpectedOffset, Value, ValueRef,
     VerifiedHead, genesis_of, verify_blocks,
@@ -14,7 +14,7 @@ fn for_every_backend(test: impl Fn(&Backend)) {
     for backend in backends() {
         eprintln!("through {}", backend.name);
         test(&backend);
-        backend.client.close(5_000).expect("it closes");
+        backend.client.close(60_000).expect("it closes");
     }
 }
 
@@ -233,34 +233,53 @@ fn cursors_get_what_is_too_large() {
     });
 }
 
-/// A cursor's deadline is for each batch, through every backend: a reader may pause for longer, and
-/// a batch that does not come in time ends with TIMEOUT and stops the query, so that the next one
-/// finds a thread to run on.
+/// A cursor's deadline is for each batch, through every backend: a reader may pause for longer.
 #[test]
 fn a_cursor_s_deadline_is_for_each_batch() {
-    let brief = CallOptions::timeout_ms(400);
+    // Long enough for a batch on a busy machine. The backends pause at the same time.
+    const DEADLINE_MS: u64 = 4_000;
+    let backends = backends();
+    std::thread::scope(|scope| {
+        for Backend { client, name, .. } in &backends {
+            scope.spawn(move || {
+                let s = stream(client, "wide");
+                client.append(s, ExpectedOffset::Any, events(0..1000), &NONE).expect("done");
+                let sql = "SELECT a.id, hex(zeroblob(500)) AS pad FROM wide a, wide b LIMIT 20000";
+                let options = CallOptions::timeout_ms(DEADLINE_MS);
+                let mut cursor = client.query_cursor(sql, &[], At::Now, &options).expect("rows");
+                let mut rows = 0;
+                while let Some(batch) = cursor.next_batch().expect("a batch") {
+                    if rows == 0 {
+                        std::thread::sleep(Duration::from_millis(DEADLINE_MS + 200));
+                    }
+                    rows += batch.row_count();
+                }
+                assert_eq!(rows, 20_000, "{name}");
+            });
+        }
+    });
+}
+
+/// A batch that does not come in time ends with TIMEOUT and stops the query, so that the next one
+/// finds a thread to run on.
+#[test]
+fn a_late_batch_stops_its_query() {
+    let brief = CallOptions::timeout_ms(200);
     for_every_backend(|Backend { client, name, .. }| {
         let s = stream(client, "wide");
         client.append(s, ExpectedOffset::Any, events(0..1000), &NONE).expect("done");
-        let sql = "SELECT a.id, hex(zeroblob(500)) AS pad FROM wide a, wide b LIMIT 20000";
-        let mut cursor = client.query_cursor(sql, &[], At::Now, &brief).expect("rows");
-        let mut rows = 0;
-        while let Some(batch) = cursor.next_batch().expect("a batch") {
-            if rows == 0 {
-                std::thread::sleep(Duration::from_millis(600));
-            }
-            rows += batch.row_count();
-        }
-        assert_eq!(rows, 20_000, "{name}");
-
         let endless = "SELECT count(*) FROM wide a, wide b, wide c, wide d, wide e";
         for _ in 0..6 {
+            // The start has the same deadline, which a busy machine may miss.
+            let mut cursor = eventually("the start of a query", || {
+                let started = client.query_cursor(endless, &[], At::Now, &brief);
+                started.inspect_err(|e| assert_eq!(e.code, ErrorCode::Timeout, "{name}: {e}")).ok()
+            });
             let begun = Instant::now();
-            let mut cursor = client.query_cursor(endless, &[], At::Now, &brief).expect("begun");
             let e = cursor.next_batch().expect_err("too long");
             assert_eq!(e.code, ErrorCode::Timeout, "{name}: {e}");
-            assert!(e.detail.contains("400 ms"), "{name}: {e}");
-            assert!(begun.elapsed() < Duration::from_secs(5), "{name}: {:?}", begun.elapsed());
+            assert!(e.detail.contains("200 ms"), "{name}: {e}");
+            assert!(begun.elapsed() < SOON, "{name}: {:?}", begun.elapsed());
             assert_eq!(cursor.next_batch().expect_err("stopped").code, ErrorCode::Closed);
         }
         let one = client.query("SELECT 1", &[], At::Now, &NONE).expect("a thread is free");
@@ -523,7 +542,7 @@ fn nothing_comes_after_a_close() {
         assert!(cursor.next_batch().expect("rows").is_some());
         assert!(pages.next().is_some_and(|page| page.is_ok()));
         std::thread::sleep(Duration::from_millis(20));
-        client.close(5_000).expect("it closes");
+        client.close(60_000).expect("it closes");
         let closed = |e: Option<ErrorCode>| assert_eq!(e, Some(ErrorCode::Closed));
         closed(subscription.next(Some(Duration::ZERO)).err().map(|e| e.code));
         closed(cursor.next_batch().err().map(|e| e.code));

@@ -11,7 +11,7 @@ use kimberlite_client::{Config, Error, ErrorCode};
 use kimberlite_server::{Server, ServerConfig};
 
 fn refused(config: Config) -> Error {
-    let e = Client::connect(config.connect_timeout_ms(3_000)).expect_err("not trusted");
+    let e = Client::connect(config.connect_timeout_ms(30_000)).expect_err("not trusted");
     assert_eq!(e.code, ErrorCode::ConnectionFailed, "{e}");
     e
 }
@@ -122,7 +122,7 @@ fn a_lockout_is_overloaded() {
     let server = Server::start(config).expect("a server starts");
     let connect = |token: &str| {
         let config = Config::new([server.local_addr().to_string()]).token(token);
-        Client::connect(config.connect_timeout_ms(3_000)).expect_err("refused")
+        Client::connect(config.connect_timeout_ms(30_000)).expect_err("refused")
     };
     for _ in 0..2 {
         assert_eq!(connect("a guess").code, ErrorCode::AuthFailed);

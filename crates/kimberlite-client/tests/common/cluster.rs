@@ -1,31 +1,17 @@
 //! Three real servers in this process that form a cluster.
 
-use std::time::{Duration, Instant};
-
 use kimberlite_client::Config;
 use kimberlite_client::blocking::Client;
 use kimberlite_server::{ClusterConfig, Server, ServerConfig};
 use kimberlite_testbed::reserve_address;
 use tempfile::TempDir;
 
-use super::{NONE, TOKEN};
+use super::{NONE, TOKEN, eventually};
 
 pub struct Cluster {
     pub servers: Vec<Option<Server>>,
     pub configs: Vec<ServerConfig>,
     pub folder: TempDir,
-}
-
-/// Waits for something that must come.
-pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
-    let started = Instant::now();
-    loop {
-        if let Some(found) = attempt() {
-            return found;
-        }
-        assert!(started.elapsed() < Duration::from_secs(60), "{what} did not happen");
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 impl Cluster {

@@ -6,6 +6,7 @@ pub mod proxy;
 
 use std::any::Any;
 use std::ops::Range;
+use std::time::{Duration, Instant};
 
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{CallOptions, Config, DataClass, EventBatch, Page, StreamId};
@@ -18,6 +19,21 @@ pub const NONE: CallOptions = CallOptions { timeout_ms: None, min_position: 0, s
 
 /// The token of every server of the tests.
 pub const TOKEN: &str = "secret";
+
+/// More than any stall of a busy machine, and less than the usual deadline of a call.
+pub const SOON: Duration = Duration::from_secs(15);
+
+/// Waits for something that must come.
+pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
+    let started = Instant::now();
+    loop {
+        if let Some(found) = attempt() {
+            return found;
+        }
+        assert!(started.elapsed() < Duration::from_secs(60), "{what} did not happen");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
 
 /// A client of one kind of database, and what must live as long.
 pub struct Backend {

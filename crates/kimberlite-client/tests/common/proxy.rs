@@ -7,6 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
+use super::eventually;
+
 /// Stands between a client and a server. What it does to both can be changed at any time.
 pub struct Proxy {
     shared: Arc<Shared>,
@@ -25,6 +27,8 @@ struct Shared {
     /// After this many more bytes in either direction every connection is cut; 0: never.
     cut_after: AtomicU64,
     accepted: AtomicU64,
+    /// Whether the black hole has got any bytes.
+    has_swallowed: AtomicBool,
     open: Mutex<Vec<TcpStream>>,
 }
 
@@ -41,6 +45,7 @@ impl Proxy {
             delay_ms: AtomicU64::new(0),
             cut_after: AtomicU64::new(0),
             accepted: AtomicU64::new(0),
+            has_swallowed: AtomicBool::new(false),
             open: Mutex::new(Vec::new()),
         });
         let accepting = Arc::clone(&shared);
@@ -63,6 +68,11 @@ impl Proxy {
 
     pub fn black_hole(&self, on: bool) {
         self.shared.black_hole.store(on, Ordering::SeqCst);
+    }
+
+    /// Waits until something was sent into the black hole.
+    pub fn wait_until_swallowed(&self) {
+        eventually("a request", || self.shared.has_swallowed.load(Ordering::SeqCst).then_some(()));
     }
 
     /// From now on nothing passes over the connections there are; new ones work.
@@ -103,6 +113,8 @@ impl Shared {
 
     fn accept(self: &Arc<Shared>, client: TcpStream) {
         self.accepted.fetch_add(1, Ordering::SeqCst);
+        // Held throughout, so that a cut misses no connection that was taken before it.
+        let mut open = self.open.lock().expect("no panic");
         if self.refuses.load(Ordering::SeqCst) {
             return;
         }
@@ -114,7 +126,7 @@ impl Shared {
             let shared = Arc::clone(self);
             thread::spawn(move || shared.pump(from, to));
         }
-        self.open.lock().expect("no panic").extend([client, server]);
+        open.extend([client, server]);
     }
 
     fn pump(&self, mut from: TcpStream, mut to: TcpStream) {
@@ -136,8 +148,11 @@ impl Shared {
                     return self.cut();
                 }
             }
-            let sleeps = slept != self.slept.load(Ordering::SeqCst);
-            if sleeps || self.black_hole.load(Ordering::SeqCst) {
+            if self.black_hole.load(Ordering::SeqCst) {
+                self.has_swallowed.store(true, Ordering::SeqCst);
+                continue;
+            }
+            if slept != self.slept.load(Ordering::SeqCst) {
                 continue;
             }
             if to.write_all(&buffer[..received]).is_err() {
