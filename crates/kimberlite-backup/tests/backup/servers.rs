@@ -63,9 +63,22 @@ fn a_follower_outlasts_outages_but_not_another_history() {
     Database::open(&place.path("fork")).append(200, 10);
     let server = serve(&place, "db", "127.0.0.1:0");
     let (stored, errors) = (Cell::new(0), Cell::new(0));
-    let mut observe = |state: Result<BackupReport, &kimberlite::Error>| match state {
-        Ok(report) => stored.set(report.position),
-        Err(_) => errors.set(errors.get() + 1),
+    // The store goes and comes in two steps each, between which it looks deleted. So that happens
+    // while the follower reports, and cannot look.
+    let (is_leaving, is_returning) = (Cell::new(false), Cell::new(false));
+    let mut observe = |state: Result<BackupReport, &kimberlite::Error>| {
+        match state {
+            Ok(report) => stored.set(report.position),
+            Err(_) => errors.set(errors.get() + 1),
+        }
+        if is_leaving.take() {
+            std::fs::rename(place.path("backup"), place.path("away")).unwrap();
+            std::fs::write(place.path("backup"), "not a folder").unwrap();
+        }
+        if is_returning.take() {
+            std::fs::remove_file(place.path("backup")).unwrap();
+            std::fs::rename(place.path("away"), place.path("backup")).unwrap();
+        }
     };
     let ended = block_on(async {
         let (client, stream, mut source) = connect(&server).await;
@@ -76,13 +89,13 @@ fn a_follower_outlasts_outages_but_not_another_history() {
                 until(|| stored.get() >= position).await;
             }
             until(|| stored.get() == server.engine().position()).await;
-            std::fs::rename(place.path("backup"), place.path("away")).unwrap();
-            std::fs::write(place.path("backup"), "not a folder").unwrap();
-            let position = append().await;
-            until(|| errors.get() > 1).await;
+            is_leaving.set(true);
+            append().await;
+            until(|| !is_leaving.get()).await;
+            let (position, before) = (append().await, errors.get());
+            until(|| errors.get() > before + 1).await;
             assert!(server.engine().backup_progress().unwrap().position < position);
-            std::fs::remove_file(place.path("backup")).unwrap();
-            std::fs::rename(place.path("away"), place.path("backup")).unwrap();
+            is_returning.set(true);
             until(|| stored.get() >= position).await;
             let address = server.local_addr().to_string();
             server.shutdown(Duration::from_secs(1)).unwrap();

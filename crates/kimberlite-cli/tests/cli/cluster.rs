@@ -9,16 +9,17 @@ use kimberlite::{Config, DataClass, Offset, Role};
 use kimberlite_server::{ClusterConfig, Server, ServerConfig, Tenants, TokenConfig};
 use serde_json::Value;
 
-use crate::common::{Home, TOKEN, signal};
+use crate::common::{CommandResult, Home, TOKEN, signal};
 
 /// `kimberlite dev --members 3` with the folder `db`. It is killed if the test fails.
 struct DevCluster(Child);
 
 impl DevCluster {
     /// Starts it, and makes its first member the home's address.
-    fn start(home: &mut Home) -> DevCluster {
+    fn start(home: &mut Home, listen: &str) -> DevCluster {
         home.write("token.txt", TOKEN);
-        let args = "dev --members 3 --listen 127.0.0.1:0 --data-dir db --token-file token.txt";
+        let args =
+            format!("dev --members 3 --listen {listen} --data-dir db --token-file token.txt");
         let mut command = home.command(&args.split(' ').collect::<Vec<&str>>());
         let mut dev = DevCluster(command.stdout(std::process::Stdio::piped()).spawn().unwrap());
         let mut lines = BufReader::new(dev.0.stdout.take().unwrap()).lines().map(Result::unwrap);
@@ -66,18 +67,34 @@ fn text<'a>(member: &'a Value, column: &str) -> &'a str {
     member[column].as_str().expect(column)
 }
 
-/// Repeats a change that a loaded machine makes the cluster refuse, because a member lags.
-fn change(home: &Home, args: &[&str]) -> String {
-    let deadline = Instant::now() + Duration::from_secs(120);
+/// Repeats a change that a loaded machine makes the cluster refuse, because a member lags. Returns
+/// the last result, and whether an earlier attempt may have taken effect.
+fn try_change(home: &Home, args: &[&str]) -> (CommandResult, bool) {
+    let (deadline, mut was_open) = (Instant::now() + Duration::from_secs(120), false);
     loop {
         let ran = home.run(&[&["cluster"], args].concat());
-        if ran.code == 0 {
-            return ran.out;
+        let is_open = ran.err.contains("whether it has happened");
+        if ran.code == 0 || !(is_open || ran.err.contains("answer")) {
+            return (ran, was_open);
         }
-        let may_pass = ran.err.contains("answer") || ran.err.contains("may still take effect");
-        assert!(may_pass && Instant::now() < deadline, "{ran:?}");
+        was_open |= is_open;
+        assert!(Instant::now() < deadline, "{ran:?}");
         std::thread::sleep(Duration::from_millis(100));
     }
+}
+
+fn change(home: &Home, args: &[&str]) -> String {
+    let (ran, _) = try_change(home, args);
+    assert_eq!(ran.code, 0, "{ran:?}");
+    ran.out
+}
+
+fn leads(members: &[Value], member: &Value) -> bool {
+    members.iter().any(|now| now["member"] == member["member"] && now["role"] == "leader")
+}
+
+fn term(members: &[Value]) -> u64 {
+    members[0]["term"].as_u64().expect("a term")
 }
 
 /// Three members serve as one database. The lead moves on request while a client that knows one
@@ -85,7 +102,9 @@ fn change(home: &Home, args: &[&str]) -> String {
 #[test]
 fn three_members_in_one_command() {
     let mut home = Home::new();
-    let dev = DevCluster::start(&mut home);
+    // Ports that the system chose could be given to others before the second start.
+    let listen = kimberlite_testbed::reserve_address().unwrap();
+    let dev = DevCluster::start(&mut home, &listen);
     let members = voters(&home, 3);
     let table = home.run(&["cluster", "status"]).out;
     assert!(table.starts_with("member ") && table.contains(text(&members[2], "member")), "{table}");
@@ -95,6 +114,8 @@ fn three_members_in_one_command() {
     let subscription = client.subscribe(stream, Offset::START).unwrap();
     let mut appended = 0;
     for (member, name) in members.iter().zip(["member", "address", "member"]) {
+        let before = members_when(&home, |_| true);
+        let its_term = term(&before) + u64::from(!leads(&before, member));
         std::thread::scope(|scope| {
             let transfer = scope.spawn(|| change(&home, &["transfer", text(member, name)]));
             let mut is_last = false;
@@ -104,8 +125,8 @@ fn three_members_in_one_command() {
                 appended += 1;
             }
         });
-        let leads = |now: &Value| now["member"] == member["member"] && now["role"] == "leader";
-        members_when(&home, |members| members.iter().any(leads));
+        // Only a further election may have taken the lead from it again.
+        members_when(&home, |now| leads(now, member) || term(now) > its_term);
     }
     assert!(change(&home, &["transfer"]).starts_with("another member leads"));
     while subscription.next_offset() < appended {
@@ -118,7 +139,7 @@ fn three_members_in_one_command() {
         let ran = home.run(&[args, &["--listen", "127.0.0.1:0", "--data-dir", "db"]].concat());
         assert!(ran.code == 6 && ran.err.contains("--members as before"), "{ran:?}");
     }
-    let dev = DevCluster::start(&mut home);
+    let dev = DevCluster::start(&mut home, &listen);
     let ids = |members: &[Value]| members.iter().map(|m| m["member"].clone()).collect::<Vec<_>>();
     assert_eq!(ids(&voters(&home, 3)), ids(&members));
     assert_eq!(home.ok(&["read", "s", "--format", "lines"]).lines().count() as u64, appended);
@@ -130,10 +151,10 @@ fn three_members_in_one_command() {
 #[test]
 fn a_member_is_added_and_removed() {
     let mut home = Home::new();
-    let dev = DevCluster::start(&mut home);
+    let dev = DevCluster::start(&mut home, "127.0.0.1:0");
     home.ok(&["append", "s", "--create", "non-phi", "before"]);
     let address = kimberlite_testbed::reserve_address().unwrap();
-    let ran = home.run(&["cluster", "add", &address]);
+    let (ran, _) = try_change(&home, &["add", &address]);
     assert!(ran.code == 2 && ran.err.contains("start it first"), "{ran:?}");
     let ran = home.run(&["cluster", "remove", &address]);
     assert!(ran.code == 3 && ran.err.contains("is not a member"), "{ran:?}");
@@ -165,7 +186,9 @@ fn a_member_is_added_and_removed() {
     change(&home, &["transfer", &address]);
     assert_eq!(Home::of(&fourth).ok(&["read", "s", "--format", "lines"]), "before\n");
 
-    assert!(change(&home, &["remove", &address]).contains("is no longer a member"));
+    let (ran, was_open) = try_change(&home, &["remove", &address]);
+    let is_removed = ran.code == 0 && ran.out.contains("is no longer a member");
+    assert!(is_removed || (was_open && ran.err.contains("is not a member")), "{ran:?}");
     assert!(voters(&home, 3).iter().all(|member| member["address"] != *address));
     home.ok(&["append", "s", "after"]);
     drop(fourth);

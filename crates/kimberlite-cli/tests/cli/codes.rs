@@ -150,7 +150,8 @@ fn unknown_outcome() {
             drop_responses_after(inbound, outbound, b"the marked event");
         }
     });
-    let args = ["append", "s", "the marked event", "-a", &address, "--timeout-ms", "1500"];
+    // Connecting, which must succeed, gets only a third of the timeout.
+    let args = ["append", "s", "the marked event", "-a", &address, "--timeout-ms", "7500"];
     let ran = home.run(&args);
     failed(&ran, 8, &["it is unknown whether the last batch was appended", "read the end"]);
     assert_eq!(client(&server).stream_by_name("s").expect("there").next_offset, 1);

@@ -242,6 +242,6 @@ fn tls() {
     let numbered = format!("tls://{}", server.local_addr());
     let named = ["--tls-server-name", "localhost", "--tls-ca", "server.pem"];
     home.ok(&[&["read", "s", "-a", &numbered], &named[..]].concat());
-    let ran = home.run(&["read", "s", "--timeout-ms", "2000"]);
+    let ran = home.run(&["read", "s"]);
     assert!(ran.code == 5 && ran.err.contains("certificate"), "{ran:?}");
 }

@@ -167,10 +167,9 @@ pub fn ndjson(events: std::ops::Range<u64>) -> String {
     events.map(|n| format!("{{\"data\":\"event {n}\"}}\n")).collect()
 }
 
-/// An address where nothing listens.
+/// An address where nothing listens, and which no other test gets meanwhile.
 pub fn dead_address() -> String {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-    listener.local_addr().expect("an address").to_string()
+    kimberlite_testbed::reserve_address().expect("a port")
 }
 
 pub fn exists(path: impl AsRef<Path>) -> bool {

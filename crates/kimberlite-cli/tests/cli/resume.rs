@@ -1,9 +1,14 @@
 //! Interrupted imports and exports continue without duplicates or gaps.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use kimberlite::{DataClass, Offset};
+use kimberlite_server::Server;
+use kimberlite_testbed::{Direction, Filter, Relay};
 
+use crate::backup::wait_until;
 use crate::common::{Home, client, ndjson, server};
 
 fn events(home: &Home, stream: &str) -> Vec<String> {
@@ -12,6 +17,21 @@ fn events(home: &Home, stream: &str) -> Vec<String> {
 
 fn expected(range: std::ops::Range<u64>) -> Vec<String> {
     range.map(|n| format!("event {n}")).collect()
+}
+
+/// An address of the server that lets only the first appends of a large import through, until the
+/// cell is set. So the import cannot be over before the test has interrupted it.
+fn held(server: &Server) -> (Relay, Arc<OnceLock<()>>) {
+    const FIRST_BYTES: usize = 20_000;
+    let (target, passed, gate) = (server.local_addr(), AtomicUsize::new(0), Arc::default());
+    let opened: Arc<OnceLock<()>> = Arc::clone(&gate);
+    let filter: Filter = Arc::new(move |way, bytes| {
+        if way == Direction::Request && passed.fetch_add(bytes, Ordering::SeqCst) > FIRST_BYTES {
+            opened.wait();
+        }
+        true
+    });
+    (Relay::start(move |_| Some((target, filter.clone()))).expect("a port"), gate)
 }
 
 /// An import that was killed and repeated stores every event once, in order; another run imports
@@ -25,7 +45,8 @@ fn import_after_a_kill() {
     let stream = client.create_stream("s", DataClass::NonPhi).expect("made");
     home.write("in.ndjson", ndjson(0..EVENTS));
     let subscription = client.subscribe(stream, Offset(0)).expect("subscribed");
-    let import = ["import", "s", "in.ndjson", "--batch", "5"];
+    let (relay, _gate) = held(&server);
+    let import = ["import", "s", "in.ndjson", "--batch", "5", "-a", &relay.address.to_string()];
     let mut child = home.spawn(&import);
     let first = subscription.next(Some(Duration::from_secs(60))).expect("live");
     assert!(first.is_some(), "nothing came");
@@ -78,19 +99,23 @@ fn import_continues_after_others() {
     let rows: String = (0..EVENTS).map(|n| format!("\"a\n{n}\",x\n")).collect();
     home.write("in.csv", format!("n,note\n{rows}"));
     let subscription = client.subscribe(stream, Offset(0)).expect("subscribed");
-    let child = home.spawn(&["import", "s", "in.csv", "--batch", "5"]);
+    let import = |relay: &Relay| {
+        home.spawn(&["import", "s", "in.csv", "--batch", "5", "-a", &relay.address.to_string()])
+    };
+    let (relay, gate) = held(&server);
+    let child = import(&relay);
     assert!(subscription.next(Some(Duration::from_secs(60))).expect("live").is_some());
     client.append(stream, ["somebody else's"]).expect("appended");
+    gate.set(()).expect("it was closed");
     let stopped = crate::common::ran(child.wait_with_output().expect("it ends"));
     assert!(stopped.code == 6 && stopped.err.contains("run the same command again"), "{stopped:?}");
 
     // Its progress is that of a run that was killed after its first appends.
     let early = home.file("in.csv.progress");
-    let mut child = home.spawn(&["import", "s", "in.csv", "--batch", "5"]);
     let before = client.stream_info(stream).expect("there").next_offset;
-    while client.stream_info(stream).expect("there").next_offset == before {
-        std::thread::sleep(Duration::from_millis(1));
-    }
+    let (relay, _gate) = held(&server);
+    let mut child = import(&relay);
+    wait_until(|| client.stream_info(stream).expect("there").next_offset > before);
     child.kill().expect("it is there");
     child.wait().expect("it ends");
     assert_ne!(home.file("in.csv.progress"), early, "where it continues is saved first");
