@@ -92,7 +92,9 @@ fn alerts_name_metrics_that_exist() {
 /// Each counter increases exactly by what was done.
 #[test]
 fn counters_move_with_traffic() {
-    let server = ServerProcess::start("[limits]\nauth_failures_burst = 1\nmax_connections = 2\n");
+    let server = ServerProcess::start(
+        "[limits]\nauth_failures_burst = 1\nauth_failures_per_minute = 1\nmax_connections = 2\n",
+    );
     let before = server.metrics();
     let mut raw = RawClient::open(server.address, 1, TOKEN);
     let name = "patients".to_string();
@@ -124,11 +126,6 @@ fn counters_move_with_traffic() {
     });
     assert!(RawClient::connect(server.address).hello(1, "a guess").is_err());
     assert!(RawClient::connect(server.address).hello(1, TOKEN).is_err());
-    server.eventually("refusals are counted", |now| {
-        now.get(r#"kimberlite_connections_refused_total{error="OVERLOADED"}"#) == Some(&2.0)
-    });
-    let now = server.metrics();
-    let moved = |name: &str| now.get(name).unwrap_or(&0.0) - before.get(name).unwrap_or(&0.0);
     let exact = [
         (r#"kimberlite_requests_total{operation="append",outcome="ok"}"#, 3.0),
         (r#"kimberlite_requests_total{operation="create_stream",outcome="ok"}"#, 1.0),
@@ -143,9 +140,20 @@ fn counters_move_with_traffic() {
         ("kimberlite_connections_accepted_total", 5.0),
         ("kimberlite_connections_opened_total", 2.0),
         (r#"kimberlite_connections_refused_total{error="AUTH_FAILED"}"#, 1.0),
+        (r#"kimberlite_connections_refused_total{error="OVERLOADED"}"#, 2.0),
         (r#"kimberlite_bound_reached_total{bound="limits.max_connections"}"#, 1.0),
         (r#"kimberlite_bound_reached_total{bound="limits.auth_failures_burst"}"#, 1.0),
     ];
+    let start_of = |name: &str| before.get(name).unwrap_or(&0.0);
+    // Some things are counted after their client has got its answer.
+    for (name, wanted) in exact {
+        server.eventually(name, |now| now.get(name).unwrap_or(&0.0) - start_of(name) >= wanted);
+    }
+    server.eventually("only the subscription is left", |now| {
+        now["kimberlite_requests_inflight"] == 1.0
+    });
+    let now = server.metrics();
+    let moved = |name: &str| now.get(name).unwrap_or(&0.0) - start_of(name);
     for (name, wanted) in exact {
         assert_eq!(moved(name), wanted, "{name}");
     }

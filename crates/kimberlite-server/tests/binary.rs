@@ -8,6 +8,8 @@ use std::io::{Read, Write};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -68,7 +70,10 @@ impl ServerProcess {
         };
         let end = Instant::now() + TIMEOUT;
         let port = loop {
-            if let Ok(port) = std::fs::read_to_string(&port_file) {
+            // The server waits only a second for its greeting before it writes the port.
+            if let Ok(port) = std::fs::read_to_string(&port_file)
+                && process.output().contains("with the token.")
+            {
                 break port.trim().parse().unwrap();
             }
             let ended = process.child.try_wait().unwrap();
@@ -155,14 +160,14 @@ fn connections_are_logged() {
         raw.append(stream_id, &[b"private event"]).unwrap();
         drop(raw);
         assert!(RawClient::connect(process.address).hello(1, "a-wrong-guess").is_err());
-        thread::sleep(Duration::from_millis(100));
+        process.wait_for_log("connection closed");
+        process.wait_for_log("AUTH_FAILED");
         process.signal("-TERM");
         assert_eq!(process.exit_code(), Some(0));
         let log = process.errors();
         for words in ["connection open", "connection closed", "development", "127.0.0.1", "raw"] {
             assert!(log.contains(words), "{words} is not in {log}");
         }
-        assert!(log.contains("AUTH_FAILED"), "{log}");
         for secret in [TOKEN, "private event", "a-wrong-guess"] {
             assert!(!log.contains(secret), "{secret} is in {log}");
         }
@@ -175,8 +180,14 @@ fn connections_are_logged() {
     }
 }
 
-/// Keeps thirty-two appends in flight until the connection is lost. Returns the acknowledged ones.
-fn append_until_killed(address: SocketAddr, stream_id: u64, writer: usize) -> Vec<(u64, Vec<u8>)> {
+/// Keeps thirty-two appends in flight until the connection is lost. Returns the acknowledged ones,
+/// and adds itself to `busy` once it has thirty of them.
+fn append_until_killed(
+    address: SocketAddr,
+    stream_id: u64,
+    writer: usize,
+    busy: &AtomicUsize,
+) -> Vec<(u64, Vec<u8>)> {
     let mut raw = RawClient::open(address, 1, TOKEN);
     let mut in_flight = HashMap::new();
     let mut done = Vec::new();
@@ -200,6 +211,7 @@ fn append_until_killed(address: SocketAddr, stream_id: u64, writer: usize) -> Ve
         let Response::Append(appended) = answer else { unreachable!() };
         let event = in_flight.remove(&frame.header.request_id).unwrap();
         done.push((appended.first_offset, event));
+        busy.fetch_add(usize::from(done.len() == 30), Ordering::SeqCst);
     }
     done
 }
@@ -244,14 +256,18 @@ fn acknowledged_events_survive_kills() {
     for round in 0..6_u64 {
         let mut process = ServerProcess::start(folder.path(), &args);
         stream_id = RawClient::open(process.address, 1, TOKEN).create_stream("visits");
-        let address = process.address;
+        let (address, busy) = (process.address, Arc::new(AtomicUsize::new(0)));
         let writers: Vec<_> = (0..3)
             .map(|writer| {
-                let name = (round * 3 + writer) as usize;
-                thread::spawn(move || append_until_killed(address, stream_id, name))
+                let (name, busy) = ((round * 3 + writer) as usize, busy.clone());
+                thread::spawn(move || append_until_killed(address, stream_id, name, &busy))
             })
             .collect();
-        thread::sleep(Duration::from_millis(150 + round * 60));
+        while busy.load(Ordering::SeqCst) < writers.len() {
+            assert!(!writers.iter().any(thread::JoinHandle::is_finished), "a writer has ended");
+            thread::sleep(Duration::from_millis(5));
+        }
+        thread::sleep(Duration::from_millis(100 + round * 60));
         process.child.kill().unwrap();
         for writer in writers {
             for (offset, event) in writer.join().unwrap() {
@@ -348,6 +364,10 @@ fn an_append_without_room_has_no_effect() {
             assert_eq!((refused.code, refused.no_effect), (ErrorCode::Storage, true), "{refused}");
             assert!(refused.detail.contains("nothing of this group was written"), "{refused}");
         }
+        // Another thread writes the log, in order.
+        process.wait_for_log("a group could not be committed");
+        drop(raw);
+        process.wait_for_log("connection closed");
         let errors = process.errors();
         assert_eq!(errors.matches("a group could not be committed").count(), 1, "{errors}");
     }
@@ -471,10 +491,12 @@ fn a_second_signal_exits_immediately() {
     // The response waits for credit that never arrives.
     let id = raw.send(&read(stream_id, 0, 1), &[]);
     raw.receive_for(id);
-    process.signal("-TERM");
-    thread::sleep(Duration::from_millis(100));
-    process.signal("-INT");
-    thread::sleep(Duration::from_millis(1_300));
+    // A stopped process gets both at once, however long it takes to send them.
+    for name in ["-STOP", "-TERM", "-INT", "-CONT"] {
+        process.signal(name);
+    }
+    process.wait_for_log("already shutting down");
+    thread::sleep(Duration::from_millis(1_100));
     assert!(process.child.try_wait().unwrap().is_none(), "it did not wait for the request");
     process.signal("-TERM");
     assert_eq!(process.exit_code(), Some(1));

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use common::{ANY, RawClient, append, assert_error, credit_bytes, hello, read, request_bytes};
-use kimberlite_wire::frame::{FrameHeader, encode_frame_head};
+use kimberlite_wire::frame::{FrameHeader, encode_frame_head, flag};
 use kimberlite_wire::{ErrorCode, EventBatch, FrameKind, Operation, QueryRequest, Request};
 use process::{ServerProcess, TOKEN};
 
@@ -44,6 +44,14 @@ fn open(address: SocketAddr, tenant_id: u64) -> RawClient<TcpStream> {
     raw
 }
 
+/// Appends an event and reads it back.
+fn append_and_read(raw: &mut RawClient<TcpStream>) {
+    let stream_id = raw.create_stream("good");
+    let appended = raw.append(stream_id, &[b"a good event"]).unwrap();
+    let last = read(stream_id, appended.first_offset, 1);
+    assert!(!raw.call(&last).unwrap().1.is_empty());
+}
+
 /// Appends and reads as tenant 2 until it is stopped, and records its longest wait.
 struct GoodClient {
     stop: Arc<AtomicBool>,
@@ -61,11 +69,7 @@ impl GoodClient {
             while done <= 3 || !stopped.load(Ordering::SeqCst) {
                 let start = Instant::now();
                 // A new connection each time, because new ones must be accepted as well.
-                let mut raw = open(address, 2);
-                let stream_id = raw.create_stream("good");
-                let appended = raw.append(stream_id, &[b"a good event"]).unwrap();
-                let last = read(stream_id, appended.first_offset, 1);
-                assert!(!raw.call(&last).unwrap().1.is_empty());
+                append_and_read(&mut open(address, 2));
                 longest.fetch_max(start.elapsed().as_millis() as u64, Ordering::SeqCst);
                 done += 1;
                 thread::sleep(Duration::from_millis(5));
@@ -220,21 +224,24 @@ fn memory_of_queries_is_bounded() {
 #[test]
 fn slow_hellos_keep_nobody_out() {
     let server = ServerProcess::start(LOW_LIMITS);
-    let good = GoodClient::start(server.address);
     let bytes = request_bytes(1, &hello(1, TOKEN), &[], 0);
-    let mut slow: Vec<TcpStream> = Vec::new();
-    for round in 0..20 {
-        for stream in &mut slow {
+    let mut slow: Vec<(TcpStream, usize)> = Vec::new();
+    for _ in 0..20 {
+        for (stream, sent) in &mut slow {
             // Evicted connections are closed.
-            let _ = stream.write_all(&bytes[round..=round]);
+            let _ = stream.write_all(&bytes[*sent..=*sent]);
+            *sent += 1;
         }
-        slow.extend((0..25).map(|_| TcpStream::connect(server.address).unwrap()));
-        thread::sleep(Duration::from_millis(100));
+        // Each good client arrives before some strangers, but not before enough to evict it, as one
+        // on a stalled thread of its own would.
+        let mut good = RawClient::connect(server.address);
+        slow.extend((0..25).map(|_| (TcpStream::connect(server.address).unwrap(), 0)));
+        good.hello(2, TOKEN).unwrap();
+        append_and_read(&mut good);
     }
     let now = server.metrics();
     assert!(now[r#"kimberlite_connections{state="handshake"}"#] <= 64.0);
     assert!(now[r#"kimberlite_bound_reached_total{bound="limits.max_handshakes"}"#] > 300.0);
-    good.finish();
 }
 
 /// Without free file descriptors the server neither spins nor hangs: new clients get OVERLOADED one
@@ -242,7 +249,7 @@ fn slow_hellos_keep_nobody_out() {
 #[test]
 fn files_may_run_out() {
     let server = ServerProcess::start_with_files(64, "[limits]\nhandshake_timeout_ms = 30000\n");
-    assert!(server.errors().contains("LimitNOFILE"), "{}", server.errors());
+    server.wait_for_log("LimitNOFILE");
     let mut inside = RawClient::open(server.address, 1, TOKEN);
     let stream_id = inside.create_stream("inside");
     // These send nothing and hold their descriptors; the others arrive after them.
@@ -276,10 +283,20 @@ fn files_may_run_out() {
         refused += u32::from(String::from_utf8_lossy(&answer).contains("no free file descriptor"));
     }
     assert!(refused > 0, "nobody got the error");
-    assert!(server.errors().contains("cannot accept connections"), "{}", server.errors());
+    server.wait_for_log("cannot accept connections");
     inside.append(stream_id, &[b"two"]).unwrap();
     drop(held);
-    RawClient::open(server.address, 1, TOKEN);
+    // Clients are refused until the server has noticed that.
+    let start = Instant::now();
+    loop {
+        let mut raw = RawClient::connect(server.address);
+        raw.send(&hello(1, TOKEN), &[]);
+        if raw.receive().is_some_and(|frame| !frame.header.has(flag::ERROR)) {
+            break;
+        }
+        assert!(start.elapsed() < process::TIMEOUT, "clients are still refused");
+        thread::sleep(Duration::from_millis(20));
+    }
 }
 
 /// A frame that is not completed in time ends its connection with TIMEOUT and the name of the
@@ -321,9 +338,12 @@ fn ten_thousand_idle_connections() {
     let each = server.resident_bytes().saturating_sub(before) / count as u64;
     println!("{count} idle connections, {each} bytes each");
     assert!(each < 12 << 10, "{each} bytes for an idle connection");
-    assert_eq!(server.metrics()["kimberlite_memory_bytes{held_by=\"buffers\"}"], 0.0);
-    idle[count / 2].call(&Request::ListStreams(Default::default())).unwrap();
+    // The good client has buffers while it works.
     good.finish();
+    server.eventually("nothing is buffered", |now| {
+        now[r#"kimberlite_memory_bytes{held_by="buffers"}"#] == 0.0
+    });
+    idle[count / 2].call(&Request::ListStreams(Default::default())).unwrap();
 }
 
 /// Overflowing or repeated credit, and credit or cancels for unknown requests, have no effect; an
@@ -456,7 +476,7 @@ fn connect_from(from: [u8; 4], to: SocketAddr) -> RawClient<TcpStream> {
 #[test]
 fn guessing_stops_the_guesser_only() {
     let toml =
-        "tenants = [1, 2]\n[limits]\nauth_failures_burst = 20\nauth_failures_per_minute = 6\n";
+        "tenants = [1, 2]\n[limits]\nauth_failures_burst = 20\nauth_failures_per_minute = 1\n";
     let server = ServerProcess::start(toml);
     let mut open = connect_from([127, 0, 0, 9], server.address);
     open.hello(1, TOKEN).unwrap();
@@ -484,8 +504,8 @@ fn guessing_stops_the_guesser_only() {
 #[test]
 fn half_open_connections_end() {
     let server = ServerProcess::start("[limits]\nidle_timeout_ms = 1000\n");
-    let mut raw = RawClient::open(server.address, 1, TOKEN);
     let start = Instant::now();
+    let mut raw = RawClient::open(server.address, 1, TOKEN);
     assert_eq!(raw.receive().unwrap().header.kind, FrameKind::Goaway);
     assert!(raw.receive().is_none());
     assert!(start.elapsed() > Duration::from_millis(900));

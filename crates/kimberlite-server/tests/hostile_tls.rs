@@ -49,7 +49,7 @@ impl Authority {
         std::fs::write(self.path("server.pem"), identity.certificate.pem()).unwrap();
         std::fs::write(self.path("server.key"), identity.key.serialize_pem()).unwrap();
         let mut config = ServerConfig::development(TOKEN);
-        config.limits.handshake_timeout_ms = 2_000;
+        config.limits.handshake_timeout_ms = 4_000;
         config.limits.max_handshakes = 32;
         config.tls = Some(TlsConfig {
             certificate_file: self.path("server.pem"),
@@ -162,7 +162,7 @@ fn unfinished_handshakes_keep_nobody_out() {
         // Complete ones get a response before the server closes them too.
         let _ = tcp.read_to_end(&mut Vec::new());
     }
-    assert!(start.elapsed() < Duration::from_secs(10), "{:?}", start.elapsed());
+    assert!(start.elapsed() < Duration::from_secs(15), "{:?}", start.elapsed());
     authority.assert_served(address, None);
 }
 

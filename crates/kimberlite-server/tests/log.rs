@@ -6,15 +6,16 @@ mod common;
 mod process;
 
 use std::fs::File;
-use std::io::Read;
+use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::process::Stdio;
+use std::sync::mpsc;
 use std::thread;
 
 use common::{RawClient, append};
 use kimberlite_server::{ServerConfig, Tenants, TokenConfig};
 use kimberlite_wire::{EventBatch, HelloRequest, Request, Response, Role};
-use process::ServerProcess;
+use process::{ServerProcess, TIMEOUT};
 
 /// Consecutive connections per client. Each produces about 800 bytes of log lines, more in total
 /// than a pipe and the server's buffer can hold.
@@ -100,21 +101,25 @@ fn a_closed_pipe_stops_nothing() {
 /// The reader of standard error hangs. When it continues, it learns how many lines are missing.
 #[test]
 fn an_unread_pipe_blocks_nothing() {
-    let (mut reader, writer) = std::io::pipe().unwrap();
+    let (reader, writer) = std::io::pipe().unwrap();
     let mut server = start_with_log(writer);
     serves_without_log(&mut server);
-    let read = thread::spawn(move || {
-        let mut log = String::new();
-        reader.read_to_string(&mut log).unwrap();
-        log
+    let (sender, lines) = mpsc::channel();
+    thread::spawn(move || {
+        BufReader::new(reader).lines().try_for_each(|line| sender.send(line.unwrap()))
     });
+    let find = |words: &str| loop {
+        let line = lines.recv_timeout(TIMEOUT).expect(words);
+        if line.contains(words) {
+            break line;
+        }
+    };
+    // Until the reader has come this far, the lines about a shutdown could be lost as well.
+    let report = find("log lines were lost");
+    assert!(report.contains("lost_since_start="), "{report}");
     server.signal("-TERM");
     assert_eq!(server.exit_code(), Some(0));
-    let log = read.join().unwrap();
-    let end = &log[log.len().saturating_sub(1_000)..];
-    for words in ["log lines were lost", "lost_since_start=", "shut down"] {
-        assert!(end.contains(words), "{words} is not in {end}");
-    }
+    find("shut down");
 }
 
 /// Clients that keep being refused make a limited number of lines; the rest is counted in the log,
@@ -128,9 +133,11 @@ fn refusals_do_not_fill_the_log() {
         assert!(RawClient::connect(server.address).hello(1, "wrong").is_err());
     }
     RawClient::open(server.address, 1, &token(0, 0));
-    let metrics = server.metrics();
-    let refused = metrics.iter().filter(|(name, _)| name.contains("connections_refused_total"));
-    assert_eq!(refused.map(|(_, count)| count).sum::<f64>(), REFUSED as f64);
+    // A refusal is counted after its client has gone.
+    server.eventually("every refusal is counted", |now| {
+        let refused = now.iter().filter(|(name, _)| name.contains("connections_refused_total"));
+        refused.map(|(_, count)| count).sum::<f64>() == REFUSED as f64
+    });
     server.signal("-TERM");
     assert_eq!(server.exit_code(), Some(0));
     let log = std::fs::read_to_string(log.path()).unwrap();

@@ -264,7 +264,11 @@ fn a_shutdown_finishes_accepted_appends() {
     let stream_id = RawClient::open(address, 1, TOKEN).create_stream("visits");
     static DONE: AtomicUsize = AtomicUsize::new(0);
     let writers: Vec<_> = (0..3)
-        .map(|writer| thread::spawn(move || append_until_closed(address, stream_id, writer, &DONE)))
+        .map(|writer| {
+            // A thread that starts late could find the server gone.
+            let raw = RawClient::open(address, 1, TOKEN);
+            thread::spawn(move || append_until_closed(raw, stream_id, writer, &DONE))
+        })
         .collect();
     while DONE.load(Ordering::SeqCst) < 100 {
         assert!(!writers.iter().any(thread::JoinHandle::is_finished), "a writer has ended");
@@ -291,13 +295,12 @@ fn a_shutdown_finishes_accepted_appends() {
 /// Keeps sixteen appends in flight until the server refuses or closes. Returns the acknowledged
 /// ones and counts them meanwhile.
 fn append_until_closed(
-    address: std::net::SocketAddr,
+    mut raw: RawClient<std::net::TcpStream>,
     stream_id: u64,
     writer: u64,
     count: &AtomicUsize,
 ) -> Vec<(u64, Vec<u8>)> {
-    let mut raw = RawClient::open(address, 1, TOKEN);
-    let mut in_flight = std::collections::VecDeque::new();
+    let mut in_flight = BTreeMap::new();
     let mut done = Vec::new();
     let mut number = 0_u64;
     let mut open = true;
@@ -307,18 +310,25 @@ fn append_until_closed(
             number += 1;
             let batch = EventBatch::from_events([&event]).unwrap();
             let (request, payload) = append(stream_id, ANY, &batch);
-            in_flight.push_back((raw.send(&request, &payload), event));
+            let bytes = common::request_bytes(10 + number, &request, &payload, 0);
+            // The server closes the connection of a writer that is slow to send its next append.
+            open = raw.stream.write_all(&bytes).is_ok();
+            in_flight.insert(10 + number, event);
         }
-        let Some((id, event)) = in_flight.pop_front() else { return done };
-        match raw.appended(id) {
-            Ok(appended) => {
-                done.push((appended.first_offset, event));
-                count.fetch_add(1, Ordering::SeqCst);
-            }
-            Err(error) => {
-                assert_eq!(error.code, ErrorCode::ClusterUnavailable, "{error}");
-                open = false;
-            }
+        let Some(frame) = raw.receive() else { return done };
+        if frame.header.kind == FrameKind::Goaway {
+            continue;
+        }
+        let event = in_flight.remove(&frame.header.request_id).unwrap();
+        if frame.header.has(flag::ERROR) {
+            let error = common::error_of(&frame);
+            assert_eq!(error.code, ErrorCode::ClusterUnavailable, "{error}");
+            open = false;
+        } else {
+            let answer = Response::decode(kimberlite_wire::Operation::Append, &frame.body).unwrap();
+            let Response::Append(appended) = answer else { unreachable!() };
+            done.push((appended.first_offset, event));
+            count.fetch_add(1, Ordering::SeqCst);
         }
     }
 }

@@ -80,12 +80,16 @@ impl ServerProcess {
         let nowhere = SocketAddr::from(([127, 0, 0, 1], 0));
         let mut process = ServerProcess { child, address: nowhere, admin: nowhere, folder };
         let end = Instant::now() + TIMEOUT;
-        while !process.folder.path().join("port").exists() {
+        let stdout = process.folder.path().join("stdout");
+        let output = || std::fs::read_to_string(&stdout).unwrap();
+        // The server waits only a second for its greeting before it writes the port.
+        while !process.folder.path().join("port").exists() || !output().contains("with the token.")
+        {
             let ended = process.child.try_wait().unwrap();
             assert!(ended.is_none() && Instant::now() < end, "{}", process.errors());
             thread::sleep(Duration::from_millis(5));
         }
-        let output = std::fs::read_to_string(process.folder.path().join("stdout")).unwrap();
+        let output = output();
         let after = |mark: &str, until: char| {
             let rest = &output[output.find(mark).unwrap() + mark.len()..];
             rest[..rest.find(until).unwrap()].parse().unwrap()
@@ -97,6 +101,16 @@ impl ServerProcess {
 
     pub fn errors(&self) -> String {
         std::fs::read_to_string(self.folder.path().join("stderr")).unwrap_or_default()
+    }
+
+    /// Waits until the log, which another thread writes, contains these words.
+    #[track_caller]
+    pub fn wait_for_log(&self, words: &str) {
+        let end = Instant::now() + TIMEOUT;
+        while !self.errors().contains(words) {
+            assert!(Instant::now() < end, "{words:?} is not in {}", self.errors());
+            thread::sleep(Duration::from_millis(10));
+        }
     }
 
     /// Resident memory in bytes.
