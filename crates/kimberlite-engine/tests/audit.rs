@@ -7,11 +7,24 @@ use kimberlite_log::{DiskFault, FaultyDisk};
 use kimberlite_wire::*;
 use serde_json::Value as Json;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use support::*;
 
 fn named<'a>(records: &'a [Json], event: &str) -> Vec<&'a Json> {
     records.iter().filter(|record| record["event"] == event).collect()
+}
+
+/// All records, once this many of them have the name.
+fn audited_with(admin: &Client, count: usize, event: &str) -> Vec<Json> {
+    let started = Instant::now();
+    loop {
+        let records = admin.audited();
+        if named(&records, event).len() >= count {
+            return records;
+        }
+        assert!(started.elapsed() < PATIENCE, "{event} is missing in {records:?}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
 }
 
 fn phi(writer: &Client, name: &str) -> u64 {
@@ -205,7 +218,8 @@ fn statements_about_the_past_are_recorded_separately() {
 /// The end of a window records its totals, unless the first record already covers them.
 #[test]
 fn the_end_of_a_window_records_its_totals() {
-    let engine = open(EngineOptions { audit_window_ms: 1_000, ..small() });
+    // Long enough for the repeats on a busy machine.
+    let engine = open(EngineOptions { audit_window_ms: 3_000, ..small() });
     let writer = writer(&engine);
     let admin = client(&engine, "ann", 1, Role::Admin);
     let (stream, once) = (phi(&writer, "vitals"), phi(&writer, "once"));
@@ -216,14 +230,14 @@ fn the_end_of_a_window_records_its_totals() {
     for _ in 0..3 {
         writer.query("SELECT count(*) FROM vitals").unwrap();
     }
-    std::thread::sleep(Duration::from_millis(1_500));
-    let records = admin.audited();
+    // Windows end in the order in which they began.
+    let records = audited_with(&admin, 1, "query_ended");
     let ended = named(&records, "access_ended");
     assert_eq!(ended.len(), 1, "{records:?}");
     assert_eq!((&ended[0]["calls"], &ended[0]["events"]), (&2.into(), &6.into()));
     assert_eq!(ended[0]["operation"], "read");
     assert_eq!((&ended[0]["first_offset"], &ended[0]["end_offset"]), (&0.into(), &3.into()));
-    assert_eq!((&ended[0]["stream"], &ended[0]["window_ms"]), (&"vitals".into(), &1_000.into()));
+    assert_eq!((&ended[0]["stream"], &ended[0]["window_ms"]), (&"vitals".into(), &3_000.into()));
     let queries = named(&records, "query_ended");
     assert_eq!((queries.len(), &queries[0]["calls"]), (1, &3.into()));
     assert_eq!(queries[0]["sql_sha256"], named(&records, "query_started")[0]["sql_sha256"]);
@@ -244,11 +258,10 @@ fn long_subscriptions_are_recorded_again() {
     let stream = phi(&writer, "vitals");
     let mut subscription = writer.subscribe(stream, 0).unwrap();
     assert_eq!(take(&mut *subscription, 3).len(), 3);
-    std::thread::sleep(Duration::from_millis(1_300));
+    audited_with(&admin, 1, "access_ended");
     writer.append(stream, &[b"four", b"five"]).unwrap();
     assert_eq!(take(&mut *subscription, 2).len(), 2);
-    std::thread::sleep(Duration::from_millis(1_300));
-    let records = admin.audited();
+    let records = audited_with(&admin, 2, "access_ended");
     let started: Vec<&Json> =
         named(&records, "access_started").iter().map(|record| &record["from_offset"]).collect();
     assert_eq!(started, [0, 3]);

@@ -74,7 +74,7 @@ fn an_uninterruptible_query_delays_nobody() {
     assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
     let started = Instant::now();
     engine.close();
-    assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
+    assert!(started.elapsed() < PATIENCE, "{:?}", started.elapsed());
     let again = Engine::open(options()).unwrap();
     again.close();
 }

@@ -4,13 +4,13 @@ mod sql_support;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kimberlite_engine::sql::{QueryLimits, prepare};
 use kimberlite_wire::{DataClass, ErrorCode, Value};
 use proptest::prelude::*;
 use rusqlite::types;
-use sql_support::{FakeSnapshot, FakeTable, query, query_within, value};
+use sql_support::{FakeSnapshot, FakeTable, query, query_within, value, work_time};
 
 const CALLS: [&str; 9] = [
     "instr(?1, ?2)",
@@ -306,10 +306,11 @@ fn comparisons_end_at_the_deadline() {
     let snapshot = snapshot();
     let limits = QueryLimits { timeout_ms: 300, ..QueryLimits::default() };
     for (sql, operands) in slow_comparisons() {
-        let start = Instant::now();
+        let start = work_time();
         let error = query_within(&snapshot, sql, &operands, &limits).expect_err(sql);
         assert_eq!(error.code, ErrorCode::Timeout, "{sql}: {error}");
-        assert!(start.elapsed() < Duration::from_millis(1_300), "{sql}: {:?}", start.elapsed());
+        let worked = work_time() - start;
+        assert!(worked < Duration::from_millis(1_300), "{sql}: {worked:?}");
         assert_eq!(value(&snapshot, "SELECT 'Kimberlite' LIKE '%ber%'"), Value::Int64(1));
     }
 }

@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 
 use kimberlite_engine::sql::{PreparedStatement, QueryLimits, Snapshot, prepare};
 use kimberlite_wire::{DataClass, Error, ErrorCode, Value};
-use sql_support::{FakeSnapshot, FakeTable, ReadFault, query, query_within, rows, rows_of, value};
+use sql_support::{
+    FakeSnapshot, FakeTable, ReadFault, query, query_within, rows, rows_of, value, work_time,
+};
 
 fn snapshot() -> Arc<FakeSnapshot> {
     FakeSnapshot::of(vec![FakeTable::numbered("orders", DataClass::NonPhi, 1000)])
@@ -222,10 +224,11 @@ fn compiling_is_bounded_in_time() {
     let join = format!("(SELECT 1 FROM {} WHERE {})", tables.join(","), wanted.join(" AND "));
     let sql = format!("SELECT {}", vec![join; 300].join(","));
     let limits = QueryLimits { timeout_ms: 50, ..QueryLimits::default() };
-    let start = Instant::now();
+    let start = work_time();
     let error = query_within(&snapshot(), &sql, &[], &limits).expect_err("it takes longer");
     assert_eq!(error.code, ErrorCode::Timeout, "{error}");
-    assert!(start.elapsed() < Duration::from_secs(2), "{:?}", start.elapsed());
+    let worked = work_time() - start;
+    assert!(worked < Duration::from_secs(2), "{worked:?}");
 }
 
 /// Another thread can cancel a running query.
@@ -264,12 +267,13 @@ fn memory_is_bounded() {
         "SELECT zeroblob(3000000), zeroblob(3000000), zeroblob(3000000), zeroblob(3000000)",
         "SELECT printf('%.*c', 16000000, 'x')",
     ] {
-        let start = Instant::now();
+        let start = work_time();
         let error = query_within(&snapshot(), sql, &[], &limits).expect_err("it needs more");
         assert_eq!(error.code, ErrorCode::LimitExceeded, "{sql}: {error}");
         assert_eq!(error.value, 8 << 20, "{sql}: {error}");
         assert!(error.detail.contains("memory_bytes below [query]"), "{sql}: {error}");
-        assert!(start.elapsed() < Duration::from_secs(10), "{sql}: {:?}", start.elapsed());
+        let worked = work_time() - start;
+        assert!(worked < Duration::from_secs(10), "{sql}: {worked:?}");
     }
     // The next query on this thread has the whole memory again.
     assert_eq!(

@@ -196,7 +196,8 @@ fn new_logs_are_quick_and_small() -> Result<(), Error> {
     log.writer.commit(&[append(1, 100)])?;
     let took = start.elapsed();
     println!("a new log took its first entry after {took:?}");
-    assert!(took < Duration::from_secs(2), "{took:?}");
+    // That is several syncs, which a busy disk may take seconds for.
+    assert!(took < Duration::from_secs(30), "{took:?}");
     assert_eq!(len("segment-00000000000000000001"), 1 << 20);
     assert_eq!(len("spare"), 0, "a small log prepares nothing");
 

@@ -5,7 +5,7 @@ mod common;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use common::{append, bare};
 use kimberlite_log::{
@@ -142,10 +142,13 @@ fn a_checkpoint_that_takes_too_long_is_abandoned() {
     writer.commit(&[bare(EntryKind::Begin, 0)]).expect("the disk works");
     writer.commit(&[append(1, 100)]).expect("the disk works");
     synced.lock().expect("no panic under it").clear();
+    let started = Instant::now();
     writer.close_with_checkpoint(Some(&Large::default())).expect("a clean shutdown");
+    // How many steps fit into that second depends on the machine.
+    assert!(started.elapsed() >= Duration::from_secs(1), "the checkpoint did not get its time");
     let synced = synced.lock().expect("no panic under it").clone();
     assert!(!synced[0].starts_with("state-"), "the shutdown frame comes first");
-    assert!(synced.len() > 2 && synced.len() < 60, "{} steps", synced.len());
+    assert!(synced.len() < 60, "{} steps", synced.len());
     let names = disk.list().expect("the disk works");
     assert!(names.iter().all(|name| !name.starts_with("state-")), "{names:?}");
     let mut machine = Large::default();

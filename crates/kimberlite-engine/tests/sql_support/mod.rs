@@ -3,12 +3,26 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_engine::sql::{EventTable, QueryLimits, Snapshot, prepare};
 use kimberlite_wire::block::{BlockDraft, content_hash, genesis, write_block};
 use kimberlite_wire::rows::RowBatch;
 use kimberlite_wire::{DataClass, Error, EventBatch, StreamInfo, Value};
+
+/// For how long this thread has worked so far. Unlike the time of day, it stands still while a busy
+/// machine runs other threads.
+#[cfg(target_os = "linux")]
+pub fn work_time() -> Duration {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+}
+
+#[cfg(not(target_os = "linux"))]
+pub fn work_time() -> Duration {
+    std::time::UNIX_EPOCH.elapsed().expect("it is after 1970")
+}
 
 /// A stream of blocks.
 pub struct FakeTable {
