@@ -7,6 +7,7 @@ from __future__ import annotations
 import asyncio
 import ctypes
 import gc
+import select
 import threading
 import time
 import warnings
@@ -195,12 +196,12 @@ def interrupt(*_: object) -> None:
 
 
 def assert_lock_is_free(folder: Path) -> None:
-    """Checks that another process can open the folder within a few seconds."""
+    """Checks that another process can open the folder once a close in the background has ended."""
     run_python(
         f"""
 import time
 from kimberlite import Client, StorageError
-end = time.monotonic() + 10
+end = time.monotonic() + 30
 while True:
     try:
         Client.connect(["embedded:{folder}"], 1).close()
@@ -378,6 +379,11 @@ def test_abandoned_async_iterations_close_their_readers(monkeypatch: pytest.Monk
     assert readers == [0]
 
 
+def end_the_turn(queue: _loops.LoopQueue) -> None:
+    """Makes the next call yield to the loop, even if it ends within its submission."""
+    queue._turn_ends = 0.0
+
+
 def test_a_cancelled_wait_keeps_its_page() -> None:
     """Cancelling tasks at every moment neither skips nor repeats an event."""
 
@@ -401,6 +407,34 @@ def test_a_cancelled_wait_keeps_its_page() -> None:
                 while len(seen) < 300:
                     seen += await subscription.next_page(10_000) or []
             assert [event.offset for event in seen] == list(range(300))
+
+    asyncio.run(main())
+
+
+def test_a_page_that_a_cancelled_wait_reports_late_is_not_held_back() -> None:
+    """If a cancelled wait has taken a page and its completion is late, the next call returns that
+    page without waiting for another event."""
+
+    async def main() -> None:
+        loop = asyncio.get_running_loop()
+        async with await AsyncClient.connect(["memory:late"], 1) as client:
+            stream = await client.create_stream("events", DataClass.NON_PHI)
+            queue = client._queue
+            async with await client.subscribe(stream) as subscription:
+                waiting = asyncio.ensure_future(subscription.next_page())
+                await asyncio.sleep(0)
+                # The loop learns of the completion only after the cancellation.
+                loop.remove_reader(queue._fd)
+                with Client.connect(["memory:late"], 1) as writer:
+                    writer.append(stream, [b"a"])
+                assert select.select([queue._fd], [], [], 30)[0]
+                waiting.cancel()
+                with pytest.raises(asyncio.CancelledError):
+                    await waiting
+                loop.add_reader(queue._fd, queue._drain)
+                page = await asyncio.wait_for(subscription.next_page(), 30)
+                assert page is not None
+                assert page.payloads() == [b"a"]
 
     asyncio.run(main())
 
@@ -439,6 +473,7 @@ def test_a_result_that_came_with_the_cancellation_is_freed(
                     task.cancel()
 
                 monkeypatch.setattr(_loops.LoopQueue, "_take", take_and_cancel)
+                end_the_turn(queue)
                 with pytest.raises(asyncio.CancelledError):
                     await task
             monkeypatch.setattr(_loops.LoopQueue, "_take", take)
@@ -531,6 +566,7 @@ def test_a_cancelled_close_closes() -> None:
 
     async def main() -> None:
         client = await AsyncClient.connect(["memory:"], 1)
+        end_the_turn(client._queue)
         closing = asyncio.ensure_future(client.close())
         await asyncio.sleep(0)
         closing.cancel()
@@ -572,14 +608,17 @@ import asyncio, threading, time, warnings
 warnings.simplefilter("ignore")
 from kimberlite import AsyncClient, DataClass, _loops
 _loops._can_watch = lambda loop: False
+busy = threading.Event()
 async def main():
     client = await AsyncClient.connect(["memory:"], 1)
     stream = await client.create_stream("s", DataClass.PHI)
-    print("ending", flush=True)
     while True:
         await asyncio.gather(*[client.append(stream, [b"x"]) for _ in range(100)])
+        busy.set()
 threading.Thread(target=lambda: asyncio.run(main()), daemon=True).start()
-time.sleep(0.5)
+assert busy.wait(30)
+time.sleep(0.1)
+print("ending", flush=True)
 """
     )
     assert "ending" in output

@@ -36,6 +36,8 @@ class LoopQueue:
         self._wake: Any = None
         self._tags = itertools.count(1)
         self._pending: dict[int, tuple[asyncio.Future[Completion], Operation[Any]]] = {}
+        # The targets of pending operations whose callers are gone, each with a future for its end.
+        self._cancelled: dict[int, tuple[object, asyncio.Future[None]]] = {}
         self._buffer = (Completion * _BATCH)()
         self._count = ctypes.c_size_t()
         self._operation = ctypes.c_uint64()
@@ -91,12 +93,22 @@ class LoopQueue:
         """Whether the queue is closed, which happens with the last client of its loop."""
         return not self._handle
 
-    async def run(self, operation: Operation[T]) -> T:
-        """Runs an operation and awaits its value; cancelling the task cancels it in the library."""
+    async def settle(self, target: object) -> None:
+        """Waits for the cancelled operations on a target, which may still bring it a result."""
+        ends = [end for cancelled, end in self._cancelled.values() if cancelled == target]
+        if ends:
+            self._check_loop()
+            await asyncio.wait(ends)
+
+    def _check_loop(self) -> None:
         if asyncio.get_running_loop() is not self._loop:
             raise RuntimeError(
                 "this AsyncClient belongs to another event loop; connect one on each loop"
             )
+
+    async def run(self, operation: Operation[T]) -> T:
+        """Runs an operation and awaits its value; cancelling the task cancels it in the library."""
+        self._check_loop()
         if not self._handle:
             raise ClosedError("the client is closed")
         tag = next(self._tags)
@@ -124,6 +136,8 @@ class LoopQueue:
                 # It still completes, and _drain handles the completion.
                 future.cancel()
                 cancel(identifier)
+                if operation.unwanted is not None and tag in self._pending:
+                    self._cancelled[tag] = (operation.target, self._loop.create_future())
             else:
                 del self._pending[tag]
             raise
@@ -145,6 +159,8 @@ class LoopQueue:
         if future is None or operation is None:
             completion.free()
         elif future.done():
+            if completion.tag in self._cancelled:
+                self._cancelled.pop(completion.tag)[1].set_result(None)
             operation.abandon(completion)
         else:
             future.set_result(completion)
@@ -173,6 +189,10 @@ class LoopQueue:
         for future, _ in pending.values():
             if not future.done() and not self._loop.is_closed():
                 future.set_exception(ClosedError("the client was closed"))
+        cancelled, self._cancelled = self._cancelled, {}
+        for _, end in cancelled.values():
+            if not self._loop.is_closed():
+                end.set_result(None)
 
     def free(self, _close: Any = waiting.kmb_queue_close) -> None:
         """Closes the library's queue, which cancels pending operations, unless it is closed."""

@@ -570,6 +570,7 @@ class AsyncSubscription(AnySubscription):
 
     async def next_page(self, timeout_ms: int | None = None) -> Page | None:
         """Returns the next events as soon as there are any, or None if none arrive in time."""
+        await self._queue.settle(self._handle)
         waiting_page = self._feed.take()
         if waiting_page is not None:
             return waiting_page
@@ -604,6 +605,7 @@ class AsyncCursor(AnyCursor, AsyncArrowSource):
         """Returns the next rows, or None after the last."""
         if rest := list(drained(self._feed.items)):
             return rest
+        await self._queue.settle(self._handle)
         values = await self._queue.run(queries.cursor_next(self._handle, self._feed.batches))
         return None if values is None else typed(self.columns, values, None)
 
