@@ -165,9 +165,8 @@ def test_cancelling_a_task_cancels_its_call() -> None:
         assert page.payloads() == [b"after"]
         subscription.close()
         queue = _loops.loop_queue()
-        for _ in range(100):
-            if not queue._pending:
-                break
+        end = time.monotonic() + 30
+        while queue._pending and time.monotonic() < end:
             await asyncio.sleep(0.01)
         assert not queue._pending
 

@@ -7,6 +7,7 @@ import dataclasses
 import datetime
 import gc
 import pickle
+import socket
 import threading
 import time
 from array import array
@@ -663,9 +664,12 @@ def test_logging(caplog: pytest.LogCaptureFixture) -> None:
     """The library's log messages reach Python's logging, and stop when logging is turned off."""
     kimberlite.enable_logging(kimberlite.LogLevel.TRACE)
     try:
-        with caplog.at_level("DEBUG", logger="kimberlite"):
+        with caplog.at_level("DEBUG", logger="kimberlite"), socket.socket() as refusing:
+            refusing.bind(("127.0.0.1", 0))
+            address = f"127.0.0.1:{refusing.getsockname()[1]}"
+            # The refusal ends the call and is logged; a deadline that came first would not be.
             with pytest.raises(ConnectionFailedError):
-                Client.connect(["127.0.0.1:1"], 1, connect_timeout_ms=500)
+                Client.connect([address], 1, connect_timeout_ms=60_000)
             # Messages are logged on a thread of the library.
             deadline = time.monotonic() + 10
             while not caplog.records and time.monotonic() < deadline:

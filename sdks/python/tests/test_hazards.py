@@ -144,17 +144,19 @@ def test_a_new_database_is_private(tmp_path: Path) -> None:
 def test_other_threads_run_while_a_call_waits(client: Client, stream: StreamId) -> None:
     """The GIL is released while a call waits."""
     with client.subscribe(stream) as subscription:
-        waiter = threading.Thread(target=subscription.next_page, args=(10_000,))
-        waiter.start()
-        counted = 0
-        end = time.monotonic() + 0.2
-        while time.monotonic() < end:
-            counted += 1
-        assert waiter.is_alive()
+        waiter = threading.Thread(target=subscription.next_page, args=(20_000,))
+        interval_s = sys.getswitchinterval()
+        # Now this thread runs before the call's end only if the waiter gives up the GIL by itself.
+        sys.setswitchinterval(60)
+        try:
+            waiter.start()
+            time.sleep(0.05)
+            assert waiter.is_alive()
+        finally:
+            sys.setswitchinterval(interval_s)
         client.append(stream, [b"x"])
         waiter.join(timeout=10)
     assert not waiter.is_alive()
-    assert counted > 1000
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="sends a POSIX signal")
@@ -371,9 +373,14 @@ def test_one_client_on_many_threads(client: Client, stream: StreamId) -> None:
     assert found == {b"%d-%d" % (n, i) for n in range(16) for i in range(100)}
 
 
-def names_of_threads() -> list[str]:
-    tasks = Path("/proc/self/task")
-    return [(task / "comm").read_text().strip() for task in tasks.iterdir()]
+def threads_of_the_library() -> list[str]:
+    names: list[str] = []
+    for task in Path("/proc/self/task").iterdir():
+        try:
+            names.append((task / "comm").read_text().strip())
+        except (FileNotFoundError, ProcessLookupError):
+            continue  # The thread has ended meanwhile.
+    return [name for name in names if name.startswith("kimberlite")]
 
 
 @linux
@@ -383,12 +390,16 @@ def test_threads_do_not_grow_with_clients() -> None:
     for one in clients:
         one.create_stream("s", DataClass.PHI)
         one.query("SELECT COUNT(*) FROM s")
-    mine = [name for name in names_of_threads() if name.startswith("kimberlite")]
-    for one in clients:
-        one.close()
     # Two for the runtime and one for logs; for each database one to commit, one to prepare segments
     # and at most two for queries.
-    assert 0 < len(mine) <= 7, mine
+    most = 7
+    # Threads that opened or closed a database may still be ending.
+    end = time.monotonic() + 30
+    while len(mine := threads_of_the_library()) > most and time.monotonic() < end:
+        time.sleep(0.01)
+    for one in clients:
+        one.close()
+    assert 0 < len(mine) <= most, mine
 
 
 def resident_bytes() -> int:

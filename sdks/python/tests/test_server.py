@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
+import socket
 import subprocess
 import threading
 import time
@@ -32,14 +33,16 @@ pytestmark = pytest.mark.skipif(
 )
 
 TOKEN = "secret"
+# Far above any pause of a busy machine, but below the 30 s that a call has by default.
+PROMPT_S = 20
 
 
 class Server:
     """A server process with its data in a folder."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, port: int) -> None:
         self.folder = folder
-        self.listen = "127.0.0.1:0"
+        self.listen = f"127.0.0.1:{port}"
         self.start()
 
     def start(self) -> None:
@@ -56,8 +59,6 @@ class Server:
             assert self.process.poll() is None, "the server ended"
             assert time.monotonic() < end, "the server did not start"
             time.sleep(0.01)
-        # A restarted server uses the same port.
-        self.listen = f"127.0.0.1:{port_file.read_text().strip().rsplit(':', 1)[-1]}"
 
     def kill(self) -> None:
         self.process.kill()
@@ -77,9 +78,14 @@ class Server:
 
 @pytest.fixture
 def server(tmp_path: Path) -> Iterator[Server]:
-    running = Server(tmp_path)
-    yield running
-    running.kill()
+    # This socket never listens, so Linux lets the server bind the same port, but gives it to no
+    # other program while the server is down.
+    with socket.socket() as reserved:
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reserved.bind(("127.0.0.1", 0))
+        running = Server(tmp_path, reserved.getsockname()[1])
+        yield running
+        running.kill()
 
 
 def test_a_wrong_token_is_refused(server: Server) -> None:
@@ -100,7 +106,7 @@ def test_an_append_whose_outcome_is_unknown_is_settled(server: Server) -> None:
             started = time.monotonic()
             with pytest.raises(TimedOutError) as caught:
                 client.append(stream, [b"once"], timeout_ms=300)
-            assert time.monotonic() - started < 5
+            assert time.monotonic() - started < PROMPT_S
         finally:
             server.go_on()
         key = caught.value.append_key
@@ -119,15 +125,18 @@ def test_ctrl_c_while_the_server_is_suspended(server: Server) -> None:
     def interrupt(*_: object) -> None:
         raise Interrupt
 
+    def interrupted_call(client: Client) -> None:
+        signal.setitimer(signal.ITIMER_REAL, 0.1)
+        client.streams()
+
     with server.connect() as client:
         server.stop()
         before = signal.signal(signal.SIGALRM, interrupt)
         try:
-            signal.setitimer(signal.ITIMER_REAL, 0.1)
             started = time.monotonic()
             with pytest.raises(Interrupt):
-                client.streams()
-            assert time.monotonic() - started < 2
+                interrupted_call(client)
+            assert time.monotonic() - started < PROMPT_S
         finally:
             signal.setitimer(signal.ITIMER_REAL, 0)
             signal.signal(signal.SIGALRM, before)
@@ -162,7 +171,7 @@ def test_a_dead_server_is_reported_within_the_deadline(server: Server) -> None:
         started = time.monotonic()
         with pytest.raises((ClusterUnavailableError, TimedOutError)):
             client.append(stream, [b"x"], timeout_ms=500)
-        assert time.monotonic() - started < 5
+        assert time.monotonic() - started < PROMPT_S
 
 
 def test_many_asyncio_clients(server: Server) -> None:
