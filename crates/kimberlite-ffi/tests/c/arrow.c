@@ -228,5 +228,5 @@ void test_arrow(const Backend *backend) {
   check_mixtures(client);
   check_cursor(client);
   check_events(client, stream_id);
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }

@@ -76,8 +76,8 @@ void test_handles(const Backend *backend) {
   OK(kmb_queue_close(queue, DETAIL));
   OK(kmb_queue_close(queue, DETAIL));
   NAMES(KMB_ERR_CLOSED, "queue", kmb_queue_poll(queue, &completion, 1, 0, &count, DETAIL));
-  OK(kmb_client_close(client, 5000, DETAIL));
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
   kmb_client_disconnect(client);
   NAMES(KMB_ERR_CLOSED, "client", kmb_read_page(client, stream_id, 0, 1, 0, NULL, &page, DETAIL));
   CHECK(kmb_client_create_stream(client, "x", 1, &stream_id) == KMB_ERR_CLOSED);
@@ -89,6 +89,6 @@ void test_handles(const Backend *backend) {
   KmbClient *next = client_for(backend);
   CHECK(next != client);
   EXPECT(KMB_ERR_CLOSED, kmb_read_page(client, stream_id, 0, 1, 0, NULL, &page, DETAIL));
-  OK(kmb_client_close(next, 5000, DETAIL));
+  OK(kmb_client_close(next, CLOSE_TIMEOUT_MS, DETAIL));
   CHECK(page == NULL);
 }

@@ -47,7 +47,7 @@ void test_streams(const Backend *backend) {
   }
   CHECK(found);
   kmb_stream_list_free(list);
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }
 
 /* Appends by pointers, packed, and with a key; every refused append gets the right error. */
@@ -109,7 +109,7 @@ void test_append(const Backend *backend) {
   call.reserved = 1;
   NAMES(KMB_ERR_INVALID_ARGUMENT, "call.reserved",
         kmb_append(client, stream_id, 9, data, 3, lens, 2, &call, &appended, DETAIL));
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }
 
 /* A count that no request may have is refused with its bound before any element is read. */
@@ -164,7 +164,7 @@ void test_counts(const Backend *backend) {
   }
   CHECK(offset == 99 && result == NULL && cursor == NULL);
   OK(kmb_queue_close(queue, DETAIL));
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }
 
 static void check_page(const KmbPage *page, uint64_t first_offset, size_t count) {
@@ -254,7 +254,7 @@ void test_read(const Backend *backend) {
     CHECK(page == NULL);
   }
   OK(kmb_reader_close(reader, DETAIL));
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }
 
 /* Raw blocks prove the stream without the database, and a flipped bit is found. */
@@ -304,7 +304,7 @@ void test_blocks(const Backend *backend) {
   EXPECT(KMB_ERR_STREAM_NOT_FOUND, kmb_verify(client, 1u << 30, NULL, &verification, DETAIL));
   free(damaged);
   kmb_blocks_free(blocks);
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }
 
 /* A tenant is created, listed, used apart from the others, and deleted. */
@@ -326,5 +326,5 @@ void test_tenants(const Backend *backend) {
   OK(kmb_delete_tenant(client, tenant_id, NULL, DETAIL));
   EXPECT(KMB_ERR_TENANT_NOT_FOUND, kmb_delete_tenant(client, 7002, NULL, DETAIL));
   EXPECT(KMB_ERR_INVALID_ARGUMENT, kmb_create_tenant(client, 0, NULL, &created, DETAIL));
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }

@@ -43,6 +43,9 @@ int detail_names(const char *argument);
    (void)check(last_names(argument), argument, __FILE__, __LINE__))
 int last_names(const char *argument);
 
+/* For a close that must succeed, which may have to wait for a busy disk. */
+#define CLOSE_TIMEOUT_MS 60000
+
 #define TEXT(literal) (literal), (sizeof(literal) - 1)
 
 /* A text with a byte that UTF-8 does not have. */

@@ -103,5 +103,5 @@ void test_subscription(const Backend *backend) {
   CHECK(error == KMB_ERR_CLOSED && page == NULL);
   pthread_join(thread, NULL);
   OK(kmb_subscription_close(subscription, DETAIL));
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }

@@ -146,7 +146,7 @@ void test_nulls(const Backend *backend) {
   CHECK(kmb_read_page(NULL, s, 0, 1, 0, NULL, &page, NULL) == KMB_ERR_NULL_POINTER);
   CHECK(read == NULL && page == NULL && blocks == NULL && streams == NULL && tenants == NULL);
   CHECK(reader == NULL && cursor == NULL && subscription == NULL && t == NULL && d == NULL);
-  OK(kmb_client_close(c, 5000, DETAIL));
+  OK(kmb_client_close(c, CLOSE_TIMEOUT_MS, DETAIL));
 }
 
 /* Handles other than the client, and the calls that submit. */
@@ -262,7 +262,7 @@ void test_submitted_nulls(const Backend *backend) {
   OK(kmb_cursor_close(cursor, DETAIL));
   OK(kmb_reader_close(reader, DETAIL));
   OK(kmb_queue_close(q, DETAIL));
-  OK(kmb_client_close(c, 5000, DETAIL));
+  OK(kmb_client_close(c, CLOSE_TIMEOUT_MS, DETAIL));
 }
 
 /* Texts that are not UTF-8, in every argument that takes one. */
@@ -296,5 +296,5 @@ void test_texts(const Backend *backend) {
            kmb_submit_query_cursor(c, q, TEXT(BAD_TEXT), NULL, 0, 0, 0, NULL, 1, NULL, DETAIL));
   CHECK(r == NULL && cursor == NULL && streams == NULL);
   OK(kmb_queue_close(q, DETAIL));
-  OK(kmb_client_close(c, 5000, DETAIL));
+  OK(kmb_client_close(c, CLOSE_TIMEOUT_MS, DETAIL));
 }

@@ -59,16 +59,10 @@ static void *one_call(void *argument) {
   return NULL;
 }
 
-/* The library has a fixed number of threads with names of its own, however many clients there are. */
-void test_threads(const Backend *backend) {
-  enum { CLIENTS = 8, CALLERS = 8 };
-  KmbClient *clients[CLIENTS];
-  pthread_t callers[CALLERS];
-  for (int i = 0; i < CLIENTS; i++) clients[i] = client_for(backend);
-  for (int i = 0; i < CALLERS; i++) pthread_create(&callers[i], NULL, one_call, clients[i]);
-  for (int i = 0; i < CALLERS; i++) pthread_join(callers[i], NULL);
+/* Whether the library has just the threads that it needs; writes their names. */
+static int has_few_threads(char *names, size_t size) {
   unsigned threads = 0, io = 0, strange = 0;
-  char names[2048] = "";
+  names[0] = '\0';
   DIR *tasks = opendir("/proc/self/task");
   struct dirent *task;
   while (tasks != NULL && (task = readdir(tasks)) != NULL) {
@@ -82,14 +76,33 @@ void test_threads(const Backend *backend) {
       threads++;
       io += strcmp(name, "kimberlite-io\n") == 0;
       strange += strncmp(name, "kimberlite-", 11) != 0;
-      snprintf(names + strlen(names), sizeof names - strlen(names), "%s", name);
+      snprintf(names + strlen(names), size - strlen(names), "%s", name);
     }
     fclose(comm);
   }
   if (tasks != NULL) closedir(tasks);
   /* Two of the runtime; of an embedded database commit, preparer and at most two for queries. */
-  if (!CHECK(io == 2 && strange == 0 && threads <= 6)) fprintf(stderr, "%s", names);
-  for (int i = 0; i < CLIENTS; i++) OK(kmb_client_close(clients[i], 5000, DETAIL));
+  return io == 2 && strange == 0 && threads <= 6;
+}
+
+/* The library has a fixed number of threads with names of its own, however many clients there are. */
+void test_threads(const Backend *backend) {
+  enum { CLIENTS = 8, CALLERS = 8 };
+  KmbClient *clients[CLIENTS];
+  pthread_t callers[CALLERS];
+  for (int i = 0; i < CLIENTS; i++) clients[i] = client_for(backend);
+  for (int i = 0; i < CALLERS; i++) pthread_create(&callers[i], NULL, one_call, clients[i]);
+  for (int i = 0; i < CALLERS; i++) pthread_join(callers[i], NULL);
+  /* A thread is listed for a moment after its end, and gets its name only when it first runs. */
+  char names[2048];
+  uint64_t deadline = now_ms() + 30000;
+  struct timespec pause = {0, 10 * 1000 * 1000};
+  int few;
+  while (!(few = has_few_threads(names, sizeof names)) && now_ms() < deadline) {
+    nanosleep(&pause, NULL);
+  }
+  if (!CHECK(few)) fprintf(stderr, "%s", names);
+  for (int i = 0; i < CLIENTS; i++) OK(kmb_client_close(clients[i], CLOSE_TIMEOUT_MS, DETAIL));
 }
 
 /* In the child of a fork every call fails with FORKED at once, and the parent can go on. */
@@ -131,7 +144,7 @@ void test_fork(const Backend *backend) {
   append_some(client, stream_id, 1);
   OK(kmb_queue_new(true, &queue, DETAIL));
   OK(kmb_queue_close(queue, DETAIL));
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }
 
 #ifdef TEST_PANIC
@@ -153,7 +166,7 @@ void test_panic(const Backend *backend) {
   kmb_completion_free(&completion);
   append_some(client, stream_id, 1);
   OK(kmb_queue_close(queue, DETAIL));
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }
 #endif
 
@@ -177,7 +190,7 @@ void test_shutdown(const Backend *backend) {
   OK(kmb_subscribe(client, stream_id, 0, NULL, &subscription, DETAIL));
   OK(kmb_submit_subscription_next(subscription, queue, UINT64_MAX, 1, NULL, DETAIL));
   OK(kmb_read_page(client, stream_id, 0, 1, 0, NULL, &page, DETAIL));
-  OK(kmb_shutdown(10000, DETAIL));
+  OK(kmb_shutdown(CLOSE_TIMEOUT_MS, DETAIL));
   EXPECT(KMB_ERR_CLOSED, kmb_queue_poll(queue, &completion, 1, 0, &count, DETAIL));
   EXPECT(KMB_ERR_CLOSED, kmb_cursor_next(cursor, &result, DETAIL));
   EXPECT(KMB_ERR_CLOSED, kmb_options_set_tenant(options, 1, DETAIL));
@@ -185,5 +198,5 @@ void test_shutdown(const Backend *backend) {
   CHECK(page->count == 1 && memcmp(page->data, "e0", 2) == 0);
   kmb_page_free(page);
   client = client_for(backend);
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }

@@ -162,9 +162,9 @@ void test_submit(const Backend *backend) {
   KmbCompletion untold = completion_of(q, UINT64_MAX);
   kmb_completion_free(&untold);
 
-  OK(kmb_submit_close(c, q, 5000, 6, &op, DETAIL));
+  OK(kmb_submit_close(c, q, CLOSE_TIMEOUT_MS, 6, &op, DETAIL));
   done(q, 6, KMB_COMPLETION_CLOSE, op);
-  OK(kmb_submit_close(c, q, 5000, 7, &op, DETAIL));
+  OK(kmb_submit_close(c, q, CLOSE_TIMEOUT_MS, 7, &op, DETAIL));
   done(q, 7, KMB_COMPLETION_CLOSE, op);
   EXPECT(KMB_ERR_CLOSED, kmb_submit_read_page(c, q, s, 0, 1, 0, NULL, 8, &op, DETAIL));
   /* Freeing the completion closes its client. */
@@ -224,7 +224,7 @@ void test_queue(const Backend *backend) {
     if (count == 0) break;
   }
   CHECK(!readable(fd, 0));
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
   OK(kmb_queue_close(queue, DETAIL));
   CHECK(fcntl(fd, F_GETFD) < 0 && errno == EBADF);
 }
@@ -253,7 +253,7 @@ void test_quiet_queue(const Backend *backend) {
     kmb_completion_free(&taken[0]);
     CHECK(!readable(fd, 0));
   }
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
   OK(kmb_queue_close(queue, DETAIL));
 }
 
@@ -304,7 +304,7 @@ static void on_wake_close(void *user_data) {
     kmb_completion_free(&taken);
     completed++;
   }
-  KmbError error = kmb_client_close(closing->client, 5000, NULL);
+  KmbError error = kmb_client_close(closing->client, CLOSE_TIMEOUT_MS, NULL);
   pthread_mutex_lock(&closing->lock);
   closing->closed = error;
   closing->completed += completed;
@@ -373,7 +373,7 @@ void test_wake(const Backend *backend) {
   CHECK(completed == 51);
   OK(kmb_queue_close(woken.queue, DETAIL));
   EXPECT(KMB_ERR_CLOSED, kmb_submit_callback(woken.queue, on_wake, &woken, DETAIL));
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
   close_within_callback(backend);
 }
 
@@ -451,7 +451,7 @@ void test_cancel(const Backend *backend) {
   OK(kmb_queue_close(queue, DETAIL));
   EXPECT(KMB_ERR_CLOSED, kmb_submit_subscription_next(subscription, queue, 0, 4, &op, DETAIL));
   OK(kmb_subscription_close(subscription, DETAIL));
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }
 
 typedef struct {
@@ -486,8 +486,8 @@ void test_close_in_flight(const Backend *backend) {
   struct timespec pause = {0, 50 * 1000 * 1000};
   nanosleep(&pause, NULL);
   uint64_t start = now_ms();
-  OK(kmb_client_close(client, 5000, DETAIL));
-  CHECK(now_ms() - start < 4000);
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
+  CHECK(now_ms() - start < CLOSE_TIMEOUT_MS / 2);
   /* They are all there when the close returns. */
   KmbCompletion taken[PENDING + 1];
   OK(kmb_queue_poll(queue, taken, PENDING + 1, 0, &count, DETAIL));

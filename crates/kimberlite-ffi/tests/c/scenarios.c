@@ -13,7 +13,7 @@
 #include <string.h>
 #include <time.h>
 
-#define CLOSE_TIMEOUT_MS 5000
+#define CLOSE_TIMEOUT_MS 60000
 #define NS_IN_SECOND 1000000000
 #define BACKENDS 8
 #define OPEN 64

@@ -124,7 +124,7 @@ void test_query(const Backend *backend) {
   CHECK(kmb_client_query(client, "SELEC", NULL, 0, &r) == KMB_ERR_QUERY_SYNTAX);
   CHECK(kmb_client_query(client, "DELETE FROM query_test", NULL, 0, &r) != KMB_OK);
   EXPECT(KMB_ERR_QUERY_SYNTAX, kmb_query(client, NULL, 0, NULL, 0, 0, 0, NULL, &r, DETAIL));
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }
 
 /* A cursor gives its columns first and then every row, and can be closed before its end. */
@@ -165,5 +165,5 @@ void test_cursor(const Backend *backend) {
   /* The batch outlives the cursor. */
   CHECK(kmb_query_result_get_i64(batch, 0, 0, &rows) == KMB_OK && rows == 0);
   kmb_query_result_free(batch);
-  OK(kmb_client_close(client, 5000, DETAIL));
+  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }
