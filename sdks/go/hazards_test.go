@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"runtime"
 	"strconv"
@@ -38,21 +39,41 @@ func status(t *testing.T, name string) int {
 	return 0
 }
 
+// watched is a context that reports when a call begins to wait for it.
+type watched struct {
+	context.Context
+	waits func()
+}
+
+func (w watched) Done() <-chan struct{} {
+	w.waits()
+	return w.Context.Done()
+}
+
 // Ten thousand pending calls need no threads or goroutines besides their callers', and one
 // cancellation ends them all.
 func TestCallsInFlightTakeNoThreads(t *testing.T) {
 	client := kimberlitetest.Open(t)
 	id := stream(t, client, "a")
 	const calls = 10_000
-	ctx, cancel := context.WithCancel(background)
+	ctx, cancel := context.WithTimeout(background, 5*time.Minute)
 	defer cancel()
 	ended := make(chan error, calls)
 	threads, goroutines := status(t, "Threads"), runtime.NumGoroutine()
+	// They start one after the other: if many submit at once while the holder of a lock in the
+	// library is paused, Go starts a thread for each of them.
 	for range calls {
+		waits := make(chan struct{})
+		own := watched{ctx, sync.OnceFunc(func() { close(waits) })}
 		go func() {
-			_, err := client.Read(ctx, id, kimberlite.ReadOptions{MinPosition: 1 << 40})
+			_, err := client.Read(own, id, kimberlite.ReadOptions{MinPosition: 1 << 40})
 			ended <- err
 		}()
+		select {
+		case <-waits:
+		case err := <-ended:
+			t.Fatalf("a call did not wait, but returned %v", err)
+		}
 	}
 	// Appends that succeed meanwhile show that the pending calls do not block others.
 	for range 100 {
@@ -63,8 +84,7 @@ func TestCallsInFlightTakeNoThreads(t *testing.T) {
 	if now := runtime.NumGoroutine() - goroutines; now > calls {
 		t.Errorf("%d goroutines for %d calls", now, calls)
 	}
-	// Go starts some threads when many goroutines submit at once on busy processors; it reuses
-	// them.
+	// Go starts some threads when calls of the library are slow on busy processors; it reuses them.
 	if now := status(t, "Threads") - threads; now > calls/10 {
 		t.Errorf("%d threads for %d calls", now, calls)
 	}
@@ -338,6 +358,26 @@ type panicking struct{ slog.Handler }
 
 func (panicking) Handle(context.Context, slog.Record) error { panic("a handler's defect") }
 
+// hangingUp returns the address of a listener that closes every connection at once.
+func hangingUp(t *testing.T) string {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { listener.Close() })
+	go func() {
+		for {
+			connection, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			connection.Close()
+		}
+	}()
+	return listener.Addr().String()
+}
+
 // The library's messages reach slog with their levels, and a handler that panics does no harm.
 func TestTheLogReachesSlog(t *testing.T) {
 	var log lines
@@ -352,10 +392,9 @@ func TestTheLogReachesSlog(t *testing.T) {
 		if err := kimberlite.SetLogger(slog.New(handler)); err != nil {
 			t.Fatal(err)
 		}
-		// No server listens there, which the library logs.
+		// The lost connection ends the call and is logged; a deadline that came first would not be.
 		config := kimberlite.Config{
-			Addresses: []string{"127.0.0.1:1"}, ConnectTimeout: 200 * time.Millisecond,
-			AuthToken: "secret",
+			Addresses: []string{hangingUp(t)}, ConnectTimeout: time.Minute, AuthToken: "secret",
 		}
 		if _, err := kimberlite.Connect(config); !errors.Is(err, kimberlite.ErrConnectionFailed) {
 			t.Fatal(err)

@@ -38,6 +38,7 @@ class AsyncTest : public testing::Test {
   static kimberlite::ReadOptions endless() {
     kimberlite::ReadOptions options;
     options.min_position = std::uint64_t{1} << 40;
+    options.timeout = 10min;
     return options;
   }
 
@@ -161,8 +162,9 @@ TEST_F(AsyncTest, MovedObjectsReturnErrors) {
 
 // Many threads use one client for everything at once, while another one closes it.
 TEST_F(AsyncTest, ThreadsShareAClient) {
-  AsyncClient async = AsyncClient::of(client);
+  // Callbacks may run until the asynchronous client is destroyed, so their counter must outlive it.
   std::atomic<int> done{0};
+  AsyncClient async = AsyncClient::of(client);
   std::vector<std::thread> threads;
   threads.reserve(8);
   for (int thread = 0; thread < 8; ++thread) {

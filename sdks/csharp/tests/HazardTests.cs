@@ -16,6 +16,10 @@ namespace Kimberlite.Client.Tests
         private const string Endless =
             "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT MAX(i) FROM n";
 
+        /// <summary>After this time, calls hang; dozens of them may each wait for a busy
+        /// disk.</summary>
+        private static readonly TimeSpan Patience = TimeSpan.FromMinutes(3);
+
         /// <summary>A folder for a database, in which every append waits for the disk.</summary>
         private sealed class Folder : IDisposable
         {
@@ -87,7 +91,7 @@ namespace Kimberlite.Client.Tests
                 }
             }) { IsBackground = true };
             thread.Start();
-            bool ended = thread.Join(TimeSpan.FromSeconds(30));
+            bool ended = thread.Join(Patience);
             return failure == null ? ended : throw failure;
         }
 
@@ -148,7 +152,7 @@ namespace Kimberlite.Client.Tests
                     });
                 }
                 // On a separate thread, because this one belongs to the pool.
-                var waiting = new Thread(() => ended = done.Wait(TimeSpan.FromSeconds(30)));
+                var waiting = new Thread(() => ended = done.Wait(Patience));
                 waiting.Start();
                 waiting.Join();
             }
@@ -313,7 +317,7 @@ namespace Kimberlite.Client.Tests
             string address = $"memory:{Guid.NewGuid():N}";
             Forget(address);
             bool gone = false;
-            for (int i = 0; i < 200 && !gone; i++)
+            for (int i = 0; i < 1_000 && !gone; i++)
             {
                 GC.Collect();
                 GC.WaitForPendingFinalizers();
@@ -322,11 +326,20 @@ namespace Kimberlite.Client.Tests
                 await using KimberliteClient other = await KimberliteClient.ConnectAsync(address);
                 gone = (await other.ListStreamsAsync()).Count == 0;
             }
+            string[] names = { "KimberliteClient", "Subscription", "RowCursor" };
+            bool Warned(string name) =>
+                lines.Any(line => line.Contains($"a {name} was never closed"));
+            // The warnings come from the thread pool, perhaps after the objects were closed.
+            for (int i = 0; i < 1_000 && !names.All(Warned); i++)
+            {
+                GC.Collect();
+                await Task.Delay(20);
+            }
             KimberliteLog.SetCallback(null);
             Check.True(gone, "the abandoned database still exists");
-            foreach (string name in new[] { "KimberliteClient", "Subscription", "RowCursor" })
+            foreach (string name in names)
             {
-                Check.True(lines.Any(line => line.Contains($"a {name} was never closed")), name);
+                Check.True(Warned(name), name);
             }
         }
 

@@ -4,6 +4,8 @@ using System.Collections.Generic;
 using System.Diagnostics.Tracing;
 using System.IO;
 using System.Linq;
+using System.Net;
+using System.Net.Sockets;
 using System.Threading.Tasks;
 
 namespace Kimberlite.Client.Tests
@@ -59,10 +61,19 @@ namespace Kimberlite.Client.Tests
             }
         }
 
-        private static Task<ConnectionFailedException> FailAsync() =>
-            Check.ThrowsAsync<ConnectionFailedException>(() => KimberliteClient.ConnectAsync(
-                new KimberliteOptions(
-                    "127.0.0.1:1") { ConnectTimeout = TimeSpan.FromMilliseconds(200) }));
+        private static async Task FailAsync()
+        {
+            using var refusing =
+                new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+            refusing.Bind(new IPEndPoint(IPAddress.Loopback, 0));
+            // The refusal ends the call and is logged; a deadline that came first would not be.
+            var options = new KimberliteOptions($"{refusing.LocalEndPoint}")
+            {
+                ConnectTimeout = TimeSpan.FromMinutes(1),
+            };
+            await Check.ThrowsAsync<ConnectionFailedException>(
+                () => KimberliteClient.ConnectAsync(options));
+        }
 
         private static async Task<T> WaitForAsync<T>(ConcurrentQueue<T> lines)
         {
@@ -86,7 +97,11 @@ namespace Kimberlite.Client.Tests
             KimberliteLog.SetCallback(
                 line =>
                 {
-                    lines.Enqueue(line);
+                    // Objects that other tests left open may be collected at any time.
+                    if (!line.Message.Contains("was never closed"))
+                    {
+                        lines.Enqueue(line);
+                    }
                     throw new InvalidOperationException("a bad callback");
                 },
                 LogLevel.Trace);

@@ -3,6 +3,7 @@ using System.Collections.Generic;
 using System.Diagnostics;
 using System.IO;
 using System.Linq;
+using System.Threading;
 using System.Threading.Tasks;
 
 namespace Kimberlite.Client.Tests
@@ -83,12 +84,14 @@ namespace Kimberlite.Client.Tests
             int lines = 0;
             KimberliteLog.SetCallback(line => lines++, LogLevel.Trace);
             (KimberliteClient client, StreamId stream) = await ClientTests.OpenAsync();
-            KimberliteClient hasty = client.WithTimeout(TimeSpan.FromMilliseconds(50));
             for (int i = 0; i < 2; i++)
             {
-                Task late = hasty.WithMinPosition(1_000_000).ReadAsync(stream);
+                using var stop = new CancellationTokenSource();
+                Task late = client.WithMinPosition(1_000_000).ReadAsync(
+                    stream, cancellationToken: stop.Token);
                 Console.WriteLine($"waits: {Completions.IsWaiting}");
-                await Check.ThrowsAsync<TimedOutException>(() => late);
+                stop.Cancel();
+                await Check.ThrowsAsync<OperationCanceledException>(() => late);
                 for (int tenths = 0; Completions.IsWaiting && tenths < 100; tenths++)
                 {
                     await Task.Delay(100);

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
+import { type AddressInfo, createServer } from 'node:net';
 import { test } from 'node:test';
 import { runInNewContext } from 'node:vm';
 import './addon.mjs';
@@ -416,11 +417,22 @@ test('the objects of import and require are the same', () => {
   assert.deepEqual(names(cjs).sort(), names(esm).sort());
 });
 
+/** Waits until the event loop has taken the messages that other threads have queued for it. */
+async function queuedMessages(): Promise<void> {
+  await new Promise((resolve) => setTimeout(resolve, 50));
+  // After a pause of this process, the timer fires before the loop has looked for messages.
+  await new Promise((resolve) => setImmediate(resolve));
+}
+
 test('log messages reach a logger, and stop when logging is turned off', async () => {
   const lines: string[] = [];
   const keep = (line: string): number => lines.push(line);
   setLogger({ error: keep, warn: keep, info: keep, debug: keep }, LogLevel.Trace);
-  const options = { addresses: ['127.0.0.1:1'], tenantId: 1, connectTimeoutMs: 300 };
+  const hangingUp = createServer((socket) => socket.destroy()).unref();
+  await new Promise<void>((ready) => hangingUp.listen(0, '127.0.0.1', ready));
+  const { port } = hangingUp.address() as AddressInfo;
+  // The lost connection ends the call and is logged; a deadline that came first would not be.
+  const options = { addresses: [`127.0.0.1:${port}`], tenantId: 1, connectTimeoutMs: 60_000 };
   await assert.rejects(Client.connect(options), { code: 'CONNECTION_FAILED', retryable: true });
   while (lines.length === 0) {
     await new Promise((resolve) => setImmediate(resolve));
@@ -428,10 +440,11 @@ test('log messages reach a logger, and stop when logging is turned off', async (
   setLogger(null);
   assert.match(lines[0] ?? '', /^kimberlite/);
   // Messages that are already queued may still arrive.
-  await new Promise((resolve) => setTimeout(resolve, 50));
+  await queuedMessages();
   const count = lines.length;
   await assert.rejects(Client.connect(options), { code: 'CONNECTION_FAILED' });
-  await new Promise((resolve) => setTimeout(resolve, 50));
+  await queuedMessages();
+  hangingUp.close();
   assert.equal(lines.length, count);
   assert.throws(() => {
     setLogger(console, 9 as LogLevel);

@@ -49,10 +49,16 @@ test('terminating a worker during a call closes its clients', async () => {
   const [worker, offsets] = started('memory:ended', 5);
   assert.equal((await offsets).length, 5);
   await worker.terminate();
-  // The in-memory database is removed with its last client.
-  const client = await Client.connect({ addresses: ['memory:ended'], tenantId: 1 });
-  assert.deepEqual(await client.streams(), []);
-  await client.disconnect();
+  const streams = async (): Promise<unknown[]> => {
+    await using client = await Client.connect({ addresses: ['memory:ended'], tenantId: 1 });
+    return await client.streams();
+  };
+  // The in-memory database is removed with its last client, whose thread may still be ending.
+  const deadline = performance.now() + 30_000;
+  while ((await streams()).length > 0) {
+    assert.ok(performance.now() < deadline, "the worker's client is still open");
+    await new Promise((resolve) => setTimeout(resolve, 10));
+  }
 });
 
 test('a process can end with an open client, and the database stays intact', () => {

@@ -57,6 +57,8 @@ export class Site implements AsyncDisposable {
   /** Opens a page, and prints its errors. */
   async page(path: string): Promise<Page> {
     const page = await this.browser.newPage();
+    // One step may wait for a hundred appends, each for a busy disk.
+    page.setDefaultTimeout(180_000);
     page.on('pageerror', (error) => {
       console.error(`${path}: ${String(error)}`);
     });

@@ -49,7 +49,8 @@ class LifetimeTest {
     void theCleanerClosesForgottenObjects() throws Exception {
         StreamId stream = forget();
         boolean gone = false;
-        for (int i = 0; i < 100 && !gone; i++) {
+        long end = System.nanoTime() + Duration.ofSeconds(60).toNanos();
+        while (!gone && System.nanoTime() - end < 0) {
             System.gc();
             Thread.sleep(20);
             // The named in-memory database is removed with its last client.

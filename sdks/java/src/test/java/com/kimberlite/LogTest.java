@@ -5,6 +5,10 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import org.junit.jupiter.api.Test;
 
+import java.io.IOException;
+import java.net.InetAddress;
+import java.net.InetSocketAddress;
+import java.net.Socket;
 import java.time.Duration;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
@@ -17,13 +21,16 @@ import java.util.logging.Logger;
 class LogTest {
     /** Messages reach the logger, on a thread that survives an exception from the logger. */
     @Test
-    void linesReachTheLogger() throws InterruptedException {
+    void linesReachTheLogger() throws IOException, InterruptedException {
         LinkedBlockingQueue<String> lines = new LinkedBlockingQueue<>();
         Handler handler =
                 new Handler() {
                     @Override
                     public void publish(LogRecord line) {
-                        lines.add(line.getMessage());
+                        // Objects that other tests left open may be collected at any time.
+                        if (!line.getMessage().contains("was never closed")) {
+                            lines.add(line.getMessage());
+                        }
                         throw new IllegalStateException("a bad handler");
                     }
 
@@ -37,12 +44,14 @@ class LogTest {
         logger.setUseParentHandlers(false);
         logger.setLevel(Level.ALL);
         logger.addHandler(handler);
-        try {
+        try (Socket refusing = new Socket()) {
+            refusing.bind(new InetSocketAddress(InetAddress.getLoopbackAddress(), 0));
             for (int i = 0; i < 2; i++) {
+                // The refusal ends the call and is logged; a deadline that came first would not be.
                 KimberliteClient.Builder unreachable =
                         KimberliteClient.builder()
-                                .addresses("127.0.0.1:1")
-                                .connectTimeout(Duration.ofMillis(200));
+                                .addresses("127.0.0.1:" + refusing.getLocalPort())
+                                .connectTimeout(Duration.ofMinutes(1));
                 assertThrows(ConnectionFailedException.class, unreachable::connect);
                 String line = lines.poll(10, TimeUnit.SECONDS);
                 assertTrue(line != null && line.startsWith("kimberlite"), line);
