@@ -81,7 +81,7 @@ int main(int argc, char **argv) {
     run_backend(&server);
   }
 
-  OK(kmb_shutdown(10000, DETAIL));
+  OK(kmb_shutdown(CLOSE_TIMEOUT_MS, DETAIL));
   kmb_detail_free(last_detail);
   last_detail = NULL;
   printf("%u checks, %u failed\n", checks_made(), checks_failed());
