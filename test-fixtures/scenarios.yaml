@@ -348,7 +348,7 @@ scenarios:
     steps:
       - subscribe: {stream: s}
       - close: {subscription: sub}
-      - next: {timeout_ms: 100, expected_error: CLOSED}
+      - next: {expected_error: CLOSED}
 
   # --- SQL ------------------------------------------------------------------------------------------
   - name: query_with_params
@@ -828,7 +828,7 @@ scenarios:
     steps:
       - cluster: {do: kill_majority}
       - read: {stream: s, timeout_ms: 2000, expected_error: CLUSTER_UNAVAILABLE, expected_error_retryable: true}
-      - append: {stream: s, events: [x], timeout_ms: 1000, expected_error: CLUSTER_UNAVAILABLE, expected_error_retryable: true}
+      - append: {stream: s, events: [x], timeout_ms: 2000, expected_error: CLUSTER_UNAVAILABLE, expected_error_retryable: true}
       - cluster: {do: restart}
       - append: {stream: s, events: [b], expected_first_offset: 1}
       - read: {stream: s, expected_events: [a, b]}

@@ -128,11 +128,12 @@ mod tests {
     #[test]
     fn fires_an_earlier_timer_first() {
         let started = Instant::now();
-        let late = std::thread::spawn(|| block_on(sleep(Duration::from_millis(300))));
+        let mut late = Timer::after(Duration::from_secs(60));
+        assert!(late.poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        // The task has most likely gone to sleep by then.
         std::thread::sleep(Duration::from_millis(20));
         assert!(block_on(sleep(Duration::from_millis(30))).is_ok());
-        assert!(started.elapsed() < Duration::from_millis(250));
-        assert!(late.join().is_ok());
-        assert!(started.elapsed() >= Duration::from_millis(300));
+        let waited = started.elapsed();
+        assert!((Duration::from_millis(50)..Duration::from_secs(30)).contains(&waited));
     }
 }

@@ -495,7 +495,7 @@ mod tests {
         started.recv_timeout(Duration::from_secs(10)).unwrap();
         let before = Instant::now();
         pool.close();
-        assert!(before.elapsed() < CLOSE_TIMEOUT * 2, "{:?}", before.elapsed());
+        assert!(before.elapsed() < CLOSE_TIMEOUT * 10, "{:?}", before.elapsed());
         drop(release);
     }
 

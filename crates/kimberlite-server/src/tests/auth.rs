@@ -70,7 +70,7 @@ fn other_tenants_are_denied() {
 fn guessing_is_slowed() {
     let (server, _) = Stub::server(|config| {
         config.limits.auth_failures_burst = 3;
-        config.limits.auth_failures_per_minute = 60;
+        config.limits.auth_failures_per_minute = 20;
     });
     for _ in 0..3 {
         let result = RawClient::connect(server.local_addr()).hello(1, "guess");
@@ -78,7 +78,7 @@ fn guessing_is_slowed() {
     }
     let error = RawClient::connect(server.local_addr()).hello(1, TOKEN).unwrap_err();
     assert_eq!(error.code, ErrorCode::Overloaded);
-    assert!((1..=1_000).contains(&error.retry_after_ms), "{error:?}");
+    assert!((1..=3_000).contains(&error.retry_after_ms), "{error:?}");
     std::thread::sleep(Duration::from_millis(u64::from(error.retry_after_ms) + 20));
     RawClient::open(server.local_addr(), 1, TOKEN);
 }

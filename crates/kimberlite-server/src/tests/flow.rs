@@ -131,10 +131,11 @@ fn large_responses_do_not_block_small_ones() {
     let (server, _) = Stub::server(|_| {});
     let mut raw = RawClient::open(server.local_addr(), 1, TOKEN);
     let total = 64 << 20;
-    let big: Vec<u64> = (0..2).map(|_| raw.send(&read(stream::BYTES, 0, total), &[])).collect();
-    for id in &big {
-        raw.credit(*id, total);
-    }
+    let big = [100, 101];
+    // In one write, or the first would fill the socket's buffers before the second has its credit.
+    let requests = big.map(|id| request_bytes(id, &read(stream::BYTES, 0, total), &[], 0));
+    let credits = big.map(|id| super::common::credit_bytes(id, total));
+    raw.send_bytes(&[requests.concat(), credits.concat()].concat());
     let mut counts = [0_u64; 2];
     let mut small_id = None;
     let mut small_after = None;

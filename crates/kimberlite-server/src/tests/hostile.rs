@@ -191,7 +191,8 @@ fn slow_handshakes_time_out() {
         if slow.stream.write_all(&[*byte]).is_err() {
             break;
         }
-        std::thread::sleep(Duration::from_millis(5));
+        // The whole hello would take longer than any stall of the server.
+        std::thread::sleep(Duration::from_millis(100));
     }
     assert!(silent.receive().is_none() && slow.receive().is_none());
     assert!(start.elapsed() >= Duration::from_millis(200));
@@ -226,7 +227,7 @@ fn tls_without_tls_gets_an_alert() {
 /// An idle connection is closed with a reason; pings and unanswered requests keep it open.
 #[test]
 fn idle_connections_are_closed() {
-    let (server, _) = Stub::server(|config| config.limits.idle_timeout_ms = 1_000);
+    let (server, _) = Stub::server(|config| config.limits.idle_timeout_ms = 3_000);
     let mut idle = RawClient::open(server.local_addr(), 1, TOKEN);
     let mut pinging = RawClient::open(server.local_addr(), 1, TOKEN);
     let mut waiting = RawClient::open(server.local_addr(), 1, TOKEN);
@@ -234,7 +235,7 @@ fn idle_connections_are_closed() {
     let mut subscribed = RawClient::open(server.local_addr(), 1, TOKEN);
     let id = subscribed.send(&super::subscribe(0), &[]);
     assert_eq!(subscribed.receive_for(id).payload.len(), 1_000);
-    for _ in 0..8 {
+    for _ in 0..18 {
         std::thread::sleep(Duration::from_millis(200));
         pinging.send_frame(FrameKind::Ping, 1, &[]);
         pinging.receive().unwrap();

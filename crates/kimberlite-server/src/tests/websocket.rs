@@ -110,11 +110,11 @@ fn pongs_do_not_pile_up() {
 /// When the server ends a connection, the close frame gives the reason and a matching code.
 #[test]
 fn the_close_frame_gives_the_reason() {
-    let (server, _) = Stub::server(|config| {
-        config.limits.idle_timeout_ms = 300;
-        config.limits.handshake_timeout_ms = 300;
-    });
-    let connect = || {
+    // Each short limit has a server of its own, so that it does not end the other connections.
+    let (server, _) = Stub::server(|_| {});
+    let (short_idle, _) = Stub::server(|config| config.limits.idle_timeout_ms = 300);
+    let (short_hello, _) = Stub::server(|config| config.limits.handshake_timeout_ms = 2_500);
+    let connect = |server: &crate::Server| {
         let messages = Messages::connect(server.local_addr(), 65_536);
         messages.set_timeout(super::common::TIMEOUT);
         messages
@@ -126,21 +126,21 @@ fn the_close_frame_gives_the_reason() {
             other => panic!("{other:?}"),
         }
     };
-    let silent = connect();
-    let idle = || {
-        let mut raw = RawClient::over(connect());
+    let silent = connect(&short_hello);
+    let idle = |server: &crate::Server| {
+        let mut raw = RawClient::over(connect(server));
         raw.hello(1, TOKEN).unwrap();
         raw.stream
     };
-    let mut stranger = RawClient::over(connect());
+    let mut stranger = RawClient::over(connect(&server));
     assert!(stranger.hello(1, "a guess").is_err());
-    let (mut texts, mut large, mut later) = (connect(), connect(), idle());
+    let (mut texts, mut large, mut later) = (connect(&server), connect(&server), idle(&server));
     texts.socket.send(Message::text("hello")).unwrap();
     large.socket.send(Message::binary(vec![0; 65_537])).unwrap();
     later.socket.send(Message::text("hello")).unwrap();
     for (messages, code, words) in [
         (silent, CloseCode::Away, "limits.handshake_timeout_ms"),
-        (idle(), CloseCode::Away, "limits.idle_timeout_ms"),
+        (idle(&short_idle), CloseCode::Away, "limits.idle_timeout_ms"),
         (stranger.stream, CloseCode::Policy, "the token is not in this server's"),
         (texts, CloseCode::Unsupported, "only binary messages"),
         (large, CloseCode::Size, "65537"),
@@ -150,7 +150,7 @@ fn the_close_frame_gives_the_reason() {
         assert_eq!(frame.code, code, "{frame:?}");
         assert!(frame.reason.contains(words), "{frame:?}");
     }
-    let stopped = idle();
+    let stopped = idle(&server);
     drop(server);
     assert_eq!(close(stopped).code, CloseCode::Away);
 }
