@@ -350,6 +350,92 @@ scenarios:
       - close: {subscription: sub}
       - next: {expected_error: CLOSED}
 
+  # --- Attributes -----------------------------------------------------------------------------------
+  - name: attributes_of_every_kind
+    doc: Each event has its own, and an event or an append may lack any of them.
+    setup:
+      - create_stream: {name: s, data_class: PHI}
+      - subscribe: {stream: s}
+      - append: {stream: s, events: [a]}
+      - append:
+          stream: s
+          events: [b, "", {hex: "00ff"}]
+          types: [visit.created, null, visit.created]
+          subjects: [null, "patient/7", "Zoë/😀"]
+          event_ids: [e-1]
+          times: [1772366400123456789, 0, -1]
+          metadata: [null, null, '{"b": [1.50, "é"], "a": 9007199254740993}']
+      - append: {stream: s, events: [e]}
+    steps:
+      - read: &all_attributes
+          stream: s
+          expected_events: [a, b, "", {hex: "00ff"}, e]
+          expected_types: [null, visit.created, null, visit.created, null]
+          expected_subjects: [null, null, "patient/7", "Zoë/😀", null]
+          expected_event_ids: [null, e-1, null, null, null]
+          expected_times: [null, 1772366400123456789, 0, -1, null]
+          expected_metadata: [null, null, null, '{"b": [1.50, "é"], "a": 9007199254740993}', null]
+      - read_all: *all_attributes
+      - read_all: {stream: s, page_events: 2, expected_subjects: [null, null, "patient/7", "Zoë/😀", null]}
+      - read: {stream: s, from_offset: 3, max_events: 1, expected_types: [visit.created], expected_event_ids: [null], expected_times: [-1]}
+      - next: {wanted: 5, expected_types: [null, visit.created, null, visit.created, null], expected_times: [null, 1772366400123456789, 0, -1, null]}
+      - verify: {stream: s, expected_valid: true, expected_count: 5}
+
+  - name: attributes_at_their_limits
+    setup: [{create_stream: {name: s, data_class: NonPHI}}]
+    steps:
+      - append: {stream: s, events: [a, b], subjects: [{repeat: x, times: 255}, ""], times: [-9223372036854775808, 9223372036854775807]}
+      - read: {stream: s, expected_subjects: [{repeat: x, times: 255}, null], expected_times: [-9223372036854775808, 9223372036854775807]}
+      - append: {stream: s, events: [a, b], types: [t, {repeat: x, times: 256}], expected_error: LIMIT_EXCEEDED, expected_error_detail_contains: "event 1's type"}
+      - append: {stream: s, events: [a], subjects: ["a\0b"], expected_error: INVALID_ARGUMENT, expected_error_detail_contains: "event 0's subject"}
+      - append: {stream: s, events: [a, b], metadata: ["{}", "[1]"], expected_error: INVALID_ARGUMENT, expected_error_detail_contains: "event 1's metadata"}
+      - append: {stream: s, events: [a], metadata: ['{"a":'], expected_error: INVALID_ARGUMENT}
+      - append: {stream: s, events: [c], expected_first_offset: 2}
+
+  - name: attributes_belong_to_the_key
+    doc: A repeat with the same attributes is the same append, and one with others is refused.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - open_producer: {save_producer_id: p}
+    steps:
+      - append_with_key: {stream: s, events: [a], types: [t], producer_id: $p, sequence: 1, expected_first_offset: 0}
+      - append_with_key: {stream: s, events: [a], types: [t], producer_id: $p, sequence: 1, expected_first_offset: 0}
+      - append_with_key: {stream: s, events: [a], types: [u], producer_id: $p, sequence: 1, expected_error: INVALID_ARGUMENT}
+      - append: {stream: s, events: [b], types: [u], expected_offset: 0, expected_error: OFFSET_MISMATCH}
+      - read: {stream: s, expected_types: [t]}
+
+  - name: cloud_events_in
+    backends: [embedded]
+    steps:
+      - from_cloud_events:
+          json: '{"specversion": "1.0", "id": "e-1", "source": "/desk", "type": "visit.created", "subject": "patient/7", "time": "1970-01-01T00:59:59.5+01:00", "traceparent": "00-1", "data": {"room": 7}}'
+          expected_events: ['{"room": 7}']
+          expected_types: [visit.created]
+          expected_subjects: ["patient/7"]
+          expected_event_ids: [e-1]
+          expected_times: [-500000000]
+          expected_metadata: ['{"source":"/desk","traceparent":"00-1"}']
+      - from_cloud_events:
+          json: '[{"specversion": "1.0", "id": "1", "source": "/", "type": "t", "data_base64": "AP8="}, {"specversion": "1.0", "id": "2", "source": "/", "type": "t"}]'
+          expected_events: [{hex: "00ff"}, ""]
+          expected_event_ids: ["1", "2"]
+      - from_cloud_events: {json: "[]", expected_count: 0}
+      - from_cloud_events: {json: '{"specversion": "1.0", "source": "/", "type": "t"}', expected_error: INVALID_ARGUMENT, expected_error_detail_contains: "member id"}
+
+  - name: cloud_events_out
+    backends: [embedded]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: ['{"room": 7}', {hex: "00ff"}], types: [visit.created], subjects: ["Zoë"], event_ids: [e-1], times: [-500000000], metadata: ['{"source": "/desk"}']}
+    steps:
+      - to_cloud_events:
+          stream: s
+          source: /s
+          expected_lines:
+            - '{"specversion":"1.0","id":"e-1","type":"visit.created","subject":"Zoë","time":"1969-12-31T23:59:59.500Z","source":"/desk","data":{"room": 7}}'
+            - '{"specversion":"1.0","id":"1","source":"/s","type":"kimberlite.event","data_base64":"AP8="}'
+      - to_cloud_events: {stream: s, source: "", expected_error: INVALID_ARGUMENT}
+
   # --- SQL ------------------------------------------------------------------------------------------
   - name: query_with_params
     setup: [{create_stream: {name: events, data_class: PHI}}, {append: {stream: events, events: [a, b, c]}}]

@@ -89,6 +89,32 @@ struct ArrowArrayStream {
 #define KMB_DATA_CLASS_DEIDENTIFIED 2
 
 /**
+ * What has happened: UTF-8 without control characters.
+ */
+#define KMB_ATTRIBUTE_TYPE 1
+
+/**
+ * Whom or what it is about: UTF-8 without control characters.
+ */
+#define KMB_ATTRIBUTE_SUBJECT 2
+
+/**
+ * The writer's id for it: UTF-8 without control characters.
+ */
+#define KMB_ATTRIBUTE_EVENT_ID 3
+
+/**
+ * When it happened: nanoseconds since the Unix epoch, as a signed integer of 8 bytes,
+ * little-endian.
+ */
+#define KMB_ATTRIBUTE_TIME 4
+
+/**
+ * A JSON object in UTF-8.
+ */
+#define KMB_ATTRIBUTE_METADATA 5
+
+/**
  * The newest.
  */
 #define KMB_AT_NOW 0
@@ -319,13 +345,23 @@ struct ArrowArrayStream {
 #define KMB_LIMIT_BATCH_EVENTS 65536
 
 /**
- * Bytes of data in one append.
+ * Bytes of data and attributes in one append.
  */
 #define KMB_LIMIT_BATCH_BYTES 16777216
 
 /**
- * Bytes of event data in one read result, unless its one event is larger; a read that asks for
- * more gets this.
+ * Bytes of UTF-8 in an event's type, subject or id.
+ */
+#define KMB_LIMIT_ATTRIBUTE_BYTES 255
+
+/**
+ * Bytes of JSON in an event's metadata.
+ */
+#define KMB_LIMIT_METADATA_BYTES 16384
+
+/**
+ * Bytes of event data and attributes in one read result, unless its one event is larger; a read
+ * that asks for more gets this.
  */
 #define KMB_LIMIT_READ_BYTES 16777216
 
@@ -759,6 +795,56 @@ typedef struct {
 } KmbCompletion;
 
 /**
+ * A packed page of events. Event i is at offset first_offset + i; its data are the `lens[i]` bytes
+ * that end before `data[ends[i]]`.
+ *
+ * Ownership: freed once by kmb_page_free; every pointer is valid until then. Threads: it never
+ * changes, so any thread may read it.
+ */
+typedef struct {
+  /**
+   * How many events there are.
+   */
+  size_t count;
+  /**
+   * The offset of the first event; the others follow without gaps.
+   */
+  uint64_t first_offset;
+  /**
+   * The data of all events, one after the other; not NULL, even if it is empty.
+   */
+  const uint8_t *data;
+  /**
+   * Bytes of data.
+   */
+  size_t data_len;
+  /**
+   * For each event, where it ends in data.
+   */
+  const uint32_t *ends;
+  /**
+   * For each event, how many bytes it has.
+   */
+  const uint32_t *lens;
+  /**
+   * For each event, when it was committed, in nanoseconds since the Unix epoch.
+   */
+  const uint64_t *timestamps;
+  /**
+   * Where to read on: the offset after the last event.
+   */
+  uint64_t next_offset;
+  /**
+   * The stream's next offset when the page was read.
+   */
+  uint64_t end_offset;
+  /**
+   * The position that the page reflects; 0 for a page of a subscription.
+   */
+  uint64_t position;
+} KmbPage;
+
+/**
  * A stream's description.
  */
 typedef struct {
@@ -853,23 +939,23 @@ typedef void (*KmbLogCallback)(void *user_data,
                                size_t message_len);
 
 /**
- * A packed page of events. Event i is at offset first_offset + i; its data are the `lens[i]` bytes
- * that end before `data[ends[i]]`.
- *
- * Ownership: freed once by kmb_page_free; every pointer is valid until then. Threads: it never
- * changes, so any thread may read it.
+ * The attributes of a page's events. With n events in the page, the value of event i in column c
+ * ends before `data[ends[c * n + i]]` and begins where the value before it ends, or at 0. It is
+ * empty if the event lacks the attribute, and otherwise valid UTF-8, or a time, which may be
+ * unaligned. The pointers are valid as long as the page.
  */
 typedef struct {
   /**
-   * How many events there are.
+   * Those that have a column, each as the bit 1 << KMB_ATTRIBUTE_…; 0 if no event has any. The
+   * columns are in the order of the bits. A later library may set further, higher ones.
    */
-  size_t count;
+  uint32_t attributes;
   /**
-   * The offset of the first event; the others follow without gaps.
+   * How many columns there are.
    */
-  uint64_t first_offset;
+  uint32_t columns;
   /**
-   * The data of all events, one after the other; not NULL, even if it is empty.
+   * All values, column after column; not NULL, even if it is empty.
    */
   const uint8_t *data;
   /**
@@ -877,30 +963,10 @@ typedef struct {
    */
   size_t data_len;
   /**
-   * For each event, where it ends in data.
+   * For each value, where it ends in data.
    */
   const uint32_t *ends;
-  /**
-   * For each event, how many bytes it has.
-   */
-  const uint32_t *lens;
-  /**
-   * For each event, when it was committed, in nanoseconds since the Unix epoch.
-   */
-  const uint64_t *timestamps;
-  /**
-   * Where to read on: the offset after the last event.
-   */
-  uint64_t next_offset;
-  /**
-   * The stream's next offset when the page was read.
-   */
-  uint64_t end_offset;
-  /**
-   * The position that the page reflects; 0 for a page of a subscription.
-   */
-  uint64_t position;
-} KmbPage;
+} KmbAttributes;
 
 /**
  * Every cell of a result, row by row: the cell of a row and a column is in both arrays at
@@ -1231,6 +1297,43 @@ KmbError kmb_append(KmbClient *client,
                     KmbDetail **detail_out);
 
 /**
+ * Appends events with attributes, as kmb_append does.
+ *
+ * attributes: those that have a column, each as the bit 1 << KMB_ATTRIBUTE_…; 0 for none. data and
+ * lens begin with the data of the count events, and go on with count values for each column, in
+ * the order of the attributes' numbers. So lens has count elements for the data and for each
+ * column, whose sum is data_len. A length of 0 means that the event lacks the attribute.
+ */
+KmbError kmb_append_events(KmbClient *client,
+                           uint64_t stream_id,
+                           uint64_t expected_offset,
+                           const uint8_t *data,
+                           size_t data_len,
+                           const uint32_t *lens,
+                           size_t count,
+                           uint32_t attributes,
+                           const KmbCallOptions *call,
+                           KmbAppended *appended_out,
+                           KmbDetail **detail_out);
+
+/**
+ * kmb_append_with_key for events with attributes, which are given as to kmb_append_events.
+ */
+KmbError kmb_append_events_with_key(KmbClient *client,
+                                    uint64_t key_producer_id,
+                                    uint64_t key_sequence,
+                                    uint64_t stream_id,
+                                    uint64_t expected_offset,
+                                    const uint8_t *data,
+                                    size_t data_len,
+                                    const uint32_t *lens,
+                                    size_t count,
+                                    uint32_t attributes,
+                                    const KmbCallOptions *call,
+                                    KmbAppended *appended_out,
+                                    KmbDetail **detail_out);
+
+/**
  * Settles an append whose outcome is unknown. Pass the same events and the key from its detail:
  * they are appended unless they were before, and appended_out receives where they landed either
  * way. INVALID_ARGUMENT if the key belongs to other events. The other arguments are those of
@@ -1480,6 +1583,17 @@ const char *kmb_error_name(KmbError error);
 const char *kmb_error_remedy(KmbError error);
 
 /**
+ * Reads one CloudEvent in JSON, or an array of them, as events with attributes. It needs no client.
+ *
+ * json: json_len bytes of UTF-8. page_out: receives the events, with offsets from 0 and timestamps
+ * of 0; the caller frees it with kmb_page_free.
+ */
+KmbError kmb_from_cloud_events(const char *json,
+                               size_t json_len,
+                               KmbPage **page_out,
+                               KmbDetail **detail_out);
+
+/**
  * Computes the hash with which a stream's chain begins: the head of the empty stream.
  *
  * name: the stream's name, UTF-8 of name_len bytes. hash_out: receives KMB_HASH_BYTES bytes.
@@ -1621,6 +1735,15 @@ KmbError kmb_options_set_u64(KmbOptions *options,
  * data_len. stream_out: receives the stream; the caller calls its release.
  */
 KmbError kmb_page_arrow(const KmbPage *page, ArrowArrayStream *stream_out, KmbDetail **detail_out);
+
+/**
+ * Gives the attributes of a page's events, without copying them.
+ *
+ * attributes_out: receives them.
+ */
+KmbError kmb_page_attributes(const KmbPage *page,
+                             KmbAttributes *attributes_out,
+                             KmbDetail **detail_out);
 
 /**
  * Frees a page once; for a page of a subscription, this lets the database send further bytes. NULL
@@ -2028,6 +2151,42 @@ KmbError kmb_submit_append(KmbClient *client,
                            KmbDetail **detail_out);
 
 /**
+ * Submits kmb_append_events, as kmb_submit_append does.
+ */
+KmbError kmb_submit_append_events(KmbClient *client,
+                                  KmbQueue *queue,
+                                  uint64_t stream_id,
+                                  uint64_t expected_offset,
+                                  const uint8_t *data,
+                                  size_t data_len,
+                                  const uint32_t *lens,
+                                  size_t count,
+                                  uint32_t attributes,
+                                  const KmbCallOptions *call,
+                                  uint64_t tag,
+                                  uint64_t *operation_out,
+                                  KmbDetail **detail_out);
+
+/**
+ * Submits kmb_append_events_with_key. The completion's values are those of kmb_submit_append.
+ */
+KmbError kmb_submit_append_events_with_key(KmbClient *client,
+                                           KmbQueue *queue,
+                                           uint64_t key_producer_id,
+                                           uint64_t key_sequence,
+                                           uint64_t stream_id,
+                                           uint64_t expected_offset,
+                                           const uint8_t *data,
+                                           size_t data_len,
+                                           const uint32_t *lens,
+                                           size_t count,
+                                           uint32_t attributes,
+                                           const KmbCallOptions *call,
+                                           uint64_t tag,
+                                           uint64_t *operation_out,
+                                           KmbDetail **detail_out);
+
+/**
  * Submits kmb_append_with_key. The completion's values are those of kmb_submit_append.
  */
 KmbError kmb_submit_append_with_key(KmbClient *client,
@@ -2337,6 +2496,25 @@ KmbError kmb_subscription_watch(KmbSubscription *subscription,
  * Frees a list of tenants once; NULL is harmless.
  */
 void kmb_tenant_list_free(KmbTenantList *list);
+
+/**
+ * Writes events as CloudEvents in JSON. It needs no client.
+ *
+ * data, data_len, lens, count, attributes: as for kmb_append_events. first_offset: the offset of
+ * the first event; an event without an id gets its offset. source: source_len bytes of UTF-8, a URI
+ * such as /clinic/visits, for events whose metadata has no source. page_out: receives a page with
+ * one line of JSON as the data of each event; the caller frees it with kmb_page_free.
+ */
+KmbError kmb_to_cloud_events(const uint8_t *data,
+                             size_t data_len,
+                             const uint32_t *lens,
+                             size_t count,
+                             uint32_t attributes,
+                             uint64_t first_offset,
+                             const char *source,
+                             size_t source_len,
+                             KmbPage **page_out,
+                             KmbDetail **detail_out);
 
 /**
  * Frees a verification that a completion gave, once; NULL is harmless. Never pass one that

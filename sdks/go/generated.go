@@ -186,10 +186,14 @@ const (
 	LimitEventBytes = 8388608
 	// Events in one append.
 	LimitBatchEvents = 65536
-	// Bytes of data in one append.
+	// Bytes of data and attributes in one append.
 	LimitBatchBytes = 16777216
-	// Bytes of event data in one read result, unless its one event is larger; a read that asks for
-	// more gets this.
+	// Bytes of UTF-8 in an event's type, subject or id.
+	LimitAttributeBytes = 255
+	// Bytes of JSON in an event's metadata.
+	LimitMetadataBytes = 16384
+	// Bytes of event data and attributes in one read result, unless its one event is larger; a read
+	// that asks for more gets this.
 	LimitReadBytes = 16777216
 	// Body and payload of one request frame.
 	LimitRequestFrameBytes = 17825792

@@ -14,6 +14,7 @@ pub mod blocking;
 mod cancellation;
 mod chunks;
 mod client;
+mod cloud_events;
 mod config;
 mod flow_control;
 #[cfg(target_family = "wasm")]
@@ -34,13 +35,14 @@ mod wait;
 
 pub use cancellation::Stop;
 pub use client::Client;
+pub use cloud_events::{from_cloud_events, to_cloud_event};
 pub use config::{At, CallOptions, Config, ExpectedOffset};
 pub use kimberlite_wire::block::{BlockView, Hash};
 pub use kimberlite_wire::rows::{RowBatch, ValueRef};
 pub use kimberlite_wire::{
-    AppendKey, ClientOptions, ClusterChange, ClusterStatusResponse, Column, DataClass, Error,
-    ErrorCode, EventBatch, MemberStatus, Role, StreamInfo, Value, ValueType, VerifyResponse,
-    constant, limit,
+    AppendKey, AsEvent, Attribute, Attributes, ClientOptions, ClusterChange, ClusterStatusResponse,
+    Column, DataClass, Error, ErrorCode, EventBatch, MemberStatus, NewEvent, Role, StreamInfo,
+    Value, ValueType, VerifyResponse, constant, limit,
 };
 pub use log_subscriber::LogSubscriber;
 pub use query::cursor::RowCursor;
@@ -50,6 +52,7 @@ pub use query::result::QueryResult;
 pub use query::row::Row;
 pub use read::blocks::Blocks;
 pub use read::page::{Event, Page, trim_page_pool};
+pub use read::page_attributes::AttributeColumns;
 pub use read::pages::Pages;
 pub use read::verify::{VerifiedHead, genesis_of, verify_blocks};
 pub use subscription::Subscription;

@@ -1,6 +1,6 @@
 //! Who calls the engine.
 
-use kimberlite_wire::Role;
+use kimberlite_wire::{Role, constant};
 
 /// An authenticated caller: a principal, the tenant that it works for, and its role there.
 ///
@@ -12,11 +12,29 @@ pub struct Caller {
     tenant_id: u64,
     role: Role,
     admin_of_all: bool,
+    knows_attributes: bool,
 }
 
 impl Caller {
     pub(crate) fn new(principal: &str, tenant_id: u64, role: Role, admin_of_all: bool) -> Caller {
-        Caller { principal: principal.to_string(), tenant_id, role, admin_of_all }
+        Caller {
+            principal: principal.to_string(),
+            tenant_id,
+            role,
+            admin_of_all,
+            knows_attributes: true,
+        }
+    }
+
+    /// The same caller as a client of this version of the protocol. It is refused what that version
+    /// would take for damage.
+    pub fn speaking(&self, protocol_version: u16) -> Caller {
+        let knows_attributes = protocol_version >= constant::ATTRIBUTES_PROTOCOL_VERSION.into();
+        Caller { knows_attributes, ..self.clone() }
+    }
+
+    pub(crate) fn knows_attributes(&self) -> bool {
+        self.knows_attributes
     }
 
     /// The name under which `_audit` records what the caller does.

@@ -124,6 +124,22 @@ pub const KMB_PARAM_NULL: KmbParamType = 4;
 /// A 64-bit floating-point number.
 pub const KMB_PARAM_FLOAT64: KmbParamType = 5;
 
+/// What has happened: UTF-8 without control characters.
+pub const KMB_ATTRIBUTE_TYPE: u32 = 1;
+
+/// Whom or what it is about: UTF-8 without control characters.
+pub const KMB_ATTRIBUTE_SUBJECT: u32 = 2;
+
+/// The writer's id for it: UTF-8 without control characters.
+pub const KMB_ATTRIBUTE_EVENT_ID: u32 = 3;
+
+/// When it happened: nanoseconds since the Unix epoch, as a signed integer of 8 bytes,
+/// little-endian.
+pub const KMB_ATTRIBUTE_TIME: u32 = 4;
+
+/// A JSON object in UTF-8.
+pub const KMB_ATTRIBUTE_METADATA: u32 = 5;
+
 /// The newest.
 pub const KMB_AT_NOW: u8 = 0;
 
@@ -268,11 +284,17 @@ pub const KMB_LIMIT_EVENT_BYTES: u64 = 8388608;
 /// Events in one append.
 pub const KMB_LIMIT_BATCH_EVENTS: u64 = 65536;
 
-/// Bytes of data in one append.
+/// Bytes of data and attributes in one append.
 pub const KMB_LIMIT_BATCH_BYTES: u64 = 16777216;
 
-/// Bytes of event data in one read result, unless its one event is larger; a read that asks for
-/// more gets this.
+/// Bytes of UTF-8 in an event's type, subject or id.
+pub const KMB_LIMIT_ATTRIBUTE_BYTES: u64 = 255;
+
+/// Bytes of JSON in an event's metadata.
+pub const KMB_LIMIT_METADATA_BYTES: u64 = 16384;
+
+/// Bytes of event data and attributes in one read result, unless its one event is larger; a read
+/// that asks for more gets this.
 pub const KMB_LIMIT_READ_BYTES: u64 = 16777216;
 
 /// Body and payload of one request frame.

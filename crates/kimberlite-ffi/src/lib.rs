@@ -13,7 +13,7 @@
 //! 4. `results`, `objects`: what operations give, and what they work on.
 //! 5. `cancellation`, `queue`: how submitted operations are cancelled, and where they complete.
 //! 6. `calls`: how an operation runs, blocking or submitted.
-//! 7. `client`, `streams`, `reads`, `query`, `arrow`, `forced_panic`: the operations.
+//! 7. `client`, `streams`, `reads`, `query`, `arrow`, `cloud_events`, `forced_panic`: the operations.
 //! 8. `shutdown`: closes everything.
 // An export's documentation says for each pointer what it must be; a section `Safety` would repeat
 // it.
@@ -26,6 +26,7 @@ mod boundary;
 mod calls;
 mod cancellation;
 mod client;
+mod cloud_events;
 mod detail;
 mod errors;
 #[cfg(debug_assertions)]
@@ -50,6 +51,7 @@ pub use arrow::*;
 pub use calls::KmbCallOptions;
 pub use cancellation::kmb_cancel;
 pub use client::*;
+pub use cloud_events::*;
 pub use detail::*;
 pub use errors::*;
 pub use generated::*;

@@ -13,13 +13,13 @@ unsafe impl<C> Send for ResultPointer<C> {}
 #[repr(C)]
 pub(crate) struct OwnedResult<C, M> {
     pub(crate) public: C,
-    _memory: M,
+    pub(crate) memory: M,
 }
 
 impl<C, M> OwnedResult<C, M> {
     /// The memory must stay where it is when `memory` itself moves, as that of a `Vec` does.
     pub(crate) fn new(public: C, memory: M) -> Box<OwnedResult<C, M>> {
-        Box::new(OwnedResult { public, _memory: memory })
+        Box::new(OwnedResult { public, memory })
     }
 
     /// The pointer for the caller, who frees it.

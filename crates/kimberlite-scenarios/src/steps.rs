@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use kimberlite_client::blocking::{Client, Subscription};
 use kimberlite_client::{
     AppendKey, Appended, At, CallOptions, ClientOptions, Config, DataClass, Error, ErrorCode,
-    EventBatch, ExpectedOffset, Page, StreamId, StreamInfo, Value,
+    EventBatch, ExpectedOffset, NewEvent, Page, StreamId, StreamInfo, Value, from_cloud_events,
+    to_cloud_event,
 };
 use serde_json::{Map, Value as Json, json};
 
@@ -98,6 +99,8 @@ impl ScenarioState {
             "read_all" => self.read_all(a),
             "subscribe" => self.subscribe(a),
             "next" => self.next(a),
+            "from_cloud_events" => from_json(a),
+            "to_cloud_events" => self.to_json(a),
             "query" => self.query(a),
             "verify" => {
                 let found = self.client(a)?.verify(self.stream(a)?, &a.options()?)?;
@@ -195,9 +198,7 @@ impl ScenarioState {
     }
 
     fn append(&self, a: &Arguments<'_>, key: Option<AppendKey>) -> Result<Json> {
-        let events: std::result::Result<Vec<Vec<u8>>, String> =
-            a.list("events").iter().map(bytes).collect();
-        let events = EventBatch::from_events(events?)?;
+        let events = EventBatch::from_events(new_events(a)?)?;
         let expected = ExpectedOffset::from_number(a.u64("expected_offset", u64::MAX)?);
         let (client, stream, options) = (self.client(a)?, self.stream(a)?, a.options()?);
         let appended: Appended = match key {
@@ -233,6 +234,14 @@ impl ScenarioState {
             events.add(&page?);
         }
         Ok(events.json())
+    }
+
+    fn to_json(&self, a: &Arguments<'_>) -> Result<Json> {
+        let page = self.client(a)?.read(self.stream(a)?, 0, 1000, 0, &a.options()?)?;
+        let lines = page.events_with_attributes().map(|(event, attributes)| {
+            to_cloud_event(event.data, &attributes, event.offset, a.text("source", ""))
+        });
+        Ok(json!({ "lines": lines.collect::<std::result::Result<Vec<_>, _>>()? }))
     }
 
     fn subscription(&self, a: &Arguments<'_>) -> Result<&Subscription> {
@@ -327,9 +336,35 @@ const OPERATIONS: &[(&str, &[&str])] = &[
     ("connect", &["tenant", "token", "addresses", "options"]),
     ("close", &["subscription"]),
     ("create_stream", &["name", "data_class"]),
-    ("append", &["stream", "events", "expected_offset"]),
+    (
+        "append",
+        &[
+            "stream",
+            "events",
+            "types",
+            "subjects",
+            "event_ids",
+            "times",
+            "metadata",
+            "expected_offset",
+        ],
+    ),
     ("open_producer", &[]),
-    ("append_with_key", &["stream", "events", "expected_offset", "producer_id", "sequence"]),
+    (
+        "append_with_key",
+        &[
+            "stream",
+            "events",
+            "types",
+            "subjects",
+            "event_ids",
+            "times",
+            "metadata",
+            "expected_offset",
+            "producer_id",
+            "sequence",
+        ],
+    ),
     ("read", &["stream", "from_offset", "max_events", "max_bytes", "min_position"]),
     ("read_all", &["stream", "from_offset", "page_events"]),
     ("subscribe", &["stream", "from_offset", "subscription"]),
@@ -341,6 +376,8 @@ const OPERATIONS: &[(&str, &[&str])] = &[
     ("create_tenant", &["tenant"]),
     ("delete_tenant", &["tenant"]),
     ("list_tenants", &[]),
+    ("from_cloud_events", &["json"]),
+    ("to_cloud_events", &["stream", "source"]),
 ];
 
 /// The arguments that every operation takes.
@@ -389,20 +426,56 @@ impl<'a> Arguments<'a> {
     }
 }
 
+fn new_events(a: &Arguments<'_>) -> Result<Vec<NewEvent>> {
+    let mut events = Vec::new();
+    for (index, data) in a.list("events").iter().enumerate() {
+        let text = |key| a.list(key).get(index).and_then(Json::as_str).map(String::from);
+        let mut event = NewEvent::new(bytes(data)?);
+        (event.event_type, event.subject) = (text("types"), text("subjects"));
+        (event.event_id, event.metadata) = (text("event_ids"), text("metadata"));
+        event.time_ns = a.list("times").get(index).and_then(as_integer).map(|ns| ns as i64);
+        events.push(event);
+    }
+    Ok(events)
+}
+
+fn from_json(a: &Arguments<'_>) -> Result<Json> {
+    let parsed = from_cloud_events(a.text("json", ""))?;
+    let batch = (!parsed.is_empty()).then(|| EventBatch::from_events(parsed)).transpose()?;
+    let mut events = Events::default();
+    events.add(&Page::of_batch(batch.as_ref())?);
+    Ok(events.json())
+}
+
 /// Collects events in the form that results have.
 #[derive(Default)]
 struct Events {
     offsets: Vec<Json>,
     events: Vec<Json>,
+    /// In the order of `ATTRIBUTES`.
+    attributes: [Vec<Json>; 5],
 }
+
+const ATTRIBUTES: [&str; 5] = ["types", "subjects", "event_ids", "times", "metadata"];
 
 impl Events {
     fn add(&mut self, page: &Page) {
         self.offsets.extend((page.first_offset()..).take(page.count()).map(integer));
         self.events.extend(page.iter().map(hex));
+        for (_, found) in page.events_with_attributes() {
+            let (texts, time) = ([found.event_type, found.subject, found.event_id], found.time_ns);
+            let rest = [time.map(integer).into(), found.metadata.into()];
+            let values = texts.map(Json::from).into_iter().chain(rest);
+            self.attributes.iter_mut().zip(values).for_each(|(list, value)| list.push(value));
+        }
     }
 
     fn json(self) -> Json {
-        json!({ "count": self.events.len(), "offsets": self.offsets, "events": self.events })
+        let mut result =
+            json!({ "count": self.events.len(), "offsets": self.offsets, "events": self.events });
+        for (name, values) in ATTRIBUTES.into_iter().zip(self.attributes) {
+            result[name] = values.into();
+        }
+        result
     }
 }

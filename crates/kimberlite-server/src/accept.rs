@@ -171,6 +171,7 @@ async fn serve_authenticated(
         decoder,
         grant,
         tenant_id,
+        protocol_version,
         client_name,
         client_version,
         permit: _permit,
@@ -190,6 +191,7 @@ async fn serve_authenticated(
         "connection open"
     );
     let caller = shared.engine.caller(&grant.principal, tenant_id, grant.role, grant.admin_of_all);
+    let caller = Arc::new(caller.speaking(protocol_version));
     let mut open =
         Connection::new(shared.clone(), transport, decoder, caller, grant.clone(), thread);
     let ended = open.run().await;

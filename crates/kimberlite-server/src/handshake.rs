@@ -54,6 +54,7 @@ pub(crate) struct Authenticated {
     pub(crate) decoder: FrameDecoder,
     pub(crate) grant: TokenGrant,
     pub(crate) tenant_id: u64,
+    pub(crate) protocol_version: u16,
     pub(crate) client_name: String,
     pub(crate) client_version: String,
     /// Counts it among the connections.
@@ -112,6 +113,7 @@ pub(crate) async fn establish(
                 decoder,
                 grant,
                 tenant_id: hello.tenant_id,
+                protocol_version: hello.protocol_version,
                 client_name: truncated(&hello.client_name, MAX_LOGGED_BYTES).to_string(),
                 client_version: truncated(&hello.client_version, MAX_LOGGED_BYTES).to_string(),
                 permit,

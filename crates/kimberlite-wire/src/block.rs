@@ -3,7 +3,8 @@
 
 use std::fmt;
 
-pub use crate::contract::constant::{BLOCK_HEADER_BYTES, BLOCK_VERSION};
+use crate::attributes::{AttributeSection, MAX_SECTION_BYTES_OF_ONE, SectionError};
+pub use crate::contract::constant::{BLOCK_FLAG_ATTRIBUTES, BLOCK_HEADER_BYTES, BLOCK_VERSION};
 use crate::contract::{DataClass, ErrorCode, limit};
 use crate::error::Error;
 use crate::events::PackedEvents;
@@ -14,8 +15,8 @@ use crate::sha256::Sha256;
 pub const BLOCK_MAGIC: [u8; 4] = *b"KMBK";
 /// A body of several events is at most this long. That of a single event may be longer.
 pub const BLOCK_BODY_BYTES: usize = 256 << 10;
-/// The largest body: one event of the largest size, its end, and space for a nonce and a tag.
-pub const MAX_BLOCK_BODY_BYTES: usize = limit::EVENT_BYTES as usize + 4 + 60;
+/// The largest body: one event of the largest size, its end, and its attributes.
+pub const MAX_BLOCK_BODY_BYTES: usize = limit::EVENT_BYTES as usize + 4 + MAX_SECTION_BYTES_OF_ONE;
 
 /// Every chain hash begins with this, so that it cannot be confused with another digest.
 const CHAIN_DOMAIN: &[u8] = b"kmb-chain-1";
@@ -47,11 +48,18 @@ pub const fn block_len(body_len: usize) -> usize {
 pub struct BlockError {
     what: &'static str,
     offset: Option<u64>,
+    code: ErrorCode,
 }
 
 impl BlockError {
     const fn new(what: &'static str) -> BlockError {
-        BlockError { what, offset: None }
+        BlockError { what, offset: None, code: ErrorCode::Corruption }
+    }
+
+    /// For a block that is intact.
+    const fn too_new(offset: u64) -> BlockError {
+        let what = "a later version has written it; upgrade Kimberlite here";
+        BlockError { what, offset: Some(offset), code: ErrorCode::VersionMismatch }
     }
 
     const fn at(self, offset: u64) -> BlockError {
@@ -77,7 +85,7 @@ impl std::error::Error for BlockError {}
 
 impl From<BlockError> for Error {
     fn from(e: BlockError) -> Error {
-        Error::new(ErrorCode::Corruption, e.to_string()).with_value(e.offset.unwrap_or(0))
+        Error::new(e.code, e.to_string()).with_value(e.offset.unwrap_or(0))
     }
 }
 
@@ -85,7 +93,7 @@ impl From<BlockError> for Error {
 /// checksum; [`BlockHeader::decode`] checks them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockHeader {
-    /// Reserved for encryption; 0.
+    /// [`BLOCK_FLAG_ATTRIBUTES`] or 0.
     pub flags: u8,
     /// Bytes of the body, without padding.
     pub body_len: u32,
@@ -157,11 +165,13 @@ impl BlockHeader {
         };
         let header_len = u32_at(bytes, 8) >> 16;
         let fail = |what| Err(BlockError::new(what).at(header.first_offset));
-        if bytes[8] != BLOCK_VERSION || header_len as usize != BLOCK_HEADER_BYTES {
-            return fail("its version is unknown");
-        }
-        if header.flags != 0 || header.key_id != 0 || u32_at(bytes, 60) != 0 {
-            return fail("it uses something that this version does not know");
+        let is_known = bytes[8] == BLOCK_VERSION
+            && header_len as usize == BLOCK_HEADER_BYTES
+            && header.flags & !BLOCK_FLAG_ATTRIBUTES == 0
+            && header.key_id == 0
+            && u32_at(bytes, 60) == 0;
+        if !is_known {
+            return Err(BlockError::too_new(header.first_offset));
         }
         if header.body_len as usize > MAX_BLOCK_BODY_BYTES {
             return fail("its body is longer than allowed");
@@ -173,6 +183,11 @@ impl BlockHeader {
             return fail("its offsets exceed 64 bits");
         }
         Ok(header)
+    }
+
+    /// Whether attributes follow the events' data.
+    pub const fn has_attributes(&self) -> bool {
+        self.flags & BLOCK_FLAG_ATTRIBUTES != 0
     }
 
     /// How many bytes the whole block takes.
@@ -239,8 +254,9 @@ pub struct BlockDraft {
 /// Appends a block to `out` and returns the chain's hash after it. The body contains `count` packed
 /// events and has at most [`MAX_BLOCK_BODY_BYTES`]; readers refuse any other.
 pub fn write_block(out: &mut Vec<u8>, previous: &Hash, draft: &BlockDraft, body: &[u8]) -> Hash {
+    let (_, attributes) = PackedEvents::split_body(body, draft.count);
     let mut header = BlockHeader {
-        flags: 0,
+        flags: if attributes.is_empty() { 0 } else { BLOCK_FLAG_ATTRIBUTES },
         body_len: body.len() as u32,
         body_crc: draft.body_crc,
         count: draft.count,
@@ -267,11 +283,12 @@ pub struct BlockView<'a> {
     pub header: BlockHeader,
     body: &'a [u8],
     events: PackedEvents<'a>,
+    attributes: AttributeSection<'a>,
 }
 
 impl<'a> BlockView<'a> {
     /// Reads the block at the start of `bytes` and returns its length too; `None` if more bytes are
-    /// needed. Checks everything except the content's hash and the chain, in one pass.
+    /// needed. Checks everything except the content's hash, the chain and the attributes' values.
     pub fn parse(bytes: &'a [u8]) -> Result<Option<(BlockView<'a>, usize)>, BlockError> {
         if bytes.len() < BLOCK_HEADER_BYTES {
             let start = bytes.len().min(4);
@@ -293,10 +310,24 @@ impl<'a> BlockView<'a> {
         if padding.iter().any(|byte| *byte != 0) {
             return fail("its padding is not zero");
         }
-        match PackedEvents::parse(body, header.count, limit::EVENT_BYTES as u32) {
-            Ok(events) => Ok(Some((BlockView { header, body, events }, block.len()))),
-            Err(_) => fail("the ends of its events do not fit its body"),
+        let (packed, section) = PackedEvents::split_body(body, header.count);
+        let events = PackedEvents::parse(packed, header.count, limit::EVENT_BYTES as u32);
+        // The chain does not cover the flag, so it must follow from the body.
+        let (Ok(events), true) = (events, header.has_attributes() != section.is_empty()) else {
+            return fail("the ends of its events do not fit its body");
+        };
+        match AttributeSection::parse(section, header.count) {
+            Ok(attributes) => {
+                Ok(Some((BlockView { header, body, events, attributes }, block.len())))
+            }
+            Err(SectionError::Malformed) => fail("its attributes do not fit its body"),
+            Err(SectionError::UnknownField(_)) => Err(BlockError::too_new(header.first_offset)),
         }
+    }
+
+    /// The events' attributes.
+    pub const fn attributes(&self) -> AttributeSection<'a> {
+        self.attributes
     }
 
     /// The body as stored, without padding.

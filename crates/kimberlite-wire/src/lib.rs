@@ -4,6 +4,7 @@
 //! under tokio, in a browser and in a seeded simulation. docs/PROTOCOL.md describes the bytes.
 #![forbid(unsafe_code)]
 
+pub mod attributes;
 pub mod block;
 pub mod codec;
 mod contract;
@@ -20,6 +21,7 @@ pub mod session;
 pub mod sha256;
 mod value;
 
+pub use attributes::{AsEvent, Attributes, NewEvent};
 pub use contract::*;
 pub use error::{AppendKey, Error};
 pub use events::EventBatch;

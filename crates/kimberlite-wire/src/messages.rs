@@ -56,7 +56,7 @@ pub struct StreamInfo {
     pub created_ns: u64,
     /// When its newest event was committed; 0 where it has none.
     pub last_timestamp_ns: u64,
-    /// Bytes of event data that it holds.
+    /// Bytes of event data that it holds, and of attributes as they are stored.
     pub data_bytes: u64,
     /// The last hash of its chain.
     pub head: [u8; 32],

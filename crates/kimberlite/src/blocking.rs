@@ -2,8 +2,8 @@
 //! so that they also work on a runtime's thread.
 
 use kimberlite_client::{
-    AppendKey, At, CallOptions, ClusterChange, ClusterStatusResponse, Config, DataClass, Error,
-    FromRow, LogEntries, Page, QueryResult, StreamId, StreamInfo, VerifyResponse, block_on,
+    AppendKey, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse, Config, DataClass,
+    Error, FromRow, LogEntries, Page, QueryResult, StreamId, StreamInfo, VerifyResponse, block_on,
 };
 
 use crate::params::Params;
@@ -59,7 +59,7 @@ impl Client {
     pub fn append<I>(&self, stream: StreamId, events: I) -> Result<Appended, Error>
     where
         I: IntoIterator,
-        I::Item: AsRef<[u8]>,
+        I::Item: AsEvent,
     {
         block_on(self.inner.append(stream, events))
     }
@@ -73,7 +73,7 @@ impl Client {
     ) -> Result<Appended, Error>
     where
         I: IntoIterator,
-        I::Item: AsRef<[u8]>,
+        I::Item: AsEvent,
     {
         block_on(self.inner.append_at(stream, expected, events))
     }
@@ -87,7 +87,7 @@ impl Client {
     ) -> Result<Appended, Error>
     where
         I: IntoIterator,
-        I::Item: AsRef<[u8]>,
+        I::Item: AsEvent,
     {
         block_on(self.inner.append_with_key(key, stream, events))
     }

@@ -2,9 +2,9 @@
 
 use kimberlite_client::constant::CLOSE_TIMEOUT_MS;
 use kimberlite_client::{
-    AppendKey, At, CallOptions, ClusterChange, ClusterStatusResponse, Config, DataClass, Error,
-    EventBatch, ExpectedOffset, FromRow, LogEntries, Page, Pages, QueryResult, RowCursor, StreamId,
-    StreamInfo, Subscription, VerifyResponse,
+    AppendKey, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse, Config, DataClass,
+    Error, EventBatch, ExpectedOffset, FromRow, LogEntries, Page, Pages, QueryResult, RowCursor,
+    StreamId, StreamInfo, Subscription, VerifyResponse,
 };
 
 use crate::params::Params;
@@ -59,6 +59,7 @@ impl Client {
     }
 
     /// Appends events to the end of the stream, all or none, and returns once they are durable.
+    /// An event is bytes, text or a [`NewEvent`](crate::NewEvent).
     ///
     /// The events are appended exactly once, even if connections are lost. The outcome is unknown
     /// only if the deadline, a cancellation or a close interrupts the call; the error then carries
@@ -66,7 +67,7 @@ impl Client {
     pub async fn append<I>(&self, stream: StreamId, events: I) -> Result<Appended, Error>
     where
         I: IntoIterator,
-        I::Item: AsRef<[u8]>,
+        I::Item: AsEvent,
     {
         let batch = EventBatch::from_events(events)?;
         self.append_batch(stream, ExpectedOffset::Any, batch).await
@@ -82,7 +83,7 @@ impl Client {
     ) -> Result<Appended, Error>
     where
         I: IntoIterator,
-        I::Item: AsRef<[u8]>,
+        I::Item: AsEvent,
     {
         let batch = EventBatch::from_events(events)?;
         self.append_batch(stream, ExpectedOffset::Exact(expected.0), batch).await
@@ -107,7 +108,7 @@ impl Client {
     ) -> Result<Appended, Error>
     where
         I: IntoIterator,
-        I::Item: AsRef<[u8]>,
+        I::Item: AsEvent,
     {
         let batch = EventBatch::from_events(events)?;
         let (any, options) = (ExpectedOffset::Any, &self.options);

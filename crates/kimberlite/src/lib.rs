@@ -46,11 +46,12 @@ mod types;
 
 pub use client::Client;
 pub use kimberlite_client::{
-    AppendKey, At, BlockView, Blocks, CallOptions, ClientOptions, ClusterChange,
-    ClusterStatusResponse, Column, ColumnRef, Config, DataClass, Error, ErrorCode, Event,
-    EventBatch, FromCell, FromRow, Hash, LogEntries, MemberStatus, Page, Pages, QueryResult, Role,
-    Row, RowBatch, RowCursor, StreamId, StreamInfo, Subscription, Value, ValueRef, ValueType,
-    VerifiedHead, VerifyResponse, genesis_of, limit, verify_blocks,
+    AppendKey, AsEvent, At, Attributes, BlockView, Blocks, CallOptions, ClientOptions,
+    ClusterChange, ClusterStatusResponse, Column, ColumnRef, Config, DataClass, Error, ErrorCode,
+    Event, EventBatch, FromCell, FromRow, Hash, LogEntries, MemberStatus, NewEvent, Page, Pages,
+    QueryResult, Role, Row, RowBatch, RowCursor, StreamId, StreamInfo, Subscription, Value,
+    ValueRef, ValueType, VerifiedHead, VerifyResponse, from_cloud_events, genesis_of, limit,
+    to_cloud_event, verify_blocks,
 };
 pub use params::{Param, Params};
 pub use types::{Appended, Offset};

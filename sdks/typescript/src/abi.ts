@@ -85,6 +85,23 @@ export const READ_EVENTS = 1000;
 /** The events that an SDK's iterators read at a time by default. */
 export const PAGE_EVENTS = 10000;
 
+/** What an event may have beside its data. In a set of attributes, each is the bit 1 << its number. */
+export const Attribute = {
+  /** What has happened: UTF-8 without control characters. */
+  Type: 1,
+  /** Whom or what it is about: UTF-8 without control characters. */
+  Subject: 2,
+  /** The writer's id for it: UTF-8 without control characters. */
+  EventId: 3,
+  /** When it happened: nanoseconds since the Unix epoch, as a signed integer of 8 bytes, little-endian. */
+  Time: 4,
+  /** A JSON object in UTF-8. */
+  Metadata: 5,
+} as const;
+
+/** What an event may have beside its data. In a set of attributes, each is the bit 1 << its number. */
+export type Attribute = (typeof Attribute)[keyof typeof Attribute];
+
 /** Which snapshot a query sees. */
 export const AtKind = {
   /** The newest. */

@@ -605,9 +605,13 @@ export const Limit = {
   EVENT_BYTES: 8388608,
   /** Events in one append. */
   BATCH_EVENTS: 65536,
-  /** Bytes of data in one append. */
+  /** Bytes of data and attributes in one append. */
   BATCH_BYTES: 16777216,
-  /** Bytes of event data in one read result, unless its one event is larger; a read that asks for more gets this. */
+  /** Bytes of UTF-8 in an event's type, subject or id. */
+  ATTRIBUTE_BYTES: 255,
+  /** Bytes of JSON in an event's metadata. */
+  METADATA_BYTES: 16384,
+  /** Bytes of event data and attributes in one read result, unless its one event is larger; a read that asks for more gets this. */
   READ_BYTES: 16777216,
   /** Body and payload of one request frame. */
   REQUEST_FRAME_BYTES: 17825792,

@@ -56,7 +56,16 @@ pub const FAILURE: &[Key] = &[("error", Text), ("error_detail", Text), ("error_r
 const APPENDED: &[Key] =
     &[("first_offset", Number), ("count", Number), ("timestamp_ns", Number), ("position", Number)];
 
-const PAGE: &[Key] = &[("count", Number), ("offsets", NUMBERS), ("events", EVENTS)];
+const PAGE: &[Key] = &[
+    ("count", Number),
+    ("offsets", NUMBERS),
+    ("events", EVENTS),
+    ("types", VALUES),
+    ("subjects", VALUES),
+    ("event_ids", VALUES),
+    ("times", VALUES),
+    ("metadata", VALUES),
+];
 
 /// Every operation.
 pub const OPERATIONS: &[Shape] = &[
@@ -81,7 +90,16 @@ pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "append",
         shows: "append",
-        arguments: &[("stream", Stream), ("events", EVENTS), ("expected_offset", Number)],
+        arguments: &[
+            ("stream", Stream),
+            ("events", EVENTS),
+            ("types", VALUES),
+            ("subjects", VALUES),
+            ("event_ids", VALUES),
+            ("times", VALUES),
+            ("metadata", VALUES),
+            ("expected_offset", Number),
+        ],
         results: APPENDED,
     },
     Shape {
@@ -96,6 +114,11 @@ pub const OPERATIONS: &[Shape] = &[
         arguments: &[
             ("stream", Stream),
             ("events", EVENTS),
+            ("types", VALUES),
+            ("subjects", VALUES),
+            ("event_ids", VALUES),
+            ("times", VALUES),
+            ("metadata", VALUES),
             ("expected_offset", Number),
             ("producer_id", Number),
             ("sequence", Number),
@@ -116,6 +139,11 @@ pub const OPERATIONS: &[Shape] = &[
             ("count", Number),
             ("offsets", NUMBERS),
             ("events", EVENTS),
+            ("types", VALUES),
+            ("subjects", VALUES),
+            ("event_ids", VALUES),
+            ("times", VALUES),
+            ("metadata", VALUES),
             ("timestamps", NUMBERS),
         ],
     },
@@ -200,6 +228,13 @@ pub const OPERATIONS: &[Shape] = &[
         shows: "list_tenants",
         arguments: &[],
         results: &[("tenants", TENANTS)],
+    },
+    Shape { name: "from_cloud_events", shows: "", arguments: &[("json", Text)], results: PAGE },
+    Shape {
+        name: "to_cloud_events",
+        shows: "",
+        arguments: &[("stream", Stream), ("source", Text)],
+        results: &[("lines", TEXTS)],
     },
     // Runners never see it: it is rendered as a connect.
     Shape { name: "cluster", shows: "", arguments: &[("do", Text)], results: &[] },

@@ -6,6 +6,7 @@
 pub(crate) mod block_assembler;
 pub(crate) mod blocks;
 pub(crate) mod page;
+pub(crate) mod page_attributes;
 pub(crate) mod pages;
 #[cfg_attr(target_family = "wasm", path = "../host/read_ahead.rs")]
 mod read_ahead;

@@ -3,10 +3,13 @@
 use std::fmt;
 use std::sync::PoisonError;
 
+use kimberlite_wire::attributes::AttributeSection;
 use kimberlite_wire::block::BlockView;
-use kimberlite_wire::{Error, limit};
+use kimberlite_wire::events::PackedEvents;
+use kimberlite_wire::{Attributes, Error, EventBatch, limit};
 
 use super::block_assembler::check_stream;
+use super::page_attributes::{AttributeColumns, ColumnsBuilder};
 use super::request::RequestedEvents;
 use crate::backend::Backend;
 use crate::config::CallOptions;
@@ -29,6 +32,7 @@ const POOLED_BYTES: usize = 32 << 20;
 /// buffers.
 pub struct Page {
     buffers: PageBuffers,
+    attributes: AttributeColumns,
     first_offset: u64,
     position: u64,
     end_offset: u64,
@@ -113,6 +117,50 @@ impl Page {
         })
     }
 
+    /// The attributes of one event of the page, counted from 0; `None` if there is no such event.
+    pub fn attributes(&self, index: usize) -> Option<Attributes<'_>> {
+        (index < self.count()).then(|| self.attributes.of(index))
+    }
+
+    /// Each event in order, with its attributes.
+    pub fn events_with_attributes(
+        &self,
+    ) -> impl ExactSizeIterator<Item = (Event<'_>, Attributes<'_>)> {
+        self.events().enumerate().map(|(index, event)| (event, self.attributes.of(index)))
+    }
+
+    /// The attributes of all events.
+    pub fn attribute_columns(&self) -> &AttributeColumns {
+        &self.attributes
+    }
+
+    /// Events that are not stored, or none, for a wrapper that can read only pages. Their offsets
+    /// begin at 0, and their timestamps are 0.
+    pub fn of_batch(batch: Option<&EventBatch>) -> Result<Page, Error> {
+        let mut builder = PageBuilder::unbounded(0, StreamId(0), 0);
+        batch.map_or(Ok(()), |batch| builder.copy(batch.packed(), batch.attributes(), 0, 0))?;
+        Ok(builder.build(0, 0, None))
+    }
+
+    /// Like [`Page::of_batch`], for texts that may be longer than events. It ends with the first
+    /// error, or with LIMIT_EXCEEDED after 1 GiB.
+    pub fn of_lines(lines: impl Iterator<Item = Result<String, Error>>) -> Result<Page, Error> {
+        const MAX_BYTES: u64 = 1 << 30;
+        let mut page = Page::of_batch(None)?;
+        for line in lines {
+            let (line, buffers) = (line?, &mut page.buffers);
+            let end = (buffers.data.len() + line.len()) as u64;
+            if end > MAX_BYTES {
+                return Err(Error::limit("the length of all lines in bytes", end, MAX_BYTES));
+            }
+            buffers.data.extend_from_slice(line.as_bytes());
+            buffers.ends.push(end as u32);
+            buffers.lens.push(line.len() as u32);
+            buffers.timestamps.push(0);
+        }
+        Ok(page)
+    }
+
     /// See [`crate::Client::read`]. Events that the blocks contain beyond the request are left out.
     pub(crate) async fn read(
         backend: &Backend,
@@ -186,6 +234,7 @@ pub(crate) struct PageBuilder {
     max_bytes: usize,
     full: bool,
     buffers: PageBuffers,
+    attributes: ColumnsBuilder,
 }
 
 impl PageBuilder {
@@ -201,6 +250,7 @@ impl PageBuilder {
             max_bytes: max_bytes as usize,
             full: false,
             buffers: take_buffers(),
+            attributes: ColumnsBuilder::default(),
         }
     }
 
@@ -237,13 +287,18 @@ impl PageBuilder {
         }
         // The next offset lies within the block, so the difference is less than its count.
         let first = (self.next_offset - block.header.first_offset) as usize;
-        self.copy(block, first);
-        Ok(())
+        self.copy(block.packed(), block.attributes(), block.header.timestamp_ns, first)
     }
 
-    fn copy(&mut self, block: &BlockView<'_>, first: usize) {
-        let buffers = &mut self.buffers;
-        let mut ends = block.ends();
+    fn copy(
+        &mut self,
+        events: PackedEvents<'_>,
+        attributes: AttributeSection<'_>,
+        timestamp_ns: u64,
+        first: usize,
+    ) -> Result<(), Error> {
+        let (before, buffers) = (self.count(), &mut self.buffers);
+        let mut ends = events.ends();
         let free = self.max_events - buffers.ends.len();
         let wanted = (ends.len() - first).min(free);
         // The parser checked that the ends never decrease and stay within the data.
@@ -263,14 +318,21 @@ impl PageBuilder {
             buffers.lens.push((end - previous) as u32);
             previous = end;
         }
-        buffers.data.extend_from_slice(&block.data()[start..previous]);
-        self.next_offset += (buffers.ends.len() - buffers.timestamps.len()) as u64;
-        buffers.timestamps.resize(buffers.ends.len(), block.header.timestamp_ns);
-        self.full |= buffers.ends.len() == self.max_events;
+        buffers.data.extend_from_slice(&events.data()[start..previous]);
+        let copied = buffers.ends.len() - before;
+        self.next_offset += copied as u64;
+        buffers.timestamps.resize(buffers.ends.len(), timestamp_ns);
+        self.attributes.add(attributes, first..first + copied, before)?;
+        // A type that is stored once may be repeated for thousands of events.
+        self.full |=
+            buffers.ends.len() == self.max_events || self.attributes.bytes() > self.max_bytes;
+        Ok(())
     }
 
     pub(crate) fn build(self, position: u64, end_offset: u64, credit: Option<PageCredit>) -> Page {
-        Page { buffers: self.buffers, first_offset: self.from_offset, position, end_offset, credit }
+        let (attributes, first_offset) =
+            (self.attributes.build(self.buffers.ends.len()), self.from_offset);
+        Page { buffers: self.buffers, attributes, first_offset, position, end_offset, credit }
     }
 }
 

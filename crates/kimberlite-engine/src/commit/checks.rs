@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kimberlite_wire::{
-    AppendRequest, CreateStreamRequest, DataClass, Error, ErrorCode, EventBatch, Operation,
+    AppendRequest, Attribute, CreateStreamRequest, DataClass, Error, ErrorCode, EventBatch,
+    Operation,
 };
+use serde_json::value::RawValue;
 
 use super::bodies;
 use crate::caller::Caller;
@@ -37,6 +39,7 @@ pub(crate) fn append(
     check_caller(applied, caller, Operation::Append)?;
     check_producer(request)?;
     let batch = EventBatch::from_wire(request.count, payload, request.payload_crc)?;
+    check_metadata(&batch)?;
     Ok(WriteOperation::Append(AppendOperation {
         caller: caller.clone(),
         stream_id: request.stream_id,
@@ -46,9 +49,23 @@ pub(crate) fn append(
         acked_below: request.acked_below,
         count: batch.count(),
         digest: batch.crc(),
-        payload_len: batch.payload().len(),
+        payload_len: batch.stored_bytes(),
         events: bodies::prepare_events(batch),
     }))
+}
+
+/// SQL and every SDK take stored metadata for a JSON object.
+fn check_metadata(batch: &EventBatch) -> Result<(), Error> {
+    let is_object = |json: &[u8]| {
+        serde_json::from_slice::<&RawValue>(json).is_ok_and(|json| json.get().starts_with('{'))
+    };
+    let mut values = batch.attributes().column(Attribute::Metadata).into_iter().flatten();
+    match values.position(|json| !json.is_empty() && !is_object(json)) {
+        Some(index) => {
+            Err(Error::invalid(format!("event {index}'s metadata is not a JSON object")))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Refuses numbers that are wrong regardless of the producer's earlier appends.

@@ -47,10 +47,11 @@ impl StagedStream {
 
     /// Adds a small batch. Writes the block of those before it if that is full.
     pub(super) fn push_small(&mut self, batch: &EventBatch, sink: &mut BlockSink) {
-        if self.waiting_bytes + batch.payload().len() > bodies::SHARED_BODY_BYTES {
+        let bytes = batch.stored_bytes();
+        if self.waiting_bytes + bytes > bodies::SHARED_BODY_BYTES {
             self.flush(sink);
         }
-        self.waiting_bytes += batch.payload().len();
+        self.waiting_bytes += bytes;
         self.waiting_count += batch.count();
         self.next_offset += u64::from(batch.count());
         self.waiting.push(batch.clone());
@@ -79,7 +80,7 @@ impl StagedStream {
             several => {
                 let mut body = std::mem::take(&mut sink.joined);
                 body.clear();
-                bodies::join_batches(several, &mut body);
+                EventBatch::join(several, &mut body);
                 let crc = crc32c::crc32c(&body);
                 self.write(first_offset, count, content_hash(&body), crc, &body, sink);
                 sink.joined = body;

@@ -8,6 +8,7 @@ use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::loader::BlockLoader;
+use crate::caller::Caller;
 use crate::state::{CachedPage, Stream};
 
 /// A position in a stream's blocks.
@@ -22,6 +23,8 @@ pub(super) struct BlockCursor {
     returned: usize,
     /// The checksum of its body, as far as it was returned.
     returned_crc: u32,
+    /// Whether the receiver can read blocks with attributes.
+    knows_attributes: bool,
 }
 
 /// Bytes, and the offsets of the blocks to which they belong.
@@ -32,9 +35,15 @@ pub(super) struct BlockChunk {
 }
 
 impl BlockCursor {
-    pub(super) fn new(stream: Arc<Stream>, loader: BlockLoader, from_offset: u64) -> BlockCursor {
+    pub(super) fn new(
+        stream: Arc<Stream>,
+        loader: BlockLoader,
+        from_offset: u64,
+        caller: &Caller,
+    ) -> BlockCursor {
         let (cached_page, returned, returned_crc) = (None, 0, 0);
-        BlockCursor { stream, loader, cached_page, next: from_offset, returned, returned_crc }
+        let (next, knows_attributes) = (from_offset, caller.knows_attributes());
+        BlockCursor { stream, loader, cached_page, next, returned, returned_crc, knows_attributes }
     }
 
     pub(super) fn stream(&self) -> &Arc<Stream> {
@@ -64,7 +73,7 @@ impl BlockCursor {
             return self.next_part(first, max_bytes).map(Some);
         }
         let mut end_offset = last.end_offset();
-        let bytes = match self.loader.load_checked(&self.stream, &blocks) {
+        let mut bytes = match self.loader.load_checked(&self.stream, &blocks) {
             // The intact blocks before the damage are returned first.
             Err(error) if error.code == ErrorCode::Corruption && blocks.len() > 1 => {
                 end_offset = first.end_offset();
@@ -72,13 +81,46 @@ impl BlockCursor {
             }
             bytes => bytes?,
         };
+        if let Some((at, offset)) = self.first_too_new(&bytes) {
+            if at == 0 {
+                return Err(self.too_new(offset));
+            }
+            bytes.truncate(at);
+            end_offset = offset;
+        }
         self.next = end_offset;
         Ok(Some(BlockChunk { bytes, first_offset: first.first_offset, end_offset }))
+    }
+
+    /// Where in these bytes the first block begins that the receiver cannot read, and its offset.
+    fn first_too_new(&self, blocks: &[u8]) -> Option<(usize, u64)> {
+        let mut at = 0;
+        while !self.knows_attributes {
+            let header = BlockHeader::decode(blocks.get(at..)?).ok()?;
+            if header.has_attributes() {
+                return Some((at, header.first_offset));
+            }
+            at += header.block_len();
+        }
+        None
+    }
+
+    fn too_new(&self, offset: u64) -> Error {
+        let detail = format!(
+            "stream {} has events with attributes from offset {offset} on, which this client is \
+             too old to read; upgrade its SDK, or read them by SQL",
+            self.stream.identity.stream_id
+        );
+        Error::new(ErrorCode::VersionMismatch, detail)
     }
 
     /// The next part of a block that is larger than one chunk.
     fn next_part(&mut self, block: &BlockLocation, max_bytes: usize) -> Result<BlockChunk, Error> {
         let (first_offset, end_offset) = (block.first_offset, block.end_offset());
+        if self.returned == 0 && !self.knows_attributes {
+            let header = self.loader.load_part(block, 0..BLOCK_HEADER_BYTES).unwrap_or_default();
+            self.first_too_new(&header).map_or(Ok(()), |(_, offset)| Err(self.too_new(offset)))?;
+        }
         let part_end = block.len().min(self.returned + max_bytes);
         let bytes = self.loader.load_part(block, self.returned..part_end).map_err(|error| {
             self.loader.damage().note_unreadable(block, self.stream.identity.stream_id, error)

@@ -53,7 +53,7 @@ pub(crate) async fn read_events(
         ticket.add(range.first_offset, range.end_offset);
     }
     let body = Response::Read(ReadResponse { next_offset: range.next_offset, position });
-    let cursor = BlockCursor::new(stream, reads.loader.clone(), request.from_offset);
+    let cursor = BlockCursor::new(stream, reads.loader.clone(), request.from_offset, &caller);
     let applied = reads.applied.clone();
     let payload = ReadPayload { cursor, end: range.end_offset, applied, has_sent: false };
     Ok(EngineResponse::streaming(body, Box::new(payload)))
@@ -147,10 +147,10 @@ impl PayloadStream for ReadPayload {
                 self.has_sent = true;
                 chunk.map(|chunk| Ok(chunk.bytes))
             }
-            // The intact blocks before the damage are a valid response. The next read begins at the
-            // damage and fails.
+            // The blocks before one that is damaged or too new are a valid response. The next read
+            // begins there and fails.
             Err(error)
-                if error.code == ErrorCode::Corruption
+                if matches!(error.code, ErrorCode::Corruption | ErrorCode::VersionMismatch)
                     && self.has_sent
                     && self.cursor.is_between_blocks() =>
             {

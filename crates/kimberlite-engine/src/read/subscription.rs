@@ -42,7 +42,7 @@ pub(crate) async fn subscribe(
         audit = AuditStatus::JustRecorded(ticket);
     }
     let body = Response::Subscribe(SubscribeResponse { next_offset, position });
-    let cursor = BlockCursor::new(stream, reads.loader.clone(), request.from_offset);
+    let cursor = BlockCursor::new(stream, reads.loader.clone(), request.from_offset, &caller);
     let waiter = WaiterId::default();
     let payload = Subscription { reads, caller, cursor, from_offset, audit, waiter, ended: false };
     Ok(EngineResponse::streaming(body, Box::new(payload)))

@@ -2,7 +2,10 @@
 
 use kimberlite_client::Page;
 
-use crate::boundary::quietly;
+use crate::boundary::arguments::{OutParam, null};
+use crate::boundary::{boundary, quietly};
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
 use crate::owned::{OwnedResult, ResultPointer};
 
 /// A packed page of events. Event i is at offset first_offset + i; its data are the `lens[i]` bytes
@@ -34,6 +37,25 @@ pub struct KmbPage {
     pub position: u64,
 }
 
+/// The attributes of a page's events. With n events in the page, the value of event i in column c
+/// ends before `data[ends[c * n + i]]` and begins where the value before it ends, or at 0. It is
+/// empty if the event lacks the attribute, and otherwise valid UTF-8, or a time, which may be
+/// unaligned. The pointers are valid as long as the page.
+#[repr(C)]
+pub struct KmbAttributes {
+    /// Those that have a column, each as the bit 1 << KMB_ATTRIBUTE_…; 0 if no event has any. The
+    /// columns are in the order of the bits. A later library may set further, higher ones.
+    pub attributes: u32,
+    /// How many columns there are.
+    pub columns: u32,
+    /// All values, column after column; not NULL, even if it is empty.
+    pub data: *const u8,
+    /// Bytes of data.
+    pub data_len: usize,
+    /// For each value, where it ends in data.
+    pub ends: *const u32,
+}
+
 pub(crate) type OwnedPage = OwnedResult<KmbPage, Page>;
 
 /// A page for the caller, who frees it; NULL for `None`.
@@ -52,6 +74,30 @@ pub(crate) fn page_pointer(page: Option<Page>) -> ResultPointer<KmbPage> {
         position: page.position(),
     };
     OwnedPage::new(public, page).into_pointer()
+}
+
+/// Gives the attributes of a page's events, without copying them.
+///
+/// attributes_out: receives them.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_page_attributes(
+    page: *const KmbPage,
+    attributes_out: *mut KmbAttributes,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let attributes_out = OutParam::new("attributes_out", attributes_out)?;
+        let page = page.cast::<OwnedPage>().as_ref().ok_or_else(|| null("page"))?;
+        let columns = page.memory.attribute_columns();
+        attributes_out.write(KmbAttributes {
+            attributes: columns.set(),
+            columns: columns.set().count_ones(),
+            data: columns.data().as_ptr(),
+            data_len: columns.data().len(),
+            ends: columns.ends().as_ptr(),
+        });
+        Ok(())
+    })
 }
 
 /// Frees a page once; for a page of a subscription, this lets the database send further bytes. NULL

@@ -4,7 +4,7 @@ use std::mem::MaybeUninit;
 use std::sync::Arc;
 
 use kimberlite_client::{Appended, ExpectedOffset, Stop, StreamId};
-use kimberlite_wire::{AppendKey, CompletionKind, Error, EventBatch, limit};
+use kimberlite_wire::{AppendKey, Attribute, CompletionKind, Error, EventBatch, limit};
 
 use crate::boundary::arguments::{OutParam, bounded, null, slice};
 use crate::boundary::boundary;
@@ -45,7 +45,7 @@ impl CallResult for KmbAppended {
 
 /// Appends a batch; with a key it settles an earlier append of the same events. The client comes
 /// looked up, so that no events are copied for one that is closed.
-fn append(
+pub(super) fn append(
     mut call: impl Call<KmbAppended>,
     client: Arc<ClientState>,
     key: Option<AppendKey>,
@@ -73,17 +73,19 @@ fn open_producer(call: impl Call<u64>, client: *mut KmbClient) -> Result<(), Err
 /// The events of a packed batch, copied.
 ///
 /// # Safety
-/// As kmb_append says.
-unsafe fn packed_batch(
+/// As kmb_append_events says.
+pub(crate) unsafe fn packed_batch(
     data: *const u8,
     data_len: usize,
     lens: *const u32,
     count: usize,
+    attributes: u32,
 ) -> Result<EventBatch, Error> {
     bounded("the number of events", count, limit::BATCH_EVENTS)?;
+    let count = count * (1 + Attribute::of_set(attributes)?.count());
     // SAFETY: the caller's promise.
     let (data, lens) = unsafe { (slice("data", data, data_len)?, slice("lens", lens, count)?) };
-    EventBatch::from_packed(data, lens)
+    EventBatch::from_columns(data, lens, attributes)
 }
 
 /// The events of a batch that is given by pointers, copied.
@@ -162,7 +164,7 @@ pub unsafe extern "C" fn kmb_append(
         let appended_out = OutParam::new("appended_out", appended_out)?;
         let call = BlockingCall::new(appended_out).with_options(call)?;
         let client = client::get(client)?;
-        let events = packed_batch(data, data_len, lens, count)?;
+        let events = packed_batch(data, data_len, lens, count, 0)?;
         append(call, client, None, stream_id, expected_offset, events)
     })
 }
@@ -209,7 +211,7 @@ pub unsafe extern "C" fn kmb_append_with_key(
         let call = BlockingCall::new(appended_out).with_options(call)?;
         let key = AppendKey { producer_id: key_producer_id, sequence: key_sequence };
         let client = client::get(client)?;
-        let events = packed_batch(data, data_len, lens, count)?;
+        let events = packed_batch(data, data_len, lens, count, 0)?;
         append(call, client, Some(key), stream_id, expected_offset, events)
     })
 }
@@ -236,7 +238,7 @@ pub unsafe extern "C" fn kmb_submit_append(
         let kind = CompletionKind::Append;
         let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
         let client = client::get(client)?;
-        let events = packed_batch(data, data_len, lens, count)?;
+        let events = packed_batch(data, data_len, lens, count, 0)?;
         append(call, client, None, stream_id, expected_offset, events)
     })
 }
@@ -281,7 +283,7 @@ pub unsafe extern "C" fn kmb_submit_append_with_key(
         let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
         let key = AppendKey { producer_id: key_producer_id, sequence: key_sequence };
         let client = client::get(client)?;
-        let events = packed_batch(data, data_len, lens, count)?;
+        let events = packed_batch(data, data_len, lens, count, 0)?;
         append(call, client, Some(key), stream_id, expected_offset, events)
     })
 }

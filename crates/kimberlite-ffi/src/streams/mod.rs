@@ -1,7 +1,7 @@
-//! Streams: creating and listing them, appending to them, and proving what they hold. Only the
-//! exports are used from outside.
+//! Streams: creating and listing them, appending to them, and proving what they hold.
 
 mod append;
+mod append_events;
 mod blocks;
 mod verification;
 
@@ -11,6 +11,7 @@ use kimberlite_client::StreamId;
 use kimberlite_wire::{CompletionKind, DataClass, Error, ErrorCode};
 
 pub use append::*;
+pub use append_events::*;
 pub use blocks::*;
 pub use verification::*;
 

@@ -8,6 +8,7 @@ use super::types::CallId;
 use super::util::IdMap;
 use crate::contract::{FrameKind, limit};
 use crate::error::Error;
+use crate::events::PackedEvents;
 use crate::frame::{FRAME_HEADER_BYTES, FrameDecoder, FrameHeader, encode_frame};
 use crate::messages::{CreditBody, Request};
 
@@ -93,6 +94,8 @@ pub(super) struct Connection {
     unconfirmed_bytes: u64,
     pub(super) initial_credit: u64,
     pub(super) max_request_bytes: u64,
+    /// The version of the protocol on it.
+    pub(super) version: u16,
     /// Whether a request was ever answered, which proves that the connection works.
     pub(super) answered: bool,
 }
@@ -123,6 +126,7 @@ impl Connection {
             unconfirmed_bytes: 0,
             initial_credit: limit::INITIAL_CREDIT_BYTES,
             max_request_bytes: limit::REQUEST_FRAME_BYTES,
+            version: 0,
             answered: false,
         }
     }
@@ -144,13 +148,22 @@ impl Connection {
         self.phase == ConnectionPhase::Draining && self.requests.is_empty()
     }
 
-    /// Writes a request and returns its number. LIMIT_EXCEEDED if it is too long for the server.
+    /// Writes a request and returns its number. LIMIT_EXCEEDED if it is too long for the server,
+    /// and VERSION_MISMATCH if that is too old for it.
     pub(super) fn send_request(
         &mut self,
         request: &Request,
         payload: &Bytes,
         timeout_ms: u32,
     ) -> Result<u64, Error> {
+        if let Request::Append(append) = request
+            && self.version < crate::constant::ATTRIBUTES_PROTOCOL_VERSION.into()
+            && !PackedEvents::split_body(payload, append.count).1.is_empty()
+        {
+            let detail = "this server is too old for events with attributes; nothing was \
+                          appended: upgrade the server";
+            return Err(Error::new(crate::ErrorCode::VersionMismatch, detail));
+        }
         let request_id = self.next_request;
         let header = FrameHeader {
             operation: request.operation().number(),

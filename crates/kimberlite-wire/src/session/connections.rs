@@ -158,6 +158,7 @@ impl Session {
         };
         let (address, waited_ms) = (conn.address, now_ms.saturating_sub(conn.hello_sent_ms));
         conn.phase = ConnectionPhase::Ready;
+        conn.version = welcome.protocol_version;
         conn.is_to_member = welcome.members.len() > 1;
         conn.initial_credit = u64::from(welcome.initial_credit_bytes);
         conn.max_request_bytes = match welcome.max_request_bytes {

@@ -177,10 +177,14 @@ namespace limits {
 inline constexpr std::uint64_t event_bytes = 8388608;
 /// Events in one append.
 inline constexpr std::uint64_t batch_events = 65536;
-/// Bytes of data in one append.
+/// Bytes of data and attributes in one append.
 inline constexpr std::uint64_t batch_bytes = 16777216;
-/// Bytes of event data in one read result, unless its one event is larger; a read that asks for
-/// more gets this.
+/// Bytes of UTF-8 in an event's type, subject or id.
+inline constexpr std::uint64_t attribute_bytes = 255;
+/// Bytes of JSON in an event's metadata.
+inline constexpr std::uint64_t metadata_bytes = 16384;
+/// Bytes of event data and attributes in one read result, unless its one event is larger; a read
+/// that asks for more gets this.
 inline constexpr std::uint64_t read_bytes = 16777216;
 /// Body and payload of one request frame.
 inline constexpr std::uint64_t request_frame_bytes = 17825792;

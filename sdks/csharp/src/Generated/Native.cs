@@ -104,6 +104,22 @@ namespace Kimberlite.Client
         /// <summary>A 64-bit floating-point number.</summary>
         internal const uint ParamFloat64 = 5;
 
+        /// <summary>What has happened: UTF-8 without control characters.</summary>
+        internal const uint AttributeType = 1;
+
+        /// <summary>Whom or what it is about: UTF-8 without control characters.</summary>
+        internal const uint AttributeSubject = 2;
+
+        /// <summary>The writer's id for it: UTF-8 without control characters.</summary>
+        internal const uint AttributeEventId = 3;
+
+        /// <summary>When it happened: nanoseconds since the Unix epoch, as a signed integer of 8
+        /// bytes, little-endian.</summary>
+        internal const uint AttributeTime = 4;
+
+        /// <summary>A JSON object in UTF-8.</summary>
+        internal const uint AttributeMetadata = 5;
+
         /// <summary>The newest.</summary>
         internal const uint AtNow = 0;
 
@@ -205,6 +221,23 @@ namespace Kimberlite.Client
         internal ulong TimestampNs;
         internal uint Count;
         internal uint Reserved;
+    }
+
+    /// <summary>The attributes of a page's events. With n events in the page, the value of event i
+    /// in column c ends before <c>data[ends[c * n + i]]</c> and begins where the value before it
+    /// ends, or at 0. It is empty if the event lacks the attribute, and otherwise valid UTF-8, or a
+    /// time, which may be unaligned. The pointers are valid as long as the page.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbAttributes
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 32;
+
+        internal uint Attributes;
+        internal uint Columns;
+        internal byte* Data;
+        internal UIntPtr DataLen;
+        internal uint* Ends;
     }
 
     /// <summary>Raw blocks of one stream, whole and in order, byte for byte as the database stores
@@ -545,6 +578,15 @@ namespace Kimberlite.Client
         internal static extern byte* kmb_error_remedy(
             uint @error);
 
+        /// <summary>Reads one CloudEvent in JSON, or an array of them, as events with attributes.
+        /// It needs no client.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_from_cloud_events(
+            byte* @json,
+            UIntPtr @jsonLen,
+            KmbPage** @pageOut,
+            KmbDetail** @detailOut);
+
         /// <summary>Computes the hash with which a stream's chain begins: the head of the empty
         /// stream.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
@@ -625,6 +667,13 @@ namespace Kimberlite.Client
             byte* @name,
             UIntPtr @nameLen,
             ulong @value,
+            KmbDetail** @detailOut);
+
+        /// <summary>Gives the attributes of a page's events, without copying them.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_page_attributes(
+            KmbPage* @page,
+            KmbAttributes* @attributesOut,
             KmbDetail** @detailOut);
 
         /// <summary>Frees a page once; for a page of a subscription, this lets the database send
@@ -828,6 +877,43 @@ namespace Kimberlite.Client
             UIntPtr @dataLen,
             uint* @lens,
             UIntPtr @count,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Submits kmb_append_events, as kmb_submit_append does.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_append_events(
+            IntPtr @client,
+            IntPtr @queue,
+            ulong @streamId,
+            ulong @expectedOffset,
+            byte* @data,
+            UIntPtr @dataLen,
+            uint* @lens,
+            UIntPtr @count,
+            uint @attributes,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Submits kmb_append_events_with_key. The completion's values are those of
+        /// kmb_submit_append.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_append_events_with_key(
+            IntPtr @client,
+            IntPtr @queue,
+            ulong @keyProducerId,
+            ulong @keySequence,
+            ulong @streamId,
+            ulong @expectedOffset,
+            byte* @data,
+            UIntPtr @dataLen,
+            uint* @lens,
+            UIntPtr @count,
+            uint @attributes,
             KmbCallOptions* @call,
             ulong @tag,
             ulong* @operationOut,
@@ -1128,6 +1214,20 @@ namespace Kimberlite.Client
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern void kmb_tenant_list_free(
             KmbTenantList* @list);
+
+        /// <summary>Writes events as CloudEvents in JSON. It needs no client.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_to_cloud_events(
+            byte* @data,
+            UIntPtr @dataLen,
+            uint* @lens,
+            UIntPtr @count,
+            uint @attributes,
+            ulong @firstOffset,
+            byte* @source,
+            UIntPtr @sourceLen,
+            KmbPage** @pageOut,
+            KmbDetail** @detailOut);
 
         /// <summary>Frees a verification that a completion gave, once; NULL is harmless. Never pass
         /// one that kmb_verify or kmb_verify_locally wrote into your own memory.</summary>

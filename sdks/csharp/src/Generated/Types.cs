@@ -37,11 +37,17 @@ namespace Kimberlite.Client
         /// <summary>Events in one append.</summary>
         public const int BatchEvents = 65536;
 
-        /// <summary>Bytes of data in one append.</summary>
+        /// <summary>Bytes of data and attributes in one append.</summary>
         public const int BatchBytes = 16777216;
 
-        /// <summary>Bytes of event data in one read result, unless its one event is larger; a read
-        /// that asks for more gets this.</summary>
+        /// <summary>Bytes of UTF-8 in an event's type, subject or id.</summary>
+        public const int AttributeBytes = 255;
+
+        /// <summary>Bytes of JSON in an event's metadata.</summary>
+        public const int MetadataBytes = 16384;
+
+        /// <summary>Bytes of event data and attributes in one read result, unless its one event is
+        /// larger; a read that asks for more gets this.</summary>
         public const int ReadBytes = 16777216;
 
         /// <summary>Body and payload of one request frame.</summary>

@@ -65,6 +65,20 @@ const (
 	ParamFloat64 = 5
 )
 
+// What an event may have beside its data. In a set of attributes, each is the bit 1 << its number.
+const (
+	// What has happened: UTF-8 without control characters.
+	AttributeType = 1
+	// Whom or what it is about: UTF-8 without control characters.
+	AttributeSubject = 2
+	// The writer's id for it: UTF-8 without control characters.
+	AttributeEventID = 3
+	// When it happened: nanoseconds since the Unix epoch, as a signed integer of 8 bytes, little-endian.
+	AttributeTime = 4
+	// A JSON object in UTF-8.
+	AttributeMetadata = 5
+)
+
 // Which snapshot a query sees.
 const (
 	// The newest.
@@ -132,6 +146,15 @@ const (
 	// kmb_submit_close.
 	CompletionClose = 70
 )
+
+// Attributes is KmbAttributes: The attributes of a page's events. With n events in the page, the value of event i in column c ends before `data[ends[c * n + i]]` and begins where the value before it ends, or at 0. It is empty if the event lacks the attribute, and otherwise valid UTF-8, or a time, which may be unaligned. The pointers are valid as long as the page.
+type Attributes struct {
+	Attributes uint32
+	Columns    uint32
+	Data       uintptr
+	DataLen    uintptr
+	Ends       uintptr
+}
 
 // Blocks is KmbBlocks: Raw blocks of one stream, whole and in order, byte for byte as the database stores them.
 type Blocks struct {
@@ -267,6 +290,7 @@ const (
 	inErrorMessage
 	inErrorName
 	inErrorRemedy
+	inFromCloudEvents
 	inGenesisHash
 	inLogSetCallback
 	inOptionsAddAddress
@@ -276,6 +300,7 @@ const (
 	inOptionsSetString
 	inOptionsSetTenant
 	inOptionsSetU64
+	inPageAttributes
 	inPageFree
 	inQueryResultCells
 	inQueryResultColumnName
@@ -299,6 +324,8 @@ const (
 	inReaderNew
 	inStreamListFree
 	inSubmitAppend
+	inSubmitAppendEvents
+	inSubmitAppendEventsWithKey
 	inSubmitAppendWithKey
 	inSubmitCallback
 	inSubmitClose
@@ -324,6 +351,7 @@ const (
 	inSubscriptionClose
 	inSubscriptionWatch
 	inTenantListFree
+	inToCloudEvents
 	inVerificationFree
 	inVerifyBlocks
 	inVersion
@@ -342,6 +370,7 @@ var symbols = [...]string{
 	"kmb_error_message",
 	"kmb_error_name",
 	"kmb_error_remedy",
+	"kmb_from_cloud_events",
 	"kmb_genesis_hash",
 	"kmb_log_set_callback",
 	"kmb_options_add_address",
@@ -351,6 +380,7 @@ var symbols = [...]string{
 	"kmb_options_set_string",
 	"kmb_options_set_tenant",
 	"kmb_options_set_u64",
+	"kmb_page_attributes",
 	"kmb_page_free",
 	"kmb_query_result_cells",
 	"kmb_query_result_column_name",
@@ -374,6 +404,8 @@ var symbols = [...]string{
 	"kmb_reader_new",
 	"kmb_stream_list_free",
 	"kmb_submit_append",
+	"kmb_submit_append_events",
+	"kmb_submit_append_events_with_key",
 	"kmb_submit_append_with_key",
 	"kmb_submit_callback",
 	"kmb_submit_close",
@@ -399,6 +431,7 @@ var symbols = [...]string{
 	"kmb_subscription_close",
 	"kmb_subscription_watch",
 	"kmb_tenant_list_free",
+	"kmb_to_cloud_events",
 	"kmb_verification_free",
 	"kmb_verify_blocks",
 	"kmb_version",
@@ -470,6 +503,12 @@ func ErrorRemedy(error uint32) uintptr {
 	return r
 }
 
+// FromCloudEvents is kmb_from_cloud_events: Reads one CloudEvent in JSON, or an array of them, as events with attributes. It needs no client.
+func FromCloudEvents(json *byte, jsonLen uintptr, pageOut *uintptr, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inFromCloudEvents], uintptr(unsafe.Pointer(json)), jsonLen, uintptr(unsafe.Pointer(pageOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
 // GenesisHash is kmb_genesis_hash: Computes the hash with which a stream's chain begins: the head of the empty stream.
 func GenesisHash(tenantID uint64, streamID uint64, name *byte, nameLen uintptr, dataClass uint8, hashOut *byte, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inGenesisHash], uintptr(tenantID), uintptr(streamID), uintptr(unsafe.Pointer(name)), nameLen, uintptr(dataClass), uintptr(unsafe.Pointer(hashOut)), uintptr(unsafe.Pointer(detailOut)))
@@ -520,6 +559,12 @@ func OptionsSetTenant(options uintptr, tenantID uint64, detailOut *uintptr) uint
 // OptionsSetU64 is kmb_options_set_u64: Sets a number by the option's name, such as `timeout_ms`. INVALID_ARGUMENT names an unknown option or the bounds.
 func OptionsSetU64(options uintptr, name *byte, nameLen uintptr, value uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inOptionsSetU64], options, uintptr(unsafe.Pointer(name)), nameLen, uintptr(value), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// PageAttributes is kmb_page_attributes: Gives the attributes of a page's events, without copying them.
+func PageAttributes(page uintptr, attributesOut uintptr, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inPageAttributes], page, attributesOut, uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
@@ -655,6 +700,18 @@ func StreamListFree(list uintptr) {
 // SubmitAppend is kmb_submit_append: Submits kmb_append. The data is copied before this returns, and one thread's appends to a stream happen in the order of their submission. The completion's values: first offset, position, commit time in nanoseconds.
 func SubmitAppend(client uintptr, queue uintptr, streamID uint64, expectedOffset uint64, data *byte, dataLen uintptr, lens *uint32, count uintptr, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitAppend], client, queue, uintptr(streamID), uintptr(expectedOffset), uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// SubmitAppendEvents is kmb_submit_append_events: Submits kmb_append_events, as kmb_submit_append does.
+func SubmitAppendEvents(client uintptr, queue uintptr, streamID uint64, expectedOffset uint64, data *byte, dataLen uintptr, lens *uint32, count uintptr, attributes uint32, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitAppendEvents], client, queue, uintptr(streamID), uintptr(expectedOffset), uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, uintptr(attributes), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// SubmitAppendEventsWithKey is kmb_submit_append_events_with_key: Submits kmb_append_events_with_key. The completion's values are those of kmb_submit_append.
+func SubmitAppendEventsWithKey(client uintptr, queue uintptr, keyProducerID uint64, keySequence uint64, streamID uint64, expectedOffset uint64, data *byte, dataLen uintptr, lens *uint32, count uintptr, attributes uint32, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitAppendEventsWithKey], client, queue, uintptr(keyProducerID), uintptr(keySequence), uintptr(streamID), uintptr(expectedOffset), uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, uintptr(attributes), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
@@ -805,6 +862,12 @@ func SubscriptionWatch(subscription uintptr, queue uintptr, tag uint64, operatio
 // TenantListFree is kmb_tenant_list_free: Frees a list of tenants once; NULL is harmless.
 func TenantListFree(list uintptr) {
 	purego.SyscallN(addresses[inTenantListFree], list)
+}
+
+// ToCloudEvents is kmb_to_cloud_events: Writes events as CloudEvents in JSON. It needs no client.
+func ToCloudEvents(data *byte, dataLen uintptr, lens *uint32, count uintptr, attributes uint32, firstOffset uint64, source *byte, sourceLen uintptr, pageOut *uintptr, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inToCloudEvents], uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, uintptr(attributes), uintptr(firstOffset), uintptr(unsafe.Pointer(source)), sourceLen, uintptr(unsafe.Pointer(pageOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
 }
 
 // VerificationFree is kmb_verification_free: Frees a verification that a completion gave, once; NULL is harmless. Never pass one that kmb_verify or kmb_verify_locally wrote into your own memory.

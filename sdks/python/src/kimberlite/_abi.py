@@ -43,6 +43,8 @@ PAGE_EVENTS: Final = 10000
 """The events that an SDK's iterators read at a time by default."""
 APPENDED: Final = Struct("=QQQII")
 """KmbAppended: first_offset, position, timestamp_ns, count, reserved."""
+ATTRIBUTES: Final = Struct("=IIQQQ")
+"""KmbAttributes: attributes, columns, data, data_len, ends."""
 BLOCKS: Final = Struct("=QQQQ")
 """KmbBlocks: data, data_len, end_offset, position."""
 BYTES: Final = Struct("=QQ")
@@ -116,6 +118,42 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         ),
     ),
     (
+        "kmb_append_events",
+        c_uint32,
+        (
+            c_void_p,
+            c_uint64,
+            c_uint64,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_uint32,
+            c_void_p,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
+    (
+        "kmb_append_events_with_key",
+        c_uint32,
+        (
+            c_void_p,
+            c_uint64,
+            c_uint64,
+            c_uint64,
+            c_uint64,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_uint32,
+            c_void_p,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
+    (
         "kmb_append_with_key",
         c_uint32,
         (
@@ -170,6 +208,7 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_error_message", c_char_p, (c_uint32,)),
     ("kmb_error_name", c_char_p, (c_uint32,)),
     ("kmb_error_remedy", c_char_p, (c_uint32,)),
+    ("kmb_from_cloud_events", c_uint32, (c_void_p, c_size_t, c_void_p, c_void_p)),
     (
         "kmb_genesis_hash",
         c_uint32,
@@ -192,6 +231,7 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_options_set_tenant", c_uint32, (c_void_p, c_uint64, c_void_p)),
     ("kmb_options_set_u64", c_uint32, (c_void_p, c_void_p, c_size_t, c_uint64, c_void_p)),
     ("kmb_page_arrow", c_uint32, (c_void_p, c_void_p, c_void_p)),
+    ("kmb_page_attributes", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_page_free", None, (c_void_p,)),
     (
         "kmb_query",
@@ -292,6 +332,46 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
             c_size_t,
             c_void_p,
             c_size_t,
+            c_void_p,
+            c_uint64,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
+    (
+        "kmb_submit_append_events",
+        c_uint32,
+        (
+            c_void_p,
+            c_void_p,
+            c_uint64,
+            c_uint64,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_uint32,
+            c_void_p,
+            c_uint64,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
+    (
+        "kmb_submit_append_events_with_key",
+        c_uint32,
+        (
+            c_void_p,
+            c_void_p,
+            c_uint64,
+            c_uint64,
+            c_uint64,
+            c_uint64,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_uint32,
             c_void_p,
             c_uint64,
             c_void_p,
@@ -456,6 +536,22 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_subscription_next", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p)),
     ("kmb_subscription_watch", c_uint32, (c_void_p, c_void_p, c_uint64, c_void_p, c_void_p)),
     ("kmb_tenant_list_free", None, (c_void_p,)),
+    (
+        "kmb_to_cloud_events",
+        c_uint32,
+        (
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_uint32,
+            c_uint64,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
     ("kmb_verification_free", None, (c_void_p,)),
     ("kmb_verify", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p, c_void_p)),
     ("kmb_verify_blocks", c_uint32, (c_void_p, c_size_t, c_void_p, c_void_p, c_void_p)),

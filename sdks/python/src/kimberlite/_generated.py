@@ -65,6 +65,25 @@ class ValueType(enum.IntEnum):
     """A 64-bit floating-point number."""
 
 
+class Attribute(enum.IntEnum):
+    """What an event may have beside its data. In a set of attributes, each is the bit 1 << its number."""
+
+    TYPE = 1
+    """What has happened: UTF-8 without control characters."""
+
+    SUBJECT = 2
+    """Whom or what it is about: UTF-8 without control characters."""
+
+    EVENT_ID = 3
+    """The writer's id for it: UTF-8 without control characters."""
+
+    TIME = 4
+    """When it happened: nanoseconds since the Unix epoch, as a signed integer of 8 bytes, little-endian."""
+
+    METADATA = 5
+    """A JSON object in UTF-8."""
+
+
 class AtKind(enum.IntEnum):
     """Which snapshot a query sees."""
 
@@ -574,10 +593,16 @@ class Limit:
     """Events in one append."""
 
     BATCH_BYTES: Final = 16777216
-    """Bytes of data in one append."""
+    """Bytes of data and attributes in one append."""
+
+    ATTRIBUTE_BYTES: Final = 255
+    """Bytes of UTF-8 in an event's type, subject or id."""
+
+    METADATA_BYTES: Final = 16384
+    """Bytes of JSON in an event's metadata."""
 
     READ_BYTES: Final = 16777216
-    """Bytes of event data in one read result, unless its one event is larger; a read that asks for more gets this."""
+    """Bytes of event data and attributes in one read result, unless its one event is larger; a read that asks for more gets this."""
 
     REQUEST_FRAME_BYTES: Final = 17825792
     """Body and payload of one request frame."""
@@ -689,6 +714,7 @@ __all__ = [
     "ERROR_CLASSES",
     "OPTION_DEFAULTS",
     "AtKind",
+    "Attribute",
     "AuthFailedError",
     "CallCancelledError",
     "ClientOptions",

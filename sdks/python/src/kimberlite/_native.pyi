@@ -48,6 +48,38 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_append_events(
+        self,
+        client: Any,
+        stream_id: int,
+        expected_offset: int,
+        data: Any,
+        data_len: int,
+        lens: Any,
+        count: int,
+        attributes: int,
+        call: Any,
+        appended_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_append_events_with_key(
+        self,
+        client: Any,
+        key_producer_id: int,
+        key_sequence: int,
+        stream_id: int,
+        expected_offset: int,
+        data: Any,
+        data_len: int,
+        lens: Any,
+        count: int,
+        attributes: int,
+        call: Any,
+        appended_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_append_with_key(
         self,
         client: Any,
@@ -246,6 +278,14 @@ class Functions:
         error: int,
         /,
     ) -> bytes: ...
+    def kmb_from_cloud_events(
+        self,
+        json: Any,
+        json_len: int,
+        page_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_genesis_hash(
         self,
         tenant_id: int,
@@ -349,6 +389,13 @@ class Functions:
         self,
         page: Any,
         stream_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_page_attributes(
+        self,
+        page: Any,
+        attributes_out: Any,
         detail_out: Any,
         /,
     ) -> int: ...
@@ -658,6 +705,42 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_submit_append_events(
+        self,
+        client: Any,
+        queue: Any,
+        stream_id: int,
+        expected_offset: int,
+        data: Any,
+        data_len: int,
+        lens: Any,
+        count: int,
+        attributes: int,
+        call: Any,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_submit_append_events_with_key(
+        self,
+        client: Any,
+        queue: Any,
+        key_producer_id: int,
+        key_sequence: int,
+        stream_id: int,
+        expected_offset: int,
+        data: Any,
+        data_len: int,
+        lens: Any,
+        count: int,
+        attributes: int,
+        call: Any,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_submit_append_with_key(
         self,
         client: Any,
@@ -951,6 +1034,20 @@ class Functions:
         list: Any,
         /,
     ) -> None: ...
+    def kmb_to_cloud_events(
+        self,
+        data: Any,
+        data_len: int,
+        lens: Any,
+        count: int,
+        attributes: int,
+        first_offset: int,
+        source: Any,
+        source_len: int,
+        page_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_verification_free(
         self,
         verification: Any,

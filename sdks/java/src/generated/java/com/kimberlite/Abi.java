@@ -142,6 +142,32 @@ final class Abi {
     static final int PARAM_FLOAT64 = 5;
 
     /**
+     * What has happened: UTF-8 without control characters.
+     */
+    static final int ATTRIBUTE_TYPE = 1;
+
+    /**
+     * Whom or what it is about: UTF-8 without control characters.
+     */
+    static final int ATTRIBUTE_SUBJECT = 2;
+
+    /**
+     * The writer's id for it: UTF-8 without control characters.
+     */
+    static final int ATTRIBUTE_EVENT_ID = 3;
+
+    /**
+     * When it happened: nanoseconds since the Unix epoch, as a signed integer of 8 bytes,
+     * little-endian.
+     */
+    static final int ATTRIBUTE_TIME = 4;
+
+    /**
+     * A JSON object in UTF-8.
+     */
+    static final int ATTRIBUTE_METADATA = 5;
+
+    /**
      * The newest.
      */
     static final int AT_NOW = 0;

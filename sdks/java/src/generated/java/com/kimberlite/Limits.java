@@ -16,13 +16,23 @@ public final class Limits {
     public static final int BATCH_EVENTS = 65536;
 
     /**
-     * Bytes of data in one append.
+     * Bytes of data and attributes in one append.
      */
     public static final int BATCH_BYTES = 16777216;
 
     /**
-     * Bytes of event data in one read result, unless its one event is larger; a read that asks for
-     * more gets this.
+     * Bytes of UTF-8 in an event's type, subject or id.
+     */
+    public static final int ATTRIBUTE_BYTES = 255;
+
+    /**
+     * Bytes of JSON in an event's metadata.
+     */
+    public static final int METADATA_BYTES = 16384;
+
+    /**
+     * Bytes of event data and attributes in one read result, unless its one event is larger; a read
+     * that asks for more gets this.
      */
     public static final int READ_BYTES = 16777216;
 

@@ -1,0 +1,83 @@
+//! Reads CloudEvents. Errors name members, never their values.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use chrono::DateTime;
+use kimberlite_wire::{Error, NewEvent, limit};
+use serde_json::value::RawValue;
+
+use super::members::{Members, OTHER_METADATA, has_json_data, object, text, texts};
+
+/// The events of one CloudEvent in JSON, or of an array of them. INVALID_ARGUMENT names the event
+/// and the member that is wrong; LIMIT_EXCEEDED for more than one append takes.
+pub fn from_cloud_events(json: &str) -> Result<Vec<NewEvent>, Error> {
+    let json = json.trim_start_matches('\u{feff}').trim_start();
+    let documents: Result<Vec<&RawValue>, _> = match json.starts_with('[') {
+        true => serde_json::from_str(json),
+        false => serde_json::from_str(json).map(|only| vec![only]),
+    };
+    let documents = documents.map_err(|error| {
+        let (line, column) = (error.line(), error.column());
+        Error::invalid(format!("the CloudEvents are not JSON at line {line}, column {column}"))
+    })?;
+    if documents.len() as u64 > limit::BATCH_EVENTS {
+        let count = documents.len() as u64;
+        return Err(Error::limit("the number of CloudEvents", count, limit::BATCH_EVENTS));
+    }
+    let parse = |(index, document)| {
+        event(document).map_err(|why| Error::invalid(format!("CloudEvent {index}: {why}")))
+    };
+    documents.into_iter().enumerate().map(parse).collect()
+}
+
+fn event(document: &RawValue) -> Result<NewEvent, String> {
+    let mut members: Members<'_> =
+        serde_json::from_str(document.get()).map_err(|_| "it must be a JSON object")?;
+    // Only data can be null; of any other member, that means that it is absent.
+    members.retain(|name, value| name == "data" || value.get() != "null");
+    for required in ["specversion", "id", "source", "type"] {
+        if members.get(required).and_then(|value| text(value)).is_none_or(|text| text.is_empty()) {
+            return Err(format!("it needs the member {required}, a string that is not empty"));
+        }
+    }
+    if take_text(&mut members, "specversion")?.as_deref() != Some("1.0") {
+        return Err("its specversion must be \"1.0\"".into());
+    }
+    let mut event = NewEvent::new(take_data(&mut members)?);
+    event.event_id = take_text(&mut members, "id")?;
+    event.event_type = take_text(&mut members, "type")?;
+    event.subject = take_text(&mut members, "subject")?;
+    event.time_ns = take_text(&mut members, "time")?.as_deref().map(time_ns).transpose()?;
+    let other = take_text(&mut members, OTHER_METADATA)?;
+    let other: Members<'_> = serde_json::from_str(other.as_deref().unwrap_or("{}"))
+        .map_err(|_| format!("its {OTHER_METADATA} must be the text of a JSON object"))?;
+    members.retain(|name, _| !other.contains_key(name));
+    Ok(event.metadata(object(texts(&members).chain(texts(&other)))))
+}
+
+fn take_text(members: &mut Members<'_>, name: &str) -> Result<Option<String>, String> {
+    let as_text = |value| text(value).ok_or_else(|| format!("its {name} must be a string"));
+    members.remove(name).map(as_text).transpose()
+}
+
+fn take_data(members: &mut Members<'_>) -> Result<Vec<u8>, String> {
+    match (members.remove("data"), take_text(members, "data_base64")?) {
+        (Some(data), Some(_)) if data.get() != "null" => {
+            Err("it has both data and data_base64".into())
+        }
+        (_, Some(encoded)) => {
+            STANDARD.decode(encoded).map_err(|_| "its data_base64 is not Base64".into())
+        }
+        (Some(data), None) if has_json_data(members) => Ok(data.get().into()),
+        (Some(data), None) if data.get() != "null" => text(data)
+            .map(String::into_bytes)
+            .ok_or_else(|| "its data must be a string, as its datacontenttype is not JSON".into()),
+        (_, None) => Ok(Vec::new()),
+    }
+}
+
+fn time_ns(text: &str) -> Result<i64, String> {
+    let time = DateTime::parse_from_rfc3339(text)
+        .map_err(|_| "its time must have an offset, like 2026-03-01T12:00:00Z (RFC 3339)")?;
+    time.timestamp_nanos_opt().ok_or_else(|| "its time must lie in the years 1678 to 2261".into())
+}

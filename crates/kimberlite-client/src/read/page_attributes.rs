@@ -1,0 +1,120 @@
+//! The attributes of a page's events, as columns.
+
+use std::ops::Range;
+
+use kimberlite_wire::attributes::AttributeSection;
+use kimberlite_wire::{Attribute, Attributes, Error};
+
+/// Far more than any response stands for, and few enough for 32 bits.
+const MAX_VALUE_BYTES: usize = 1 << 30;
+
+/// For each attribute that some event has, a value of every event; all one after the other.
+#[derive(Default)]
+pub struct AttributeColumns {
+    set: u32,
+    data: Vec<u8>,
+    ends: Vec<u32>,
+}
+
+impl AttributeColumns {
+    /// The attributes that have a column, as their bits; the columns are in that order.
+    pub fn set(&self) -> u32 {
+        self.set
+    }
+
+    /// All values, column after column. That of an event without the attribute is empty.
+    pub fn data(&self) -> &[u8] {
+        &self.data
+    }
+
+    /// Where each value ends in [`AttributeColumns::data`].
+    pub fn ends(&self) -> &[u32] {
+        &self.ends
+    }
+
+    /// Those of an event that the page has.
+    pub(super) fn of(&self, index: usize) -> Attributes<'_> {
+        if self.set == 0 {
+            return Attributes::default();
+        }
+        let count = self.ends.len() / self.set.count_ones() as usize;
+        Attributes::from_stored(|attribute| {
+            if self.set & attribute.bit() == 0 {
+                return &[];
+            }
+            let at = (self.set & (attribute.bit() - 1)).count_ones() as usize * count + index;
+            let start = at.checked_sub(1).map_or(0, |before| self.ends[before]);
+            &self.data[start as usize..self.ends[at] as usize]
+        })
+    }
+}
+
+/// Collects the columns block by block.
+#[derive(Default)]
+pub(super) struct ColumnsBuilder {
+    columns: Vec<Column>,
+    bytes: usize,
+}
+
+struct Column {
+    attribute: Attribute,
+    data: Vec<u8>,
+    /// It lacks the last events if they have no such attribute.
+    ends: Vec<u32>,
+}
+
+impl ColumnsBuilder {
+    /// The length of all values so far.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Adds those of some events of a block, behind `before` events of the page. PROTOCOL unless
+    /// each is what its attribute promises, so that no SDK has to check.
+    pub(super) fn add(
+        &mut self,
+        section: AttributeSection<'_>,
+        events: Range<usize>,
+        before: usize,
+    ) -> Result<(), Error> {
+        for (attribute, values) in section.columns() {
+            let at = self.columns.partition_point(|c| c.attribute.number() < attribute.number());
+            if self.columns.get(at).is_none_or(|column| column.attribute != attribute) {
+                self.columns.insert(at, Column { attribute, data: Vec::new(), ends: Vec::new() });
+            }
+            let Column { data, ends, .. } = &mut self.columns[at];
+            ends.resize(before, data.len() as u32);
+            ends.reserve(events.len());
+            for value in values.skip(events.start).take(events.len()) {
+                self.bytes += value.len();
+                let is_valid = match attribute {
+                    Attribute::Time => matches!(value.len(), 0 | 8),
+                    _ => value.is_ascii() || std::str::from_utf8(value).is_ok(),
+                };
+                if !is_valid || self.bytes > MAX_VALUE_BYTES {
+                    break;
+                }
+                data.extend_from_slice(value);
+                ends.push(data.len() as u32);
+            }
+            if ends.len() != before + events.len() {
+                let name = attribute.column();
+                return Err(Error::protocol(format!("a block's column {name} is malformed")));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn build(self, count: usize) -> AttributeColumns {
+        let (data, ends) = (self.bytes, count * self.columns.len());
+        let (data, ends) = (Vec::with_capacity(data), Vec::with_capacity(ends));
+        let mut all = AttributeColumns { set: 0, data, ends };
+        for mut column in self.columns.into_iter().filter(|column| !column.data.is_empty()) {
+            column.ends.resize(count, column.data.len() as u32);
+            all.set |= column.attribute.bit();
+            all.ends.extend(column.ends.iter().map(|end| all.data.len() as u32 + end));
+            all.data.extend_from_slice(&column.data);
+        }
+        all
+    }
+}

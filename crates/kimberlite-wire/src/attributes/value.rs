@@ -1,0 +1,72 @@
+//! The rules for one value. Every attribute is bytes, and no bytes mean that it is absent.
+
+use crate::contract::{Attribute, ErrorCode, limit};
+use crate::error::Error;
+
+impl Attribute {
+    /// Its bit in a set of attributes.
+    pub const fn bit(self) -> u32 {
+        1 << self.number()
+    }
+
+    /// The attributes of a set, in order. INVALID_ARGUMENT if it has a bit that none has.
+    pub fn of_set(set: u32) -> Result<impl Iterator<Item = Attribute> + Clone, Error> {
+        let known: u32 = Attribute::ALL.iter().map(|attribute| attribute.bit()).sum();
+        if set & !known != 0 {
+            let detail = format!("attributes is {set:#x}; only the bits of {known:#x} are known");
+            return Err(Error::invalid(detail));
+        }
+        Ok(Attribute::ALL.into_iter().filter(move |attribute| set & attribute.bit() != 0))
+    }
+
+    /// Its name in SQL and in errors.
+    pub const fn column(self) -> &'static str {
+        match self {
+            Attribute::Type => "type",
+            Attribute::Subject => "subject",
+            Attribute::EventId => "event_id",
+            Attribute::Time => "time",
+            Attribute::Metadata => "metadata",
+        }
+    }
+}
+
+/// Checks a value of the event with this index. Whether metadata is JSON is left to the database.
+#[inline]
+pub(crate) fn check_value(attribute: Attribute, index: usize, value: &[u8]) -> Result<(), Error> {
+    let is_plain = match attribute {
+        Attribute::Time => matches!(value.len(), 0 | 8),
+        _ => {
+            // Without an early exit, the compiler checks many bytes at once.
+            let is_printable =
+                value.iter().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'));
+            is_printable && value.len() as u64 <= limit::ATTRIBUTE_BYTES
+        }
+    };
+    if is_plain { Ok(()) } else { check_unusual(attribute, index, value) }
+}
+
+fn check_unusual(attribute: Attribute, index: usize, value: &[u8]) -> Result<(), Error> {
+    let (len, what) = (value.len() as u64, || format!("event {index}'s {}", attribute.column()));
+    let bound = match attribute {
+        Attribute::Time => {
+            return Err(Error::invalid(format!("{} has {len} bytes; a time has 8", what())));
+        }
+        Attribute::Metadata => limit::METADATA_BYTES,
+        Attribute::Type | Attribute::Subject | Attribute::EventId => limit::ATTRIBUTE_BYTES,
+    };
+    if len > bound {
+        return Err(Error::limit(&format!("the length of {} in bytes", what()), len, bound));
+    }
+    let text = std::str::from_utf8(value).map_err(|e| {
+        let detail = format!("{} is not valid UTF-8: byte {} is wrong", what(), e.valid_up_to());
+        Error::new(ErrorCode::InvalidUtf8, detail)
+    })?;
+    match text.find(char::is_control).filter(|_| attribute != Attribute::Metadata) {
+        Some(at) => Err(Error::invalid(format!(
+            "{} has a control character at byte {at}; remove it",
+            what()
+        ))),
+        None => Ok(()),
+    }
+}

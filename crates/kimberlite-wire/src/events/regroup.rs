@@ -1,0 +1,97 @@
+//! Cuts batches into parts and joins them, as the bodies of blocks need.
+
+use std::ops::Range;
+
+use super::batch::EventBatch;
+use crate::attributes::{stored_bytes, write_column};
+use crate::contract::Attribute;
+use crate::error::Error;
+
+/// The values of each attribute that a batch has, by event.
+type Columns<'a> = Vec<(Attribute, Vec<&'a [u8]>)>;
+
+impl EventBatch {
+    /// A batch with some of the events. INVALID_ARGUMENT if the range is empty or exceeds the
+    /// count. The data is copied unless the range is the whole batch.
+    pub fn slice(&self, range: Range<u32>) -> Result<EventBatch, Error> {
+        if range.start >= range.end || range.end > self.count() {
+            let Range { start, end } = range;
+            let count = self.count();
+            let detail = format!(
+                "range is {start}..{end}; it must have at least one event and lie within 0..{count}"
+            );
+            return Err(Error::invalid(detail));
+        }
+        if range == (0..self.count()) {
+            return Ok(self.clone());
+        }
+        Ok(self.part(&self.columns(), range.start as usize..range.end as usize))
+    }
+
+    /// Cuts it into as few batches as possible whose payloads have at most `max_bytes`. An event
+    /// that is larger stands alone.
+    pub fn split(&self, max_bytes: usize) -> Vec<EventBatch> {
+        if self.stored_bytes() <= max_bytes || self.count() == 1 {
+            return vec![self.clone()];
+        }
+        let (columns, mut parts) = (self.columns(), Vec::new());
+        let headers = columns.len() * stored_bytes(0, 0);
+        let (mut start, mut bytes) = (0, headers);
+        for (index, data) in self.iter().enumerate() {
+            let values = columns.iter().map(|(_, values)| stored_bytes(1, values[index].len()));
+            let more = 4 + data.len() + values.sum::<usize>() - headers;
+            if bytes + more > max_bytes && index > start {
+                parts.push(self.part(&columns, start..index));
+                (start, bytes) = (index, headers);
+            }
+            bytes += more;
+        }
+        parts.push(self.part(&columns, start..self.count() as usize));
+        parts
+    }
+
+    /// Appends the payload that all events of these batches have together, which must be less than
+    /// 4 GiB.
+    pub fn join(batches: &[EventBatch], out: &mut Vec<u8>) {
+        let (mut base, mut attributes) = (0u32, 0);
+        for batch in batches {
+            let packed = batch.packed();
+            packed.ends().for_each(|end| out.extend_from_slice(&(base + end).to_le_bytes()));
+            base += packed.data.len() as u32;
+            batch.attributes().columns().for_each(|(attribute, _)| attributes |= attribute.bit());
+        }
+        batches.iter().for_each(|batch| out.extend_from_slice(batch.packed().data));
+        for attribute in Attribute::ALL.into_iter().filter(|a| attributes & a.bit() != 0) {
+            let values = batches.iter().flat_map(|batch| {
+                let present = batch.attributes().column(attribute).into_iter().flatten();
+                present.chain(std::iter::repeat(&[][..])).take(batch.count() as usize)
+            });
+            write_column(out, attribute, values);
+        }
+    }
+
+    fn columns(&self) -> Columns<'_> {
+        self.attributes()
+            .columns()
+            .map(|(attribute, values)| (attribute, values.collect()))
+            .collect()
+    }
+
+    fn part(&self, columns: &Columns<'_>, range: Range<usize>) -> EventBatch {
+        let packed = self.packed();
+        let base = if range.start == 0 { 0 } else { packed.end_of(range.start - 1) };
+        let data = &packed.data[base..packed.end_of(range.end - 1)];
+        let values = columns.iter().flat_map(|(_, values)| &values[range.clone()]);
+        let value_bytes = values.map(|value| value.len()).sum();
+        let codes = columns.len() * stored_bytes(range.len(), 0);
+        let mut payload = Vec::with_capacity(4 * range.len() + data.len() + codes + value_bytes);
+        for end in &packed.ends.as_chunks().0[range.clone()] {
+            payload.extend_from_slice(&(u32::from_le_bytes(*end) - base as u32).to_le_bytes());
+        }
+        payload.extend_from_slice(data);
+        for (attribute, values) in columns {
+            write_column(&mut payload, *attribute, values[range.clone()].iter());
+        }
+        EventBatch::checked(range.len(), payload, value_bytes)
+    }
+}
