@@ -35,7 +35,8 @@ mod wait;
 
 pub use cancellation::Stop;
 pub use client::Client;
-pub use cloud_events::{from_cloud_events, to_cloud_event};
+pub use cloud_events::format::to_cloud_event;
+pub use cloud_events::parse::from_cloud_events;
 pub use config::{At, CallOptions, Config, ExpectedOffset};
 pub use kimberlite_wire::block::{BlockView, Hash};
 pub use kimberlite_wire::rows::{RowBatch, ValueRef};

@@ -17,7 +17,7 @@ use kimberlite_client::{
 use kimberlite_wire::block::{BlockDraft, content_hash, genesis, write_block};
 use kimberlite_wire::frame::{FrameDecoder, FrameHeader, encode_frame, flag};
 use kimberlite_wire::{
-    AppendResponse, ErrorBody, EventBatch, FrameKind, HelloResponse, ListStreamsResponse,
+    AppendResponse, ErrorBody, EventBatch, FrameKind, HelloResponse, ListStreamsResponse, NewEvent,
     OpenProducerResponse, Operation, ReadRequest, ReadResponse, Request, Response,
     StreamInfoResponse, SubscribeResponse, VerifyResponse,
 };
@@ -303,5 +303,43 @@ fn a_lagging_member_is_no_restored_backup() {
         };
         assert_eq!(next(), Ok(vec![0]));
         assert_eq!(next(), if resumes { Ok(vec![1]) } else { Err(ErrorCode::OffsetOutOfRange) });
+    }
+}
+
+/// A server of the protocol's first version never gets attributes, which it would take for a defect.
+#[test]
+fn an_old_server_gets_no_attributes() {
+    let client = client_of(|request| match request {
+        Request::Append(append) => {
+            reply(&Response::Append(AppendResponse { count: append.count, ..Default::default() }))
+        }
+        _ => error(22),
+    });
+    let typed = EventBatch::from_events([NewEvent::new("a").event_type("t")]).expect("fits");
+    let refused = client.append(STREAM, ExpectedOffset::Any, typed, &NONE).expect_err("too old");
+    assert!(refused.code == ErrorCode::VersionMismatch && refused.outcome_unknown.is_none());
+    let plain = EventBatch::from_events(["a"]).expect("fits");
+    client.append(STREAM, ExpectedOffset::Any, plain, &NONE).expect("as before");
+}
+
+/// A column that is short, or has no text, is an error: wrappers trust a page's values.
+#[test]
+fn malformed_attributes_are_refused() {
+    for column in [&[1, 0, 0, 0, 0][..], &[2, 2, 0, 0, 0, 2, 0xe9], &[4, 2, 0, 0, 0, 2, 7]] {
+        let body = [&[1, 0, 0, 0, b'x'], column].concat();
+        let draft = BlockDraft {
+            tenant_id: 1,
+            stream_id: 1,
+            first_offset: 0,
+            timestamp_ns: 5,
+            count: 1,
+            content: content_hash(&body),
+            body_crc: crc32c::crc32c(&body),
+        };
+        let mut block = Vec::new();
+        write_block(&mut block, &[0; 32], &draft, &body);
+        let client = client_of(move |_| read(1, block.clone()));
+        let refused = client.read(STREAM, 0, 1, 0, &NONE).expect_err("malformed");
+        assert!(refused.code == ErrorCode::Protocol && refused.detail.contains("column"));
     }
 }

@@ -21,10 +21,10 @@ pub mod session;
 pub mod sha256;
 mod value;
 
-pub use attributes::{AsEvent, Attributes, NewEvent};
+pub use attributes::event::{AsEvent, Attributes, NewEvent};
 pub use contract::*;
 pub use error::{AppendKey, Error};
-pub use events::EventBatch;
+pub use events::batch::EventBatch;
 pub use messages::*;
 pub use options::ClientOptions;
 pub use value::Value;

@@ -125,6 +125,6 @@ fn senseless_headers() {
     refuse(BlockHeader { count: u32::MAX, ..good });
     refuse(BlockHeader { body_len: u32::MAX, ..good });
     refuse(BlockHeader { first_offset: u64::MAX, ..good });
-    refuse(BlockHeader { flags: 1, ..good });
+    refuse(BlockHeader { flags: 2, ..good });
     refuse(BlockHeader { key_id: 1, ..good });
 }

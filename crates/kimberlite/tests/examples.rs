@@ -2,6 +2,8 @@
 
 use kimberlite::{Config, Error};
 
+#[path = "../../../examples/rust/attributes.rs"]
+mod attributes;
 #[path = "../../../examples/rust/audit_trail.rs"]
 mod audit_trail;
 #[path = "../../../examples/rust/compliance_patterns.rs"]
@@ -31,6 +33,14 @@ fn quickstart_runs_again() -> Result<(), Error> {
         assert_eq!(found.count, count);
     }
     keep_alive.close()
+}
+
+/// An event with attributes and a received CloudEvent both come out as CloudEvents.
+#[test]
+fn attributes_become_cloud_events() -> Result<(), Error> {
+    let lines = attributes::run()?;
+    assert!(lines[0].contains(r#""time":"2026-03-01T12:00:00Z""#) && lines[1].contains("/desk"));
+    Ok(())
 }
 
 /// Updates and deletions add events; none is removed.

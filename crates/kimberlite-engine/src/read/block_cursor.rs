@@ -107,7 +107,7 @@ impl BlockCursor {
 
     fn too_new(&self, offset: u64) -> Error {
         let detail = format!(
-            "stream {} has events with attributes from offset {offset} on, which this client is \
+            "stream {} has events with attributes at offset {offset}, which this client is \
              too old to read; upgrade its SDK, or read them by SQL",
             self.stream.identity.stream_id
         );

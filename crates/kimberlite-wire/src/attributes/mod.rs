@@ -1,10 +1,9 @@
 //! What an event says about itself beside its data: the values, and how blocks store them.
 
-mod event;
+pub(crate) mod event;
 mod section;
 mod value;
 
-pub use event::{AsEvent, Attributes, NewEvent};
 pub use section::{AttributeSection, AttributeValues, SectionError};
 pub(crate) use section::{MAX_SECTION_BYTES_OF_ONE, stored_bytes, write_column};
 pub(crate) use value::check_value;

@@ -161,7 +161,7 @@ impl From<SectionError> for Error {
     fn from(error: SectionError) -> Error {
         match error {
             SectionError::Malformed => {
-                Error::protocol("the bytes after the events' data are not their attributes")
+                Error::protocol("payload of append: what follows the last event is not attributes")
             }
             SectionError::UnknownField(number) => Error::new(
                 ErrorCode::VersionMismatch,

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 
 use super::packed::{PackedError, PackedEvents};
-use crate::attributes::{AsEvent, AttributeSection, check_value, stored_bytes, write_column};
+use crate::attributes::event::AsEvent;
+use crate::attributes::{AttributeSection, check_value, stored_bytes, write_column};
 use crate::contract::{Attribute, limit};
 use crate::error::Error;
 

@@ -1,7 +1,7 @@
 //! A batch of events, packed: the payload of an append and the body of a block, which are the same
 //! bytes: `u32 ends[count]`, the events' data one after the other, and their attributes, if any.
 
-mod batch;
+pub(crate) mod batch;
 mod packed;
 mod regroup;
 

@@ -156,7 +156,8 @@ pub fn start_of_chain() -> Hash {
 
 /// The events that the session appends.
 pub fn events() -> EventBatch {
-    EventBatch::from_events(["hello", "world!"]).unwrap()
+    let [hello, world] = ["hello", "world!"].map(|data| NewEvent::new(data).event_type("greeting"));
+    EventBatch::from_events([hello, world.subject("earth")]).unwrap()
 }
 
 fn block() -> Bytes {
@@ -189,18 +190,19 @@ pub fn steps() -> Vec<Step> {
 
 fn hello() -> Vec<Step> {
     let hello = HelloRequest {
-        protocol_version: 1,
+        protocol_version: PROTOCOL_VERSION,
         tenant_id: 1,
         auth_token: "secret".into(),
         client_name: "example".into(),
         client_version: "0.1.0".into(),
     };
-    let mut asked = vec![number(2, "protocol_version", 1), number(8, "tenant_id", 1)];
+    let mut asked =
+        vec![number(2, "protocol_version", PROTOCOL_VERSION.into()), number(8, "tenant_id", 1)];
     asked.extend(text("auth_token", "secret"));
     asked.extend(text("client_name", "example"));
     asked.extend(text("client_version", "0.1.0"));
     let welcome = HelloResponse {
-        protocol_version: 1,
+        protocol_version: PROTOCOL_VERSION,
         server_version: "0.1.0".into(),
         log_id: *b"0123456789abcdef",
         principal: "alice".into(),
@@ -211,7 +213,7 @@ fn hello() -> Vec<Step> {
         initial_credit_bytes: limit::INITIAL_CREDIT_BYTES as u32,
         position: 41,
     };
-    let mut told = vec![number(2, "protocol_version", 1)];
+    let mut told = vec![number(2, "protocol_version", PROTOCOL_VERSION.into())];
     told.extend(text("server_version", "0.1.0"));
     told.push(note(16, "log_id"));
     told.extend(text("principal", "alice"));
@@ -275,6 +277,16 @@ fn append() -> Vec<Step> {
         note(4, "the second ends at 11"),
         note(5, "\"hello\""),
         note(6, "\"world!\""),
+        note(1, "a field of attributes: Type"),
+        number(4, "its length", 10),
+        note(1, "the first event's: 2 × 8 bytes"),
+        note(8, "\"greeting\""),
+        note(1, "the second's: the same as value 0"),
+        note(1, "the next field: Subject"),
+        number(4, "its length", 7),
+        note(1, "the first event has none"),
+        note(1, "the second's: 2 × 5 bytes"),
+        note(5, "\"earth\""),
     ];
     let appended = AppendResponse {
         first_offset: 0,
@@ -300,9 +312,9 @@ fn block_notes() -> Vec<(usize, String)> {
         note(4, "payload: the block's magic"),
         note(4, "header_crc"),
         note(1, "version: 1"),
-        note(1, "flags: none"),
+        note(1, "flags: attributes"),
         note(2, "header_len: 128"),
-        note(4, "body_len: 19"),
+        note(4, "body_len: 46"),
         note(4, "body_crc"),
         note(4, "count: 2"),
         note(8, "tenant_id: 1"),
@@ -345,7 +357,9 @@ fn read() -> Vec<Step> {
         note(32, "payload, continued: chain"),
         note(8, "the body: ends 5 and 11"),
         note(11, "\"hello\", \"world!\""),
-        note(5, "padding"),
+        note(15, "the types"),
+        note(12, "the subjects"),
+        note(2, "padding"),
     ];
     let mut second = with_payload(response(5, "the rest", body, vec![]), second_part, rest);
     second.body = Body::None;

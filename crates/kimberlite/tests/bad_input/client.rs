@@ -51,7 +51,9 @@ fn client() {
     configurations(&mut table);
     proofs(&mut table);
     server.shutdown(Duration::from_secs(5)).expect("stops");
+    crate::attributes::of_client(&mut table);
     table.finish(&[
+        ("Page::of_batch", "takes a batch, which was checked"),
         ("CallOptions::timeout_ms", "takes every number; the call judges it"),
         ("ExpectedOffset::from_number", "takes every number"),
         ("StreamId", "names a stream; the call judges it"),

@@ -35,6 +35,7 @@ fn engine() {
     });
     let own = "takes what the committer itself has given, or any error and any time";
     table.finish(&[
+        ("Caller::speaking", "compares every number"),
         ("member::ForwardedWrite::finish", own),
         ("member::MemberCommitter::abandon", own),
         ("member::MemberCommitter::close", own),

@@ -3,6 +3,7 @@
 //! add a row to its crate's file here, or a reason to the exempt list at the end of its test.
 #![cfg(feature = "embedded")]
 
+mod attributes;
 mod client;
 mod engine;
 mod friendly;

@@ -35,7 +35,18 @@ fn wire() {
     producers(&mut table);
     rows(&mut table);
     sessions(&mut table);
+    crate::attributes::of_wire(&mut table);
+    let judged = "takes every value; an append judges it";
     table.finish(&[
+        ("Attributes::stored", "takes every attribute"),
+        ("EventBatch::join", "takes batches, which were checked"),
+        ("NewEvent::event_id", judged),
+        ("NewEvent::event_type", judged),
+        ("NewEvent::metadata", judged),
+        ("NewEvent::new", judged),
+        ("NewEvent::subject", judged),
+        ("NewEvent::time_ns", judged),
+        ("attributes::AttributeSection::column", "takes every attribute"),
         ("*::encode", "every message can be written"),
         ("Error::invalid", "takes every text"),
         ("Error::limit", "takes every text and number"),
@@ -263,7 +274,8 @@ fn batches(table: &mut Table) {
             EventBatch::from_wire(count, payload.clone(), crc)
         });
     }
-    let huge = Bytes::from(vec![0; limit::BATCH_BYTES as usize + 5]);
+    let len = limit::BATCH_BYTES as u32 + 1;
+    let huge = Bytes::from([&len.to_le_bytes()[..], &vec![0; len as usize]].concat());
     table.refused(from_wire, "too many bytes", limit, &["payload", "16777221", "16777220"], || {
         EventBatch::from_wire(1, huge, 0)
     });

@@ -1,0 +1,42 @@
+//! A client of the protocol's first version would take a block with attributes for damage.
+
+mod support;
+
+use std::sync::Arc;
+
+use kimberlite_wire::*;
+use support::*;
+
+/// It gets the events before the first with attributes, and then VERSION_MISMATCH with the cure,
+/// whether a block fits a chunk or not. Later blocks without attributes are its again.
+#[test]
+fn an_old_client_is_told_to_upgrade() {
+    for bytes in [1, 1 << 20] {
+        let engine = memory();
+        let new = writer(&engine);
+        let old = Client { caller: Arc::new(new.caller.speaking(1)), ..new.clone() };
+        let stream_id = old.stream("s");
+        old.append(stream_id, &[b"a", b"b"]).unwrap();
+        let typed = EventBatch::from_events([NewEvent::new(vec![0; bytes]).event_type("t")]);
+        new.append_with(stream_id, ANY, &typed.unwrap(), NO_KEY).unwrap();
+        old.append(stream_id, &[b"d"]).unwrap();
+
+        let read = |from_offset| {
+            let request =
+                ReadRequest { stream_id, from_offset, max_events: 9, ..Default::default() };
+            old.read(request).map(|(_, events)| events.len())
+        };
+        assert_eq!((read(0), read(3)), (Ok(2), Ok(1)));
+        let followed = drain(old.subscribe(stream_id, 0).unwrap(), 1 << 18);
+        for error in [read(2).unwrap_err(), followed.unwrap_err()] {
+            assert_eq!(error.code, ErrorCode::VersionMismatch);
+            assert!(
+                error.detail.contains("offset 2") && error.detail.contains("upgrade"),
+                "{error}"
+            );
+        }
+        assert!(engine.damage().places().is_empty());
+        assert_eq!(old.query("SELECT count(data) FROM s").unwrap(), [[Value::Int64(4)]]);
+        assert_eq!(new.data(stream_id).len(), 4);
+    }
+}
