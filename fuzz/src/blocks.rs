@@ -204,6 +204,9 @@ fn events(input: &mut Input<'_>) {
     let crc = crc32c::crc32c(&payload);
     assert!(EventBatch::from_wire(count, payload.clone(), crc ^ 1).is_err(), "a wrong checksum");
     let Ok(batch) = EventBatch::from_wire(count, payload, crc) else { return };
+    if !batch.attributes().is_empty() {
+        return regroup(&batch, usize::from(first));
+    }
     let again = EventBatch::from_events(batch.iter()).expect("what was taken is within limits");
     assert_eq!(again, batch, "events change when they are packed again");
     let lens: Vec<u32> = batch.iter().map(|event| event.len() as u32).collect();
@@ -214,4 +217,18 @@ fn events(input: &mut Input<'_>) {
     let part = batch.slice(start..end).expect("a part of the batch");
     let whole = batch.iter().skip(start as usize).take((end - start) as usize);
     assert!(part.iter().eq(whole), "a part of a batch has other events");
+}
+
+/// Attributes stay with their events, although other codes may stand for them afterwards.
+fn regroup(batch: &EventBatch, max_bytes: usize) {
+    let mut joined = Vec::new();
+    EventBatch::join(&batch.split(max_bytes), &mut joined);
+    let crc = crc32c::crc32c(&joined);
+    let again = EventBatch::from_wire(batch.count(), joined.into(), crc).expect("it was taken");
+    assert!(again.iter().eq(batch.iter()), "events change when they are regrouped");
+    for (attribute, values) in batch.attributes().columns() {
+        let found = again.attributes().column(attribute).into_iter().flatten();
+        let found = found.chain(std::iter::repeat(&[][..]));
+        assert!(values.zip(found).all(|(a, b)| a == b), "attributes change when regrouped");
+    }
 }
