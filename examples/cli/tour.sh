@@ -13,6 +13,12 @@ printf '%s\n' '{"patient": 9, "reason": "fracture"}' | kimberlite append visits 
 kimberlite append visits --expected-offset 2 '{"patient": 7, "reason": "follow-up"}'
 # cut-end
 
+# cut-begin attributes
+kimberlite append rooms '{"room": 7}' --create phi \
+    --type visit.created --subject patient/7 --time 2026-03-01T08:15:00Z
+kimberlite read rooms
+# cut-end
+
 # cut-begin files
 printf 'id;name\n007;Zoë\n9;"Müller; Jürgen"\n' >patients.csv
 kimberlite import patients patients.csv --dry-run
@@ -57,4 +63,9 @@ rm -r ./drill
 kimberlite export visits --output visits.ndjson
 kimberlite export visits --output visits.ndjson --resume    # adds newer events
 kimberlite import copy visits.ndjson --create phi
+# cut-end
+
+# cut-begin cloudevents
+kimberlite export rooms --format cloudevents --source /clinic/rooms --output rooms.jsonl
+kimberlite import rooms_copy rooms.jsonl --format cloudevents --create phi
 # cut-end

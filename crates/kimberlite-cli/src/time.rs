@@ -7,9 +7,17 @@ const DAY_SECONDS: i64 = 86_400;
 
 /// Formats nanoseconds since the Unix epoch as RFC 3339 in UTC, to the nanosecond.
 pub(crate) fn rfc3339(timestamp_ns: u64) -> String {
-    let (seconds, ns) = (timestamp_ns / NS, timestamp_ns % NS);
-    let (year, month, day) = date_of((seconds / DAY_SECONDS as u64) as i64);
-    let second = seconds % DAY_SECONDS as u64;
+    format_seconds((timestamp_ns / NS) as i64, timestamp_ns % NS)
+}
+
+/// The same for the time of an event, which may be before 1970.
+pub(crate) fn rfc3339_signed(time_ns: i64) -> String {
+    format_seconds(time_ns.div_euclid(NS as i64), time_ns.rem_euclid(NS as i64) as u64)
+}
+
+fn format_seconds(seconds: i64, ns: u64) -> String {
+    let (year, month, day) = date_of(seconds.div_euclid(DAY_SECONDS));
+    let second = seconds.rem_euclid(DAY_SECONDS);
     let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ns:09}Z")
 }
@@ -31,9 +39,28 @@ pub(crate) fn parse(text: &str) -> Result<u64, String> {
             .and_then(|s| s.checked_mul(NS)?.checked_add(fraction_ns(fraction)?))
             .ok_or_else(|| format!("{text:?} is beyond the year 2554"));
     }
-    parse_rfc3339(text).ok_or_else(|| {
+    parse_rfc3339(text).and_then(|ns| u64::try_from(ns).ok()).ok_or_else(|| {
         format!("{text:?} is not a time; use 2026-03-01T12:00:00Z or Unix seconds, from 1970")
     })
+}
+
+/// Parses the time of an event: RFC 3339 with a zone, also before 1970.
+pub(crate) fn parse_signed(text: &str) -> Result<i64, String> {
+    let ns = parse_rfc3339(text).filter(|_| has_date_and_time(text)).ok_or_else(|| {
+        format!("{text:?} is not a time with a zone; use RFC 3339, such as 2026-03-01T12:00:00Z")
+    })?;
+    i64::try_from(ns).map_err(|_| format!("{text:?} is not within the years 1678 to 2261"))
+}
+
+/// Whether a text begins like RFC 3339, up to the minute.
+pub(crate) fn has_date_and_time(text: &str) -> bool {
+    const PATTERN: &[u8] = b"0000-00-00T00:00";
+    let fits = |(byte, wanted): (u8, &u8)| match wanted {
+        b'0' => byte.is_ascii_digit(),
+        b'T' => b"Tt ".contains(&byte),
+        _ => byte == *wanted,
+    };
+    text.len() >= PATTERN.len() && text.bytes().zip(PATTERN).all(fits)
 }
 
 fn is_digits(text: &str) -> bool {
@@ -77,7 +104,7 @@ pub(crate) fn parse_since(text: &str) -> Result<u64, String> {
     Ok(u64::try_from(now).unwrap_or(u64::MAX).saturating_sub(ago))
 }
 
-fn parse_rfc3339(text: &str) -> Option<u64> {
+fn parse_rfc3339(text: &str) -> Option<i128> {
     let field = |from: usize, to: usize| -> Option<i64> {
         let part = text.get(from..to)?;
         part.bytes().all(|b| b.is_ascii_digit()).then(|| part.parse().ok())?
@@ -94,7 +121,7 @@ fn parse_rfc3339(text: &str) -> Option<u64> {
     }
     let days = days_of(year, month, day);
     if text.len() == 10 {
-        return u64::try_from(days * DAY_SECONDS).ok()?.checked_mul(NS);
+        return Some(i128::from(days * DAY_SECONDS) * i128::from(NS));
     }
     if !(at(10, b"Tt ") && at(13, b":") && at(16, b":")) {
         return None;
@@ -110,8 +137,8 @@ fn parse_rfc3339(text: &str) -> Option<u64> {
         Some(rest) => rest.split_at(rest.find(|c: char| !c.is_ascii_digit())?),
     };
     let local = days * DAY_SECONDS + hour * 3600 + minute * 60 + second.min(59);
-    let seconds = u64::try_from(local - zone_seconds(zone)?).ok()?;
-    seconds.checked_mul(NS)?.checked_add(fraction_ns(fraction)?)
+    let seconds = i128::from(local - zone_seconds(zone)?);
+    Some(seconds * i128::from(NS) + i128::from(fraction_ns(fraction)?))
 }
 
 /// The offset of a time zone from UTC.
@@ -192,6 +219,21 @@ mod tests {
             assert_eq!(parse(&rfc3339(ns)), Ok(ns));
         }
         assert_eq!(parse(&rfc3339(u64::MAX)), Ok(u64::MAX));
+    }
+
+    /// The time of an event survives too, before 1970 and at both ends, beyond which it is refused.
+    #[test]
+    fn signed_times_round_trip() {
+        for (ns, text) in [
+            (-1, "1969-12-31T23:59:59.999999999Z"),
+            (i64::MIN, "1677-09-21T00:12:43.145224192Z"),
+            (i64::MAX, "2262-04-11T23:47:16.854775807Z"),
+        ] {
+            assert_eq!((rfc3339_signed(ns).as_str(), parse_signed(text)), (text, Ok(ns)));
+        }
+        for text in ["1677-09-21T00:12:43.145224191Z", "2262-04-11T23:47:16.854775808Z"] {
+            assert!(parse_signed(text).is_err_and(|e| e.contains("years")), "{text}");
+        }
     }
 
     /// Every documented format is accepted.

@@ -4,13 +4,17 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
 use kimberlite::core::ExpectedOffset;
-use kimberlite::{CallOptions, Client, DataClass, Error, ErrorCode, EventBatch, StreamId, limit};
+use kimberlite::{
+    CallOptions, Client, DataClass, Error, ErrorCode, EventBatch, NewEvent, StreamId, limit,
+};
 use tokio::sync::mpsc;
 
+use super::attribute_options::{AttributeOptions, TIME_HELP, check_count};
 use crate::connect::{ConnectionOptions, DatabaseMode, check_stream_name, find_stream};
 use crate::failure::{CliResult, Failure};
 use crate::output::{Output, note};
 use crate::signals::Signals;
+use crate::time;
 use crate::transfer::check::check_in_background;
 use crate::transfer::chunks::{self, Chunk};
 use crate::transfer::options::FileOptions;
@@ -28,9 +32,13 @@ const APPEND_BYTES: usize = 4 << 20;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite append visits '{\"patient\": 7}' '{\"patient\": 9}'
+  kimberlite append visits --type arrived --subject patient/7 '{\"room\": 7}'
   tail -f app.log | kimberlite append logs --create non-phi
   kimberlite append scans --format binary --file scan.png
   kimberlite append orders --expected-offset 41 '{\"order\": 17}'")]
+#[command(mut_arg("time", |arg| {
+    arg.value_name("TIME").help(TIME_HELP).help_heading("Attributes")
+}))]
 pub(crate) struct Args {
     /// The stream's name
     stream: String,
@@ -38,7 +46,7 @@ pub(crate) struct Args {
     /// The events; without any, or with a single -, and without --file, they are read from standard
     /// input
     #[arg(value_name = "EVENT", allow_negative_numbers = true,
-          conflicts_with_all = ["file", "format", "encoding", "separator", "time", "number"])]
+          conflicts_with_all = ["file", "format", "encoding", "separator", "number"])]
     events: Vec<String>,
 
     /// Accepts events that are - or the name of a file
@@ -72,10 +80,21 @@ pub(crate) struct Args {
     quiet: bool,
 
     #[command(flatten)]
+    attributes: AttributeOptions,
+
+    #[command(flatten)]
     files: FileOptions,
 
     #[command(flatten)]
     connection: ConnectionOptions,
+}
+
+impl Args {
+    /// The value of `--time` if it is the events' time, and not the name of a field in a file.
+    fn event_time(&self) -> Option<&str> {
+        let is_time = |text: &&str| !self.events.is_empty() || time::has_date_and_time(text);
+        self.files.time.as_deref().filter(is_time)
+    }
 }
 
 /// What counts as one event.
@@ -131,31 +150,40 @@ impl From<Class> for DataClass {
 
 /// Appends everything and reports the result.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    let template = args.attributes.template(args.event_time())?;
     let input = EventInput::of(args)?;
     // Before a stream or a database is created: whatever is written stays forever.
-    let is_dry_run = input.check(args, signals).await?;
+    let is_dry_run = input.check(args, &template, signals).await?;
     if is_dry_run {
         return Ok(());
     }
     let database =
         if args.create.is_some() { DatabaseMode::CreateIfMissing } else { DatabaseMode::MustExist };
-    let work = async |client: Client| append(args, input, &client, signals).await;
+    let work = async |client: Client| append(args, input, &template, &client, signals).await;
     args.connection.with_client(database, signals, work).await
 }
 
 async fn append(
     args: &Args,
     input: EventInput,
+    template: &NewEvent,
     client: &Client,
     signals: &Signals,
 ) -> CliResult<()> {
     let max_events = usize::try_from(args.batch).unwrap_or(usize::MAX);
-    let mut batches = Batches { chunks: input.chunks(max_events)?, held: None, max_events };
+    let mut batches =
+        Batches { chunks: input.chunks(template, max_events)?, held: None, max_events };
     // If the first line is not an event, no stream is created.
-    let mut first = match args.create {
-        Some(_) => Some(signals.interruptible(batches.next()).await?),
-        None => None,
+    let mut first = match args.create.is_some() || template.event_id.is_some() {
+        true => Some(signals.interruptible(batches.next()).await?),
+        false => None,
     };
+    if let (Some(_), Some(Some(batch))) = (&template.event_id, &first) {
+        // Only the end of a pipe shows that it has a single event.
+        check_count(template, batch.events.len() as u64)?;
+        let more = signals.interruptible(batches.next()).await?;
+        check_count(template, 1 + u64::from(more.is_some()))?;
+    }
     let stream = open_stream(client, &args.stream, args.create).await?;
     let mut appender = Appender::new(client, stream, args.expected_offset);
     let mut place = None;
@@ -188,8 +216,9 @@ enum EventInput {
 
 impl EventInput {
     fn of(args: &Args) -> CliResult<EventInput> {
-        let settings =
+        let mut settings =
             args.files.settings(args.format.map(EventFileFormat::from), EventFileFormat::Lines);
+        settings.cells.time.take_if(|_| args.event_time().is_some());
         let is_stdin = !args.text && args.events == ["-"];
         if !args.events.is_empty() && !is_stdin {
             if !args.text {
@@ -204,15 +233,18 @@ impl EventInput {
 
     /// Checks everything that can be read twice, so that a mistake leaves nothing behind. Returns
     /// whether this was a dry run.
-    async fn check(&self, args: &Args, signals: &Signals) -> CliResult<bool> {
+    async fn check(&self, args: &Args, template: &NewEvent, signals: &Signals) -> CliResult<bool> {
         let mut out = Output::stdout();
         let dry_run = args.files.dry_run;
         match self {
-            EventInput::Arguments(events) if dry_run => {
-                out.line(&format!("events from the arguments: {}", events.len()))?;
+            EventInput::Arguments(events) => {
+                check_count(template, events.len() as u64)?;
+                if dry_run {
+                    out.line(&format!("events from the arguments: {}", events.len()))?;
+                }
             }
-            EventInput::Arguments(_) => {}
             EventInput::Files(sources, settings) => {
+                let mut events = 0;
                 for source in sources {
                     if !dry_run && !source.is_regular()? {
                         continue;
@@ -220,6 +252,8 @@ impl EventInput {
                     let (source, settings) = (source.clone(), settings.clone());
                     let open = move || EventReader::open(&source, &settings);
                     let checked = signals.interruptible(check_in_background(open, false)).await?;
+                    events += checked.events;
+                    check_count(template, events)?;
                     if dry_run {
                         checked.print(&mut out)?;
                     } else {
@@ -236,17 +270,21 @@ impl EventInput {
     }
 
     /// The arguments as one chunk each, or the chunks of the reading thread.
-    fn chunks(self, max_events: usize) -> CliResult<mpsc::Receiver<CliResult<Chunk>>> {
+    fn chunks(
+        self,
+        template: &NewEvent,
+        max_events: usize,
+    ) -> CliResult<mpsc::Receiver<CliResult<Chunk>>> {
         let events = match self {
             EventInput::Files(sources, settings) => {
-                return chunks::start(sources, settings, max_events);
+                return chunks::start(sources, settings, template.clone(), max_events);
             }
             EventInput::Arguments(events) => events,
         };
         let (sender, receiver) = mpsc::channel(events.len());
         for event in events {
             let mut chunk = Chunk::default();
-            chunk.push(event.into_bytes());
+            chunk.push(NewEvent::new(event), template);
             // The channel has capacity for all of them.
             let _ = sender.try_send(Ok(chunk));
         }
@@ -391,7 +429,7 @@ impl<'a> Appender<'a> {
 
     /// Appends one batch. If its deadline passes, it is settled by another attempt with the same
     /// key.
-    pub(crate) async fn append(&mut self, events: &[Vec<u8>]) -> CliResult<()> {
+    pub(crate) async fn append(&mut self, events: &[NewEvent]) -> CliResult<()> {
         let batch = EventBatch::from_events(events)?;
         let count = u64::from(batch.count());
         let expected = self.expected.map_or(ExpectedOffset::Any, ExpectedOffset::Exact);

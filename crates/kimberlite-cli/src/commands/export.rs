@@ -2,7 +2,7 @@
 //! interruption.
 
 use std::fs::File;
-use std::io::{Seek, SeekFrom};
+use std::io::{IsTerminal, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use kimberlite::{Client, DataClass, StreamId};
@@ -10,10 +10,11 @@ use kimberlite::{Client, DataClass, StreamId};
 use super::read::{Pages, checked_range};
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, exit};
+use crate::output::cloud_events::SourceOption;
 use crate::output::progress;
 use crate::output::{self, Output, add_hint};
 use crate::signals::Signals;
-use crate::transfer::export_file::{self, ExportFile, push};
+use crate::transfer::export_file::{self, ExportEncoder, ExportFile};
 use crate::transfer::{ExportFormat, raw};
 
 /// Exports events to a file
@@ -57,11 +58,15 @@ pub(crate) struct Args {
     to: Option<u64>,
 
     #[command(flatten)]
+    source: SourceOption,
+
+    #[command(flatten)]
     connection: ConnectionOptions,
 }
 
 /// Exports the events that are not in the file yet.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    args.source.check(args.format == ExportFormat::CloudEvents)?;
     let work = async |client: Client| export(args, &client, signals).await;
     args.connection.with_client(DatabaseMode::MustExist, signals, work).await
 }
@@ -72,16 +77,21 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
     let id = StreamId(info.stream_id);
     // As usual, `-` is standard output.
     let output = args.file.as_ref().or(args.output.as_ref()).filter(|path| path.as_os_str() != "-");
+    let encoder = &ExportEncoder {
+        format: args.format,
+        source: args.source.of(args.connection.tenant()?, &info.name),
+        is_for_terminal: output.is_none() && std::io::stdout().is_terminal(),
+    };
     let Some(path) = output else {
         let mut target = ExportTarget::Stdout(Output::stdout());
         signals
-            .interruptible(copy(args, client, id, range.clone(), range.start, &mut target))
+            .interruptible(copy(encoder, client, id, range.clone(), range.start, &mut target))
             .await?;
         return Ok(());
     };
     let (file, from) = match reopen(args, path)? {
         Some(file) => {
-            signals.interruptible(check_last_event(args, client, id, file, path, &range)).await?
+            signals.interruptible(check_last_event(encoder, client, id, file, path, &range)).await?
         }
         None => {
             let class = DataClass::from_number(info.data_class);
@@ -89,7 +99,7 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
         }
     };
     let mut target = ExportTarget::File(ExportFile::new(file, path));
-    let copied = copy(args, client, id, range.clone(), from, &mut target);
+    let copied = copy(encoder, client, id, range.clone(), from, &mut target);
     let done = signals.interruptible(copied).await;
     let flushed = target.finish();
     if let Err(failure) = done {
@@ -127,35 +137,46 @@ fn new_file(path: &Path, is_protected: bool) -> CliResult<File> {
 /// Checks the file's last complete event against the stream and truncates the file after it.
 /// Returns the offset to continue from.
 async fn check_last_event(
-    args: &Args,
+    encoder: &ExportEncoder,
     client: &Client,
     stream: StreamId,
     mut file: File,
     path: &Path,
     range: &std::ops::Range<u64>,
 ) -> CliResult<(File, u64)> {
-    let last = export_file::last_event(&mut file, path, args.format, range.start)?;
+    let last = export_file::last_event(&mut file, path, encoder.format, range.start)?;
     let from = match &last.event {
         None => range.start,
         Some((offset, _)) => offset + 1,
     };
-    if let Some((offset, bytes)) = &last.event {
-        let page = match range.contains(offset) {
-            true => Pages::new(client, stream, *offset..offset + 1).next().await?,
+    let exported = async |offset: u64| {
+        let page = match range.contains(&offset) {
+            true => Pages::new(client, stream, offset..offset + 1).next().await?,
             false => None,
         };
-        let mut wanted = Vec::new();
-        if let Some(event) = page.as_ref().and_then(|page| page.events().next()) {
-            push(args.format, &mut wanted, &event);
+        let mut bytes = Vec::new();
+        for (event, attributes) in page.iter().flat_map(|page| page.events_with_attributes()) {
+            encoder.push(&mut bytes, &event, &attributes)?;
         }
-        if wanted != *bytes {
-            let message = format!(
-                "{}: its last event, offset {offset}, is not in this stream or not in the range",
-                path.display()
-            );
-            return Err(Failure::new(exit::CONFLICT, message)
-                .hint("check the stream, --from, --to and --format, or choose another file"));
-        }
+        Ok::<_, Failure>(bytes)
+    };
+    let conflict = |offset: u64| {
+        let message = format!(
+            "{}: its last event, offset {offset}, is not in this stream or not in the range",
+            path.display()
+        );
+        let source = if encoder.format == ExportFormat::CloudEvents { ", --source" } else { "" };
+        Failure::new(exit::CONFLICT, message).hint(format!(
+            "check the stream, --from, --to{source} and --format, or choose another file"
+        ))
+    };
+    if let Some((offset, bytes)) = &last.event
+        && exported(*offset).await? != *bytes
+    {
+        return Err(conflict(*offset));
+    }
+    if !last.rest.is_empty() && !exported(from).await?.starts_with(&last.rest) {
+        return Err(conflict(from));
     }
     let cut = file.set_len(last.end).and_then(|()| file.seek(SeekFrom::Start(last.end)));
     cut.map_err(|e| Failure::file(path, &e))?;
@@ -186,7 +207,7 @@ impl ExportTarget {
 }
 
 async fn copy(
-    args: &Args,
+    encoder: &ExportEncoder,
     client: &Client,
     stream: StreamId,
     range: std::ops::Range<u64>,
@@ -195,16 +216,16 @@ async fn copy(
 ) -> CliResult<()> {
     let bar = progress::events_bar("export", range.end - range.start);
     bar.set_position(from - range.start);
-    let is_raw = args.format == ExportFormat::Raw;
+    let is_raw = encoder.format == ExportFormat::Raw;
     if is_raw && from == range.start {
         target.write(&raw::header(range.start))?;
     }
     let mut pages = Pages::new(client, stream, from..range.end);
     let mut bytes = Vec::new();
     while let Some(page) = pages.next().await? {
-        for event in page.events() {
+        for (event, attributes) in page.events_with_attributes() {
             bytes.clear();
-            push(args.format, &mut bytes, &event);
+            encoder.push(&mut bytes, &event, &attributes)?;
             target.write(&bytes)?;
         }
         bar.set_position(page.next_offset() - range.start);

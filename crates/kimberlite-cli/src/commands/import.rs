@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
 use indicatif::ProgressBar;
-use kimberlite::{Client, StreamId, limit};
+use kimberlite::{Client, NewEvent, Page, StreamId, limit};
 
 use super::append::{Appender, Class, open_stream};
 use super::read::Pages;
@@ -15,6 +15,7 @@ use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, add_hint, note, progress};
 use crate::signals::Signals;
+use crate::transfer::attributes::{event_bytes, is_stored};
 use crate::transfer::check::{FileSummary, check_in_background};
 use crate::transfer::json;
 use crate::transfer::options::FileOptions;
@@ -23,7 +24,7 @@ use crate::transfer::reader::EventReader;
 use crate::transfer::settings::{EventFileFormat, ReadSettings};
 use crate::transfer::source::Source;
 
-/// Size of one append.
+/// Size of one append, with attributes.
 const APPEND_BYTES: usize = 4 << 20;
 /// How often the progress is saved. Later appends are found in the stream.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -93,6 +94,9 @@ enum FileFormat {
     Lines,
     /// The output of `export --format raw`
     Raw,
+    /// CloudEvents in JSON, one per line or in arrays; never detected
+    #[value(name = "cloudevents")]
+    CloudEvents,
 }
 
 impl From<FileFormat> for EventFileFormat {
@@ -103,6 +107,7 @@ impl From<FileFormat> for EventFileFormat {
             FileFormat::Hl7 => EventFileFormat::Hl7,
             FileFormat::Lines => EventFileFormat::Lines,
             FileFormat::Raw => EventFileFormat::Raw,
+            FileFormat::CloudEvents => EventFileFormat::CloudEvents,
         }
     }
 }
@@ -144,7 +149,7 @@ impl ImportFile {
                 let mut reader =
                     EventReader::open_at(&source, &settings, at, before, done.last_line)?;
                 // Whether it is the imported one is checked later.
-                let _ = reader.next_data();
+                let _ = reader.next();
                 if done.finished {
                     reader.learn_line_ends(done.position);
                 }
@@ -225,7 +230,7 @@ async fn import(
     } else {
         // No stream is created either if the first event is invalid.
         let mut reader = EventReader::open(&file.source, &file.settings)?;
-        let first = reader.next_data()?;
+        let first = reader.next()?;
         let stream = open_stream(client, &args.stream, args.create).await?;
         let base = client.stream_info(stream).await?.next_offset;
         let progress = progress_at(client, args, stream, base)?;
@@ -329,19 +334,18 @@ async fn continued(
     let lines = progress.last_line;
     let mut reader = EventReader::open_at(&file.source, &file.settings, at, before, lines)?;
     // If it cannot be read now, it is not what was read before.
-    let last = reader.next_data().unwrap_or_default();
+    let last = reader.next().unwrap_or_default();
     let page = Pages::new(client, stream, done - 1..done).next().await?;
-    let stored = page.as_ref().and_then(|page| page.event(0));
     // If it was the last line, its line end may have been added since.
     let ends = reader.last_text_end..=reader.last_end;
     let is_place = ends.contains(&progress.position);
-    if is_place && last.is_some() && stored == last.as_deref() {
+    if is_place && is_first_of(page.as_ref(), last.as_ref()) {
         if progress.finished {
             reader.learn_line_ends(progress.position);
         }
         return Ok(Some(reader));
     }
-    if let Some(mut reader) = before_incomplete(file, progress, stored)? {
+    if let Some(mut reader) = before_incomplete(file, progress, page.as_ref())? {
         if progress.finished {
             reader.learn_line_ends(progress.position);
         }
@@ -352,9 +356,9 @@ async fn continued(
         ));
         return Ok(Some(reader));
     }
-    let is_data = |line, event| is_place && json::has_data(line, event);
-    if last.as_deref().zip(stored).is_some_and(|(line, event)| is_data(line, event)) {
-        if progress.finished && reader.next_data()?.is_none() {
+    let stored = page.as_ref().and_then(|page| page.event(0));
+    if is_place && last.zip(stored).is_some_and(|(line, event)| json::has_data(&line.data, event)) {
+        if progress.finished && reader.next()?.is_none() {
             return Ok(None);
         }
         let message = format!(
@@ -365,6 +369,14 @@ async fn continued(
             .hint("write the new lines to a separate file and import that"));
     }
     Err(other_file(&reader, progress.options.as_deref(), &file.options))
+}
+
+/// Whether both exist, and the page begins with this event of the file.
+fn is_first_of(page: Option<&Page>, event: Option<&NewEvent>) -> bool {
+    let stored = page.and_then(|page| page.events_with_attributes().next());
+    stored
+        .zip(event)
+        .is_some_and(|((stored, attributes), event)| is_stored(event, stored.data, attributes))
 }
 
 /// The error if the file does not yield the event that was imported last. `before` are the options
@@ -396,15 +408,15 @@ fn other_file(reader: &EventReader, before: Option<&str>, options: &str) -> Fail
 fn before_incomplete(
     file: &ImportFile,
     progress: &ImportProgress,
-    stored: Option<&[u8]>,
+    stored: Option<&Page>,
 ) -> CliResult<Option<EventReader>> {
     let (at, before) = (progress.last_start, progress.events - 1);
     let open =
         || EventReader::open_at(&file.source, &file.settings, at, before, progress.last_line);
     let mut earlier = open()?;
     earlier.input.end_at(progress.position);
-    let last = earlier.next_data().unwrap_or_default();
-    let is_same = last.is_some() && last.as_deref() == stored;
+    let last = earlier.next().unwrap_or_default();
+    let is_same = is_first_of(stored, last.as_ref());
     if is_same && earlier.last_end == progress.position { open().map(Some) } else { Ok(None) }
 }
 
@@ -416,7 +428,7 @@ struct Import<'a> {
     batch: usize,
     progress: ImportProgress,
     /// The event that was read before the stream was created.
-    first: Option<Vec<u8>>,
+    first: Option<NewEvent>,
     /// The number of events when an earlier run finished.
     events_before: Option<u64>,
     /// Where the progress is kept; `None` for standard input.
@@ -458,11 +470,11 @@ impl<'a> Import<'a> {
         let from = self.progress.next_offset();
         let mut pages = Pages::new(self.client, self.stream, from..next_offset);
         // The file's next event, once another one was found in its place.
-        let mut held: Option<Vec<u8>> = None;
+        let mut held: Option<NewEvent> = None;
         while let Some(page) = pages.next().await? {
-            for event in page.events() {
+            for (event, attributes) in page.events_with_attributes() {
                 if let Some(wanted) = &held {
-                    if wanted != event.data {
+                    if !is_stored(wanted, event.data, attributes) {
                         continue;
                     }
                     // Another import of the file may run, or somebody else has the same event.
@@ -472,12 +484,12 @@ impl<'a> Import<'a> {
                     );
                     return Err(Failure::new(exit::CONFLICT, message).hint(self.remaining_hint()));
                 }
-                let Some(wanted) = self.reader.next_data()? else {
+                let Some(wanted) = self.reader.next()? else {
                     // The whole file is in the stream; the remaining events came later.
                     self.progress.finished = true;
                     return self.save();
                 };
-                if wanted == event.data {
+                if is_stored(&wanted, event.data, attributes) {
                     self.advance(1);
                 } else if self.progress.met_others {
                     held = Some(wanted);
@@ -541,13 +553,13 @@ impl<'a> Import<'a> {
     }
 
     /// The next events, and the error that ended the batch early, if any.
-    fn read_batch(&mut self) -> CliResult<(Vec<Vec<u8>>, CliResult<()>)> {
-        let mut events: Vec<Vec<u8>> = self.first.take().into_iter().collect();
-        let mut bytes = events.first().map_or(0, Vec::len);
+    fn read_batch(&mut self) -> CliResult<(Vec<NewEvent>, CliResult<()>)> {
+        let mut events: Vec<NewEvent> = self.first.take().into_iter().collect();
+        let mut bytes = events.first().map_or(0, event_bytes);
         while events.len() < self.batch && bytes < APPEND_BYTES {
-            match self.reader.next_data() {
+            match self.reader.next() {
                 Ok(Some(event)) => {
-                    bytes += event.len();
+                    bytes += event_bytes(&event);
                     events.push(event);
                 }
                 Ok(None) => break,

@@ -2,6 +2,7 @@
 //! them, and `main` calls the one that was chosen.
 
 pub(crate) mod append;
+mod attribute_options;
 pub(crate) mod backup;
 pub(crate) mod bench;
 pub(crate) mod cluster;

@@ -5,6 +5,7 @@ use kimberlite::{CallOptions, Client, StreamId, StreamInfo, Value, limit};
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::Output;
+use crate::output::cloud_events::SourceOption;
 use crate::output::events::{EventFormat, EventWriter};
 use crate::signals::Signals;
 use crate::time;
@@ -53,11 +54,15 @@ pub(crate) struct Args {
     raw: bool,
 
     #[command(flatten)]
+    source: SourceOption,
+
+    #[command(flatten)]
     connection: ConnectionOptions,
 }
 
 /// Reads the events and prints them.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    args.source.check(args.format == EventFormat::CloudEvents)?;
     let work = async |client: Client| signals.interruptible(read(args, &client)).await;
     args.connection.with_client(DatabaseMode::MustExist, signals, work).await
 }
@@ -72,12 +77,11 @@ async fn read(args: &Args, client: &Client) -> CliResult<()> {
     let end =
         args.limit.map_or(range.end, |limit| range.end.min(range.start.saturating_add(limit)));
     let mut out = Output::stdout();
-    let mut writer = EventWriter::new(args.format, args.raw);
+    let source = args.source.of(args.connection.tenant()?, &info.name);
+    let mut writer = EventWriter::new(args.format, args.raw, source);
     let mut pages = Pages::new(client, StreamId(info.stream_id), range.start..end);
     while let Some(page) = pages.next().await? {
-        for event in page.events() {
-            writer.event(&mut out, &event)?;
-        }
+        writer.page(&mut out, &page)?;
     }
     writer.finish(&mut out)
 }

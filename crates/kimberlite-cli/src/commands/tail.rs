@@ -5,6 +5,7 @@ use kimberlite::{Client, Offset, StreamId};
 use super::read::{Pages, offset_at};
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure};
+use crate::output::cloud_events::SourceOption;
 use crate::output::events::{EventFormat, EventWriter};
 use crate::output::{self, Output};
 use crate::signals::Signals;
@@ -43,6 +44,9 @@ pub(crate) struct Args {
     raw: bool,
 
     #[command(flatten)]
+    source: SourceOption,
+
+    #[command(flatten)]
     connection: ConnectionOptions,
 }
 
@@ -52,6 +56,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         return Err(Failure::usage("--format json cannot be used with -f, which never ends")
             .hint("use --format ndjson"));
     }
+    args.source.check(args.format == EventFormat::CloudEvents)?;
     let work = async |client: Client| signals.interruptible(tail(args, &client)).await;
     args.connection.with_client(DatabaseMode::MustExist, signals, work).await
 }
@@ -64,13 +69,12 @@ async fn tail(args: &Args, client: &Client) -> CliResult<()> {
         None => info.next_offset.saturating_sub(args.lines),
     };
     let mut out = Output::stdout();
-    let mut writer = EventWriter::new(args.format, args.raw);
+    let source = args.source.of(args.connection.tenant()?, &info.name);
+    let mut writer = EventWriter::new(args.format, args.raw, source);
     if !args.follow {
         let mut pages = Pages::new(client, id, first..info.next_offset);
         while let Some(page) = pages.next().await? {
-            for event in page.events() {
-                writer.event(&mut out, &event)?;
-            }
+            writer.page(&mut out, &page)?;
         }
         return writer.finish(&mut out);
     }
@@ -78,9 +82,7 @@ async fn tail(args: &Args, client: &Client) -> CliResult<()> {
     let follow = async {
         loop {
             let Some(page) = subscription.next(None).await? else { continue };
-            for event in page.events() {
-                writer.event(&mut out, &event)?;
-            }
+            writer.page(&mut out, &page)?;
             out.flush()?;
         }
     };

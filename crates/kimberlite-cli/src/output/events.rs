@@ -3,26 +3,29 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::ValueEnum;
-use kimberlite::Event;
+use kimberlite::{Attributes, Event, Page};
 
 use crate::failure::CliResult;
-use crate::output::Output;
-use crate::output::escape;
+use crate::output::{Output, cloud_events, escape};
 use crate::time;
 
 /// The output format of events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum EventFormat {
-    /// Offset, time and data, separated by tabs; control characters are escaped
+    /// Offset, time, data and attributes, separated by tabs; control characters are escaped
     Text,
     /// One JSON array of objects
     Json,
-    /// One JSON object per line: offset, timestamp, and data, or data_base64 if it is not UTF-8
+    /// One JSON object per line: offset, timestamp, data (data_base64 if it is not UTF-8), and
+    /// attributes
     Ndjson,
     /// The data of each event, followed by a line end
     Lines,
     /// Only the data, byte for byte, without separators
     Raw,
+    /// One CloudEvent in JSON per line
+    #[value(name = "cloudevents")]
+    CloudEvents,
 }
 
 /// Writes events in a format.
@@ -30,30 +33,42 @@ pub(crate) struct EventWriter {
     format: EventFormat,
     /// Whether control characters are written to a terminal unescaped.
     raw: bool,
+    /// The source of CloudEvents.
+    source: String,
     count: u64,
     /// Reused for every event.
     line: String,
 }
 
 impl EventWriter {
-    pub(crate) fn new(format: EventFormat, raw: bool) -> EventWriter {
-        EventWriter { format, raw, count: 0, line: String::new() }
+    pub(crate) fn new(format: EventFormat, raw: bool, source: String) -> EventWriter {
+        EventWriter { format, raw, source, count: 0, line: String::new() }
     }
 
-    /// Writes one event.
-    pub(crate) fn event(&mut self, out: &mut Output, event: &Event<'_>) -> CliResult<()> {
+    /// Writes the events of a page.
+    pub(crate) fn page(&mut self, out: &mut Output, page: &Page) -> CliResult<()> {
+        page.events_with_attributes()
+            .try_for_each(|(event, attributes)| self.event(out, &event, &attributes))
+    }
+
+    fn event(
+        &mut self,
+        out: &mut Output,
+        event: &Event<'_>,
+        attributes: &Attributes<'_>,
+    ) -> CliResult<()> {
         let first = self.count == 0;
         self.count += 1;
         self.line.clear();
         match self.format {
-            EventFormat::Text => self.text(out, event),
+            EventFormat::Text => self.text(out, event, attributes),
             EventFormat::Ndjson => {
-                push_json(&mut self.line, event);
+                push_json(&mut self.line, event, attributes);
                 out.line(&self.line)
             }
             EventFormat::Json => {
                 self.line.push_str(if first { "[\n  " } else { ",\n  " });
-                push_json(&mut self.line, event);
+                push_json(&mut self.line, event, attributes);
                 out.text(&self.line)
             }
             EventFormat::Lines if out.is_terminal && !self.raw => {
@@ -65,19 +80,30 @@ impl EventWriter {
                 out.bytes(b"\n")
             }
             EventFormat::Raw => out.bytes(event.data),
+            EventFormat::CloudEvents => {
+                let line = cloud_events::line(event, attributes, &self.source)?;
+                out.line(&if self.raw { line } else { cloud_events::escaped(&line) })
+            }
         }
     }
 
-    fn text(&mut self, out: &mut Output, event: &Event<'_>) -> CliResult<()> {
+    fn text(
+        &mut self,
+        out: &mut Output,
+        event: &Event<'_>,
+        attributes: &Attributes<'_>,
+    ) -> CliResult<()> {
         let head = format!("{}\t{}", event.offset, time::short(event.timestamp_ns));
         self.line = out.styled("2", &head);
         self.line.push('\t');
         if self.raw {
             out.text(&self.line)?;
             out.bytes(event.data)?;
-            return out.bytes(b"\n");
+            self.line.clear();
+        } else {
+            escape::push_bytes(&mut self.line, event.data);
         }
-        escape::push_bytes(&mut self.line, event.data);
+        push_text_attributes(&mut self.line, attributes);
         out.line(&self.line)
     }
 
@@ -90,8 +116,33 @@ impl EventWriter {
     }
 }
 
+/// Calls `each` with the name and the text of every attribute that is present.
+fn for_each_attribute(attributes: &Attributes<'_>, mut each: impl FnMut(&str, &str)) {
+    let time = attributes.time_ns.map(time::rfc3339_signed);
+    for (name, value) in [
+        ("type", attributes.event_type),
+        ("subject", attributes.subject),
+        ("event_id", attributes.event_id),
+        ("time", time.as_deref()),
+        ("metadata", attributes.metadata),
+    ] {
+        if let Some(value) = value {
+            each(name, value);
+        }
+    }
+}
+
+/// Appends a tab and `name=value` for each attribute. The name also keeps a spreadsheet from
+/// running the value as a formula.
+pub(crate) fn push_text_attributes(line: &mut String, attributes: &Attributes<'_>) {
+    for_each_attribute(attributes, |name, value| {
+        line.extend(["\t", name, "="]);
+        escape::push_text(line, value);
+    });
+}
+
 /// Appends an event as a JSON object on one line, from which the same bytes can be read back.
-pub(crate) fn push_json(line: &mut String, event: &Event<'_>) {
+pub(crate) fn push_json(line: &mut String, event: &Event<'_>, attributes: &Attributes<'_>) {
     line.push_str(&format!(
         "{{\"offset\":{},\"timestamp\":\"{}\",",
         event.offset,
@@ -108,6 +159,9 @@ pub(crate) fn push_json(line: &mut String, event: &Event<'_>) {
             line.push('"');
         }
     }
+    for_each_attribute(attributes, |name, value| {
+        line.extend([",\"", name, "\":", &json_string(value)]);
+    });
     line.push('}');
 }
 
@@ -143,7 +197,7 @@ mod tests {
                 data: &data,
             };
             let mut written = String::new();
-            push_json(&mut written, &event);
+            push_json(&mut written, &event, &Attributes::default());
             assert_eq!(written, line);
             lines += 1;
         }

@@ -1,5 +1,6 @@
 //! Writes results to standard output or to a new file, which gets its name when it is complete.
 
+pub(crate) mod cloud_events;
 pub(crate) mod escape;
 pub(crate) mod events;
 mod messages;

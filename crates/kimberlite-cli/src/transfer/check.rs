@@ -1,8 +1,12 @@
 //! Checks a file completely before anything is written, because nothing can be deleted.
 
+use kimberlite::{AsEvent, NewEvent};
+
+use super::attributes;
 use super::reader::EventReader;
 use crate::failure::{CliResult, Failure};
 use crate::output::Output;
+use crate::output::events::push_text_attributes;
 use crate::output::{escape, progress, terminal};
 
 /// Number of events that a dry run shows.
@@ -17,7 +21,7 @@ pub(crate) struct FileSummary {
     pub(crate) events: u64,
     bytes: u64,
     /// The first events with their positions.
-    first: Vec<(String, Vec<u8>)>,
+    first: Vec<(String, NewEvent)>,
     /// What a user may not expect.
     pub(crate) note: Option<String>,
     /// The same about lines that no earlier import has read.
@@ -44,12 +48,12 @@ pub(crate) fn check(mut reader: EventReader, may_grow: bool) -> CliResult<FileSu
             }
         };
         events += 1;
-        bytes += found.data.len() as u64;
+        bytes += attributes::event_bytes(&found.event) as u64;
         if events % 4096 == 0 {
             bar.set_position(reader.last_end);
         }
         if first.len() < SHOWN {
-            first.push((reader.short_place(&found), found.data));
+            first.push((reader.short_place(&found), found.event));
         }
     }
     bar.finish_and_clear();
@@ -88,9 +92,12 @@ impl FileSummary {
         let count = if self.events == 1 { "1 event" } else { &format!("{} events", self.events) };
         out.line(&format!("{name}: {format}; {count}, {} bytes", self.bytes))?;
         let width = self.first.iter().map(|(place, _)| place.len()).max().unwrap_or(0);
-        for (place, data) in &self.first {
+        for (place, event) in &self.first {
             let mut line = format!("  {place:width$}  ");
-            escape::push_bytes(&mut line, data);
+            escape::push_bytes(&mut line, &event.data);
+            push_text_attributes(&mut line, &event.event_attributes());
+            // The width of a tab is unknown.
+            line = line.replace('\t', "  ");
             if out.is_terminal {
                 line = terminal::truncate(&line, terminal::width());
             }

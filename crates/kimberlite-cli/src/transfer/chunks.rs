@@ -3,10 +3,12 @@
 
 use std::io::{self, IsTerminal};
 
+use kimberlite::{AsEvent, NewEvent};
 use tokio::sync::mpsc;
 
 use crate::failure::{CliResult, Failure};
 use crate::output::note;
+use crate::transfer::attributes;
 use crate::transfer::reader::EventReader;
 use crate::transfer::settings::ReadSettings;
 use crate::transfer::source::Source;
@@ -20,16 +22,18 @@ const CHUNKS_AHEAD: usize = 4;
 #[derive(Debug, Default)]
 pub(crate) struct Chunk {
     /// The events.
-    pub(crate) events: Vec<Vec<u8>>,
-    /// Total size of the events.
+    pub(crate) events: Vec<NewEvent>,
+    /// Total size of the events, with their attributes.
     pub(crate) bytes: usize,
     /// Where the last event was found, for messages.
     pub(crate) place: Option<String>,
 }
 
 impl Chunk {
-    pub(crate) fn push(&mut self, event: Vec<u8>) {
-        self.bytes += event.len();
+    /// Adds an event, and gives it the attributes of `template`.
+    pub(crate) fn push(&mut self, mut event: NewEvent, template: &NewEvent) {
+        attributes::set(&mut event, template.event_attributes());
+        self.bytes += attributes::event_bytes(&event);
         self.events.push(event);
     }
 
@@ -44,6 +48,7 @@ impl Chunk {
 pub(crate) fn start(
     sources: Vec<Source>,
     settings: ReadSettings,
+    template: NewEvent,
     chunk_events: usize,
 ) -> CliResult<mpsc::Receiver<CliResult<Chunk>>> {
     let (sender, receiver) = mpsc::channel(CHUNKS_AHEAD);
@@ -51,7 +56,7 @@ pub(crate) fn start(
         note("type one event per line; Ctrl-D ends the input");
     }
     let read = move || {
-        let mut reader = ChunkReader { sender, chunk: Chunk::default(), chunk_events };
+        let mut reader = ChunkReader { sender, chunk: Chunk::default(), template, chunk_events };
         let result = sources.iter().try_for_each(|source| reader.source(source, &settings));
         let result = result.and_then(|()| reader.send_chunk());
         if let Err(failure) = result {
@@ -69,6 +74,8 @@ pub(crate) fn start(
 struct ChunkReader {
     sender: mpsc::Sender<CliResult<Chunk>>,
     chunk: Chunk,
+    /// Has the attributes that every event gets.
+    template: NewEvent,
     chunk_events: usize,
 }
 
@@ -83,7 +90,7 @@ impl ChunkReader {
                 self.send_chunk()?;
             }
             match reader.next_event()? {
-                Some(found) => self.chunk.push(found.data),
+                Some(found) => self.chunk.push(found.event, &self.template),
                 None => break,
             }
         }

@@ -2,7 +2,7 @@
 //! the first row.
 
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
-use kimberlite::limit;
+use kimberlite::{NewEvent, limit};
 
 use super::cells::{self, Cell, CellSettings, Decimal};
 use super::file_event::FileEvent;
@@ -182,7 +182,7 @@ impl TableReader {
             })?;
             let TableRow { start, text_end, line, .. } = row;
             let end = input.position;
-            return Ok(Some(FileEvent { data, start, text_end, end, line }));
+            return Ok(Some(FileEvent { event: NewEvent::new(data), start, text_end, end, line }));
         }
         Ok(None)
     }

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use kimberlite::Event;
+use kimberlite::{AsEvent, Attributes, Event};
 
 use super::{ExportFormat, MAX_LINE_BYTES, raw};
 use crate::failure::{CliResult, Failure, exit};
-use crate::output;
 use crate::output::events::push_json;
+use crate::output::{self, cloud_events};
 
 /// How much is read at a time while searching the last line.
 const STEP_BYTES: u64 = 64 << 10;
@@ -21,23 +21,50 @@ const BUFFER_BYTES: usize = 1 << 20;
 const MEMBER_BYTES: u64 = 16 << 20;
 
 /// The last complete event in a file.
+#[derive(Default)]
 pub(crate) struct LastEvent {
     /// Its offset and its bytes in the file.
     pub(crate) event: Option<(u64, Vec<u8>)>,
     /// Where to continue writing.
     pub(crate) end: u64,
+    /// What follows there, if it may be discarded only as the beginning of the next event.
+    pub(crate) rest: Vec<u8>,
 }
 
-/// Appends an event in the format of the file.
-pub(crate) fn push(format: ExportFormat, out: &mut Vec<u8>, event: &Event<'_>) {
-    match format {
-        ExportFormat::Raw => raw::push_event(out, event),
-        ExportFormat::Ndjson => {
-            let mut line = String::new();
-            push_json(&mut line, event);
-            line.push('\n');
-            out.extend_from_slice(line.as_bytes());
+/// Converts events to the format of an export.
+pub(crate) struct ExportEncoder {
+    pub(crate) format: ExportFormat,
+    /// The source of CloudEvents.
+    pub(crate) source: String,
+    /// Only there are CloudEvents escaped, because that changes the bytes of their data.
+    pub(crate) is_for_terminal: bool,
+}
+
+impl ExportEncoder {
+    /// Appends an event.
+    pub(crate) fn push(
+        &self,
+        out: &mut Vec<u8>,
+        event: &Event<'_>,
+        attributes: &Attributes<'_>,
+    ) -> CliResult<()> {
+        let mut line = String::new();
+        match self.format {
+            ExportFormat::Raw => {
+                raw::push_event(out, event, attributes);
+                return Ok(());
+            }
+            ExportFormat::Ndjson => push_json(&mut line, event, attributes),
+            ExportFormat::CloudEvents => {
+                line = cloud_events::line(event, attributes, &self.source)?;
+                if self.is_for_terminal {
+                    line = cloud_events::escaped(&line);
+                }
+            }
         }
+        out.extend_from_slice(line.as_bytes());
+        out.push(b'\n');
+        Ok(())
     }
 }
 
@@ -56,7 +83,10 @@ pub(crate) fn last_event(
             }
             Ok(last)
         }
-        (ExportFormat::Ndjson, true) => last_compressed_line(file, path, first),
+        (ExportFormat::CloudEvents, false) => last_cloud_event(file, path, first),
+        (ExportFormat::Ndjson | ExportFormat::CloudEvents, true) => {
+            last_compressed_line(file, path, format, first)
+        }
         (ExportFormat::Raw, false) => last_record(file, path, first),
         (ExportFormat::Raw, true) => {
             let message =
@@ -78,15 +108,16 @@ fn last_line(file: &mut File, path: &Path) -> CliResult<LastEvent> {
         let line = match (ends.as_slice(), whole_file) {
             ([end, before], _) => Some((before + 1, *end)),
             ([end], true) => Some((0, *end)),
-            ([], true) if may_start_line(&tail) => return Ok(LastEvent { event: None, end: 0 }),
+            ([], true) if may_start_line(&tail, LINE_START) => return Ok(LastEvent::default()),
             ([], true) => return Err(not_an_export(path)),
             _ => None,
         };
         if let Some((begin, end)) = line {
             let bytes = tail[begin..=end].to_vec();
-            let offset = offset_of(&bytes).filter(|_| may_start_line(&tail[end + 1..]));
+            let offset = offset_of(&bytes).filter(|_| may_start_line(&tail[end + 1..], LINE_START));
             let offset = offset.ok_or_else(|| not_an_export(path))?;
-            return Ok(LastEvent { event: Some((offset, bytes)), end: start + end as u64 + 1 });
+            let end = start + end as u64 + 1;
+            return Ok(LastEvent { event: Some((offset, bytes)), end, rest: Vec::new() });
         }
         if tail.len() as u64 > 2 * MAX_LINE_BYTES {
             return Err(not_an_export(path));
@@ -102,47 +133,75 @@ fn last_line(file: &mut File, path: &Path) -> CliResult<LastEvent> {
     }
 }
 
+/// Counts the lines, because CloudEvents have no offsets.
+fn last_cloud_event(file: &mut File, path: &Path, first: u64) -> CliResult<LastEvent> {
+    let lines = ExportLines::read(file, path, CLOUD_EVENT_START)?;
+    let event = lines.count.checked_sub(1).map(|before| (first + before, lines.last));
+    Ok(LastEvent { event, end: lines.bytes, rest: lines.rest })
+}
+
 /// Decompresses part after part: the last event is that of the last complete one.
-fn last_compressed_line(file: &mut File, path: &Path, first: u64) -> CliResult<LastEvent> {
+fn last_compressed_line(
+    file: &mut File,
+    path: &Path,
+    format: ExportFormat,
+    first: u64,
+) -> CliResult<LastEvent> {
     let failed = |e: io::Error| Failure::file(path, &e);
-    let mut last = LastEvent { event: None, end: 0 };
+    let mut last = LastEvent::default();
+    let has_offsets = format == ExportFormat::Ndjson;
+    let (start, mut count) = (if has_offsets { LINE_START } else { CLOUD_EVENT_START }, 0);
     let mut input = BufReader::with_capacity(BUFFER_BYTES, file);
     while !input.fill_buf().map_err(failed)?.is_empty() {
         let part = flate2::bufread::GzDecoder::new(&mut input);
-        let Some(lines) = CompressedLines::read(part, path)? else { return Ok(last) };
+        let lines = ExportLines::read(part, path, start)?;
+        if lines.is_truncated {
+            return Ok(last);
+        }
+        if !lines.rest.is_empty() {
+            return Err(not_an_export(path));
+        }
         if lines.last.is_empty() {
             // An empty export, which is overwritten.
             continue;
         }
-        if last.event.is_none() {
+        if has_offsets && last.event.is_none() {
             check_first(&lines.first, path, first)?;
         }
-        let offset = offset_of(&lines.last).ok_or_else(|| not_an_export(path))?;
+        count += lines.count;
+        let offset = if has_offsets { offset_of(&lines.last) } else { Some(first + count - 1) };
+        let offset = offset.ok_or_else(|| not_an_export(path))?;
         last.event = Some((offset, lines.last));
         last.end = input.stream_position().map_err(failed)?;
     }
     Ok(last)
 }
 
-/// The first and the last line of a part of a compressed file.
+/// The complete lines of a file, or of a part of a compressed one.
 #[derive(Default)]
-struct CompressedLines {
+struct ExportLines {
     first: Vec<u8>,
     last: Vec<u8>,
+    count: u64,
+    bytes: u64,
+    /// What follows the last of them.
+    rest: Vec<u8>,
+    /// Whether the compressed part has no end.
+    is_truncated: bool,
 }
 
-impl CompressedLines {
-    /// Returns `None` if the part is truncated. Everything in it must be lines of an export,
-    /// because nothing else may be discarded.
-    fn read(mut part: impl Read, path: &Path) -> CliResult<Option<CompressedLines>> {
-        let mut lines = CompressedLines::default();
+impl ExportLines {
+    /// Every line must have this start, because only lines of an export may be discarded.
+    fn read(mut part: impl Read, path: &Path, start: &[u8]) -> CliResult<ExportLines> {
+        let mut lines = ExportLines::default();
         let (mut line, mut buffer) = (Vec::new(), vec![0; BUFFER_BYTES]);
         loop {
             let count = match part.read(&mut buffer) {
-                Ok(0) if line.is_empty() => return Ok(Some(lines)),
-                Ok(0) => return Err(not_an_export(path)),
+                Ok(0) => return Ok(ExportLines { rest: line, ..lines }),
                 Ok(count) => count,
-                Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
+                Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => {
+                    return Ok(ExportLines { is_truncated: true, ..lines });
+                }
                 Err(e) if e.kind() == io::ErrorKind::InvalidInput => {
                     return Err(not_an_export(path));
                 }
@@ -150,10 +209,11 @@ impl CompressedLines {
             };
             for piece in buffer[..count].split_inclusive(|byte| *byte == b'\n') {
                 line.extend_from_slice(piece);
-                if !may_start_line(&line) || line.len() as u64 > MAX_LINE_BYTES {
+                if !may_start_line(&line, start) || line.len() as u64 > MAX_LINE_BYTES {
                     return Err(not_an_export(path));
                 }
                 if line.last() == Some(&b'\n') {
+                    (lines.count, lines.bytes) = (lines.count + 1, lines.bytes + line.len() as u64);
                     lines.last = std::mem::take(&mut line);
                     if lines.first.is_empty() {
                         lines.first = lines.last.clone();
@@ -166,10 +226,12 @@ impl CompressedLines {
 
 /// The start of each line of an export.
 const LINE_START: &[u8] = b"{\"offset\":";
+/// The same for CloudEvents.
+const CLOUD_EVENT_START: &[u8] = b"{\"specversion\":";
 
 /// Whether this may be a truncated line of an export: nothing else may be discarded.
-fn may_start_line(bytes: &[u8]) -> bool {
-    bytes.iter().zip(LINE_START).all(|(byte, expected)| byte == expected)
+fn may_start_line(bytes: &[u8], start: &[u8]) -> bool {
+    bytes.iter().zip(start).all(|(byte, expected)| byte == expected)
 }
 
 /// The beginning of a file, long enough for the longest offset.
@@ -210,22 +272,23 @@ fn last_record(file: &mut File, path: &Path, from: u64) -> CliResult<LastEvent> 
     let name = path.display().to_string();
     let mut input = BufReader::with_capacity(BUFFER_BYTES, file);
     let Some(first) = raw::read_header(&mut input, &name)? else {
-        return Ok(LastEvent { event: None, end: 0 });
+        return Ok(LastEvent::default());
     };
     if first != from {
         let message = format!("{name} starts at offset {first}, but --from is {from}");
         return Err(Failure::new(exit::CONFLICT, message).hint(format!("use --from {first}")));
     }
     // Without an event the header is written again.
-    let mut last = LastEvent { event: None, end: 0 };
+    let mut last = LastEvent::default();
     let (mut expected, mut end) = (first, raw::HEADER_BYTES);
-    while let raw::RawItem::Event { offset, timestamp_ns, data } =
+    while let raw::RawItem::Event { offset, timestamp_ns, event } =
         raw::read_next(&mut input, expected, &name)?
     {
-        end += raw::RECORD_BYTES + data.len() as u64;
+        let mut bytes = Vec::with_capacity(event.data.len() + 32);
+        let record = Event { offset, timestamp_ns, data: &event.data };
+        raw::push_event(&mut bytes, &record, &event.event_attributes());
+        end += bytes.len() as u64;
         last.end = end;
-        let mut bytes = Vec::with_capacity(data.len() + 32);
-        raw::push_event(&mut bytes, &Event { offset, timestamp_ns, data: &data });
         last.event = Some((offset, bytes));
         expected += 1;
     }

@@ -1,9 +1,11 @@
 //! What the reader of every format returns.
 
+use kimberlite::NewEvent;
+
 /// An event in a file, with its position.
 #[derive(Debug)]
 pub(crate) struct FileEvent {
-    pub(crate) data: Vec<u8>,
+    pub(crate) event: NewEvent,
     /// The position of its first byte.
     pub(crate) start: u64,
     /// The end of its text, without the line end.

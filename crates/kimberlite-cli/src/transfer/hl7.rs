@@ -1,6 +1,6 @@
 //! Reads HL7 version 2 messages: each starts with an MSH segment, whatever the line ends are.
 
-use kimberlite::limit;
+use kimberlite::{NewEvent, limit};
 
 use super::file_event::FileEvent;
 use super::text::PreparedInput;
@@ -124,7 +124,7 @@ impl Hl7Messages {
 impl Hl7Segment {
     fn into_event(self) -> FileEvent {
         let (start, text_end, line) = (self.start, self.text_end, self.line);
-        FileEvent { data: self.bytes, start, text_end, end: text_end, line }
+        FileEvent { event: NewEvent::new(self.bytes), start, text_end, end: text_end, line }
     }
 }
 
@@ -133,10 +133,10 @@ impl FileEvent {
         if segment.bytes.is_empty() {
             return Ok(());
         }
-        self.data.extend_from_slice(segment.text_break.as_deref().unwrap_or(b"\r"));
-        self.data.extend_from_slice(&segment.bytes);
+        self.event.data.extend_from_slice(segment.text_break.as_deref().unwrap_or(b"\r"));
+        self.event.data.extend_from_slice(&segment.bytes);
         self.text_end = segment.text_end;
-        if self.data.len() as u64 <= limit::EVENT_BYTES {
+        if self.event.data.len() as u64 <= limit::EVENT_BYTES {
             return Ok(());
         }
         let (name, line, bound) = (&input.name, self.line + 1, limit::EVENT_BYTES);

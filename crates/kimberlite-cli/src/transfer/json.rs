@@ -3,7 +3,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use serde::Deserialize;
+use kimberlite::NewEvent;
+use serde::{Deserialize, Deserializer};
 
 use crate::time;
 
@@ -15,15 +16,48 @@ struct ExportedLine {
     timestamp: Option<String>,
     data: Option<String>,
     data_base64: Option<String>,
+    #[serde(default, deserialize_with = "never_null", rename = "type")]
+    event_type: Option<String>,
+    #[serde(default, deserialize_with = "never_null")]
+    subject: Option<String>,
+    #[serde(default, deserialize_with = "never_null")]
+    event_id: Option<String>,
+    #[serde(default, deserialize_with = "never_null")]
+    time: Option<String>,
+    #[serde(default, deserialize_with = "never_null")]
+    metadata: Option<String>,
+}
+
+/// An export leaves absent attributes out, so a line with a null is somebody's own.
+fn never_null<'de, D: Deserializer<'de>>(value: D) -> Result<Option<String>, D::Error> {
+    String::deserialize(value).map(Some)
+}
+
+impl ExportedLine {
+    /// An event with the line's attributes. `None` if they are not from an export: other programs
+    /// also write `type` and `time`, so both times must have exactly the form that it writes.
+    fn take_attributes(&mut self) -> Option<NewEvent> {
+        let mut event = NewEvent::default();
+        let exact = |text: &str| {
+            time::parse_signed(text).ok().filter(|ns| time::rfc3339_signed(*ns) == text)
+        };
+        if let Some(text) = &self.time {
+            event.time_ns = Some(exact(text)?);
+        }
+        (event.event_type, event.subject) = (self.event_type.take(), self.subject.take());
+        (event.event_id, event.metadata) = (self.event_id.take(), self.metadata.take());
+        let is_plain = event == NewEvent::default();
+        (is_plain || self.timestamp.as_deref().and_then(exact).is_some()).then_some(event)
+    }
 }
 
 /// The kind of a line.
 #[derive(Debug, PartialEq, Eq)]
 enum LineKind {
     /// It has all fields of an export.
-    Export(Vec<u8>),
+    Export(NewEvent),
     /// It has only the data.
-    DataAlone(Vec<u8>),
+    DataAlone(NewEvent),
     Other,
 }
 
@@ -32,23 +66,23 @@ fn kind_of(line: &[u8]) -> Result<LineKind, &'static str> {
     if !line.trim_ascii_start().starts_with(b"{") {
         return Ok(LineKind::Other);
     }
-    let Ok(fields) = serde_json::from_slice::<ExportedLine>(line) else {
+    let Ok(mut fields) = serde_json::from_slice::<ExportedLine>(line) else {
         return Ok(LineKind::Other);
     };
+    let Some(mut event) = fields.take_attributes() else { return Ok(LineKind::Other) };
     let is_time = |text: &str| text.contains('T') && time::parse(text).is_ok();
     let make = match (fields.offset, fields.timestamp) {
         (None, None) => LineKind::DataAlone,
         (Some(_), Some(timestamp)) if is_time(&timestamp) => LineKind::Export,
         _ => return Ok(LineKind::Other),
     };
-    match (fields.data, fields.data_base64) {
-        (Some(text), None) => Ok(make(text.into_bytes())),
-        (None, Some(text)) => {
-            STANDARD.decode(text).map(make).map_err(|_| "has an invalid data_base64")
-        }
-        (Some(_), Some(_)) => Err("has both data and data_base64"),
-        (None, None) => Ok(LineKind::Other),
-    }
+    event.data = match (fields.data, fields.data_base64) {
+        (Some(text), None) => text.into_bytes(),
+        (None, Some(text)) => STANDARD.decode(text).map_err(|_| "has an invalid data_base64")?,
+        (Some(_), Some(_)) => return Err("has both data and data_base64"),
+        (None, None) => return Ok(LineKind::Other),
+    };
+    Ok(make(event))
 }
 
 /// Distinguishes exported lines from others. Lines with only `data` are ambiguous, so the first
@@ -67,7 +101,7 @@ pub(crate) enum JsonLines {
 
 impl JsonLines {
     /// The event of a line, or an error that does not repeat its content.
-    pub(crate) fn event(&mut self, line: Vec<u8>) -> Result<Vec<u8>, String> {
+    pub(crate) fn event(&mut self, line: Vec<u8>) -> Result<NewEvent, String> {
         let kind = kind_of(&line)?;
         if kind == LineKind::Other {
             check(&line)?;
@@ -80,15 +114,15 @@ impl JsonLines {
             };
         }
         match (kind, *self) {
-            (LineKind::Export(data), _) => Ok(data),
-            (LineKind::DataAlone(data), JsonLines::Export | JsonLines::DataAlone) => Ok(data),
+            (LineKind::Export(event), _) => Ok(event),
+            (LineKind::DataAlone(event), JsonLines::Export | JsonLines::DataAlone) => Ok(event),
             (LineKind::Other, JsonLines::DataAlone) => {
                 Err("has other fields than the lines before \
                  it, which have only data: it is unclear whether the lines or their data are the \
                  events"
                     .to_string())
             }
-            _ => Ok(line),
+            _ => Ok(NewEvent::new(line)),
         }
     }
 }
@@ -115,7 +149,11 @@ mod tests {
     fn events(lines: &[&str]) -> Result<Vec<String>, String> {
         let mut kinds = JsonLines::default();
         let event = |line: &&str| kinds.event(line.as_bytes().to_vec());
-        lines.iter().map(event).map(|e| Ok(String::from_utf8_lossy(&e?).into_owned())).collect()
+        lines
+            .iter()
+            .map(event)
+            .map(|e| Ok(String::from_utf8_lossy(&e?.data).into_owned()))
+            .collect()
     }
 
     /// Only lines with exactly the fields of an export are converted.

@@ -2,9 +2,11 @@
 //! `ExportFile`. Files are checked completely before anything is written, because nothing can be
 //! deleted.
 
+pub(crate) mod attributes;
 mod cells;
 pub(crate) mod check;
 pub(crate) mod chunks;
+mod cloud_events;
 mod csv;
 mod decompress;
 mod documents;
@@ -28,7 +30,8 @@ use clap::ValueEnum;
 use kimberlite::limit;
 
 /// The longest possible NDJSON line of an event: JSON needs at most six bytes for one.
-pub(crate) const MAX_LINE_BYTES: u64 = 6 * limit::EVENT_BYTES + 1_024;
+pub(crate) const MAX_LINE_BYTES: u64 =
+    6 * (limit::EVENT_BYTES + limit::METADATA_BYTES + 3 * limit::ATTRIBUTE_BYTES) + 1_024;
 
 /// The file format of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -37,4 +40,7 @@ pub(crate) enum ExportFormat {
     Ndjson,
     /// Binary records with checksums and an end mark, as described in docs/guides/cli.md
     Raw,
+    /// One CloudEvent in JSON per line
+    #[value(name = "cloudevents")]
+    CloudEvents,
 }

@@ -33,7 +33,7 @@ pub(crate) struct FileOptions {
     /// The column or field with the time of each event. It is required; a table's times are stored
     /// as RFC 3339
     #[arg(long, value_name = "FIELD")]
-    time: Option<String>,
+    pub(crate) time: Option<String>,
 
     /// The order of day and month in dates such as 01/02/2026
     #[arg(long, value_enum, value_name = "ORDER")]

@@ -1,8 +1,8 @@
 //! Reads events one by one in every format, and tracks their positions in the file.
 
-use kimberlite::limit;
+use kimberlite::{AsEvent, NewEvent, limit};
 
-use super::cells;
+use super::cloud_events::CloudEvents;
 use super::csv::TableReader;
 use super::documents::Document;
 use super::encoding::Encoding;
@@ -12,7 +12,7 @@ use super::json::{self, JsonLines};
 use super::settings::{EventFileFormat, ReadSettings};
 use super::source::{self, Source};
 use super::text::{InputLine, Preparation, PreparedInput};
-use super::{MAX_LINE_BYTES, raw};
+use super::{MAX_LINE_BYTES, attributes, cells, raw};
 use crate::failure::{CliResult, Failure};
 
 /// The extensions of tables.
@@ -23,6 +23,7 @@ enum FormatState {
     Plain,
     Exported(JsonLines),
     Raw { offset: u64, ended: bool },
+    CloudEvents(CloudEvents),
     Csv(Box<TableReader>),
     Hl7(Hl7Messages),
     Whole { done: bool },
@@ -73,6 +74,7 @@ impl EventReader {
             EventFileFormat::Csv => {
                 FormatState::Csv(Box::new(TableReader::begin(&mut input, settings)?))
             }
+            EventFileFormat::CloudEvents => FormatState::CloudEvents(CloudEvents::default()),
             EventFileFormat::Hl7 => FormatState::Hl7(Hl7Messages::default()),
             EventFileFormat::Whole => FormatState::Whole { done: false },
             EventFileFormat::Raw => {
@@ -115,11 +117,14 @@ impl EventReader {
         }
         if reader.format == EventFileFormat::Exported {
             // The first line determines how the others are read; an invalid one was invalid before.
-            let _ = reader.next_data();
+            let _ = reader.next();
             let state = std::mem::replace(&mut reader.state, FormatState::Plain);
             reader = EventReader { state, ..EventReader::open(source, settings)? };
         }
-        reader.input.skip_to(position, lines)?;
+        match &mut reader.state {
+            FormatState::CloudEvents(objects) => objects.skip_to(&mut reader.input, position)?,
+            _ => reader.input.skip_to(position, lines)?,
+        }
         if reader.input.position < position {
             return Err(Failure::usage(format!(
                 "{} has {} bytes, but {position} were already imported",
@@ -135,9 +140,9 @@ impl EventReader {
         Ok(reader)
     }
 
-    /// The data of the next event; `None` at the end.
-    pub(crate) fn next_data(&mut self) -> CliResult<Option<Vec<u8>>> {
-        Ok(self.next_event()?.map(|found| found.data))
+    /// The next event; `None` at the end.
+    pub(crate) fn next(&mut self) -> CliResult<Option<NewEvent>> {
+        Ok(self.next_event()?.map(|found| found.event))
     }
 
     /// The next event with its position; `None` at the end.
@@ -149,26 +154,34 @@ impl EventReader {
                 found?
             }
             FormatState::Hl7(messages) => messages.next(&mut self.input)?,
+            FormatState::CloudEvents(objects) => {
+                let found = objects.next(&mut self.input);
+                self.is_cut = objects.is_cut;
+                found?.map(|object| self.cloud_event(object)).transpose()?
+            }
             FormatState::Raw { .. } => self.record()?,
             FormatState::Whole { .. } => self.whole()?,
             FormatState::Plain | FormatState::Exported(_) => self.line()?,
         };
-        let Some(found) = found.filter(|_| !self.leaves_line()) else { return Ok(None) };
+        let Some(mut found) = found.filter(|_| !self.leaves_line()) else { return Ok(None) };
         if matches!(
             self.format,
             EventFileFormat::Lines | EventFileFormat::Csv | EventFileFormat::Hl7
         ) {
             self.check_text(&found)?;
         }
-        if found.data.len() as u64 > limit::EVENT_BYTES {
+        if found.event.data.len() as u64 > limit::EVENT_BYTES {
             let message = format!(
                 "{}: the event has {} bytes; the limit is {}",
                 self.place_of(&found),
-                found.data.len(),
+                found.event.data.len(),
                 limit::EVENT_BYTES
             );
             return Err(Failure::usage(message).hint("remove it from the file, or split it"));
         }
+        attributes::remove_empty(&mut found.event);
+        attributes::check(found.event.event_attributes(), "its")
+            .map_err(|why| Failure::usage(format!("{}: {why}", self.place_of(&found))))?;
         (self.last_start, self.last_text_end) = (found.start, found.text_end);
         let has_lines = !matches!(self.format, EventFileFormat::Raw | EventFileFormat::Whole);
         (self.last_end, self.last_line) = (found.end, has_lines.then_some(found.line));
@@ -177,7 +190,10 @@ impl EventReader {
     }
 
     fn place_of(&self, found: &FileEvent) -> String {
-        format!("{}, {}", self.input.name, self.short_place(found))
+        match &self.state {
+            FormatState::CloudEvents(objects) => objects.at(&self.input.name, found.line),
+            _ => format!("{}, {}", self.input.name, self.short_place(found)),
+        }
     }
 
     /// The position of the last event, for messages; `None` before the first.
@@ -288,6 +304,7 @@ impl EventReader {
             FormatState::Plain if self.format == EventFileFormat::Json => "JSON lines".to_string(),
             FormatState::Plain => "lines".to_string(),
             FormatState::Raw { .. } => "an export in the raw format".to_string(),
+            FormatState::CloudEvents(_) => "CloudEvents".to_string(),
             FormatState::Hl7(_) => "HL7 messages".to_string(),
             FormatState::Whole { .. } => "one event".to_string(),
         };
@@ -320,10 +337,10 @@ impl EventReader {
             self.is_cut = !is_ended;
             let text_end = start + bytes.trim_ascii_end().len() as u64;
             let end = self.input.position;
-            let mut found = FileEvent { data: bytes, start, text_end, end, line };
+            let mut found = FileEvent { event: NewEvent::new(bytes), start, text_end, end, line };
             if self.format != EventFileFormat::Lines {
                 self.check_text(&found)?;
-                found.data = self.json(found.data).map_err(|what| {
+                found.event = self.json(found.event.data).map_err(|what| {
                     let place = format!("{}, line {}", self.input.name, line + 1);
                     let hint = match what.starts_with(cells::NO_TIME) {
                         true => "--time must name the field with the time of each event",
@@ -336,7 +353,7 @@ impl EventReader {
         }
     }
 
-    fn json(&mut self, line: Vec<u8>) -> Result<Vec<u8>, String> {
+    fn json(&mut self, line: Vec<u8>) -> Result<NewEvent, String> {
         let time = self.settings.cells.time.as_deref();
         if self.events == 0 && is_list_of_objects(&line) {
             return Err("is a list of objects, which would become a single event".to_string());
@@ -346,8 +363,17 @@ impl EventReader {
         }
         match &mut self.state {
             FormatState::Exported(lines) => lines.event(line),
-            _ => json::check(&line).map(|()| line),
+            _ => json::check(&line).map(|()| NewEvent::new(line)),
         }
+    }
+
+    /// Replaces the text of a CloudEvent with its event.
+    fn cloud_event(&mut self, mut found: FileEvent) -> CliResult<FileEvent> {
+        self.check_text(&found)?;
+        if let FormatState::CloudEvents(objects) = &self.state {
+            found.event = objects.event(&found, &self.input.name)?;
+        }
+        Ok(found)
     }
 
     /// Refuses invalid text, which no search would find.
@@ -355,10 +381,10 @@ impl EventReader {
         if self.settings.encoding == Some(Encoding::Bytes) {
             return Ok(());
         }
-        let Err(error) = std::str::from_utf8(&found.data) else { return Ok(()) };
+        let Err(error) = std::str::from_utf8(&found.event.data) else { return Ok(()) };
         let byte = error.valid_up_to() + 1;
         let message = format!("{}: byte {byte} is not UTF-8", self.place_of(found));
-        let hint = self.input.encoding_hint(&found.data, found.line);
+        let hint = self.input.encoding_hint(&found.event.data, found.line);
         Err(Failure::usage(message).hint(format!("{hint}\n  --encoding bytes keeps it as it is")))
     }
 
@@ -370,10 +396,10 @@ impl EventReader {
         let start = self.input.position;
         let name = self.input.name.clone();
         match raw::read_next(&mut self.input, *offset, &name)? {
-            raw::RawItem::Event { data, .. } => {
+            raw::RawItem::Event { event, .. } => {
                 *offset += 1;
                 let end = self.input.position;
-                Ok(Some(FileEvent { data, start, text_end: end, end, line: 0 }))
+                Ok(Some(FileEvent { event, start, text_end: end, end, line: 0 }))
             }
             raw::RawItem::End => {
                 *ended = true;
@@ -401,7 +427,8 @@ impl EventReader {
             }
             if count == 0 {
                 let end = self.input.position;
-                let found = FileEvent { data, start: 0, text_end: end, end, line: 0 };
+                let found =
+                    FileEvent { event: NewEvent::new(data), start: 0, text_end: end, end, line: 0 };
                 return Ok(Some(found));
             }
         }

@@ -16,6 +16,8 @@ pub(crate) enum EventFileFormat {
     Exported,
     /// Each record of the raw format.
     Raw,
+    /// Each CloudEvent in JSON, alone or in an array. Only an option chooses this format.
+    CloudEvents,
     /// Each row, as a JSON object.
     Csv,
     /// Each message.
@@ -58,7 +60,11 @@ impl ReadSettings {
             None => Ok(()),
             Some((option, _)) => {
                 let message = format!("{option} does not apply to {}", input.name);
-                Err(Failure::usage(message).hint("use it with --format csv"))
+                let is_append = self.fallback == EventFileFormat::Lines;
+                Err(Failure::usage(message).hint(match *option == "--time" && is_append {
+                    true => "use it with --format csv, or give a time such as 2026-03-01T12:00:00Z",
+                    false => "use it with --format csv",
+                }))
             }
         }
     }

@@ -1,5 +1,6 @@
 //! Tests the real binary with real servers, folders, pipes and terminals.
 
+mod attributes;
 #[cfg(unix)]
 mod backup;
 #[cfg(unix)]

@@ -1,0 +1,189 @@
+//! Reads CloudEvents in JSON, one after the other or in arrays. Only one of them is in memory at a
+//! time, however long an array is.
+
+use kimberlite::{NewEvent, from_cloud_events};
+use memchr::{memchr, memchr3};
+use serde::de::IgnoredAny;
+
+use super::MAX_LINE_BYTES;
+use super::file_event::FileEvent;
+use super::text::PreparedInput;
+use crate::failure::{CliResult, Failure};
+
+/// What the text between two CloudEvents had last.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Place {
+    #[default]
+    OutsideArray,
+    ArrayStart,
+    AfterElement,
+    AfterComma,
+}
+
+/// Finds the JSON objects of a file.
+#[derive(Debug, Default)]
+pub(super) struct CloudEvents {
+    place: Place,
+    /// The number of objects that were begun.
+    count: u64,
+    /// Whether the file ends within a line of one CloudEvent, which may still be being written.
+    pub(super) is_cut: bool,
+}
+
+impl CloudEvents {
+    /// The next object, whose text is the data; `None` at the end.
+    pub(super) fn next(&mut self, input: &mut PreparedInput) -> CliResult<Option<FileEvent>> {
+        if !self.find_object(input)? {
+            return Ok(None);
+        }
+        let (start, line) = (input.position, input.lines);
+        let event = NewEvent::new(self.object(input)?);
+        let end = input.position;
+        Ok(Some(FileEvent { event, start, text_end: end, end, line }))
+    }
+
+    /// Skips the objects that begin before a position. Only they show whether it is in an array.
+    pub(super) fn skip_to(&mut self, input: &mut PreparedInput, position: u64) -> CliResult<()> {
+        while self.find_object(input)? && input.position < position {
+            self.object(input)?;
+        }
+        Ok(())
+    }
+
+    /// The event of the object that was found last.
+    pub(super) fn event(&self, found: &FileEvent, name: &str) -> CliResult<NewEvent> {
+        let refuse = |line, why: &str| Failure::usage(format!("{}: {why}", self.at(name, line)));
+        let json = std::str::from_utf8(&found.event.data)
+            .map_err(|_| refuse(found.line, "it is not UTF-8"))?;
+        let mut events = from_cloud_events(json).map_err(|error| {
+            // The library counts lines and events within the text that it was given.
+            match serde_json::from_str::<IgnoredAny>(json) {
+                Err(e) => refuse(found.line + e.line().saturating_sub(1) as u64, "it is not JSON"),
+                Ok(_) => refuse(found.line, error.detail.trim_start_matches("CloudEvent 0: ")),
+            }
+        })?;
+        events.pop().ok_or_else(|| refuse(found.line, "it is not a CloudEvent"))
+    }
+
+    /// Names the last object by the line after `lines` others. An array may be a single line.
+    pub(super) fn at(&self, name: &str, lines: u64) -> String {
+        match self.place {
+            Place::OutsideArray => format!("{name}, line {}", lines + 1),
+            _ => format!("{name}, line {}, CloudEvent {}", lines + 1, self.count),
+        }
+    }
+
+    /// Consumes what stands before the next object; false at the end.
+    fn find_object(&mut self, input: &mut PreparedInput) -> CliResult<bool> {
+        loop {
+            if self.place == Place::OutsideArray {
+                input.skip_mark()?;
+            }
+            let next = input.fill()?.first().copied();
+            let refuse = |why: &str| {
+                Failure::usage(format!("{}, line {}: {why}", input.name, input.lines + 1))
+            };
+            self.place = match (next, self.place) {
+                (None, Place::OutsideArray) => return Ok(false),
+                (None, _) => return Err(refuse("the input ends before the ] of its array")),
+                (Some(b' ' | b'\t' | b'\r' | b'\n'), place) => place,
+                (Some(b'['), Place::OutsideArray) => Place::ArrayStart,
+                (Some(b']'), Place::ArrayStart | Place::AfterElement) => Place::OutsideArray,
+                (Some(b','), Place::AfterElement) => Place::AfterComma,
+                (Some(_), Place::AfterElement) => {
+                    return Err(refuse("a comma or ] must follow a CloudEvent in an array"));
+                }
+                (Some(b'{'), _) => return Ok(true),
+                (Some(_), _) => {
+                    return Err(refuse("a CloudEvent must be a JSON object")
+                        .hint("write one CloudEvent per line, or a JSON array of them"));
+                }
+            };
+            input.advance(1);
+        }
+    }
+
+    /// Consumes the object that begins here, and returns its text.
+    fn object(&mut self, input: &mut PreparedInput) -> CliResult<Vec<u8>> {
+        let (line, mut text, mut scanner) = (input.lines, Vec::new(), ObjectScanner::default());
+        self.count += 1;
+        loop {
+            let here = input.fill()?;
+            let end = scanner.end_in(here);
+            let count = end.unwrap_or(here.len());
+            text.extend_from_slice(&here[..count]);
+            input.advance(count);
+            if text.len() as u64 > MAX_LINE_BYTES {
+                let place = self.at(&input.name, line);
+                let message = format!("{place}: it does not end within {MAX_LINE_BYTES} bytes");
+                return Err(Failure::usage(message).hint("close it with }, or remove it"));
+            }
+            if end.is_some() {
+                if self.place != Place::OutsideArray {
+                    self.place = Place::AfterElement;
+                }
+                return Ok(text);
+            }
+            if count == 0 {
+                self.is_cut = self.place == Place::OutsideArray && memchr(b'\n', &text).is_none();
+                let place = self.at(&input.name, line);
+                return Err(Failure::usage(format!("{place}: the input ends before its }}")));
+            }
+        }
+    }
+}
+
+/// Finds the end of a JSON object that arrives in pieces. Whether it is valid is checked later.
+#[derive(Default)]
+struct ObjectScanner {
+    depth: u64,
+    is_in_string: bool,
+    is_escaped: bool,
+}
+
+impl ObjectScanner {
+    /// The index after the object's last byte, if that is in this piece. The first piece begins
+    /// with its `{`.
+    fn end_in(&mut self, piece: &[u8]) -> Option<usize> {
+        let mut at = 0;
+        while at < piece.len() {
+            if std::mem::take(&mut self.is_escaped) {
+                at += 1;
+            } else if self.is_in_string {
+                at += memchr3(b'"', b'\\', b'\n', &piece[at..])? + 1;
+                match piece[at - 1] {
+                    b'"' => self.is_in_string = false,
+                    b'\\' => self.is_escaped = true,
+                    // No string has a line end, so the error is in this line.
+                    _ => return Some(at - 1),
+                }
+            } else {
+                at += memchr3(b'"', b'{', b'}', &piece[at..])? + 1;
+                match piece[at - 1] {
+                    b'"' => self.is_in_string = true,
+                    b'{' => self.depth += 1,
+                    _ if self.depth == 1 => return Some(at),
+                    _ => self.depth -= 1,
+                }
+            }
+        }
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Braces and quotes in strings do not end an object, wherever its pieces are divided.
+    #[test]
+    fn finds_the_end_in_any_piece() {
+        let object = br#"{"a":"}\"}\\","b":[{"c":"{"}]}"#;
+        let text = [&object[..], b",{}"].concat();
+        for split in 0..object.len() {
+            let mut scanner = ObjectScanner::default();
+            assert_eq!(scanner.end_in(&text[..split]), None, "{split}");
+            assert_eq!(scanner.end_in(&text[split..]), Some(object.len() - split), "{split}");
+        }
+    }
+}
