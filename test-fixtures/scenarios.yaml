@@ -436,6 +436,22 @@ scenarios:
             - '{"specversion":"1.0","id":"1","source":"/s","type":"kimberlite.event","data_base64":"AP8="}'
       - to_cloud_events: {stream: s, source: "", expected_error: INVALID_ARGUMENT}
 
+  - name: attributes_in_sql
+    doc: They are hidden columns, whose names give way to those of the statement.
+    setup:
+      - create_stream: {name: s, data_class: PHI}
+      - append: {stream: s, events: ['{"type": "old"}'], save_position: p1}
+      - append: {stream: s, events: [b, c], types: [t, t], subjects: ["Zoë"], event_ids: [null, e-2], times: [-1, 1772366400123456789], metadata: ['{"n": 7}']}
+    steps:
+      - query:
+          sql: "SELECT type, subject, event_id, time, time_ns, metadata ->> '$.n' AS n FROM s"
+          expected_columns: [type, subject, event_id, time, time_ns, "n"]
+          expected_values: [[null, null, null, null, null, null], [t, "Zoë", null, -1, -1, 7], [t, null, e-2, 1772366400, 1772366400123456789, null]]
+      - query: {sql: "SELECT * FROM s WHERE subject = ?", params: ["Zoë"], expected_columns: [id, timestamp, data], expected_rows: 1}
+      - query: {sql: "SELECT id FROM s WHERE type = 't' AND time >= ?", params: ["2026-03-01"], expected_values: [[2]]}
+      - query: {sql: "SELECT count(*), count(type) FROM s", at_position: $p1, expected_values: [[1, 0]]}
+      - query: {sql: "SELECT text ->> '$.type' AS type FROM s WHERE type = 'old'", expected_values: [[old]]}
+
   # --- SQL ------------------------------------------------------------------------------------------
   - name: query_with_params
     setup: [{create_stream: {name: events, data_class: PHI}}, {append: {stream: events, events: [a, b, c]}}]

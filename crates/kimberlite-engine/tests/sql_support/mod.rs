@@ -31,6 +31,7 @@ pub struct FakeTable {
     /// Each block's bytes, first id and timestamp.
     pub blocks: Vec<(Vec<u8>, u64, u64)>,
     pub count: u64,
+    head: [u8; 32],
     pub loads: AtomicUsize,
     pub loaded_blocks: AtomicUsize,
     /// The failure that `load` simulates.
@@ -47,34 +48,38 @@ pub enum ReadFault {
 impl FakeTable {
     /// A stream of the given blocks, each a timestamp and events.
     pub fn new(name: &str, data_class: DataClass, blocks: &[(u64, Vec<Vec<u8>>)]) -> FakeTable {
-        let mut head = genesis(1, 7, name, data_class);
         let mut table = FakeTable {
             name: name.to_string(),
             data_class,
             blocks: Vec::new(),
             count: 0,
+            head: genesis(1, 7, name, data_class),
             loads: AtomicUsize::new(0),
             loaded_blocks: AtomicUsize::new(0),
             read_fault: ReadFault::None,
         };
         for (timestamp_ns, events) in blocks {
             let batch = EventBatch::from_events(events).expect("the test's events are valid");
-            let body = batch.payload();
-            let draft = BlockDraft {
-                tenant_id: 1,
-                stream_id: 7,
-                first_offset: table.count,
-                timestamp_ns: *timestamp_ns,
-                count: batch.count(),
-                content: content_hash(body),
-                body_crc: batch.crc(),
-            };
-            let mut bytes = Vec::new();
-            head = write_block(&mut bytes, &head, &draft, body);
-            table.blocks.push((bytes, table.count, *timestamp_ns));
-            table.count += u64::from(batch.count());
+            table.push_block(*timestamp_ns, batch.count(), batch.payload());
         }
         table
+    }
+
+    /// Adds a block with this body, whatever it holds.
+    pub fn push_block(&mut self, timestamp_ns: u64, count: u32, body: &[u8]) {
+        let draft = BlockDraft {
+            tenant_id: 1,
+            stream_id: 7,
+            first_offset: self.count,
+            timestamp_ns,
+            count,
+            content: content_hash(body),
+            body_crc: crc32c::crc32c(body),
+        };
+        let mut bytes = Vec::new();
+        self.head = write_block(&mut bytes, &self.head, &draft, body);
+        self.blocks.push((bytes, self.count, timestamp_ns));
+        self.count += u64::from(count);
     }
 
     /// Numbered JSON events, ten in a block, with a block every 100 ms from 1,000 s on.

@@ -28,3 +28,4 @@ mod wildcards;
 
 pub(crate) use self::json_result::return_path_column;
 pub(crate) use self::registry::register;
+pub(crate) use self::times::is_unit_modifier;

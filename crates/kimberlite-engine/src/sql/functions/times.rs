@@ -15,6 +15,9 @@ use crate::sql::values::{ParsedTime, SECONDS_PER_DAY, number_of};
 /// Numbers from here on are not Julian days.
 const AFTER_JULIAN_DAYS: f64 = 5_373_484.5;
 
+/// The Julian day of the beginning of 1970.
+const EPOCH_JULIAN_DAY: f64 = 2_440_587.5;
+
 /// Numbers from here on are nanoseconds: from a day in 1973 on. In seconds they would be three
 /// billion years.
 const FIRST_NANOS: f64 = 1e17;
@@ -40,7 +43,7 @@ fn format_time(name: &str, seconds: f64) -> Option<String> {
 }
 
 /// SQLite's date functions, and those that rewritten comparisons call.
-pub(super) const FUNCTIONS: [FunctionDefinition; 10] = [
+pub(super) const FUNCTIONS: [FunctionDefinition; 11] = [
     function(c"date", -1, |call| date_function(call, "date")),
     function(c"time", -1, |call| date_function(call, "time")),
     function(c"datetime", -1, |call| date_function(call, "datetime")),
@@ -50,6 +53,7 @@ pub(super) const FUNCTIONS: [FunctionDefinition; 10] = [
     function(c"timediff", 2, time_difference),
     function(c"kimberlite_seconds", 1, |call| time_column_value(call, ParsedTime::seconds)),
     function(c"kimberlite_nanos", 1, |call| time_column_value(call, |time| time.nanos)),
+    function(c"kimberlite_moment", 2, moment),
     function(c"kimberlite_unit", 3, first_of_unit),
 ];
 
@@ -115,9 +119,26 @@ fn has_unit(call: &FunctionCall<'_>, at: usize) -> bool {
     if at >= call.values.len() || call.kind(at) != ffi::SQLITE_TEXT {
         return false;
     }
+    call.text(at).is_some_and(is_unit_modifier)
+}
+
+/// Whether a modifier says what the number before it is.
+pub(crate) fn is_unit_modifier(modifier: impl AsRef<[u8]>) -> bool {
     let units = ["unixepoch", "julianday", "auto"];
-    let modifier = call.text(at).unwrap_or(b"");
-    units.iter().any(|unit| modifier.eq_ignore_ascii_case(unit.as_bytes()))
+    units.iter().any(|unit| modifier.as_ref().eq_ignore_ascii_case(unit.as_bytes()))
+}
+
+/// `kimberlite_moment(time, per_second)` returns Unix time as a number that the date functions take
+/// for that time: seconds, or a Julian day where they would take the seconds for one.
+fn moment(call: &FunctionCall<'_>) -> FunctionResult {
+    if !matches!(call.kind(0), ffi::SQLITE_INTEGER | ffi::SQLITE_FLOAT) {
+        return call.return_argument(0);
+    }
+    let seconds = call.real(0) / call.real(1);
+    if seconds.abs() >= AFTER_JULIAN_DAYS {
+        return call.return_real(seconds);
+    }
+    call.return_real(EPOCH_JULIAN_DAY + seconds / SECONDS_PER_DAY as f64)
 }
 
 /// Converts a value for comparison with a time column. A text becomes a time, a number or NULL.

@@ -17,7 +17,7 @@ use super::rewriter::{ComparisonKind, ComparisonRewriter};
 use crate::sql::tokens::TokenKind;
 
 /// Table-valued and aggregate JSON functions whose arguments may be bytes.
-const TABLES: [&str; 4] = ["json_each", "json_tree", "jsonb_each", "jsonb_tree"];
+pub(super) const TABLES: [&str; 4] = ["json_each", "json_tree", "jsonb_each", "jsonb_tree"];
 const GROUPS: [&str; 4] =
     ["json_group_array", "json_group_object", "jsonb_group_array", "jsonb_group_object"];
 
@@ -246,6 +246,9 @@ impl ComparisonRewriter<'_, '_> {
         {
             self.in_values(&value, is_negated, at, &(at + 1..close + 1), &list);
             return Ok(());
+        }
+        if self.values_of_list(at + 1, close).is_some() {
+            self.listed_times(&value, &(at + 3..at + 4));
         }
         if side == OperandKind::Nothing
             || ["SELECT", "WITH", "VALUES"].iter().any(|word| statement.is_word(at + 2, word))

@@ -53,7 +53,9 @@ impl Grouping {
             name.is_some_and(|name| names.iter().any(|one| name.eq_ignore_ascii_case(one)))
         };
         let uses_more = (0..length).any(|at| {
-            is_named(at, &TEXTS) || (!(filter..group).contains(&at) && is_named(at, &KEYS))
+            is_named(at, &TEXTS)
+                || statement.is_attribute(at)
+                || (!(filter..group).contains(&at) && is_named(at, &KEYS))
         });
         let fits = select <= from && from < filter && filter <= group && group < end;
         (fits && is_one_table && !uses_more).then_some(Grouping {

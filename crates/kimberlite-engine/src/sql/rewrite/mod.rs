@@ -1,9 +1,13 @@
-//! Rewrites statements before SQLite compiles them: comparisons of different types, and JSON paths
-//! that are read as columns.
+//! Rewrites statements before SQLite compiles them: the names of attributes, comparisons of
+//! different types, and JSON paths that are read as columns.
 //!
-//! [`rewrite`] is the way in. Invariant: a rewritten statement has the column names and the order
-//! of the original, and if none of its forms compiles, the original is used.
+//! [`AttributeNames`] and then [`rewrite`] are the ways in. Invariant: a rewritten statement has
+//! the column names and the order of the original, and if none of its forms compiles, the original
+//! is used.
 
+mod attribute_names;
+mod attribute_places;
+mod attribute_times;
 mod comparisons;
 mod edits;
 mod grouping;
@@ -16,10 +20,12 @@ mod times;
 use kimberlite_wire::{Error, Value};
 use memchr::memmem;
 
+pub(crate) use self::attribute_names::AttributeNames;
 pub(crate) use self::edits::Rewritten;
 use self::edits::{Edits, apply};
 use self::grouping::Grouping;
 use self::operands::{StatementTokens, number_of_param};
+use crate::sql::tables::ATTRIBUTE_PREFIX;
 use crate::sql::values::TimeForm;
 
 /// What a parameter means as a time. Comparisons depend on it.
@@ -34,6 +40,7 @@ fn may_compare(sql: &str, params: &[Value]) -> bool {
     let signs =
         ["'", "->", "json", "data", "date", "time(", "timestamp", "created", "text", "current"];
     params.iter().any(|value| matches!(value, Value::String(_) | Value::Bytes(_)))
+        || sql.contains(ATTRIBUTE_PREFIX)
         || signs.iter().any(|sign| memmem::find(lower.as_bytes(), sign.as_bytes()).is_some())
 }
 

@@ -59,6 +59,9 @@ impl ComparisonRewriter<'_, '_> {
         let Some(close) = statement.close(at + 1).filter(|_| statement.is(at + 1, "(")) else {
             return Ok(());
         };
+        if statement.is_word(at, "timediff") {
+            self.arguments(at + 2, close).iter().for_each(|time| self.date_argument(time, None));
+        }
         if !FUNCTIONS.iter().any(|name| statement.is_word(at, name)) {
             return Ok(());
         }
@@ -69,6 +72,7 @@ impl ComparisonRewriter<'_, '_> {
         else {
             return Ok(());
         };
+        self.date_argument(time, modifiers.first());
         let is_utc = matches!(statement.side(time.clone()), OperandKind::Time { .. });
         for range in modifiers.iter().filter(|range| range.len() == 1) {
             let Some(text) = statement.constant(range.start) else { continue };

@@ -8,7 +8,7 @@ use kimberlite_wire::Value;
 
 use crate::sql::STREAM_LIST;
 use crate::sql::tables::virtual_table::VirtualTable;
-use crate::sql::tables::{StreamListTable, StreamTable};
+use crate::sql::tables::{ATTRIBUTE_PREFIX, StreamListTable, StreamTable};
 use crate::sql::tokens::{Token, TokenKind, tokens};
 use crate::sql::values::{ParsedTime, number_of};
 
@@ -290,12 +290,19 @@ impl<'a> StatementTokens<'a> {
     }
 
     /// Whether a bracket opens the column names of a common table expression.
-    fn names_columns(&self, open: usize) -> bool {
+    pub(super) fn names_columns(&self, open: usize) -> bool {
         let Some(close) = self.close(open) else { return false };
-        self.is_word(close + 1, "AS")
-            && (self.is(close + 2, "(")
-                || self.is_word(close + 2, "MATERIALIZED")
-                || self.is_word(close + 2, "NOT"))
+        self.is_word(close + 1, "AS") && self.begins_definition(close + 2)
+    }
+
+    /// Whether this token after `AS` begins a common table expression or a window.
+    pub(super) fn begins_definition(&self, at: usize) -> bool {
+        self.is(at, "(") || self.is_word(at, "MATERIALIZED") || self.is_word(at, "NOT")
+    }
+
+    /// Whether a token is the column of an attribute.
+    pub(super) fn is_attribute(&self, at: usize) -> bool {
+        self.name(at).is_some_and(|name| name.starts_with(ATTRIBUTE_PREFIX))
     }
 
     fn give_name(&mut self, at: usize, side: OperandKind) {
@@ -657,7 +664,7 @@ fn text_side(text: &str) -> OperandKind {
 }
 
 /// The columns of streams, of `_audit` and of `_streams`.
-const COLUMNS: [(&str, OperandKind); 17] = [
+const COLUMNS: [(&str, OperandKind); 23] = [
     ("timestamp", OperandKind::Time { nanos: false }),
     ("created", OperandKind::Time { nanos: false }),
     ("last_timestamp", OperandKind::Time { nanos: false }),
@@ -675,6 +682,12 @@ const COLUMNS: [(&str, OperandKind); 17] = [
     ("text", OperandKind::Label),
     ("name", OperandKind::Label),
     ("data_class", OperandKind::Label),
+    ("kimberlite$type", OperandKind::Label),
+    ("kimberlite$subject", OperandKind::Label),
+    ("kimberlite$event_id", OperandKind::Label),
+    ("kimberlite$time", OperandKind::Time { nanos: false }),
+    ("kimberlite$time_ns", OperandKind::Time { nanos: true }),
+    ("kimberlite$metadata", OperandKind::Label),
 ];
 
 /// The times in seconds. Each has a counterpart in nanoseconds, with `_ns` after the name.

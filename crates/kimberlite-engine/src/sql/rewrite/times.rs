@@ -250,7 +250,7 @@ impl ComparisonRewriter<'_, '_> {
 
     /// Whether an operand is in the unit of the columns of times in it: it neither multiplies nor
     /// divides, and the statement gives their names no other meaning.
-    fn has_known_unit(&self, range: &Range<usize>) -> bool {
+    pub(super) fn has_known_unit(&self, range: &Range<usize>) -> bool {
         let statement = self.statement;
         range.clone().any(|at| statement.is_time_column(at) || statement.is_word(at, "unixepoch"))
             && !range.clone().any(|at| is_factor(statement, at))
@@ -288,6 +288,6 @@ fn is_column(statement: &StatementTokens<'_>, range: &Range<usize>) -> bool {
 }
 
 /// The beginning of a call that converts to the unit of a column.
-fn function_of(nanos: bool) -> &'static str {
+pub(super) fn function_of(nanos: bool) -> &'static str {
     if nanos { "kimberlite_nanos(" } else { "kimberlite_seconds(" }
 }

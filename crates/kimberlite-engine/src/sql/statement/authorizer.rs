@@ -83,6 +83,7 @@ const FUNCTIONS: &[&str] = &[
     "kimberlite_between",
     "kimberlite_document",
     "kimberlite_elements",
+    "kimberlite_moment",
     "kimberlite_nanos",
     "kimberlite_number",
     "kimberlite_order",

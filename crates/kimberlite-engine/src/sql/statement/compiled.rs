@@ -12,7 +12,7 @@ use super::compiler::{Compiler, check_text};
 use super::connection::{SqliteConnection, start_sqlite};
 use super::count::recognize_count;
 use super::sqlite_statement::SqliteStatement;
-use crate::sql::rewrite::{rewrite, time_form};
+use crate::sql::rewrite::{AttributeNames, time_form};
 use crate::sql::running::{QueryScope, QueryState};
 use crate::sql::tables::KeyBounds;
 use crate::sql::values::TimeForm;
@@ -60,15 +60,19 @@ impl CompiledStatement {
         params: &[Value],
         limits: &QueryLimits,
     ) -> Result<CompiledStatement, Error> {
-        let text = check_text(sql)?;
+        check_text(sql)?;
         let charges_allocations = start_sqlite();
         let state = Arc::new(QueryState::new(charges_allocations));
         state.begin(snapshot, limits);
-        let forms = rewrite(sql, params)?;
         let scope = QueryScope::enter(&state);
         let connection = SqliteConnection::open(Arc::clone(&state))?;
         let mut compiler = Compiler::new(&connection, &state);
-        let (statement, columns) = compiler.compile_statement(sql, &text, forms)?;
+        let mut names = AttributeNames::new(sql);
+        let (statement, mut columns) = compiler
+            .find_attributes(&mut names)
+            .and_then(|()| compiler.compile_statement(&names.text(), params))
+            .map_err(|error| names.original_error(error))?;
+        columns.iter_mut().for_each(|column| names.restore(&mut column.name));
         let streams = compiler.streams;
         let is_count = streams.len() == 1
             && compiler.registered.len() == 1

@@ -4,7 +4,7 @@ use std::ffi::CString;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use kimberlite_wire::{Column, Error, ErrorCode, limit};
+use kimberlite_wire::{Column, Error, ErrorCode, Value, limit};
 use rusqlite::ffi;
 
 use super::authorizer::{not_allowed, refuse_statement};
@@ -13,7 +13,7 @@ use super::connection::{COMPILE_STEPS, SqliteConnection, SqliteFailure};
 use super::errors;
 use super::sqlite_statement::SqliteStatement;
 use crate::sql::STREAM_LIST;
-use crate::sql::rewrite::Rewritten;
+use crate::sql::rewrite::{AttributeNames, rewrite};
 use crate::sql::running::QueryState;
 use crate::sql::tables::{StreamListTable, StreamTable};
 use crate::sql::tokens::{TokenKind, find_name, tokens};
@@ -23,17 +23,18 @@ use crate::state::stream_names::{AUDIT_STREAM, is_audit};
 const MAX_TABLES: usize = 128;
 
 /// Refuses a text that cannot be a query, before SQLite gets it.
-pub(super) fn check_text(sql: &str) -> Result<CString, Error> {
+pub(super) fn check_text(sql: &str) -> Result<(), Error> {
     if sql.len() as u64 > limit::SQL_BYTES {
         let actual = sql.len() as u64;
         return Err(Error::limit("the statement's length in bytes", actual, limit::SQL_BYTES));
     }
-    let text = CString::new(sql)
-        .map_err(|e| errors::syntax("the statement contains a NUL character", e.nul_position()))?;
+    if let Some(at) = sql.find('\0') {
+        return Err(errors::syntax("the statement contains a NUL character", at));
+    }
     let first = tokens(sql, 0).next().filter(|token| token.kind == TokenKind::Word);
     match first.and_then(|token| refuse_statement(token.text(sql))) {
         Some(error) => Err(error),
-        None => Ok(text),
+        None => Ok(()),
     }
 }
 
@@ -55,27 +56,40 @@ impl<'a> Compiler<'a> {
         Compiler { connection, state, streams: Vec::new(), registered: Vec::new() }
     }
 
+    /// Finds out which names of a statement mean attributes.
+    pub(super) fn find_attributes(&mut self, names: &mut AttributeNames<'_>) -> Result<(), Error> {
+        let connection = self.connection;
+        let mut try_compile = |sql: &str| {
+            self.check_may_continue()?;
+            let failure = self.compile_with_tables(sql)?.err();
+            // A rewritten form may compile where this one does not.
+            self.state.take_failure();
+            Ok(failure.map(|failure| failure.message))
+        };
+        connection
+            .watched(&AtomicBool::new(false), COMPILE_STEPS, || names.resolve(&mut try_compile))
+    }
+
     /// Compiles the first of the rewritten forms that SQLite accepts or, if it accepts none, the
     /// statement as it was written.
     pub(super) fn compile_statement(
         &mut self,
         sql: &str,
-        text: &CString,
-        mut forms: Vec<Rewritten>,
+        params: &[Value],
     ) -> Result<(SqliteStatement, Vec<Column>), Error> {
+        let mut forms = rewrite(sql, params)?;
         let (connection, state) = (self.connection, self.state);
         let not_cancelled = AtomicBool::new(false);
         let ((statement, end), form) = connection.watched(&not_cancelled, COMPILE_STEPS, || {
             for (number, form) in forms.iter().enumerate() {
-                let text = CString::new(form.sql.as_str()).unwrap_or_default();
                 state.set_may_group(form.may_group);
-                if let Ok(compiled) = self.compile(&form.sql, &text) {
+                if let Ok(compiled) = self.compile(&form.sql) {
                     return Ok((compiled, Some(number)));
                 }
             }
             state.set_may_group(false);
             // An error then names the place in the original text.
-            self.compile(sql, text).map(|compiled| (compiled, None))
+            self.compile(sql).map(|compiled| (compiled, None))
         })?;
         let form = form.map(|number| forms.swap_remove(number));
         check_statement(state, &statement, form.as_ref().map_or(sql, |form| &form.sql), end)?;
@@ -89,28 +103,35 @@ impl<'a> Compiler<'a> {
         Ok((statement, columns))
     }
 
-    /// Compiles a text, and returns where its first statement ends. Each time SQLite misses a
-    /// table, registers it from the snapshot and tries again, so that streams which the statement
-    /// does not name cost nothing.
-    fn compile(&mut self, sql: &str, text: &CString) -> Result<(SqliteStatement, usize), Error> {
-        let not_cancelled = AtomicBool::new(false);
+    /// Compiles a text, and returns where its first statement ends.
+    fn compile(&mut self, sql: &str) -> Result<(SqliteStatement, usize), Error> {
+        self.compile_with_tables(sql)?.map_err(|SqliteFailure { code, message, offset }| {
+            errors::compile(self.state, sql, code, &message, offset)
+        })
+    }
+
+    /// SQLite's answer to a text. Each time SQLite misses a table, registers it from the snapshot
+    /// and tries again, so that streams which the statement does not name cost nothing.
+    fn compile_with_tables(
+        &mut self,
+        sql: &str,
+    ) -> Result<Result<(SqliteStatement, usize), SqliteFailure>, Error> {
+        // The statement was checked to contain no NUL.
+        let text = CString::new(sql).unwrap_or_default();
         loop {
-            let failure = match self.connection.compile(text) {
-                Ok(compiled) => return Ok(compiled),
-                Err(failure) => failure,
-            };
-            if let Some(name) = missing_table(&failure)
-                && self.register(sql, name)?
-            {
-                if !self.state.may_continue(&not_cancelled) {
-                    let timeout = self.state.take_failure();
-                    return Err(timeout.unwrap_or_else(|| self.state.memory_exceeded()));
-                }
-                continue;
+            let compiled = self.connection.compile(&text);
+            match compiled.as_ref().err().and_then(missing_table) {
+                Some(name) if self.register(sql, name)? => self.check_may_continue()?,
+                _ => return Ok(compiled),
             }
-            let SqliteFailure { code, message, offset } = failure;
-            return Err(errors::compile(self.state, sql, code, &message, offset));
         }
+    }
+
+    fn check_may_continue(&self) -> Result<(), Error> {
+        if self.state.may_continue(&AtomicBool::new(false)) {
+            return Ok(());
+        }
+        Err(self.state.take_failure().unwrap_or_else(|| self.state.memory_exceeded()))
     }
 
     /// Registers the table with this name, if the snapshot has it and it is not registered yet. In

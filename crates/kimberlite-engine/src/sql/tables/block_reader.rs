@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockView};
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{Attribute, Error, ErrorCode};
 
+use super::attributes::DecodedColumn;
 use crate::sql::EventTable;
 use crate::sql::json::{is_strict_block, note_strict_block};
 use crate::sql::running::QueryState;
@@ -25,6 +26,8 @@ struct LoadedBlock {
     ends_at: usize,
     /// Where the bytes of its events begin, after the ends.
     data_at: usize,
+    /// Where its body ends, after the attributes.
+    end_at: usize,
     /// The beginning of its chain hash.
     chain: u64,
 }
@@ -46,6 +49,8 @@ pub(crate) struct BlockReader {
     is_strict: bool,
     /// The events of the current block before this one are known to be.
     strict_until: u64,
+    /// The attributes that were asked for.
+    columns: Vec<DecodedColumn>,
 }
 
 impl BlockReader {
@@ -64,6 +69,7 @@ impl BlockReader {
             backwards: false,
             is_strict: false,
             strict_until: 0,
+            columns: Vec::new(),
         }
     }
 
@@ -99,6 +105,41 @@ impl BlockReader {
             self.buffer.get(at.checked_add(start)?..at.checked_add(end)?)
         });
         data.ok_or_else(|| corrupt(self.table.name(), id, "an event ends outside its block"))
+    }
+
+    /// An attribute of the event as it is stored; empty if the event has none.
+    pub(crate) fn attribute(&mut self, attribute: Attribute, id: u64) -> Result<&[u8], Error> {
+        self.seek(id)?;
+        self.state.current_event().set(self.stream, id);
+        let LoadedBlock { first_id, end_id, data_at, end_at, .. } = self.current;
+        let index_of = |id| usize::try_from(id - first_id).unwrap_or(usize::MAX);
+        let section = self
+            .end_of(index_of(end_id - 1))
+            .and_then(|data_bytes| self.buffer.get(data_at.checked_add(data_bytes)?..end_at))
+            .ok_or_else(|| self.malformed(attribute, id))?;
+        let known = self.columns.iter().position(|column| column.attribute == attribute);
+        let at = known.unwrap_or_else(|| {
+            self.columns.push(DecodedColumn::new(attribute));
+            self.columns.len() - 1
+        });
+        let column = &mut self.columns[at];
+        if column.block != Some(first_id) {
+            let bytes_before = column.bytes();
+            let decoded = column.decode(section, first_id..end_id);
+            let grown = column.bytes() - bytes_before;
+            if !self.state.account.charge(grown) {
+                return Err(self.state.memory_exceeded());
+            }
+            self.charged_bytes += grown;
+            decoded.ok_or_else(|| self.malformed(attribute, id))?;
+        }
+        self.columns[at].value(section, index_of(id)).ok_or_else(|| self.malformed(attribute, id))
+    }
+
+    /// The error for an attribute that cannot be read.
+    pub(crate) fn malformed(&self, attribute: Attribute, id: u64) -> Error {
+        let what = format!("the attribute {} is malformed", attribute.column());
+        corrupt(self.table.name(), id, &what)
     }
 
     /// Whether an event of the current block is known to be strict JSON.
@@ -158,6 +199,7 @@ impl BlockReader {
         self.current = LoadedBlock::default();
         self.buffer = Bytes::new();
         self.blocks.clear();
+        self.columns.clear();
         self.state.account.release(std::mem::take(&mut self.charged_bytes));
         let (buffer, count) = self.table.load(id, self.next_load_bytes, self.backwards)?;
         if !self.state.account.charge(buffer.len()) {
@@ -203,6 +245,7 @@ impl BlockReader {
                 timestamp_ns: header.timestamp_ns,
                 ends_at,
                 data_at: ends_at.saturating_add(ends_bytes),
+                end_at: ends_at.saturating_add(header.body_len as usize),
                 chain: header.chain.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes)),
             };
             if self.blocks.last().is_some_and(|last| last.end_id != block.first_id) {

@@ -6,7 +6,10 @@ pub(super) const SCHEMA: &CStr = c"CREATE TABLE x(id INTEGER, timestamp INTEGER,
     timestamp_ns INTEGER HIDDEN, text TEXT HIDDEN, \
     kimberlite_0 HIDDEN, kimberlite_1 HIDDEN, kimberlite_2 HIDDEN, \
     kimberlite_3 HIDDEN, kimberlite_4 HIDDEN, kimberlite_5 HIDDEN, \
-    kimberlite_6 HIDDEN, kimberlite_7 HIDDEN)";
+    kimberlite_6 HIDDEN, kimberlite_7 HIDDEN, \
+    kimberlite$type TEXT HIDDEN, kimberlite$subject TEXT HIDDEN, kimberlite$event_id TEXT HIDDEN, \
+    kimberlite$time INTEGER HIDDEN, kimberlite$time_ns INTEGER HIDDEN, \
+    kimberlite$metadata TEXT HIDDEN)";
 
 pub(super) const COLUMN_ID: c_int = 0;
 pub(super) const COLUMN_TIMESTAMP: c_int = 1;
@@ -15,6 +18,12 @@ pub(super) const COLUMN_TIMESTAMP_NS: c_int = 3;
 pub(super) const COLUMN_TEXT: c_int = 4;
 /// The first of the columns for JSON paths.
 pub(super) const COLUMN_PATH: c_int = 5;
+pub(super) const COLUMN_TYPE: c_int = 13;
+pub(super) const COLUMN_SUBJECT: c_int = 14;
+pub(super) const COLUMN_EVENT_ID: c_int = 15;
+pub(super) const COLUMN_TIME: c_int = 16;
+pub(super) const COLUMN_TIME_NS: c_int = 17;
+pub(super) const COLUMN_METADATA: c_int = 18;
 pub(super) const COLUMN_ROWID: c_int = -1;
 
 /// The number of hidden columns for JSON paths.
@@ -23,3 +32,10 @@ const _: () = assert!(PATH_COLUMNS == 8, "the schema has as many columns for pat
 
 /// The name of such a column is this prefix and a number.
 pub(crate) const PATH_COLUMN_PREFIX: &str = "kimberlite_";
+
+/// The names that statements have for attributes.
+pub(crate) const ATTRIBUTE_NAMES: [&str; 6] =
+    ["type", "subject", "event_id", "time", "time_ns", "metadata"];
+
+/// The column of an attribute has this before its name, so that it hides no name of a statement.
+pub(crate) const ATTRIBUTE_PREFIX: &str = "kimberlite$";

@@ -1,5 +1,5 @@
 //! The table of a stream: `id` (the offset), `timestamp` (Unix seconds), `data`, and the hidden
-//! `timestamp_ns` and `text` (the data if it is UTF-8, or else NULL).
+//! `timestamp_ns`, `text` (the data if it is UTF-8, or else NULL) and attributes.
 //!
 //! A scan is a range of ids and a direction. A block is only read when a column needs something in
 //! it, so that counting, skipping and everything else that needs only `id` reads nothing.
@@ -8,12 +8,13 @@ use std::ffi::{CStr, c_int};
 use std::ops::Range;
 use std::sync::Arc;
 
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{Attribute, Error, ErrorCode};
 
 use super::block_reader::BlockReader;
 use super::bounds::{KeyBounds, KeyColumn, KeyOperand};
 use super::columns::{
-    self, COLUMN_DATA, COLUMN_ID, COLUMN_PATH, COLUMN_TEXT, COLUMN_TIMESTAMP, COLUMN_TIMESTAMP_NS,
+    self, COLUMN_DATA, COLUMN_EVENT_ID, COLUMN_ID, COLUMN_METADATA, COLUMN_PATH, COLUMN_SUBJECT,
+    COLUMN_TEXT, COLUMN_TIME, COLUMN_TIME_NS, COLUMN_TIMESTAMP, COLUMN_TIMESTAMP_NS, COLUMN_TYPE,
 };
 use super::groups::{GroupCounter, GroupedRows};
 use super::scan_plan::{RowEstimate, ScanPlan, comparison_of, direction_of, key_of};
@@ -175,6 +176,12 @@ impl TableCursor for StreamCursor {
                 Ok(text) => output.text(text),
                 Err(_) => output.null(),
             },
+            COLUMN_TYPE => return self.text_attribute(Attribute::Type, output),
+            COLUMN_SUBJECT => return self.text_attribute(Attribute::Subject, output),
+            COLUMN_EVENT_ID => return self.text_attribute(Attribute::EventId, output),
+            COLUMN_TIME => return self.time(signed(NANOS_PER_SECOND), output),
+            COLUMN_TIME_NS => return self.time(1, output),
+            COLUMN_METADATA => return self.text_attribute(Attribute::Metadata, output),
             _ => return self.path(column - COLUMN_PATH, output),
         }
         Ok(())
@@ -182,6 +189,31 @@ impl TableCursor for StreamCursor {
 }
 
 impl StreamCursor {
+    /// Returns an attribute of the event that is a text.
+    fn text_attribute(
+        &mut self,
+        attribute: Attribute,
+        output: ColumnOutput<'_>,
+    ) -> Result<(), Error> {
+        match std::str::from_utf8(self.reader.attribute(attribute, self.at)?) {
+            Ok("") => output.null(),
+            Ok(text) => output.text(text),
+            Err(_) => return Err(self.reader.malformed(attribute, self.at)),
+        }
+        Ok(())
+    }
+
+    /// Returns the attribute `time` in a unit, rounded down.
+    fn time(&mut self, unit_ns: i64, output: ColumnOutput<'_>) -> Result<(), Error> {
+        let value = self.reader.attribute(Attribute::Time, self.at)?;
+        match value.try_into() {
+            Ok(bytes) => output.integer(i64::from_le_bytes(bytes).div_euclid(unit_ns)),
+            Err(_) if value.is_empty() => output.null(),
+            Err(_) => return Err(self.reader.malformed(Attribute::Time, self.at)),
+        }
+        Ok(())
+    }
+
     /// Returns the value at a path of the event.
     fn path(&mut self, number: c_int, output: ColumnOutput<'_>) -> Result<(), Error> {
         let (state, reader, id) = (&self.state, &mut self.reader, self.at);

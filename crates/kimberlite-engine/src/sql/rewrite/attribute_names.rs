@@ -1,0 +1,203 @@
+//! Decides where `type`, `time` and the other names of attributes mean the attribute.
+//!
+//! Statements use such words for their own columns, which a table's column would hide. So the
+//! tables have them behind a prefix, and a name gets the prefix only where SQLite misses a column.
+//! A subquery passes the column on under its longer name, which the query around it then misses in
+//! turn. Invariant: a statement that compiles as it was written remains as it is.
+
+use std::borrow::Cow;
+
+use kimberlite_wire::{Error, ErrorCode};
+
+use super::attribute_places::{Place, attribute_number, find_places};
+use crate::sql::tables::{ATTRIBUTE_NAMES, ATTRIBUTE_PREFIX};
+
+/// In how many clauses a statement may use an attribute whose name it also gives to a column of its
+/// own. It is compiled again for each.
+const MAX_CLAUSES: u64 = 128;
+
+/// In how many ways the first four letters of a name can be written, in upper and lower case.
+const SPELLINGS: usize = 16;
+
+/// Compiles a text, and returns SQLite's message if it is invalid.
+type TryCompile<'a> = dyn FnMut(&str) -> Result<Option<String>, Error> + 'a;
+
+/// A statement, and which of its names mean attributes.
+pub(crate) struct AttributeNames<'a> {
+    sql: &'a str,
+    places: Vec<Place>,
+    /// For each group, by the position of its first place.
+    is_attribute: Vec<bool>,
+}
+
+impl<'a> AttributeNames<'a> {
+    /// A statement in which no name means an attribute yet.
+    pub(crate) fn new(sql: &'a str) -> AttributeNames<'a> {
+        let places = find_places(sql);
+        AttributeNames { sql, is_attribute: vec![false; places.len()], places }
+    }
+
+    /// Takes names for attributes until SQLite misses none of them. Its other errors are left to
+    /// whoever compiles [`AttributeNames::text`].
+    pub(crate) fn resolve(&mut self, compile: &mut TryCompile<'_>) -> Result<(), Error> {
+        let mut clauses = 0;
+        while self.open_places().next().is_some() {
+            let Some(message) = compile(&self.text())? else { break };
+            let missing = self.missing_groups(&message, compile)?;
+            if missing.is_empty() {
+                break;
+            }
+            clauses += u64::from(self.places[missing[0]].is_contested);
+            if clauses > MAX_CLAUSES {
+                return Err(too_many_clauses(&self.places[missing[0]]));
+            }
+            let uncontested = self.places.iter().filter(|place| !place.is_contested);
+            for group in uncontested.map(|place| place.group).chain(missing) {
+                self.is_attribute[group] = true;
+            }
+        }
+        // Under its longer name, the attribute would silently be left out of the join.
+        match self.attributes().find(|place| place.is_contested && place.may_join) {
+            Some(place) => Err(self.unclear_join(place)),
+            None => Ok(()),
+        }
+    }
+
+    /// The statement for SQLite.
+    pub(crate) fn text(&self) -> Cow<'a, str> {
+        match self.attributes().next() {
+            Some(_) => Cow::Owned(self.spelled(|_| None)),
+            None => Cow::Borrowed(self.sql),
+        }
+    }
+
+    /// The name of a column, or a message, in the words of the original statement.
+    pub(crate) fn restore(&self, text: &mut String) {
+        if text.contains(ATTRIBUTE_PREFIX) && self.attributes().next().is_some() {
+            *text = text.replace(ATTRIBUTE_PREFIX, "");
+        }
+    }
+
+    /// An error about [`AttributeNames::text`] with the names and bytes of the original statement.
+    pub(crate) fn original_error(&self, mut error: Error) -> Error {
+        if self.attributes().next().is_none() {
+            return error;
+        }
+        self.restore(&mut error.detail);
+        let place = error.detail.rsplit_once(" of the statement");
+        let place = place.and_then(|(before, _)| before.rsplit_once("at byte "));
+        let Some((before, digits)) = place else { return error };
+        let Ok(at) = digits.parse::<usize>() else { return error };
+        let start = before.len() + "at byte ".len();
+        let digits = start..start + digits.len();
+        let mut original = at;
+        for place in self.attributes() {
+            if place.at < original {
+                original = original.saturating_sub(ATTRIBUTE_PREFIX.len()).max(place.at);
+            }
+        }
+        error.detail.replace_range(digits, &original.to_string());
+        if error.value == at as u64 { error.with_value(original as u64) } else { error }
+    }
+
+    fn attributes(&self) -> impl Iterator<Item = &Place> {
+        self.places.iter().filter(|place| self.is_attribute[place.group])
+    }
+
+    fn open_places(&self) -> impl Iterator<Item = &Place> {
+        self.places.iter().filter(|place| !self.is_attribute[place.group])
+    }
+
+    /// The groups that a message of SQLite says it misses.
+    fn missing_groups(
+        &self,
+        message: &str,
+        compile: &mut TryCompile<'_>,
+    ) -> Result<Vec<usize>, Error> {
+        if let Some(term) = unmatched_order_term(message) {
+            let mut is_used = [false; ATTRIBUTE_NAMES.len()];
+            self.attributes().for_each(|place| is_used[place.name] = true);
+            let is_it = |place: &&Place| place.order_term == Some(term) && is_used[place.name];
+            return Ok(self.open_places().filter(is_it).map(|place| place.group).collect());
+        }
+        let name = missing_column(message).and_then(attribute_number);
+        let places = self.open_places().filter(|place| Some(place.name) == name);
+        let mut groups: Vec<usize> = places.map(|place| place.group).collect();
+        groups.sort_unstable();
+        groups.dedup();
+        // SQLite has no position for a name in ON or USING, but repeats how it is written. So each
+        // share of the groups gets a spelling of its own, until one group is left.
+        while groups.len() > 1 {
+            let share = groups.len().div_ceil(SPELLINGS);
+            let text = self.spelled(|place| Some(groups.binary_search(&place.group).ok()? / share));
+            let message = compile(&text)?.unwrap_or_default();
+            let spelling = missing_column(&message).map(spelling_of);
+            let found = spelling.and_then(|spelling| groups.chunks(share).nth(spelling));
+            groups = found.unwrap_or_default().to_vec();
+        }
+        Ok(groups)
+    }
+
+    /// The statement with the prefix before its attributes, and other places in a spelling: a bit
+    /// for each letter in upper case.
+    fn spelled(&self, spelling: impl Fn(&Place) -> Option<usize>) -> String {
+        let (mut text, mut done) = (String::with_capacity(self.sql.len()), 0);
+        for place in &self.places {
+            text.push_str(&self.sql[done..place.at]);
+            done = place.at;
+            if self.is_attribute[place.group] {
+                text.push_str(ATTRIBUTE_PREFIX);
+            } else if let Some(bits) = spelling(place) {
+                let name = ATTRIBUTE_NAMES[place.name];
+                text.extend(name.chars().enumerate().map(|(at, letter)| {
+                    if (bits >> at) & 1 == 1 { letter.to_ascii_uppercase() } else { letter }
+                }));
+                done += name.len();
+            }
+        }
+        text + &self.sql[done..]
+    }
+
+    fn unclear_join(&self, place: &Place) -> Error {
+        let name = ATTRIBUTE_NAMES[place.name];
+        let earlier = self.attributes().filter(|other| other.at < place.at).count();
+        let at = place.at + earlier * ATTRIBUTE_PREFIX.len();
+        let detail = format!(
+            "a NATURAL join keeps the attribute {name} (at byte {at} of the statement) apart from \
+             the statement's own column of that name; write `{name} AS {name}`, or join with ON"
+        );
+        Error::new(ErrorCode::QuerySyntax, detail).with_value(at as u64)
+    }
+}
+
+/// The column that a message misses, as the statement writes it.
+fn missing_column(message: &str) -> Option<&str> {
+    if let Some(rest) = message.strip_prefix("cannot join using column ") {
+        return rest.split(' ').next();
+    }
+    let name = message.strip_prefix("no such column: ")?;
+    match name.strip_suffix("\" - should this be a string literal in single-quotes?") {
+        Some(quoted) => quoted.strip_prefix('"'),
+        None => name.rsplit('.').next(),
+    }
+}
+
+/// The number of the term in the ORDER BY of a compound SELECT that a message misses.
+fn unmatched_order_term(message: &str) -> Option<usize> {
+    let ending = " ORDER BY term does not match any column in the result set";
+    message.strip_suffix(ending)?.trim_end_matches(char::is_alphabetic).parse().ok()
+}
+
+fn spelling_of(name: &str) -> usize {
+    let letters = name.bytes().take(SPELLINGS.ilog2() as usize).enumerate();
+    letters.map(|(at, letter)| usize::from(letter.is_ascii_uppercase()) << at).sum()
+}
+
+fn too_many_clauses(place: &Place) -> Error {
+    let name = ATTRIBUTE_NAMES[place.name];
+    let detail = format!(
+        "more than {MAX_CLAUSES} clauses use an attribute whose name the statement also has for a \
+         column of its own; give its own column {name} another name"
+    );
+    Error::new(ErrorCode::LimitExceeded, detail).with_value(MAX_CLAUSES)
+}
