@@ -11,5 +11,8 @@ html_title = f"Kimberlite for Python {release}"
 autodoc_member_order = "bysource"
 autodoc_typehints = "signature"
 # Types that only type checkers import are shown by name.
-autodoc_type_aliases = {"Data": "bytes | bytearray | memoryview"}
+autodoc_type_aliases = {
+    "Appendable": "bytes | bytearray | memoryview | NewEvent",
+    "Data": "bytes | bytearray | memoryview",
+}
 suppress_warnings = ["autodoc.mocked_object"]

@@ -8,9 +8,10 @@ from __future__ import annotations
 import datetime
 import inspect
 import time
+from itertools import zip_longest
 from typing import Any
 
-from kimberlite import AppendKey, DataClass
+from kimberlite import AppendKey, DataClass, NewEvent, from_cloud_events, to_cloud_event
 from scenario_values import Json, Named, ScenarioError, blob, cell, moment, number, plain
 
 _CLASSES = {
@@ -21,13 +22,35 @@ _CLASSES = {
 _CLASS_NAMES = {value: name for name, value in _CLASSES.items()}
 
 
-def page_result(events: Any) -> dict[str, Json]:
+def contents(events: Any) -> dict[str, Json]:
+    """Returns what new events and those that were read have in common."""
     return {
         "count": len(events),
-        "offsets": [number(event.offset) for event in events],
         "events": [blob(event.data) for event in events],
+        "types": [event.type for event in events],
+        "subjects": [event.subject for event in events],
+        "event_ids": [event.event_id for event in events],
+        "times": [cell(event.time_ns) for event in events],
+        "metadata": [event.metadata_json for event in events],
+    }
+
+
+def page_result(events: Any) -> dict[str, Json]:
+    events = list(events)
+    return {
+        **contents(events),
+        "offsets": [number(event.offset) for event in events],
         "timestamps": [number(event.timestamp_ns) for event in events],
     }
+
+
+def new_events(events: list[Json], *columns: list[Json] | None) -> list[Any]:
+    """Returns the events of an append; those without attributes are plain bytes."""
+    batch = list(map(plain, events))
+    for index, values in enumerate(zip_longest(*(column or [] for column in columns))):
+        names = "type", "subject", "event_id", "time_ns", "metadata"
+        batch[index] = NewEvent(batch[index], **dict(zip(names, map(plain, values))))
+    return batch
 
 
 class Operations:
@@ -93,6 +116,11 @@ class Operations:
         self,
         stream: Json,
         events: list[Json],
+        types: list[Json] | None = None,
+        subjects: list[Json] | None = None,
+        event_ids: list[Json] | None = None,
+        times: list[Json] | None = None,
+        metadata: list[Json] | None = None,
         expected_offset: Json = None,
         client: str = "main",
         timeout_ms: int | None = None,
@@ -101,7 +129,7 @@ class Operations:
             await self.of(
                 self.clients[client].append_result(
                     self.stream(stream),
-                    list(map(plain, events)),
+                    new_events(events, types, subjects, event_ids, times, metadata),
                     expected_offset=plain(expected_offset),
                     timeout_ms=timeout_ms,
                 )
@@ -114,6 +142,11 @@ class Operations:
         events: list[Json],
         producer_id: Json,
         sequence: Json,
+        types: list[Json] | None = None,
+        subjects: list[Json] | None = None,
+        event_ids: list[Json] | None = None,
+        times: list[Json] | None = None,
+        metadata: list[Json] | None = None,
         expected_offset: Json = None,
         client: str = "main",
         timeout_ms: int | None = None,
@@ -123,7 +156,7 @@ class Operations:
                 self.clients[client].append_with_key(
                     AppendKey(plain(producer_id), plain(sequence)),
                     self.stream(stream),
-                    list(map(plain, events)),
+                    new_events(events, types, subjects, event_ids, times, metadata),
                     expected_offset=plain(expected_offset),
                     timeout_ms=timeout_ms,
                 )
@@ -211,6 +244,16 @@ class Operations:
                 break
             events.extend(page)
         return page_result(events)
+
+    async def op_from_cloud_events(self, json: str) -> dict[str, Json]:
+        events = from_cloud_events(json)
+        return {**contents(events), "offsets": list(range(len(events)))}
+
+    async def op_to_cloud_events(
+        self, stream: Json, source: str, client: str = "main", timeout_ms: int | None = None
+    ) -> dict[str, Json]:
+        page = await self.of(self.clients[client].read(self.stream(stream), timeout_ms=timeout_ms))
+        return {"lines": [to_cloud_event(event, source) for event in page]}
 
     async def op_query(
         self,

@@ -35,6 +35,7 @@ def run_example(name: str, *arguments: str, cwd: Path) -> str:
         ("quickstart.py", ["memory:"], "verify: valid=True, 3 events"),
         ("quickstart.py", [], "verify: valid=True, 3 events"),
         ("quickstart_asyncio.py", [], "100"),
+        ("attributes.py", [], 'visit.created patient/7\n{"specversion":"1.0","id":"0"'),
         ("crud.py", [], "history: 5 events"),
         ("audit_trail.py", [], "heads equal=True"),
         ("live_subscription.py", [], "followed up to offset 300"),

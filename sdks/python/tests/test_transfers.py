@@ -20,8 +20,10 @@ from kimberlite import (
     AsyncClient,
     Client,
     DataClass,
+    Event,
     InvalidArgumentError,
     LimitExceededError,
+    Offset,
     OffsetMismatchError,
     OffsetOutOfRangeError,
     Progress,
@@ -60,7 +62,9 @@ def test_lines_equal_those_of_the_command() -> None:
     moments += [1772366401000000000, 2**64 - 1]
     for line, moment in zip(fixture, moments):
         offset = json.loads(line)["offset"]
-        assert _ndjson.line_of(offset, _ndjson.LineReader().event_of(line, "here"), moment) == line
+        data = _ndjson.LineReader().event_of(line, "here")
+        assert isinstance(data, bytes)
+        assert _ndjson.line_of(Event(offset, data, moment)) == line
 
 
 def test_export_and_import(client: Client, stream: StreamId, tmp_path: Path) -> None:
@@ -220,7 +224,7 @@ def test_other_lines_are_imported_unchanged(client: Client, stream: StreamId) ->
         b'{"data":{"patient":7}}',
         b"[7]",
     ]
-    export = _ndjson.line_of(7, b"exported", 1772366400123456789)
+    export = _ndjson.line_of(Event(Offset(7), b"exported", 1772366400123456789))
     text = b"\xef\xbb\xbf" + b"\r\n".join(foreign) + b"\n" + export
     client.import_events(stream, io.BytesIO(text))
     assert payloads(client, stream) == [*foreign, b"exported"]

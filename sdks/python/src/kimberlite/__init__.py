@@ -18,6 +18,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kimberlite._arrow import AsyncEventTable
+from kimberlite._cloud_events import from_cloud_events, to_cloud_event
 from kimberlite._generated import ClientOptions
 from kimberlite._logging import enable_logging
 from kimberlite._progress import Progress
@@ -64,6 +65,7 @@ from kimberlite.types import (
     Event,
     EventTable,
     LogLevel,
+    NewEvent,
     Offset,
     Page,
     Param,
@@ -125,6 +127,7 @@ __all__ = [
     "KimberliteError",
     "LimitExceededError",
     "LogLevel",
+    "NewEvent",
     "NullPointerError",
     "Offset",
     "OffsetMismatchError",
@@ -157,4 +160,6 @@ __all__ = [
     "Verification",
     "VersionMismatchError",
     "enable_logging",
+    "from_cloud_events",
+    "to_cloud_event",
 ]

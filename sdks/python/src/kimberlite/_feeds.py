@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Iterator
 from typing import Generic, TypeVar
 
+from kimberlite._attributes import NO_VALUES, values_of
 from kimberlite._operations import popped
 from kimberlite.types import Event, Page, Row, Value
 
@@ -69,8 +70,10 @@ class EventFeed(Feed[Page, Event]):
         data = [event.data for event in taken]
         lens = memoryview(array("I", map(len, data)))
         timestamps = memoryview(array("Q", [event.timestamp_ns for event in taken]))
-        first = taken[0].offset
-        return Page(first, b"".join(data), lens, timestamps, newest.next_offset, newest.position)
+        values = list(map(values_of, taken))
+        attributes = None if values.count(NO_VALUES) == len(values) else values
+        columns = b"".join(data), lens, timestamps
+        return Page(taken[0].offset, *columns, newest.next_offset, newest.position, attributes)
 
 
 __all__ = ["EventFeed", "Feed", "RowFeed", "drained"]

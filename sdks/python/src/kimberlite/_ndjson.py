@@ -1,7 +1,8 @@
 """Events as lines of JSON, exactly as the command ``kimberlite export`` writes them.
 
 Each line is an object with ``offset``, ``timestamp``, and ``data``, or ``data_base64`` if the data
-is not UTF-8. A line of any other JSON is an event itself.
+is not UTF-8, and then the attributes that the event has. A line of any other JSON is an event
+itself.
 """
 
 from __future__ import annotations
@@ -14,10 +15,15 @@ import os
 import re
 from typing import Any, BinaryIO, Final, cast
 
+from kimberlite._attributes import NO_VALUES, NewEvent, values_of
+from kimberlite._cloud_events import check_attributes
+from kimberlite._error_base import KimberliteError
 from kimberlite._generated import InvalidArgumentError, Limit
+from kimberlite.types import Event
 
+_MAX_TEXT_BYTES: Final = Limit.EVENT_BYTES + 3 * Limit.ATTRIBUTE_BYTES + Limit.METADATA_BYTES
 # In JSON, a byte takes at most six.
-MAX_LINE_BYTES: Final = 6 * Limit.EVENT_BYTES + 1024
+MAX_LINE_BYTES: Final = 6 * _MAX_TEXT_BYTES + 1024
 # How much of a file to read at a time when looking for its last line.
 _STEP_BYTES: Final = 65536
 _NS: Final = 1_000_000_000
@@ -26,23 +32,37 @@ _EPOCH: Final = datetime.datetime(1970, 1, 1)
 # The beginning of every line of an export.
 _LINE_BEGINS: Final = b'{"offset":'
 _FIELDS: Final = frozenset({"offset", "timestamp", "data", "data_base64"})
-_MOMENT: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)")
+_ATTRIBUTES: Final = ("type", "subject", "event_id", "time", "metadata")
+_MOMENT: Final = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?(?:Z|([+-]\d\d:\d\d))")
 _FIRST: Final = re.compile(rb'\{"offset":(\d+),')
 # Characters that JSON does not escape, but that control a terminal, or reverse or hide text.
 _UNSAFE: Final = re.compile("[\x7f-\x9f\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff]")
+_to_json: Final = json.JSONEncoder(ensure_ascii=False).encode
 
 
-def line_of(offset: int, data: bytes, timestamp_ns: int) -> bytes:
+def line_of(event: Event) -> bytes:
     """Returns an event's line, including the newline."""
+    offset, data, timestamp_ns = event
     head = f'{{"offset":{offset},"timestamp":"{rfc3339(timestamp_ns)}",'
+    tail = "" if values_of(event) is NO_VALUES else _attribute_members(event)
     try:
         text = data.decode()
     except UnicodeDecodeError:
-        return f'{head}"data_base64":"{base64.b64encode(data).decode()}"}}\n'.encode()
-    quoted = json.dumps(text, ensure_ascii=False)
+        return f'{head}"data_base64":"{base64.b64encode(data).decode()}"{tail}}}\n'.encode()
+    return f'{head}"data":{_quoted(text)}{tail}}}\n'.encode()
+
+
+def _attribute_members(event: Event) -> str:
+    time = None if event.time_ns is None else rfc3339(event.time_ns)
+    texts = event.type, event.subject, event.event_id, time, event.metadata_json
+    return "".join(f',"{name}":{_quoted(text)}' for name, text in zip(_ATTRIBUTES, texts) if text)
+
+
+def _quoted(text: str) -> str:
+    quoted = _to_json(text)
     if not text.isascii() or "\x7f" in text:
-        quoted = _UNSAFE.sub(lambda found: f"\\u{ord(found[0]):04x}", quoted)
-    return f'{head}"data":{quoted}}}\n'.encode()
+        return _UNSAFE.sub(lambda found: f"\\u{ord(found[0]):04x}", quoted)
+    return quoted
 
 
 def rfc3339(timestamp_ns: int) -> str:
@@ -51,10 +71,21 @@ def rfc3339(timestamp_ns: int) -> str:
     return f"{(_EPOCH + datetime.timedelta(seconds=seconds)).isoformat()}.{ns:09d}Z"
 
 
+def _time_ns(text: str) -> int:
+    """Reads a time in RFC 3339 to the nanosecond."""
+    try:
+        if found := _MOMENT.fullmatch(text):
+            time = datetime.datetime.fromisoformat(found[1] + (found[3] or "+00:00"))
+            return int(time.timestamp()) * _NS + int(f"{found[2] or '':0<9.9}")
+    except ValueError:
+        pass
+    raise InvalidArgumentError("time must look like 2026-03-01T12:00:00Z (RFC 3339)")
+
+
 class LineReader:
     """Extracts the events from a file's lines.
 
-    A line with exactly the fields of an export becomes its data again; any other JSON value is an
+    A line with exactly the fields of an export becomes its event again; any other JSON value is an
     event itself, so that nothing of it is lost. ``{"data": …}`` alone could be either: the first
     line decides, and an ambiguous mixture is refused.
     """
@@ -62,13 +93,15 @@ class LineReader:
     def __init__(self) -> None:
         self._first: _Kind | None = None
 
-    def event_of(self, line: bytes, location: str) -> bytes:
+    def event_of(self, line: bytes, location: str) -> bytes | NewEvent:
         """Returns the line's event. An error names the location, but does not repeat the line."""
         if self._first is None:
             # Windows programs put a byte order mark before the first line.
             line = line[3:] if line.startswith(b"\xef\xbb\xbf") else line
         try:
             kind, data = _kind_of(line)
+        except KimberliteError as error:
+            raise type(error)(f"{location}: {error.detail}", value=error.value) from None
         except (ValueError, RecursionError):
             raise InvalidArgumentError(
                 f"{location}: the line is not an event. Each line must be a JSON value, or an"
@@ -94,30 +127,48 @@ class _Kind(enum.Enum):
     OTHER = "other"
 
 
-def _kind_of(line: bytes) -> tuple[_Kind, bytes]:
+def _kind_of(line: bytes) -> tuple[_Kind, bytes | NewEvent]:
     """Returns a line's kind and event; raises ValueError if it is not valid."""
     value: Any = json.loads(line, parse_constant=_refuse)
     other = (_Kind.OTHER, line.rstrip(b"\r\n"))
     if not isinstance(value, dict):
         return other
     fields = cast("dict[str, Any]", value)
-    if not fields.keys() <= _FIELDS:
+    further = fields.keys() - _FIELDS
+    if further and not all(_is_attribute(name, fields[name]) for name in further):
         return other
     text, encoded = fields.get("data"), fields.get("data_base64")
     offset, moment = fields.get("offset"), fields.get("timestamp")
     if type(offset) is int and isinstance(moment, str) and _MOMENT.fullmatch(moment):
         kind = _Kind.EXPORT
-    elif offset is None and moment is None:
+    elif offset is None and moment is None and not further:
         kind = _Kind.DATA_ALONE
     else:
         return other
     if isinstance(text, str) and encoded is None:
-        return kind, text.encode()
-    if isinstance(encoded, str) and text is None:
-        return kind, base64.b64decode(encoded, validate=True)
-    if text is not None and encoded is not None:
+        data = text.encode()
+    elif isinstance(encoded, str) and text is None:
+        data = base64.b64decode(encoded, validate=True)
+    elif text is not None and encoded is not None:
         raise ValueError("two kinds of data")
-    return other
+    else:
+        return other
+    return kind, _with_attributes(data, fields) if further else data
+
+
+def _is_attribute(name: str, value: object) -> bool:
+    return name in _ATTRIBUTES and (value is None or isinstance(value, str))
+
+
+def _with_attributes(data: bytes, fields: dict[str, Any]) -> NewEvent:
+    """Returns the event of an exported line. It is checked now, before anything is appended."""
+    kind, subject, event_id, time, metadata = map(fields.get, _ATTRIBUTES)
+    time_ns = None if time is None else _time_ns(time)
+    event = NewEvent(
+        data, type=kind, subject=subject, event_id=event_id, time_ns=time_ns, metadata=metadata
+    )
+    check_attributes(event)
+    return event
 
 
 def _refuse(constant: str) -> None:

@@ -14,10 +14,11 @@ from array import array
 from collections import deque
 from collections.abc import Iterable, Sequence
 from functools import partial
-from typing import Any, Callable, Final, TypeVar, Union, cast
+from typing import Any, Callable, Final, TypeVar, cast
 
 from kimberlite._abi import (
     ANY_OFFSET,
+    ATTRIBUTES,
     CALL_OPTIONS,
     CALL_STALE,
     FOREVER,
@@ -28,6 +29,7 @@ from kimberlite._abi import (
     TENANT_LIST,
     VERIFICATION,
 )
+from kimberlite._attributes import BITS, Appendable, AttributeColumns, NewEvent, values_of
 from kimberlite._completions import Completion, Operation, adopted
 from kimberlite._generated import (
     OPTION_DEFAULTS,
@@ -36,7 +38,7 @@ from kimberlite._generated import (
     InvalidDataClassError,
     LimitExceededError,
 )
-from kimberlite._native import check, quick, string_at, u64, utf8, waiting
+from kimberlite._native import check, error_from_detail, quick, string_at, u64, utf8, waiting
 from kimberlite.types import (
     AppendKey,
     AppendResult,
@@ -56,10 +58,7 @@ _U8_MAX: Final = 255
 _LARGE_BYTES: Final = 65536
 
 # What can be iterated over, but is not a batch.
-_SINGLE: Final = (bytes, bytearray, memoryview, str)
-
-Data = Union[bytes, bytearray, memoryview]
-"""The data of an event to append."""
+_SINGLE: Final = (bytes, bytearray, memoryview, str, NewEvent)
 
 
 def call_options(
@@ -172,12 +171,39 @@ def list_tenants(client: int, timeout_ms: int | None) -> Operation[list[int]]:
 # Appending.
 
 
-def _packed(events: Iterable[Data]) -> tuple[bytes, bytes, int]:
-    """Returns events as one block of bytes, the length of each as 32 bits, and their count."""
+def packed(events: Iterable[Appendable]) -> tuple[bytes, bytes, int, int]:
+    """Returns a batch as the library takes it: data, lens, count and the set of attributes."""
     if not isinstance(events, (list, tuple)):
         if isinstance(events, _SINGLE) or not isinstance(events, Iterable):
-            raise TypeError(f"events must be a list of bytes, not {type(events).__name__}")
+            raise TypeError(
+                f"events must be a list of bytes or NewEvent, not {type(events).__name__}"
+            )
         events = list(events)
+    try:
+        data, lens, count = _joined(events)
+    except TypeError:
+        # Plain events are tried first, so that they need no loop in Python.
+        if not any(isinstance(event, NewEvent) for event in events):
+            raise
+    else:
+        return data, lens, count, 0
+    # This is a copy, so that the columns have one length even if another thread changes the list.
+    return _packed_with_attributes(tuple(events))
+
+
+def _packed_with_attributes(events: tuple[Appendable, ...]) -> tuple[bytes, bytes, int, int]:
+    values = [event.data if isinstance(event, NewEvent) else event for event in events]
+    attributes = 0
+    for bit, column in zip(BITS, zip(*map(values_of, events))):
+        if any(column):
+            attributes |= bit
+            values += column
+    data, lens, _ = _joined(values)
+    return data, lens, len(events), attributes
+
+
+def _joined(events: Sequence[Any]) -> tuple[bytes, bytes, int]:
+    """Returns events as one block of bytes, the length of each as 32 bits, and their count."""
     try:
         data = b"".join(events)
         lens = list(map(len, events))
@@ -200,7 +226,9 @@ def _unfit(batch: Sequence[Any]) -> TypeError:
             view = memoryview(event)
         except TypeError:
             kind = type(event).__name__
-            return TypeError(f"events[{index}] must be bytes, bytearray or memoryview, not {kind}")
+            return TypeError(
+                f"events[{index}] must be bytes, bytearray, memoryview or NewEvent, not {kind}"
+            )
         if not view.c_contiguous or view.ndim == 0:
             return TypeError(
                 f"events[{index}] is not contiguous in memory; convert it with bytes(…)"
@@ -221,19 +249,19 @@ def append_key(key: AppendKey) -> AppendKey:
 def append(
     client: int,
     stream_id: int,
-    events: Iterable[Data],
+    events: Iterable[Appendable],
     expected_offset: int | None,
     timeout_ms: int | None,
     key: AppendKey | None = None,
 ) -> Operation[AppendResult]:
-    data, lens, count = _packed(events)
+    data, lens, count, attributes = packed(events)
     u64(stream_id, "stream_id")
     expected = ANY_OFFSET if expected_offset is None else u64(expected_offset, "expected_offset")
     if expected_offset == ANY_OFFSET:
         raise InvalidArgumentError("expected_offset is 2**64 - 1, but no stream is that long")
     library = waiting if len(data) > _LARGE_BYTES else quick
     call = call_options(timeout_ms)
-    arguments = stream_id, expected, data, len(data), lens, count, call
+    arguments = stream_id, expected, data, len(data), lens, count, attributes, call
 
     def decode(completion: Completion) -> AppendResult:
         return AppendResult(
@@ -241,8 +269,8 @@ def append(
         )
 
     if key is None:
-        return Operation(library.kmb_submit_append, client, arguments, decode)
-    return Operation(library.kmb_submit_append_with_key, client, (*key, *arguments), decode)
+        return Operation(library.kmb_submit_append_events, client, arguments, decode)
+    return Operation(library.kmb_submit_append_events_with_key, client, (*key, *arguments), decode)
 
 
 def open_producer(client: int, timeout_ms: int | None) -> Operation[int]:
@@ -271,10 +299,26 @@ class _PageWindow(ctypes.c_ubyte * _WINDOW_BYTES):  # type: ignore[misc]
         _free(self.page)
 
 
+_AttributesOut: Any = ctypes.c_char * ATTRIBUTES.size
+
+
+def _attribute_columns(page: int, count: int) -> AttributeColumns | None:
+    """Copies the attributes of a page's events; None if no event has any."""
+    out = _AttributesOut()
+    if code := quick.kmb_page_attributes(page, out, None):
+        raise error_from_detail(code, None)
+    attributes, columns, data, data_len, ends = ATTRIBUTES.unpack(out)
+    if not attributes:
+        return None
+    copies = string_at(data, data_len), string_at(ends, columns * count * 4)
+    return AttributeColumns(attributes, count, *copies)
+
+
 def _decode_page(completion: Completion, *, copy: bool = False) -> Page:
     """Returns a page: a large one in place, a small one as a copy, which is faster."""
     fields = PAGE.unpack(string_at(completion.result, PAGE.size))
     (count, first, data, data_len, _, lens_at, timestamps_at, _, end_offset, position) = fields
+    attributes = _attribute_columns(completion.result, count)
     base = min(data, lens_at, timestamps_at)
     if (
         copy
@@ -294,7 +338,14 @@ def _decode_page(completion: Completion, *, copy: bool = False) -> Page:
         payload = memory[data - base :][:data_len]
         lens = memory[lens_at - base :][: count * 4]
         timestamps = memory[timestamps_at - base :][: count * 8]
-    return Page(first, payload, lens.cast("I"), timestamps.cast("Q"), end_offset, position)
+    return Page(
+        first, payload, lens.cast("I"), timestamps.cast("Q"), end_offset, position, attributes
+    )
+
+
+def copied_page(address: int) -> Page:
+    """Returns a copy of one of the library's pages, which the caller still has to free."""
+    return _decode_page(Completion(result=address), copy=True)
 
 
 def _decode_optional_page(completion: Completion) -> Page | None:

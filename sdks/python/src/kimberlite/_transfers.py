@@ -15,6 +15,7 @@ from itertools import islice
 from typing import Any, BinaryIO, Final, Union, cast
 
 from kimberlite import _operations as operations
+from kimberlite._attributes import NO_VALUES, Appendable, NewEvent, values_of
 from kimberlite._generated import (
     DataClass,
     InvalidArgumentError,
@@ -32,7 +33,6 @@ from kimberlite._ndjson import (
     line_of,
     offset_of,
 )
-from kimberlite._operations import Data
 from kimberlite._progress import Progress, ProgressChoice, Reporter
 from kimberlite._steps import RunStep
 from kimberlite.types import Offset, Page, StreamInfo
@@ -40,11 +40,13 @@ from kimberlite.types import Offset, Page, StreamInfo
 PathOrFile = Union[str, "os.PathLike[str]", BinaryIO, BufferedIOBase]
 """A file name, or a file opened in binary mode."""
 
-Source = Union[PathOrFile, Iterable[Data]]
+Source = Union[PathOrFile, Iterable[Appendable]]
 """A source to import: an NDJSON file, or the events themselves."""
 
-AsyncSource = Union[Source, AsyncIterable[Data]]
+AsyncSource = Union[Source, AsyncIterable[Appendable]]
 """A source to import on asyncio, which may yield its events asynchronously."""
+
+_SourceEvent = Union[bytes, NewEvent]
 
 BATCH_EVENTS: Final = 5000
 # A batch ends with the event that reaches this many bytes.
@@ -83,11 +85,16 @@ class TransferStream:
             operations.read(self.client, self.stream_id, offset, count, 0, self.timeout_ms)
         )
 
-    async def append(self, events: list[bytes], offset: int) -> None:
+    async def append(self, events: list[_SourceEvent], offset: int) -> None:
         """Appends events at the stream's end, which must be this offset."""
         await self.step(
             operations.append(self.client, self.stream_id, events, offset, self.timeout_ms)
         )
+
+
+def _size(event: NewEvent) -> int:
+    """Returns how many bytes of an append an event with attributes takes."""
+    return len(event.data) + sum(map(len, values_of(event)))
 
 
 class _Batches:
@@ -102,14 +109,14 @@ class _Batches:
         self.bytes = 0
         self._failure: Exception | None = None
 
-    async def next(self, step: RunStep) -> list[bytes]:
+    async def next(self, step: RunStep) -> list[_SourceEvent]:
         """Returns the next events; an empty list at the end."""
         raise NotImplementedError
 
     def close(self) -> None:
         """Releases resources; no more events are read."""
 
-    def _take(self, events: Iterator[bytes]) -> list[bytes]:
+    def _take(self, events: Iterator[_SourceEvent]) -> list[_SourceEvent]:
         """Returns a batch.
 
         If an error follows the first event, it is raised with the next batch, so that the events
@@ -117,12 +124,12 @@ class _Batches:
         """
         if self._failure is not None:
             raise self._failure
-        batch: list[bytes] = []
+        batch: list[_SourceEvent] = []
         size = 0
         try:
             for event in islice(events, self.batch_events):
                 batch.append(event)
-                size += len(event)
+                size += len(event) if isinstance(event, bytes) else _size(event)
                 if size >= _APPEND_BYTES:
                     break
         except Exception as error:
@@ -131,23 +138,26 @@ class _Batches:
             self._failure = error
         return batch
 
-    def _checked(self, event: object) -> bytes:
+    def _checked(self, event: object) -> _SourceEvent:
         """Checks an event from the caller, and copies it if it could change later."""
         location = f"event {self.events} of the source"
         if not isinstance(event, bytes):
+            if isinstance(event, NewEvent):
+                return self._count(event, _size(event), location)
             try:
                 event = bytes(memoryview(cast("Any", event)))
             except TypeError:
                 kind = type(event).__name__
                 raise TypeError(
-                    f"{location} must be bytes, bytearray or memoryview, not {kind}"
+                    f"{location} must be bytes, bytearray, memoryview or NewEvent, not {kind}"
                 ) from None
         return self._count(event, len(event), location)
 
-    def _count(self, event: bytes, size: int, location: str) -> bytes:
-        if len(event) > Limit.EVENT_BYTES:
+    def _count(self, event: _SourceEvent, size: int, location: str) -> _SourceEvent:
+        data = event if isinstance(event, bytes) else event.data
+        if len(data) > Limit.EVENT_BYTES:
             raise LimitExceededError(
-                f"{location} has {len(event)} bytes; an event has at most {Limit.EVENT_BYTES}",
+                f"{location} has {len(data)} bytes; an event has at most {Limit.EVENT_BYTES}",
                 value=Limit.EVENT_BYTES,
             )
         self.events += 1
@@ -182,7 +192,7 @@ class _Lines(_Batches):
             finally:
                 lines.close()
 
-    async def next(self, step: RunStep) -> list[bytes]:
+    async def next(self, step: RunStep) -> list[_SourceEvent]:
         return await step(lambda: self._take(self._events))
 
     def close(self) -> None:
@@ -190,7 +200,7 @@ class _Lines(_Batches):
             self._file.close()
             self._compressed.close()
 
-    def _lines(self) -> Iterator[bytes]:
+    def _lines(self) -> Iterator[_SourceEvent]:
         number, reader = 0, LineReader()
         while line := self._file.readline(MAX_LINE_BYTES + 1):
             number += 1
@@ -210,13 +220,13 @@ class _Lines(_Batches):
 class _Events(_Batches):
     """Reads events from the caller's iterable."""
 
-    def __init__(self, source: Iterable[Data]) -> None:
+    def __init__(self, source: Iterable[Appendable]) -> None:
         super().__init__()
         if isinstance(source, Sized):
             self.total_events = len(source)
         self._events = map(self._checked, source)
 
-    async def next(self, step: RunStep) -> list[bytes]:
+    async def next(self, step: RunStep) -> list[_SourceEvent]:
         # This runs on the caller's thread, because the caller's generator may depend on it.
         return self._take(self._events)
 
@@ -224,12 +234,12 @@ class _Events(_Batches):
 class _AsyncEvents(_Batches):
     """Reads events from the caller's asynchronous iterable."""
 
-    def __init__(self, source: AsyncIterable[Data]) -> None:
+    def __init__(self, source: AsyncIterable[Appendable]) -> None:
         super().__init__()
         self._events = source.__aiter__()
 
-    async def next(self, step: RunStep) -> list[bytes]:
-        gathered: list[bytes] = []
+    async def next(self, step: RunStep) -> list[_SourceEvent]:
+        gathered: list[_SourceEvent] = []
         size = 0
         while len(gathered) < self.batch_events and size < _APPEND_BYTES:
             try:
@@ -240,7 +250,7 @@ class _AsyncEvents(_Batches):
                 self._failure = self._failure or error
                 break
             gathered.append(event)
-            size += len(event)
+            size += len(event) if isinstance(event, bytes) else _size(event)
         if not gathered and self._failure is not None:
             raise self._failure
         return gathered
@@ -252,7 +262,7 @@ def _batches(source: AsyncSource, batch_events: int) -> _Batches:
             f"batch_events is {batch_events}; it must be from 1 to {Limit.BATCH_EVENTS}"
         )
     batches: _Batches
-    if isinstance(source, (bytes, bytearray, memoryview)):
+    if isinstance(source, (bytes, bytearray, memoryview, NewEvent)):
         raise TypeError("source is a single event; pass a list of events, or a file name")
     if isinstance(source, (str, os.PathLike)) or hasattr(source, "readline"):
         batches = _Lines(cast("PathOrFile", source))
@@ -341,12 +351,18 @@ async def import_events(
         batches.close()
 
 
-async def _recognise(stream: TransferStream, offset: int, events: list[bytes], end: int) -> None:
+async def _recognise(
+    stream: TransferStream, offset: int, events: list[_SourceEvent], end: int
+) -> None:
     """Checks that events of the source equal those that the stream has."""
     while events:
-        stored = (await stream.read(offset, len(events))).payloads()
-        for index, event in enumerate(stored):
-            if event != events[index]:
+        stored = await stream.read(offset, len(events))
+        for index, (event, given) in enumerate(zip(stored, events)):
+            if isinstance(given, bytes):
+                is_same = event.data == given and values_of(event) == NO_VALUES
+            else:
+                is_same = event.to_new_event() == given
+            if not is_same:
                 raise OffsetMismatchError(
                     f"the stream's event at offset {offset + index} differs from the source's:"
                     " another client has appended events, or the source has changed",
@@ -397,8 +413,8 @@ class _Sink:
 
     def write(self, page: Page, count: int) -> None:
         """Writes the first events of a page."""
-        for offset, data, timestamp_ns in islice(page, count):
-            line = line_of(offset, data, timestamp_ns)
+        for event in islice(page, count):
+            line = line_of(event)
             self._file.write(line)
             self.bytes += len(line)
 
@@ -486,7 +502,7 @@ async def _continued(stream: TransferStream, sink: _Sink, first: int, end: int) 
                 value=end,
             )
         page = await stream.read(last, 1) if first <= last < end else None
-        if not page or line_of(*page[0]) != line:
+        if not page or line_of(page[0]) != line:
             raise OffsetMismatchError(
                 f"the last event of {sink.name}, offset {last}, does not match the stream's"
                 f" events in the range from {first} to {end}",

@@ -42,8 +42,8 @@ if TYPE_CHECKING:
 
     from typing_extensions import Self, Unpack
 
+    from kimberlite._attributes import Appendable
     from kimberlite._generated import ClientOptions
-    from kimberlite._operations import Data
     from kimberlite._progress import ProgressChoice
     from kimberlite._transfers import PathOrFile, Source, Transferred
 
@@ -155,16 +155,16 @@ class Client(AnyClient):
     def append(
         self,
         stream_id: StreamId,
-        events: Iterable[Data],
+        events: Iterable[Appendable],
         *,
         expected_offset: int | None = None,
         timeout_ms: int | None = None,
     ) -> Offset:
         """Appends events, all or none, and returns the first offset once they are durable.
 
-        An event can be any bytes, up to 8 MiB; a batch can have up to 65,536 events and 16 MiB. If
-        ``expected_offset`` is not the stream's next offset, the call raises OffsetMismatchError,
-        whose ``value`` is the actual next offset.
+        An event can be any bytes, up to 8 MiB, or a ``NewEvent``, which has attributes too; a batch
+        can have up to 65,536 events and 16 MiB. If ``expected_offset`` is not the stream's next
+        offset, the call raises OffsetMismatchError, whose ``value`` is the actual next offset.
 
         If a connection is lost, the library may send a batch again; it is still appended only once.
         If the outcome remains unknown (TimedOutError, CallCancelledError, ClosedError), the error
@@ -176,7 +176,7 @@ class Client(AnyClient):
     def append_result(
         self,
         stream_id: StreamId,
-        events: Iterable[Data],
+        events: Iterable[Appendable],
         *,
         expected_offset: int | None = None,
         timeout_ms: int | None = None,
@@ -188,7 +188,7 @@ class Client(AnyClient):
         self,
         key: AppendKey,
         stream_id: StreamId,
-        events: Iterable[Data],
+        events: Iterable[Appendable],
         *,
         expected_offset: int | None = None,
         timeout_ms: int | None = None,
@@ -233,11 +233,11 @@ class Client(AnyClient):
         A file, given by name or opened in binary mode (for example with ``gzip.open``), has one
         JSON value per line. A line written by ``export_events`` or ``kimberlite export`` restores
         the original event; any other line becomes an event itself. Any other iterable yields events
-        as bytes. Events are read and appended in batches, so little memory is needed. If another
-        client appends to the stream meanwhile, the import fails with OffsetMismatchError. A file
-        given by name is first read to its end, so that an error in it leaves nothing behind; it may
-        be compressed with gzip or encoded as UTF-16. With any other source, the events before an
-        error are appended.
+        as bytes or ``NewEvent``. Events are read and appended in batches, so little memory is
+        needed. If another client appends to the stream meanwhile, the import fails with
+        OffsetMismatchError. A file given by name is first read to its end, so that an error in it
+        leaves nothing behind; it may be compressed with gzip or encoded as UTF-16. With any other
+        source, the events before an error are appended.
 
         With ``first_offset``, the offset at which the source's first event belongs, an import can
         be interrupted at any point and started again: events that the stream already has are
@@ -323,8 +323,8 @@ class Client(AnyClient):
     ) -> EventTable:
         """Returns the events from an offset to the end of the stream as columns.
 
-        The columns are ``offset``, ``timestamp`` and ``data``; the data is copied only once, into
-        one batch per page::
+        The columns are ``offset``, ``timestamp`` and ``data``; for attributes, select them in a
+        query. The data is copied only once, into one batch per page::
 
             frame = client.event_table(visits).to_polars()
         """
@@ -347,12 +347,12 @@ class Client(AnyClient):
         """Writes the events that a stream has now to a file, as NDJSON.
 
         Each line is an object with ``offset``, ``timestamp``, and ``data``, or ``data_base64`` if
-        the data is not UTF-8, exactly as ``kimberlite export`` writes it. ``target`` is a file
-        opened in binary mode, or a file name: if it ends with ``.gz``, the file is compressed, and
-        a file with PHI is readable only by its owner. If the file exists, the call raises
-        FileExistsError, unless ``resume`` is true: then anything after the file's last complete
-        event is removed, and the missing events are added. That last event must be the stream's, or
-        OffsetMismatchError is raised::
+        the data is not UTF-8, and the event's attributes, exactly as ``kimberlite export`` writes
+        it. ``target`` is a file opened in binary mode, or a file name: if it ends with ``.gz``, the
+        file is compressed, and a file with PHI is readable only by its owner. If the file exists,
+        the call raises FileExistsError, unless ``resume`` is true: then anything after the file's
+        last complete event is removed, and the missing events are added. That last event must be
+        the stream's, or OffsetMismatchError is raised::
 
             client.export_events(visits, "visits.ndjson", resume=True)
 

@@ -6,7 +6,7 @@ import dataclasses
 import datetime
 import os
 import uuid
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal
 from enum import Enum
 from functools import partial
@@ -29,6 +29,14 @@ from typing import (
 )
 
 from kimberlite._arrow import ArrowSource, EventTable, page_capsule
+from kimberlite._attributes import (
+    AttributeColumns,
+    HasAttributes,
+    NewEvent,
+    Values,
+    new_event_of,
+    utc,
+)
 from kimberlite._error_base import AppendKey
 from kimberlite._fields import converters
 from kimberlite._generated import AtKind, DataClass, LogLevel, Role
@@ -67,17 +75,8 @@ Param = Union[
 
 RowT = TypeVar("RowT")
 
-_EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
 
-
-def _utc(timestamp_ns: int) -> datetime.datetime:
-    """Returns a time in UTC, rounded down to the microseconds of Python's own type."""
-    return _EPOCH + datetime.timedelta(microseconds=timestamp_ns // 1000)
-
-
-class Event(NamedTuple):
-    """One event of a stream."""
-
+class _EventFields(NamedTuple):
     offset: Offset
     """Its offset in the stream."""
     data: bytes
@@ -85,10 +84,42 @@ class Event(NamedTuple):
     timestamp_ns: int
     """When it was committed, in nanoseconds since the Unix epoch."""
 
+
+class Event(_EventFields, HasAttributes):
+    """One event of a stream.
+
+    It is a named tuple of ``offset``, ``data`` and ``timestamp_ns``: only these are unpacked and
+    compared. Its attributes are properties, which are None if it lacks them.
+    """
+
+    __slots__ = ()
+
     @property
     def timestamp(self) -> datetime.datetime:
         """When it was committed, in UTC, to the microsecond."""
-        return _utc(self.timestamp_ns)
+        return utc(self.timestamp_ns)
+
+    def to_new_event(self) -> NewEvent:
+        """Returns its data and attributes, to append them to another stream."""
+        return new_event_of(self.data, self._values)
+
+
+class _EventWithAttributes(Event):
+    """An event with room for attributes, which makes it larger than those without."""
+
+    def _replace(self, /, **fields: Any) -> Event:  # type: ignore[override]  # pyright: ignore[reportIncompatibleMethodOverride]
+        return _event_with(Event(*self)._replace(**fields), self._values)
+
+    __replace__ = _replace
+
+    def __repr__(self) -> str:
+        return f"{repr(Event(*self))[:-1]}{self._shown_attributes()})"
+
+
+def _event_with(fields: Iterable[object], values: Values) -> Event:
+    event: Any = tuple.__new__(_EventWithAttributes, fields)
+    event._values = values
+    return event  # type: ignore[no-any-return]
 
 
 # Does the same as Event(…), but in C, which takes a third of the time.
@@ -103,10 +134,12 @@ class Page(Sequence[Event], ArrowSource):
 
     The ``Event`` objects are created only when they are accessed. The columns, ``data``,
     ``lengths`` and ``timestamps_ns``, are views without copies, for functions such as
-    ``numpy.frombuffer``; they keep the page's memory alive.
+    ``numpy.frombuffer``; they keep the page's memory alive. Only the events have the attributes;
+    neither these columns nor those for Arrow do.
     """
 
     __slots__ = (
+        "_attributes",
         "_data",
         "_ends",
         "_lens",
@@ -124,7 +157,9 @@ class Page(Sequence[Event], ArrowSource):
         timestamps: memoryview,
         next_offset: int,
         position: int,
+        attributes: AttributeColumns | list[Values] | None = None,
     ) -> None:
+        self._attributes = attributes
         self._data = data
         self._lens = lens
         self._timestamps = timestamps
@@ -193,7 +228,10 @@ class Page(Sequence[Event], ArrowSource):
     def __iter__(self) -> Iterator[Event]:
         # A map over three columns runs no Python code for each event.
         offsets = range(self.first_offset, self.end_offset)
-        return map(_new_event, zip(offsets, self.payloads(), self._timestamps))
+        fields = zip(offsets, self.payloads(), self._timestamps)
+        if self._attributes is None:
+            return map(_new_event, fields)
+        return map(_event_with, fields, self._attributes)
 
     @overload
     def __getitem__(self, index: int) -> Event: ...
@@ -214,7 +252,8 @@ class Page(Sequence[Event], ArrowSource):
             ends = self._ends = list(accumulate(self._lens))
         end = ends[i]
         data = bytes(self._data[end - self._lens[i] : end])
-        return Event(Offset(self.first_offset + i), data, self._timestamps[i])
+        event = Event(Offset(self.first_offset + i), data, self._timestamps[i])
+        return event if self._attributes is None else _event_with(event, self._attributes[i])
 
     def keys(self) -> NoReturn:
         """Raises an error for ``dict(page)``, which would otherwise succeed for an empty page."""
@@ -225,7 +264,8 @@ class Page(Sequence[Event], ArrowSource):
 
     def __reduce__(self) -> tuple[Any, ...]:
         columns = (bytes(self._data), self._lens.tobytes(), self._timestamps.tobytes())
-        return _page_of, (self.first_offset, *columns, self.next_offset, self.position)
+        rest = () if self._attributes is None else (list(self._attributes),)
+        return _page_of, (self.first_offset, *columns, self.next_offset, self.position, *rest)
 
     def __repr__(self) -> str:
         # This leaves out the data, because it may end up in a log.
@@ -234,11 +274,17 @@ class Page(Sequence[Event], ArrowSource):
 
 
 def _page_of(
-    first: int, data: bytes, lens: bytes, timestamps: bytes, next_offset: int, position: int
+    first: int,
+    data: bytes,
+    lens: bytes,
+    timestamps: bytes,
+    next_offset: int,
+    position: int,
+    attributes: list[Values] | None = None,
 ) -> Page:
     """Restores a pickled page."""
     columns = memoryview(lens).cast("I"), memoryview(timestamps).cast("Q")
-    return Page(first, data, *columns, next_offset, position)
+    return Page(first, data, *columns, next_offset, position, attributes)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -279,7 +325,7 @@ class StreamInfo:
     @property
     def created(self) -> datetime.datetime:
         """When it was created, in UTC."""
-        return _utc(self.created_ns)
+        return utc(self.created_ns)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -519,6 +565,7 @@ __all__ = [
     "Event",
     "EventTable",
     "LogLevel",
+    "NewEvent",
     "Offset",
     "Page",
     "Param",

@@ -12,6 +12,7 @@ from kimberlite import (
     ClientOptions,
     DataClass,
     Event,
+    NewEvent,
     Offset,
     Page,
     Position,
@@ -41,6 +42,10 @@ def sync(client: Client) -> None:
     for event in page:
         assert_type(event, Event)
         assert_type(event.data, bytes)
+        assert_type(event.type, str | None)
+        offset, _, _ = event
+        assert_type(offset, Offset)
+    assert_type(client.append(stream, [b"a", NewEvent(b"b", metadata={"by": 7})]), Offset)
     assert_type(client.query("SELECT 1"), QueryResult[Row])
     typed = client.query("SELECT id, reason FROM visits", row_type=Visit)
     assert_type(typed, QueryResult[Visit])

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from kimberlite import Client, DataClass
+from kimberlite import Client, DataClass, NewEvent
 
 
 def refused(client: Client) -> None:
     stream = client.create_stream("visits", DataClass.PHI)
     client.create_stream("visits", "PHI")  # type: ignore[arg-type]  # pyright: ignore[reportArgumentType]
     client.append(stream, ["text"])  # type: ignore[list-item]  # pyright: ignore[reportArgumentType]
+    NewEvent(b"a", time=5)  # type: ignore[arg-type]  # pyright: ignore[reportArgumentType]
     client.append(5, [b"a"])  # type: ignore[arg-type]  # pyright: ignore[reportArgumentType]
     client.read(stream, "0")  # type: ignore[arg-type]  # pyright: ignore[reportArgumentType]
     client.query("SELECT ?", [object()])  # type: ignore[list-item]  # pyright: ignore[reportArgumentType]

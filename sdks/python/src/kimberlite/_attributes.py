@@ -1,0 +1,280 @@
+"""The attributes of events: what a program gives and gets, and the bytes that are stored."""
+
+from __future__ import annotations
+
+import datetime
+import json
+from collections.abc import Iterator, Mapping
+from io import BytesIO
+from itertools import repeat
+from operator import sub
+from struct import Struct
+from typing import Any, Final, Union
+from uuid import UUID
+
+from kimberlite._generated import Attribute, InvalidArgumentError
+from kimberlite._native import utf8
+
+Data = Union[bytes, bytearray, memoryview]
+"""The data of an event to append."""
+
+Values = tuple[bytes, ...]
+"""An event's stored value of each attribute, in the order of their numbers; empty if absent."""
+
+BITS: Final = tuple(1 << attribute for attribute in Attribute)
+NO_VALUES: Final[Values] = (b"",) * len(BITS)
+
+_TYPE, _SUBJECT, _EVENT_ID, _TIME, _METADATA = range(len(BITS))
+_NANOSECONDS: Final = Struct("<q")
+_I64_END: Final = 2**63
+_EPOCH: Final = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+_MICROSECOND: Final = datetime.timedelta(microseconds=1)
+_to_json: Final = json.JSONEncoder(
+    ensure_ascii=False, allow_nan=False, separators=(",", ":")
+).encode
+
+
+def utc(time_ns: int) -> datetime.datetime:
+    """Returns a time in UTC, rounded down to the microseconds of Python's own type."""
+    return _EPOCH + datetime.timedelta(microseconds=time_ns // 1000)
+
+
+class HasAttributes:
+    """The attributes of a new event, or of one that was read; each is decoded when accessed."""
+
+    __slots__ = ()
+
+    # This has no annotation, because pydantic would take it for a field of the named tuple Event.
+    _values = NO_VALUES
+
+    @property
+    def type(self) -> str | None:
+        """What has happened, such as ``visit.created``."""
+        return self._values[_TYPE].decode() or None
+
+    @property
+    def subject(self) -> str | None:
+        """Whom or what it is about, such as ``patient/7``."""
+        return self._values[_SUBJECT].decode() or None
+
+    @property
+    def event_id(self) -> str | None:
+        """The writer's id for it."""
+        return self._values[_EVENT_ID].decode() or None
+
+    @property
+    def time(self) -> datetime.datetime | None:
+        """When it happened, in UTC, rounded down to the microsecond."""
+        time_ns = self.time_ns
+        return None if time_ns is None else utc(time_ns)
+
+    @property
+    def time_ns(self) -> int | None:
+        """When it happened, in nanoseconds since the Unix epoch; negative before it."""
+        value = self._values[_TIME]
+        return _NANOSECONDS.unpack(value)[0] if value else None
+
+    @property
+    def metadata(self) -> dict[str, Any] | None:
+        """Its metadata, as a new dict on each access."""
+        text = self.metadata_json
+        return None if text is None else json.loads(text)
+
+    @property
+    def metadata_json(self) -> str | None:
+        """Its metadata as the text of a JSON object, exactly as it is stored."""
+        return self._values[_METADATA].decode() or None
+
+    def _shown_attributes(self) -> str:
+        """Returns those that are present, as further arguments in a repr."""
+        found = {
+            "type": self.type,
+            "subject": self.subject,
+            "event_id": self.event_id,
+            "time_ns": self.time_ns,
+            "metadata": self.metadata_json,
+        }
+        return "".join(f", {name}={value!r}" for name, value in found.items() if value is not None)
+
+
+class NewEvent(HasAttributes):
+    """An event to append: its data, and any of the attributes. It cannot be changed.
+
+    ``type``, ``subject`` and ``event_id`` have up to 255 bytes each, without control characters.
+    Give the time either as ``time``, with a time zone, or as ``time_ns``; it must lie in the years
+    1678 to 2261. ``metadata`` is a mapping, or the text of a JSON object, of up to 16 KiB. Empty
+    text is the same as None. The append checks the limits::
+
+        client.append(visits, [NewEvent(b'{"room": 7}', type="visit.created", subject="patient/7")])
+    """
+
+    __slots__ = ("_data", "_values")
+
+    def __init__(
+        self,
+        data: Data,
+        *,
+        type: str | None = None,  # noqa: A002 -- the attribute's name in every language.
+        subject: str | None = None,
+        event_id: str | UUID | None = None,
+        time: datetime.datetime | None = None,
+        time_ns: int | None = None,
+        metadata: Mapping[str, Any] | str | None = None,
+    ) -> None:
+        if time is not None:
+            if time_ns is not None:
+                raise TypeError("pass either time or time_ns, not both")
+            time_ns = _nanoseconds(time)
+        if isinstance(event_id, UUID):
+            event_id = str(event_id)
+        self._data = data if isinstance(data, bytes) else _copied(data)
+        self._values: Values = (
+            b"" if type is None else utf8(type, "type"),
+            b"" if subject is None else utf8(subject, "subject"),
+            b"" if event_id is None else utf8(event_id, "event_id"),
+            b"" if time_ns is None else _stored_time(time_ns),
+            b"" if metadata is None else _stored_metadata(metadata),
+        )
+
+    @property
+    def data(self) -> bytes:
+        """Its bytes."""
+        return self._data
+
+    def __eq__(self, other: object) -> bool:
+        if not isinstance(other, NewEvent):
+            return NotImplemented
+        return self._data == other._data and self._values == other._values
+
+    def __hash__(self) -> int:
+        return hash((self._data, self._values))
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return new_event_of, (self._data, self._values)
+
+    def __repr__(self) -> str:
+        return f"NewEvent({self._data!r}{self._shown_attributes()})"
+
+
+Appendable = Union[Data, NewEvent]
+"""An event to append, with or without attributes."""
+
+
+def new_event_of(data: bytes, values: Values) -> NewEvent:
+    """Returns a new event with values that are already encoded."""
+    event = NewEvent(data)
+    event._values = values  # pyright: ignore[reportPrivateUsage] -- of this module
+    return event
+
+
+def values_of(event: object) -> Values:
+    """Returns the stored values of any event; plain bytes have none."""
+    if isinstance(event, HasAttributes):
+        return event._values  # pyright: ignore[reportPrivateUsage] -- of this module
+    return NO_VALUES
+
+
+def _copied(data: Data) -> bytes:
+    try:
+        return bytes(memoryview(data))
+    except TypeError:
+        kind = type(data).__name__
+        raise TypeError(f"data must be bytes, bytearray or memoryview, not {kind}") from None
+
+
+def _nanoseconds(time: datetime.datetime) -> int:
+    if not isinstance(time, datetime.datetime):
+        kind = type(time).__name__
+        raise TypeError(f"time must be a datetime, not {kind}; time_ns takes nanoseconds")
+    try:
+        if time.utcoffset() is None:
+            raise TypeError(
+                "time has no time zone; use datetime.now(timezone.utc), or astimezone() for local"
+                " time"
+            )
+        # A Timestamp of pandas has nanoseconds, too.
+        rest_ns: int = getattr(time, "nanosecond", 0)
+        return (time - _EPOCH) // _MICROSECOND * 1000 + rest_ns
+    except (ValueError, OverflowError):
+        # This is pandas' NaT, or a Timestamp too far from the epoch for pandas to subtract.
+        raise InvalidArgumentError("time is not a valid time; for no time, pass None") from None
+
+
+def _stored_time(time_ns: int) -> bytes:
+    if not isinstance(time_ns, int) or isinstance(time_ns, bool):
+        raise TypeError(f"time_ns must be an int, not {type(time_ns).__name__}")
+    if not -_I64_END <= time_ns < _I64_END:
+        raise InvalidArgumentError(
+            "the event's time does not fit into 64 bits of nanoseconds; it must lie in the years"
+            " 1678 to 2261"
+        )
+    return _NANOSECONDS.pack(time_ns)
+
+
+def _stored_metadata(metadata: Mapping[str, Any] | str) -> bytes:
+    if isinstance(metadata, str):
+        return utf8(metadata, "metadata")
+    if not isinstance(metadata, Mapping):
+        raise TypeError(f"metadata must be a mapping or a str, not {type(metadata).__name__}")
+    try:
+        text = _to_json(dict(metadata))
+    except TypeError as error:
+        raise TypeError(f"metadata cannot be written as JSON: {error}") from None
+    except (ValueError, RecursionError):
+        raise InvalidArgumentError(
+            "metadata cannot be written as JSON: it holds NaN, an infinity or itself, or is nested"
+            " too deeply"
+        ) from None
+    return utf8(text, "metadata")
+
+
+class AttributeColumns:
+    """The values of a page's events, in a copy of the library's columns until they are accessed."""
+
+    __slots__ = ("_bounds", "_count", "_data", "_firsts")
+
+    def __init__(self, attributes: int, count: int, data: bytes, ends: bytes) -> None:
+        """Takes the fields of a KmbAttributes, for a page of ``count`` events."""
+        self._count = count
+        self._data = data
+        # Value i lies between the bounds i and i + 1.
+        self._bounds = memoryview(bytes(4) + ends).cast("I")
+        # The index of each attribute's first value, if it has a column.
+        self._firsts = [
+            bin(attributes & (bit - 1)).count("1") * count if attributes & bit else None
+            for bit in BITS
+        ]
+
+    def __getitem__(self, index: int) -> Values:
+        data, bounds = self._data, self._bounds
+        return tuple(
+            b"" if first is None else data[bounds[first + index] : bounds[first + index + 1]]
+            for first in self._firsts
+        )
+
+    def __iter__(self) -> Iterator[Values]:
+        return zip(*map(self._column, self._firsts))
+
+    def _column(self, first: int | None) -> Iterator[bytes]:
+        """Iterates over one attribute's values, without running Python code for each."""
+        if first is None:
+            return repeat(b"", self._count)
+        bounds = self._bounds[first : first + self._count + 1]
+        values = BytesIO(self._data)
+        values.seek(bounds[0])
+        return map(values.read, map(sub, bounds[1:], bounds))
+
+
+__all__ = [
+    "BITS",
+    "NO_VALUES",
+    "Appendable",
+    "AttributeColumns",
+    "Data",
+    "HasAttributes",
+    "NewEvent",
+    "Values",
+    "new_event_of",
+    "utc",
+    "values_of",
+]

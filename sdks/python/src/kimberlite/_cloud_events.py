@@ -1,0 +1,60 @@
+"""Events as CloudEvents in JSON, which the library reads and writes."""
+
+from __future__ import annotations
+
+import ctypes
+from typing import Callable
+
+from kimberlite._attributes import NewEvent, new_event_of, values_of
+from kimberlite._native import check, quick, u64, utf8, waiting
+from kimberlite._operations import copied_page, packed
+from kimberlite.types import Event, Page
+
+
+def from_cloud_events(json: str | bytes) -> list[NewEvent]:
+    """Reads one CloudEvent in JSON, or an array of them, as events to append.
+
+    ``id``, ``type``, ``subject`` and ``time`` become attributes, and ``data`` or ``data_base64``
+    the data. All other members, such as ``source``, become the metadata. InvalidArgumentError names
+    the event and the member that is wrong.
+    """
+    if not isinstance(json, (str, bytes)):
+        raise TypeError(f"json must be a str or bytes, not {type(json).__name__}")
+    text = utf8(json, "json") if isinstance(json, str) else json
+    page = _page_from(waiting.kmb_from_cloud_events, text, len(text))
+    return [event.to_new_event() for event in page]
+
+
+def to_cloud_event(event: Event, source: str) -> str:
+    """Writes an event that was read as a CloudEvent, in one line of JSON.
+
+    ``source`` is a URI such as ``/clinic/visits``; one in the event's metadata takes precedence. An
+    event without an id gets its offset, and one without a type ``kimberlite.event``.
+    """
+    if not isinstance(event, Event):
+        raise TypeError(f"event must be an Event that was read, not {type(event).__name__}")
+    return _line_of(event.to_new_event(), u64(event.offset, "event.offset"), utf8(source, "source"))
+
+
+def check_attributes(event: NewEvent) -> None:
+    """Raises the error that an append would raise for an event's attributes, without a client."""
+    _line_of(new_event_of(b"", values_of(event)), 0, b"/")
+
+
+def _line_of(event: NewEvent, offset: int, source: bytes) -> str:
+    data, lens, count, attributes = packed([event])
+    arguments = data, len(data), lens, count, attributes, offset, source, len(source)
+    return str(_page_from(quick.kmb_to_cloud_events, *arguments).data, "utf-8")
+
+
+def _page_from(function: Callable[..., int], *arguments: object) -> Page:
+    """Calls a function of the library that gives a page."""
+    page, detail = ctypes.c_void_p(), ctypes.c_void_p()
+    try:
+        check(function(*arguments, ctypes.byref(page), ctypes.byref(detail)), detail)
+        return copied_page(page.value or 0)
+    finally:
+        quick.kmb_page_free(page)
+
+
+__all__ = ["check_attributes", "from_cloud_events", "to_cloud_event"]
