@@ -31,6 +31,7 @@ macro_rules! sizes {
 fn structs_have_their_sizes_in_c() {
     let mut ours = sizes![
         KmbAppended,
+        KmbAttributes,
         KmbBlocks,
         KmbBytes,
         KmbCallOptions,

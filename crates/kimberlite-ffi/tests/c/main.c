@@ -23,6 +23,8 @@ static const struct {
     {"texts", test_texts},
     {"streams", test_streams},
     {"append", test_append},
+    {"attributes", test_attributes},
+    {"bad attributes", test_bad_attributes},
     {"counts", test_counts},
     {"read", test_read},
     {"blocks", test_blocks},
@@ -67,6 +69,7 @@ int main(int argc, char **argv) {
   test_folder = argv[1];
   test_library();
   test_options();
+  test_cloud_events();
 
   Backend memory = {"memory", "memory:abi-test", 1, ""};
   run_backend(&memory);

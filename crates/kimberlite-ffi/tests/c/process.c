@@ -130,6 +130,8 @@ void test_fork(const Backend *backend) {
     right = right && kmb_queue_new(true, &none, NULL) == KMB_ERR_FORKED && none == NULL;
     right = right && kmb_client_connect(&address, 1, 1, NULL, &error) == NULL;
     right = right && error == KMB_ERR_FORKED;
+    KmbAttributes attributes;
+    right = right && kmb_page_attributes(page, &attributes, NULL) == KMB_ERR_FORKED;
     kmb_page_free(page);
     kmb_client_disconnect(client);
     _exit(write(answer[1], right ? "y" : "n", 1) != 1);

@@ -133,6 +133,35 @@ static uint8_t *bytes_of(const cJSON *value, size_t *len) {
   return bytes;
 }
 
+/* cJSON ends a text at a NUL, so the escape of one becomes this byte, which UTF-8 does not have. */
+#define HIDDEN_NUL '\xff'
+
+static void hide_nuls(char *json) {
+  const char escape[] = "\\u0000";
+  char *to = json;
+  for (const char *from = json; *from != 0;) {
+    if (*from == '\\' && strncmp(from, escape, sizeof escape - 1) == 0) {
+      *to++ = HIDDEN_NUL;
+      from += sizeof escape - 1;
+      continue;
+    }
+    /* What a backslash escapes does not begin another escape. */
+    if (*from == '\\' && from[1] != 0) *to++ = *from++;
+    *to++ = *from++;
+  }
+  *to = 0;
+}
+
+/* The bytes of a text, with its NULs; the caller frees them. */
+static uint8_t *text_of(const cJSON *value, size_t *len) {
+  if (!cJSON_IsString(value)) fail("%s is not a text", shown(value));
+  const char *text = cJSON_IsString(value) ? value->valuestring : "";
+  *len = strlen(text);
+  uint8_t *bytes = take(*len, 1);
+  for (size_t i = 0; i < *len; i++) bytes[i] = text[i] == HIDDEN_NUL ? 0 : (uint8_t)text[i];
+  return bytes;
+}
+
 /* Whether two values are the same. */
 static int same(const cJSON *a, const cJSON *b) {
   Integer m, n;

@@ -5,6 +5,7 @@
  *   scenarios FILE.json
  */
 #include "kimberlite-ffi.h"
+#include "scenario_events.h"
 #include "scenario_values.h"
 
 #include <inttypes.h>
@@ -113,42 +114,6 @@ static KmbCallOptions call_of(const cJSON *a) {
   return call;
 }
 
-/* --- Results ----------------------------------------------------------------------------------- */
-
-/* Events on their way into a result. */
-typedef struct {
-  cJSON *offsets, *events, *timestamps;
-  double count;
-} Events;
-
-static Events no_events(void) {
-  Events events = {cJSON_CreateArray(), cJSON_CreateArray(), cJSON_CreateArray(), 0};
-  return events;
-}
-
-static void add_page(Events *events, KmbPage *page) {
-  for (size_t i = 0; i < page->count; i++) {
-    const uint8_t *data = page->data + (page->ends[i] - page->lens[i]);
-    cJSON_AddItemToArray(events->offsets, integer((Integer)page->first_offset + i));
-    cJSON_AddItemToArray(events->events, hex(data, page->lens[i]));
-    cJSON_AddItemToArray(events->timestamps, integer(page->timestamps[i]));
-  }
-  events->count += (double)page->count;
-  kmb_page_free(page);
-}
-
-/* Fills the result, or drops the events where the call failed. */
-static void put_events(cJSON *result, Events events, int with_timestamps, KmbError error) {
-  cJSON_AddNumberToObject(result, "count", events.count);
-  cJSON_AddItemToObject(result, "offsets", events.offsets);
-  cJSON_AddItemToObject(result, "events", events.events);
-  if (with_timestamps && error == KMB_OK) {
-    cJSON_AddItemToObject(result, "timestamps", events.timestamps);
-  } else {
-    cJSON_Delete(events.timestamps);
-  }
-}
-
 /* --- Operations: each fills the result and returns the number of its call --------------------- */
 
 static KmbError op_connect(const cJSON *a, cJSON *result) {
@@ -217,34 +182,18 @@ static KmbError op_create_stream(const cJSON *a, cJSON *result) {
 }
 
 static KmbError append(const cJSON *a, cJSON *result, int with_key) {
-  const cJSON *events = argument(a, "events"), *event;
-  size_t count = (size_t)cJSON_GetArraySize(events), data_len = 0, index = 0;
-  uint8_t **each = take(count, sizeof *each);
-  uint32_t *lens = take(count, sizeof *lens);
-  cJSON_ArrayForEach(event, events) {
-    size_t len = 0;
-    each[index] = bytes_of(event, &len);
-    lens[index++] = (uint32_t)len;
-    data_len += len;
-  }
-  uint8_t *data = take(data_len, 1);
-  for (size_t i = 0, at = 0; i < count; i++) {
-    memcpy(data + at, each[i], lens[i]);
-    at += lens[i];
-    free(each[i]);
-  }
+  Packed p = packed_arguments(a);
   KmbAppended appended;
   KmbCallOptions call = call_of(a);
   uint64_t stream = stream_of(a), expected = number(a, "expected_offset", KMB_ANY_OFFSET);
   KmbError error =
-      with_key ? kmb_append_with_key(client_of(a), number(a, "producer_id", 0),
-                                     number(a, "sequence", 0), stream, expected, data, data_len,
-                                     lens, count, &call, &appended, &detail)
-               : kmb_append(client_of(a), stream, expected, data, data_len, lens, count, &call,
-                            &appended, &detail);
-  free(each);
-  free(lens);
-  free(data);
+      with_key ? kmb_append_events_with_key(client_of(a), number(a, "producer_id", 0),
+                                            number(a, "sequence", 0), stream, expected, p.data,
+                                            p.data_len, p.lens, p.count, p.attributes, &call,
+                                            &appended, &detail)
+               : kmb_append_events(client_of(a), stream, expected, p.data, p.data_len, p.lens,
+                                   p.count, p.attributes, &call, &appended, &detail);
+  free_packed(p);
   if (error == KMB_OK) {
     cJSON_AddItemToObject(result, "first_offset", integer(appended.first_offset));
     cJSON_AddItemToObject(result, "count", integer(appended.count));
@@ -275,7 +224,7 @@ static KmbError op_read(const cJSON *a, cJSON *result) {
   if (error != KMB_OK) return error;
   Events events = no_events();
   add_page(&events, page);
-  put_events(result, events, 1, error);
+  put_events(result, events, 1);
   return error;
 }
 
@@ -291,7 +240,7 @@ static KmbError op_read_all(const cJSON *a, cJSON *result) {
     add_page(&events, page);
   }
   kmb_reader_close(reader, NULL);
-  put_events(result, events, 0, error);
+  put_events(result, events, 0);
   return error;
 }
 
@@ -330,7 +279,39 @@ static KmbError op_next(const cJSON *a, cJSON *result) {
     if (error != KMB_OK || (page == NULL && now >= end)) break;
     if (page != NULL) add_page(&events, page);
   }
-  put_events(result, events, 0, error);
+  put_events(result, events, 0);
+  return error;
+}
+
+static KmbError op_from_cloud_events(const cJSON *a, cJSON *result) {
+  const char *json = text(a, "json", "");
+  KmbPage *page = NULL;
+  KmbError error = kmb_from_cloud_events(json, strlen(json), &page, &detail);
+  if (error != KMB_OK) return error;
+  Events events = no_events();
+  add_page(&events, page);
+  put_events(result, events, 0);
+  return error;
+}
+
+static KmbError op_to_cloud_events(const cJSON *a, cJSON *result) {
+  const char *source = text(a, "source", "");
+  KmbPage *page = NULL, *lines = NULL;
+  KmbCallOptions call = call_of(a);
+  KmbError error = kmb_read_page(client_of(a), stream_of(a), 0, 1000, 0, &call, &page, &detail);
+  if (error != KMB_OK) return error;
+  Packed p = packed_page(page);
+  if (p.count > 0) {
+    error = kmb_to_cloud_events(p.data, p.data_len, p.lens, p.count, p.attributes,
+                                page->first_offset, source, strlen(source), &lines, &detail);
+  }
+  cJSON *list = cJSON_AddArrayToObject(result, "lines");
+  for (size_t i = 0; lines != NULL && i < lines->count; i++) {
+    cJSON_AddItemToArray(list, json_text(data_of(lines, i)));
+  }
+  kmb_page_free(lines);
+  kmb_page_free(page);
+  free_packed(p);
   return error;
 }
 
@@ -548,14 +529,17 @@ static const struct {
     {"connect", op_connect, " tenant token addresses options "},
     {"close", op_close, " subscription "},
     {"create_stream", op_create_stream, " name data_class "},
-    {"append", op_append, " stream events expected_offset "},
+    {"append", op_append,
+     " stream events types subjects event_ids times metadata expected_offset "},
     {"open_producer", op_open_producer, " "},
     {"append_with_key", op_append_with_key,
-     " stream events expected_offset producer_id sequence "},
+     " stream events types subjects event_ids times metadata expected_offset producer_id sequence "},
     {"read", op_read, " stream from_offset max_events max_bytes min_position "},
     {"read_all", op_read_all, " stream from_offset page_events "},
     {"subscribe", op_subscribe, " stream from_offset subscription "},
     {"next", op_next, " subscription wanted "},
+    {"from_cloud_events", op_from_cloud_events, " json "},
+    {"to_cloud_events", op_to_cloud_events, " stream source "},
     {"query", op_query, " sql params times at_position at_timestamp_ns min_position "},
     {"verify", op_verify, " stream "},
     {"list_streams", op_list_streams, " "},
@@ -778,6 +762,7 @@ static char *contents(const char *path) {
   }
   fclose(file);
   bytes[size] = 0;
+  hide_nuls(bytes);
   return bytes;
 }
 
