@@ -2,8 +2,6 @@ package kimberlite
 
 import (
 	"context"
-	"slices"
-	"sync"
 	"time"
 	"unsafe"
 
@@ -48,7 +46,7 @@ func ExpectedOffset(offset Offset) AppendOption {
 func (c *Client) Append(
 	ctx context.Context, stream StreamID, events [][]byte, options ...AppendOption,
 ) (Offset, error) {
-	result, err := c.append(ctx, nil, stream, events, options)
+	result, err := c.append(ctx, nil, stream, packData(events), options)
 	return result.FirstOffset, err
 }
 
@@ -56,7 +54,7 @@ func (c *Client) Append(
 func (c *Client) AppendResult(
 	ctx context.Context, stream StreamID, events [][]byte, options ...AppendOption,
 ) (AppendResult, error) {
-	return c.append(ctx, nil, stream, events, options)
+	return c.append(ctx, nil, stream, packData(events), options)
 }
 
 // AppendWithKey settles an append whose outcome is unknown, using the key from its error. Given the
@@ -66,7 +64,30 @@ func (c *Client) AppendResult(
 func (c *Client) AppendWithKey(
 	ctx context.Context, key AppendKey, stream StreamID, events [][]byte, options ...AppendOption,
 ) (AppendResult, error) {
-	return c.append(ctx, &key, stream, events, options)
+	return c.append(ctx, &key, stream, packData(events), options)
+}
+
+// AppendEvents appends events with attributes, like [Client.AppendResult].
+func (c *Client) AppendEvents(
+	ctx context.Context, stream StreamID, events []NewEvent, options ...AppendOption,
+) (AppendResult, error) {
+	packed, err := packEvents(events)
+	if err != nil {
+		return AppendResult{}, err
+	}
+	return c.append(ctx, nil, stream, packed, options)
+}
+
+// AppendEventsWithKey is [Client.AppendWithKey] for events with attributes. A repeat must have the
+// same attributes, too.
+func (c *Client) AppendEventsWithKey(
+	ctx context.Context, key AppendKey, stream StreamID, events []NewEvent, options ...AppendOption,
+) (AppendResult, error) {
+	packed, err := packEvents(events)
+	if err != nil {
+		return AppendResult{}, err
+	}
+	return c.append(ctx, &key, stream, packed, options)
 }
 
 // OpenProducer opens a producer for [Client.AppendWithKey]. The caller numbers the producer's
@@ -82,8 +103,9 @@ func (c *Client) OpenProducer(ctx context.Context) (uint64, error) {
 	return call.Completion.Values[0], err
 }
 
+// append appends a batch, which the caller must not use afterwards.
 func (c *Client) append(
-	ctx context.Context, key *AppendKey, stream StreamID, events [][]byte, options []AppendOption,
+	ctx context.Context, key *AppendKey, stream StreamID, events *batch, options []AppendOption,
 ) (AppendResult, error) {
 	call, err := c.begin(ctx)
 	if err != nil {
@@ -101,61 +123,27 @@ func (c *Client) append(
 		}
 	}
 	code := submitAppend(c.handle, call, key, uint64(stream), expected, events)
+	count := events.count
+	// The batch is released before the wait, so that pending appends hold no copy of their events.
+	events.release()
 	if err := c.finish(ctx, call, code); err != nil {
 		return AppendResult{}, err
 	}
 	values := call.Completion.Values
-	return AppendResult{Offset(values[0]), len(events), moment(values[2]), Position(values[1])}, nil
+	return AppendResult{Offset(values[0]), count, moment(values[2]), Position(values[1])}, nil
 }
-
-// batch is a batch of events, packed for the library: their concatenated data, and the length of
-// each.
-type batch struct {
-	data    []byte
-	lengths []uint32
-}
-
-// batches can be reused, because the library copies the events before the submission returns.
-var batches = sync.Pool{New: func() any { return new(batch) }}
-
-// keptBytes is the size up to which a batch is reused; keeping a larger one would waste memory.
-const keptBytes = 1 << 20
 
 func submitAppend(
-	client uintptr, call *native.Call, key *AppendKey, stream, expected uint64, events [][]byte,
+	client uintptr, call *native.Call, key *AppendKey, stream, expected uint64, events *batch,
 ) uint32 {
-	packed := batches.Get().(*batch)
-	packed.lengths = packed.lengths[:0]
-	total := 0
-	for _, event := range events {
-		total += len(event)
-		// A length above 32 bits exceeds the limit anyway, and still does after this.
-		packed.lengths = append(packed.lengths, uint32(min(uint64(len(event)), 1<<32-1)))
-	}
-	var data []byte
-	if len(events) == 1 {
-		data = events[0]
-	} else {
-		data = slices.Grow(packed.data[:0], total)
-		for _, event := range events {
-			data = append(data, event...)
-		}
-		packed.data = data
-	}
-	lengths := unsafe.SliceData(packed.lengths)
-	var code uint32
+	data, lengths := unsafe.SliceData(events.data), unsafe.SliceData(events.lengths)
+	size, count := uintptr(len(events.data)), uintptr(events.count)
 	if key == nil {
-		code = native.SubmitAppend(client, call.Queue(), stream, expected,
-			unsafe.SliceData(data), uintptr(len(data)), lengths, uintptr(len(events)),
-			&call.Options, call.Tag, &call.Operation, &call.Detail)
-	} else {
-		code = native.SubmitAppendWithKey(client, call.Queue(), key.ProducerID, key.Sequence,
-			stream, expected,
-			unsafe.SliceData(data), uintptr(len(data)), lengths, uintptr(len(events)),
+		return native.SubmitAppendEvents(client, call.Queue(), stream, expected,
+			data, size, lengths, count, events.attributes,
 			&call.Options, call.Tag, &call.Operation, &call.Detail)
 	}
-	if cap(packed.data) <= keptBytes {
-		batches.Put(packed)
-	}
-	return code
+	return native.SubmitAppendEventsWithKey(client, call.Queue(), key.ProducerID, key.Sequence,
+		stream, expected, data, size, lengths, count, events.attributes,
+		&call.Options, call.Tag, &call.Operation, &call.Detail)
 }

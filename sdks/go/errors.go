@@ -45,7 +45,8 @@ type Error struct {
 	// the limit; otherwise 0.
 	Value uint64
 	// AppendKey is the key that settles an append that was sent and whose outcome is unknown;
-	// otherwise nil. Pass it to [Client.AppendWithKey] with the same events.
+	// otherwise nil. Pass it to [Client.AppendWithKey] or [Client.AppendEventsWithKey] with the
+	// same events.
 	AppendKey *AppendKey
 
 	cause error

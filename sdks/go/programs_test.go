@@ -56,6 +56,7 @@ func TestExamples(t *testing.T) {
 	for name, expected := range map[string]string{
 		"readme":              "1 fracture",
 		"quickstart":          "verify: valid=true, 3 events, heads equal=true",
+		"attributes":          "visit.created patient/7\n" + `{"specversion":"1.0","id":"0"`,
 		"crud":                "history: 5 events",
 		"audit_trail":         "heads equal=true",
 		"live_subscription":   "followed up to offset 300",

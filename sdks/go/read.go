@@ -40,6 +40,8 @@ type Page struct {
 	ends       []uint32
 	lengths    []uint32
 	timestamps []uint64
+	// attributes has an element for each event, or none if no event has attributes.
+	attributes []*Attributes
 }
 
 // Len returns the number of events.
@@ -51,14 +53,25 @@ func (p *Page) Event(index int) Event {
 	end := p.ends[index]
 	// The limited capacity prevents an append to this event's data from overwriting the next event.
 	data := p.data[end-p.lengths[index] : end : end]
-	return Event{p.FirstOffset + Offset(index), moment(p.timestamps[index]), data}
+	var attributes *Attributes
+	if index < len(p.attributes) {
+		attributes = p.attributes[index]
+	}
+	return Event{p.FirstOffset + Offset(index), moment(p.timestamps[index]), data, attributes}
 }
 
 // Events returns all events.
 func (p *Page) Events() []Event {
 	events := make([]Event, p.Len())
+	// Filling the events in place is faster than copying each from Event.
 	for i := range events {
-		events[i] = p.Event(i)
+		event, end := &events[i], p.ends[i]
+		event.Offset = p.FirstOffset + Offset(i)
+		event.Timestamp = moment(p.timestamps[i])
+		event.Data = p.data[end-p.lengths[i] : end : end]
+	}
+	for i, attributes := range p.attributes {
+		events[i].Attributes = attributes
 	}
 	return events
 }
@@ -92,7 +105,10 @@ func (c *Client) ReadPage(ctx context.Context, stream StreamID, options ReadOpti
 		uint64(options.FromOffset),
 		count(options.MaxEvents, native.ReadEvents), count(options.MaxBytes, 0),
 		&call.Options, call.Tag, &call.Operation, &call.Detail))
-	return copied(call.Completion.Result), err
+	if err != nil {
+		return Page{}, err
+	}
+	return copied(call.Completion.Result)
 }
 
 // reflects sets which state of the database a call may see.
@@ -114,11 +130,15 @@ func count(number, usual int) uint64 {
 
 // viewed returns a page in the library's memory, which is valid until that is freed; it is empty if
 // the address is 0.
-func viewed(address uintptr) Page {
+func viewed(address uintptr) (Page, error) {
 	if address == 0 {
-		return Page{}
+		return Page{}, nil
 	}
 	from := native.At[native.Page](address)
+	attributes, err := attributesOf(address, int(from.Count))
+	if err != nil {
+		return Page{}, err
+	}
 	return Page{
 		FirstOffset: Offset(from.FirstOffset),
 		NextOffset:  Offset(from.NextOffset),
@@ -128,17 +148,18 @@ func viewed(address uintptr) Page {
 		ends:        native.Slice[uint32](from.Ends, from.Count),
 		lengths:     native.Slice[uint32](from.Lens, from.Count),
 		timestamps:  native.Slice[uint64](from.Timestamps, from.Count),
-	}
+		attributes:  attributes,
+	}, nil
 }
 
 // copied returns a copy of a page in Go's memory, which outlives the library's page.
-func copied(address uintptr) Page {
-	page := viewed(address)
+func copied(address uintptr) (Page, error) {
+	page, err := viewed(address)
 	page.data = slices.Clone(page.data)
 	page.ends = slices.Clone(page.ends)
 	page.lengths = slices.Clone(page.lengths)
 	page.timestamps = slices.Clone(page.timestamps)
-	return page
+	return page, err
 }
 
 // IterOptions are the options of an iteration over events.
@@ -149,7 +170,8 @@ type IterOptions struct {
 	PageEvents int
 	// Borrow lets the loop's body use each page in the library's memory, instead of a copy. Events
 	// and pages are then only valid until the body ends: using one later, also in a goroutine,
-	// reads other data or crashes the program. To keep data, copy it with bytes.Clone.
+	// reads other data or crashes the program. To keep data, copy it with bytes.Clone. Attributes
+	// are always copies.
 	Borrow bool
 }
 
@@ -205,11 +227,12 @@ func yieldPage(address uintptr, borrow bool, yield func(Page, error) bool) bool 
 	if borrow {
 		// Deferred, because the body may panic.
 		defer native.PageFree(address)
-		return yield(viewed(address), nil)
+		page, err := viewed(address)
+		return yield(page, err) && err == nil
 	}
-	page := copied(address)
+	page, err := copied(address)
 	native.PageFree(address)
-	return yield(page, nil)
+	return yield(page, err) && err == nil
 }
 
 // newReader creates the library's reader of a stream, without sending a request yet. The context

@@ -82,8 +82,8 @@ func (s *Subscription) next(ctx context.Context) ([]Event, error) {
 		late.cause = context.Cause(ctx)
 		return nil, late
 	}
-	page := copied(call.Completion.Result)
-	return page.Events(), nil
+	page, err := copied(call.Completion.Result)
+	return page.Events(), err
 }
 
 func (s *Subscription) take() []Event {

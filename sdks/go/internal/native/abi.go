@@ -563,8 +563,8 @@ func OptionsSetU64(options uintptr, name *byte, nameLen uintptr, value uint64, d
 }
 
 // PageAttributes is kmb_page_attributes: Gives the attributes of a page's events, without copying them.
-func PageAttributes(page uintptr, attributesOut uintptr, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inPageAttributes], page, attributesOut, uintptr(unsafe.Pointer(detailOut)))
+func PageAttributes(page uintptr, attributesOut *Attributes, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inPageAttributes], page, uintptr(unsafe.Pointer(attributesOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 

@@ -9,25 +9,29 @@ import (
 	kimberlite "github.com/kimberlitedb/kimberlite-go"
 )
 
+const appendKeys = "stream! events! types subjects event_ids times metadata expected_offset"
+
 // operations are the operations of scenarios, performed through this SDK.
 var operations = map[string]operation{
-	"connect":         {"client! addresses! tenant! token! options!", connect},
-	"close":           {"subscription", closing},
-	"create_stream":   {"name! data_class!", createStream},
-	"append":          {"stream! events! expected_offset", appending},
-	"append_with_key": {"stream! events! expected_offset producer_id! sequence!", appending},
-	"open_producer":   {"", openProducer},
-	"read":            {"stream! from_offset max_events max_bytes min_position", reading},
-	"read_all":        {"stream! from_offset page_events", readAll},
-	"subscribe":       {"stream! from_offset subscription", subscribe},
-	"next":            {"subscription wanted", next},
-	"query":           {"sql! params times at_position at_timestamp_ns min_position", query},
-	"verify":          {"stream!", verify},
-	"list_streams":    {"", listStreams},
-	"stream_info":     {"stream name", streamInfo},
-	"create_tenant":   {"tenant!", createTenant},
-	"delete_tenant":   {"tenant!", deleteTenant},
-	"list_tenants":    {"", listTenants},
+	"connect":           {"client! addresses! tenant! token! options!", connect},
+	"close":             {"subscription", closing},
+	"create_stream":     {"name! data_class!", createStream},
+	"append":            {appendKeys, appending},
+	"append_with_key":   {appendKeys + " producer_id! sequence!", appending},
+	"open_producer":     {"", openProducer},
+	"read":              {"stream! from_offset max_events max_bytes min_position", reading},
+	"read_all":          {"stream! from_offset page_events", readAll},
+	"subscribe":         {"stream! from_offset subscription", subscribe},
+	"next":              {"subscription wanted", next},
+	"from_cloud_events": {"json!", fromCloudEvents},
+	"to_cloud_events":   {"stream! source!", toCloudEvents},
+	"query":             {"sql! params times at_position at_timestamp_ns min_position", query},
+	"verify":            {"stream!", verify},
+	"list_streams":      {"", listStreams},
+	"stream_info":       {"stream name", streamInfo},
+	"create_tenant":     {"tenant!", createTenant},
+	"delete_tenant":     {"tenant!", deleteTenant},
+	"list_tenants":      {"", listTenants},
 }
 
 func connect(r *run, ctx context.Context, _ *kimberlite.Client, args arguments) (result, error) {
@@ -113,13 +117,18 @@ func appending(
 		options = append(options, kimberlite.ExpectedOffset(expected))
 	}
 	var done kimberlite.AppendResult
-	if args["producer_id"] == nil {
-		done, err = client.AppendResult(ctx, stream, events, options...)
-	} else {
-		key := kimberlite.AppendKey{
-			ProducerID: args.number("producer_id", 0), Sequence: args.number("sequence", 0),
-		}
+	key := kimberlite.AppendKey{
+		ProducerID: args.number("producer_id", 0), Sequence: args.number("sequence", 0),
+	}
+	switch full, hasKey := withAttributes(events, args), args["producer_id"] != nil; {
+	case full != nil && hasKey:
+		done, err = client.AppendEventsWithKey(ctx, key, stream, full, options...)
+	case full != nil:
+		done, err = client.AppendEvents(ctx, stream, full, options...)
+	case hasKey:
 		done, err = client.AppendWithKey(ctx, key, stream, events, options...)
+	default:
+		done, err = client.AppendResult(ctx, stream, events, options...)
 	}
 	return result{
 		"first_offset": number(done.FirstOffset),
@@ -150,9 +159,11 @@ func eventsResult(events []kimberlite.Event) result {
 		data = append(data, blob(event.Data))
 		timestamps = append(timestamps, nanoseconds(event.Timestamp))
 	}
-	return result{
+	found := result{
 		"count": number(len(events)), "offsets": offsets, "events": data, "timestamps": timestamps,
 	}
+	addAttributes(found, events)
+	return found
 }
 
 func reading(
