@@ -1,14 +1,14 @@
-//! The operations. Each is submitted to a queue, except for the few that never wait.
+//! The operations other than appends. Each is submitted to a queue, unless it never waits.
 //!
 //! Every call of a client begins with the same arguments: the client, the queue, the tag, and the
 //! options of a call.
 
-use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jintArray, jlong, jlongArray};
+use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong, jlongArray};
 use kimberlite_ffi::*;
 
 use crate::environment::{Env, call_library};
 
-fn options(timeout_ms: jlong, min_position: jlong, flags: jint) -> KmbCallOptions {
+pub(crate) fn options(timeout_ms: jlong, min_position: jlong, flags: jint) -> KmbCallOptions {
     KmbCallOptions {
         timeout_ms: timeout_ms as u64,
         min_position: min_position as u64,
@@ -171,145 +171,6 @@ pub extern "system" fn Java_com_kimberlite_Native_streamByName(
                 detail,
             )
         }
-    })
-}
-
-/// Packed events, copied out of Java's arrays.
-struct Events {
-    data: Vec<u8>,
-    lens: Vec<u32>,
-}
-
-impl Events {
-    fn new(env: *mut JNIEnv, data: jbyteArray, length: jint, lens: jintArray, count: jint) -> Self {
-        let env = Env::new(env);
-        let data = env.bytes(data, length as usize);
-        Events { data, lens: env.ints(lens, count as usize) }
-    }
-}
-
-#[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_append(
-    env: *mut JNIEnv,
-    _: jclass,
-    client: jlong,
-    queue: jlong,
-    tag: jlong,
-    timeout_ms: jlong,
-    min_position: jlong,
-    flags: jint,
-    stream: jlong,
-    expected_offset: jlong,
-    data: jbyteArray,
-    data_len: jint,
-    lens: jintArray,
-    count: jint,
-) -> jlong {
-    call_library(|operation, detail| {
-        let events = Events::new(env, data, data_len, lens, count);
-        let call = options(timeout_ms, min_position, flags);
-        // SAFETY: client and queue are handles, and the events have their lengths.
-        unsafe {
-            kmb_submit_append(
-                client as *mut KmbClient,
-                queue as *mut KmbQueue,
-                stream as u64,
-                expected_offset as u64,
-                events.data.as_ptr(),
-                events.data.len(),
-                events.lens.as_ptr(),
-                events.lens.len(),
-                &call,
-                tag as u64,
-                operation,
-                detail,
-            )
-        }
-    })
-}
-
-#[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_appendWithKey(
-    env: *mut JNIEnv,
-    _: jclass,
-    client: jlong,
-    queue: jlong,
-    tag: jlong,
-    timeout_ms: jlong,
-    min_position: jlong,
-    flags: jint,
-    stream: jlong,
-    expected_offset: jlong,
-    data: jbyteArray,
-    data_len: jint,
-    lens: jintArray,
-    count: jint,
-    producer: jlong,
-    sequence: jlong,
-) -> jlong {
-    call_library(|operation, detail| {
-        let events = Events::new(env, data, data_len, lens, count);
-        let call = options(timeout_ms, min_position, flags);
-        // SAFETY: client and queue are handles, and the events have their lengths.
-        unsafe {
-            kmb_submit_append_with_key(
-                client as *mut KmbClient,
-                queue as *mut KmbQueue,
-                producer as u64,
-                sequence as u64,
-                stream as u64,
-                expected_offset as u64,
-                events.data.as_ptr(),
-                events.data.len(),
-                events.lens.as_ptr(),
-                events.lens.len(),
-                &call,
-                tag as u64,
-                operation,
-                detail,
-            )
-        }
-    })
-}
-
-/// Appends on the calling thread and waits. First offset, position and time go to `out`.
-#[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_appendHere(
-    env: *mut JNIEnv,
-    _: jclass,
-    client: jlong,
-    timeout_ms: jlong,
-    stream: jlong,
-    expected_offset: jlong,
-    data: jbyteArray,
-    data_len: jint,
-    lens: jintArray,
-    count: jint,
-    out: jlongArray,
-) -> jlong {
-    call_library(|_, detail| {
-        let events = Events::new(env, data, data_len, lens, count);
-        let call = options(timeout_ms, 0, 0);
-        let mut appended =
-            KmbAppended { first_offset: 0, position: 0, timestamp_ns: 0, count: 0, reserved: 0 };
-        // SAFETY: client is a handle, the events have their lengths, and the outputs are valid.
-        let code = unsafe {
-            kmb_append(
-                client as *mut KmbClient,
-                stream as u64,
-                expected_offset as u64,
-                events.data.as_ptr(),
-                events.data.len(),
-                events.lens.as_ptr(),
-                events.lens.len(),
-                &call,
-                &mut appended,
-                detail,
-            )
-        };
-        let numbers = [appended.first_offset, appended.position, appended.timestamp_ns];
-        Env::new(env).put_longs(out, &numbers);
-        code
     })
 }
 

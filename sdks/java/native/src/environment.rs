@@ -50,10 +50,11 @@ impl Env {
         self.bytes(array, length as usize)
     }
 
-    /// A copy of the first `length` elements; the array must have them.
-    pub fn ints(self, array: jintArray, length: usize) -> Vec<u32> {
-        let mut ints = vec![0u32; length];
-        java!(self, GetIntArrayRegion, array, 0, length as jint, ints.as_mut_ptr().cast());
+    /// A copy of a whole array, which must not be null.
+    pub fn all_ints(self, array: jintArray) -> Vec<u32> {
+        let length = java!(self, GetArrayLength, array);
+        let mut ints = vec![0u32; length as usize];
+        java!(self, GetIntArrayRegion, array, 0, length, ints.as_mut_ptr().cast());
         ints
     }
 

@@ -19,6 +19,7 @@
 mod calls;
 mod detail;
 mod environment;
+mod events;
 mod log;
 mod options;
 mod queue;

@@ -7,17 +7,22 @@ use kimberlite_ffi::*;
 use crate::environment::{Env, call_library, guard, slice_of};
 
 /// A page's numbers: events, first offset, bytes, next offset, the stream's end, position, and the
-/// addresses of its columns data, ends and timestamps.
+/// addresses of its columns data, ends and timestamps. Then those of its attributes: their set,
+/// their bytes, and the addresses of their data and ends.
 #[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_page(
+pub extern "system" fn Java_com_kimberlite_Native_pageNumbers(
     env: *mut JNIEnv,
     _: jclass,
     page: jlong,
     out: jlongArray,
-) {
-    guard((), || {
+) -> jlong {
+    call_library(|_, detail| {
+        let page = page as *const KmbPage;
         // SAFETY: Java gives a page that was not freed yet.
-        let page = unsafe { &*(page as *const KmbPage) };
+        let (page, attributes) = match unsafe { (&*page, attributes(page, detail)) } {
+            (page, Ok(attributes)) => (page, attributes),
+            (_, Err(code)) => return code,
+        };
         let numbers = [
             page.count as u64,
             page.first_offset,
@@ -28,9 +33,63 @@ pub extern "system" fn Java_com_kimberlite_Native_page(
             page.data as u64,
             page.ends as u64,
             page.timestamps as u64,
+            u64::from(attributes.attributes),
+            attributes.data_len as u64,
+            attributes.data as u64,
+            attributes.ends as u64,
         ];
         Env::new(env).put_longs(out, &numbers);
-    });
+        KMB_OK
+    })
+}
+
+/// # Safety
+/// The page must not be freed yet.
+unsafe fn attributes(
+    page: *const KmbPage,
+    detail: &mut *mut KmbDetail,
+) -> Result<KmbAttributes, KmbError> {
+    let mut attributes = std::mem::MaybeUninit::uninit();
+    // SAFETY: the caller's promise; a success fills the attributes.
+    unsafe {
+        match kmb_page_attributes(page, attributes.as_mut_ptr(), detail) {
+            KMB_OK => Ok(attributes.assume_init()),
+            code => Err(code),
+        }
+    }
+}
+
+/// Copies the columns of a page's attributes.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_pageAttributes(
+    env: *mut JNIEnv,
+    _: jclass,
+    page: jlong,
+    data: jbyteArray,
+    ends: jintArray,
+) -> jlong {
+    call_library(|_, detail| {
+        let (env, page) = (Env::new(env), page as *const KmbPage);
+        // SAFETY: Java gives a page that was not freed yet, whose columns are as long as it says.
+        unsafe {
+            match attributes(page, detail) {
+                Err(code) => code,
+                Ok(found) => {
+                    let count = (*page).count * found.columns as usize;
+                    env.put_bytes(data, slice_of(found.data, found.data_len));
+                    env.put_ints(ends, slice_of(found.ends, count));
+                    KMB_OK
+                }
+            }
+        }
+    })
+}
+
+/// Frees a page that no completion gave.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_pageFree(_: *mut JNIEnv, _: jclass, page: jlong) {
+    // SAFETY: Java gives a page that was not freed yet, once.
+    unsafe { kmb_page_free(page as *mut KmbPage) };
 }
 
 /// Copies a page's columns.

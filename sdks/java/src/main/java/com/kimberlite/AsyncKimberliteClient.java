@@ -114,7 +114,7 @@ public final class AsyncKimberliteClient {
      * @return the first event's offset, the position and the time
      */
     public CompletableFuture<AppendResult> append(StreamId stream, Collection<byte[]> events) {
-        return start(operations.append(stream, events, Abi.ANY_OFFSET));
+        return start(operations.append(stream, Batch.of(events), Abi.ANY_OFFSET));
     }
 
     /**
@@ -127,7 +127,8 @@ public final class AsyncKimberliteClient {
      */
     public CompletableFuture<AppendResult> appendAt(
             StreamId stream, long expectedOffset, Collection<byte[]> events) {
-        return start(operations.append(stream, events, Operations.expected(expectedOffset)));
+        return start(
+                operations.append(stream, Batch.of(events), Operations.expected(expectedOffset)));
     }
 
     /**
@@ -140,7 +141,7 @@ public final class AsyncKimberliteClient {
      */
     public CompletableFuture<AppendResult> appendWithKey(
             AppendKey key, StreamId stream, Collection<byte[]> events) {
-        return start(operations.appendWithKey(key, stream, events, Abi.ANY_OFFSET));
+        return start(operations.appendWithKey(key, stream, Batch.of(events), Abi.ANY_OFFSET));
     }
 
     /**
@@ -155,7 +156,77 @@ public final class AsyncKimberliteClient {
     public CompletableFuture<AppendResult> appendWithKeyAt(
             AppendKey key, StreamId stream, long expectedOffset, Collection<byte[]> events) {
         return start(
-                operations.appendWithKey(key, stream, events, Operations.expected(expectedOffset)));
+                operations.appendWithKey(
+                        key, stream, Batch.of(events), Operations.expected(expectedOffset)));
+    }
+
+    /**
+     * Like {@link KimberliteClient#append(StreamId, NewEvent, NewEvent...)}.
+     *
+     * @param stream the stream to append to
+     * @param first the first event
+     * @param more the events after it
+     * @return the first event's offset, the position and the time
+     */
+    public CompletableFuture<AppendResult> append(
+            StreamId stream, NewEvent first, NewEvent... more) {
+        return appendEvents(stream, Batch.list(first, more));
+    }
+
+    /**
+     * Like {@link KimberliteClient#appendEvents}.
+     *
+     * @param stream the stream to append to
+     * @param events the events
+     * @return the first event's offset, the position and the time
+     */
+    public CompletableFuture<AppendResult> appendEvents(
+            StreamId stream, Collection<NewEvent> events) {
+        return start(operations.append(stream, Batch.ofEvents(events), Abi.ANY_OFFSET));
+    }
+
+    /**
+     * Like {@link KimberliteClient#appendEventsAt}.
+     *
+     * @param stream the stream to append to
+     * @param expectedOffset the offset that the first event must get
+     * @param events the events
+     * @return the first event's offset, the position and the time
+     */
+    public CompletableFuture<AppendResult> appendEventsAt(
+            StreamId stream, long expectedOffset, Collection<NewEvent> events) {
+        return start(
+                operations.append(
+                        stream, Batch.ofEvents(events), Operations.expected(expectedOffset)));
+    }
+
+    /**
+     * Like {@link KimberliteClient#appendEventsWithKey}.
+     *
+     * @param key the key from the error
+     * @param stream the stream of the first attempt
+     * @param events the events of the first attempt, with the same attributes
+     * @return the outcome of the append
+     */
+    public CompletableFuture<AppendResult> appendEventsWithKey(
+            AppendKey key, StreamId stream, Collection<NewEvent> events) {
+        return start(operations.appendWithKey(key, stream, Batch.ofEvents(events), Abi.ANY_OFFSET));
+    }
+
+    /**
+     * Like {@link KimberliteClient#appendEventsWithKeyAt}.
+     *
+     * @param key the key from the error
+     * @param stream the stream of the first attempt
+     * @param expectedOffset the offset that was expected
+     * @param events the events of the first attempt, with the same attributes
+     * @return the outcome of the append
+     */
+    public CompletableFuture<AppendResult> appendEventsWithKeyAt(
+            AppendKey key, StreamId stream, long expectedOffset, Collection<NewEvent> events) {
+        return start(
+                operations.appendWithKey(
+                        key, stream, Batch.ofEvents(events), Operations.expected(expectedOffset)));
     }
 
     /**

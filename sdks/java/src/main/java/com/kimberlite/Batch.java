@@ -1,20 +1,27 @@
 package com.kimberlite;
 
+import java.util.ArrayList;
 import java.util.Collection;
+import java.util.Collections;
+import java.util.List;
 
 /**
  * Events packed for the library: a call with one block of bytes costs much less than one with many.
  */
 final class Batch {
-    /** The concatenated data of the events. */
+    /** The concatenated data of the events, then their values of each attribute in the set. */
     final byte[] data;
 
-    /** The length of each event. */
+    /** The length of each event's data, then that of each value. */
     final int[] lengths;
 
-    private Batch(byte[] data, int[] lengths) {
+    /** The set of the attributes that some event has. */
+    final int attributes;
+
+    private Batch(byte[] data, int[] lengths, int attributes) {
         this.data = data;
         this.lengths = lengths;
+        this.attributes = attributes;
     }
 
     /**
@@ -22,8 +29,47 @@ final class Batch {
      */
     private static final int MOST_BYTES = Integer.MAX_VALUE - 8;
 
+    /** The number of events. */
+    int count() {
+        return lengths.length / (1 + Integer.bitCount(attributes));
+    }
+
+    /** Keeps null elements, so that packing can name them. */
+    static List<NewEvent> list(NewEvent first, NewEvent[] more) {
+        List<NewEvent> events = new ArrayList<>(1 + more.length);
+        events.add(first);
+        Collections.addAll(events, more);
+        return events;
+    }
+
     static Batch of(Collection<byte[]> events) {
-        byte[][] all = events.toArray(new byte[0][]);
+        return packed(events.toArray(new byte[0][]), 0);
+    }
+
+    static Batch ofEvents(Collection<NewEvent> events) {
+        NewEvent[] all = events.toArray(new NewEvent[0]);
+        int attributes = 0;
+        for (int i = 0; i < all.length; i++) {
+            if (all[i] == null) {
+                throw new InvalidArgumentException("events[" + i + "] is null");
+            }
+            attributes |= all[i].attributes();
+        }
+        byte[][] values = new byte[all.length * (1 + Integer.bitCount(attributes))][];
+        int next = 0;
+        for (NewEvent event : all) {
+            values[next++] = event.sharedData();
+        }
+        for (int rest = attributes; rest != 0; rest &= rest - 1) {
+            int attribute = Integer.numberOfTrailingZeros(rest);
+            for (NewEvent event : all) {
+                values[next++] = event.value(attribute);
+            }
+        }
+        return packed(values, attributes);
+    }
+
+    private static Batch packed(byte[][] all, int attributes) {
         int[] lengths = new int[all.length];
         long size = 0;
         for (int i = 0; i < all.length; i++) {
@@ -38,7 +84,7 @@ final class Batch {
                     "events has " + size + " bytes, but a batch has at most " + Limits.BATCH_BYTES);
         }
         if (all.length == 1) {
-            return new Batch(all[0], lengths);
+            return new Batch(all[0], lengths, attributes);
         }
         byte[] data = new byte[(int) size];
         int offset = 0;
@@ -46,6 +92,6 @@ final class Batch {
             System.arraycopy(event, 0, data, offset, event.length);
             offset += event.length;
         }
-        return new Batch(data, lengths);
+        return new Batch(data, lengths, attributes);
     }
 }

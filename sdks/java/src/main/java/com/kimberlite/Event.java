@@ -9,22 +9,25 @@ import java.nio.charset.CharacterCodingException;
 import java.time.Instant;
 import java.util.Base64;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalLong;
 
 /**
  * One event of a stream.
  *
  * <p>Its data is part of the {@link Page} that it was read with, which it keeps in memory: {@link
- * #data()} copies the data, {@link #buffer()} does not.
+ * #data()} copies the data, {@link #buffer()} does not. Its attributes are decoded on each access.
  */
 public final class Event {
-    private final ByteBuffer page;
+    private final PageValues page;
     private final int start;
     private final int end;
     private final long offset;
     private final long timestampNs;
 
-    Event(ByteBuffer page, int start, int end, long offset, long timestampNs) {
+    Event(PageValues page, int start, int end, long offset, long timestampNs) {
         this.page = page;
         this.start = start;
         this.end = end;
@@ -48,7 +51,7 @@ public final class Event {
      */
     public byte[] data() {
         byte[] copy = new byte[size()];
-        page.get(start, copy);
+        page.data.get(start, copy);
         return copy;
     }
 
@@ -67,7 +70,7 @@ public final class Event {
      * @return a read-only view
      */
     public ByteBuffer buffer() {
-        return page.slice(start, size());
+        return page.data.slice(start, size());
     }
 
     /**
@@ -98,9 +101,92 @@ public final class Event {
     }
 
     /**
+     * What has happened, such as {@code visit.created}.
+     *
+     * @return the type, if it has one
+     */
+    public Optional<String> type() {
+        return AttributeValues.text(value(Abi.ATTRIBUTE_TYPE));
+    }
+
+    /**
+     * Whom or what it is about, such as {@code patient/7}.
+     *
+     * @return the subject, if it has one
+     */
+    public Optional<String> subject() {
+        return AttributeValues.text(value(Abi.ATTRIBUTE_SUBJECT));
+    }
+
+    /**
+     * The writer's id for it.
+     *
+     * @return the id, if it has one
+     */
+    public Optional<String> eventId() {
+        return AttributeValues.text(value(Abi.ATTRIBUTE_EVENT_ID));
+    }
+
+    /**
+     * When it happened, according to its writer.
+     *
+     * @return the time, if it has one
+     */
+    public Optional<Instant> time() {
+        return AttributeValues.time(value(Abi.ATTRIBUTE_TIME));
+    }
+
+    /**
+     * When it happened, in nanoseconds since the Unix epoch; negative before 1970.
+     *
+     * @return the time, if it has one
+     */
+    public OptionalLong timeNs() {
+        return AttributeValues.timeNs(value(Abi.ATTRIBUTE_TIME));
+    }
+
+    /**
+     * Its metadata, exactly as it was given.
+     *
+     * @return the text of a JSON object, if it has one
+     */
+    public Optional<String> metadata() {
+        return AttributeValues.text(value(Abi.ATTRIBUTE_METADATA));
+    }
+
+    private byte[] value(int attribute) {
+        return page.value(attribute, offset);
+    }
+
+    /**
+     * Copies its data and attributes, to append them elsewhere or to keep them without their page.
+     *
+     * @return the copy
+     */
+    public NewEvent toNewEvent() {
+        return NewEvent.owning(data(), this::value);
+    }
+
+    /**
+     * The event as a CloudEvent 1.0. Without an id it gets its offset as one, and without a type
+     * {@code kimberlite.event}.
+     *
+     * @param source a URI for the stream, such as {@code /clinic/visits}; a {@code source} in the
+     *     event's metadata takes precedence
+     * @return one line of JSON
+     */
+    public String toCloudEvent(String source) {
+        byte[] uri = Text.utf8(source, "source");
+        Batch batch = Batch.ofEvents(List.of(toNewEvent()));
+        long lines = Native.toCloudEvents(batch.data, batch.lengths, batch.attributes, offset, uri);
+        return Page.take(lines).get(0).text();
+    }
+
+    /**
      * The event as a map for JSON, which Jackson uses automatically: {@code offset}, {@code
      * timestamp} as text in UTC, and {@code data} as text, or {@code data_base64} if it is not
-     * UTF-8.
+     * UTF-8. The attributes that it has are {@code type}, {@code subject}, {@code event_id}, {@code
+     * time} and {@code metadata}, all as text.
      *
      * @return a new map
      */
@@ -109,6 +195,11 @@ public final class Event {
         Map<String, Object> map = new LinkedHashMap<>();
         map.put("offset", offset);
         map.put("timestamp", Times.iso(timestamp()));
+        type().ifPresent(type -> map.put("type", type));
+        subject().ifPresent(subject -> map.put("subject", subject));
+        eventId().ifPresent(id -> map.put("event_id", id));
+        time().ifPresent(time -> map.put("time", Times.iso(time)));
+        metadata().ifPresent(json -> map.put("metadata", json));
         try {
             map.put("data", UTF_8.newDecoder().decode(buffer()).toString());
         } catch (CharacterCodingException e) {
@@ -122,7 +213,14 @@ public final class Event {
         return other instanceof Event event
                 && offset == event.offset
                 && timestampNs == event.timestampNs
-                && buffer().equals(event.buffer());
+                && sameContent(event);
+    }
+
+    private boolean sameContent(Event other) {
+        if (page.hasAttributes() || other.page.hasAttributes()) {
+            return toNewEvent().equals(other.toNewEvent());
+        }
+        return buffer().equals(other.buffer());
     }
 
     @Override
@@ -130,7 +228,7 @@ public final class Event {
         return Long.hashCode(offset) * 31 + Long.hashCode(timestampNs);
     }
 
-    /** Leaves out the data, because the text may end up in a log. */
+    /** Leaves out data and attributes, because the text may end up in a log. */
     @Override
     public String toString() {
         return String.format("Event[offset=%s, %d bytes]", Long.toUnsignedString(offset), size());

@@ -219,7 +219,7 @@ public final class KimberliteClient implements AutoCloseable {
      * @return the first event's offset, the position and the time
      */
     public AppendResult append(StreamId stream, Collection<byte[]> events) {
-        return operations.appendAndWait(stream, events, Abi.ANY_OFFSET);
+        return operations.appendAndWait(stream, Batch.of(events), Abi.ANY_OFFSET);
     }
 
     /**
@@ -234,7 +234,8 @@ public final class KimberliteClient implements AutoCloseable {
      *     {@link KimberliteException#value() value}
      */
     public AppendResult appendAt(StreamId stream, long expectedOffset, Collection<byte[]> events) {
-        return operations.appendAndWait(stream, events, Operations.expected(expectedOffset));
+        return operations.appendAndWait(
+                stream, Batch.of(events), Operations.expected(expectedOffset));
     }
 
     /**
@@ -247,7 +248,7 @@ public final class KimberliteClient implements AutoCloseable {
      * @return the outcome of the append
      */
     public AppendResult appendWithKey(AppendKey key, StreamId stream, Collection<byte[]> events) {
-        return Waiting.run(operations.appendWithKey(key, stream, events, Abi.ANY_OFFSET));
+        return Waiting.run(operations.appendWithKey(key, stream, Batch.of(events), Abi.ANY_OFFSET));
     }
 
     /**
@@ -262,7 +263,76 @@ public final class KimberliteClient implements AutoCloseable {
     public AppendResult appendWithKeyAt(
             AppendKey key, StreamId stream, long expectedOffset, Collection<byte[]> events) {
         return Waiting.run(
-                operations.appendWithKey(key, stream, events, Operations.expected(expectedOffset)));
+                operations.appendWithKey(
+                        key, stream, Batch.of(events), Operations.expected(expectedOffset)));
+    }
+
+    /**
+     * Appends events with attributes, all or none, and returns once they are durable.
+     *
+     * @param stream the stream to append to
+     * @param first the first event
+     * @param more the events after it
+     * @return the first event's offset, the position and the time
+     */
+    public AppendResult append(StreamId stream, NewEvent first, NewEvent... more) {
+        return appendEvents(stream, Batch.list(first, more));
+    }
+
+    /**
+     * Like {@link #append(StreamId, Collection)}, for events with attributes. The name differs
+     * because Java cannot overload by the type of a collection's elements.
+     *
+     * @param stream the stream to append to
+     * @param events the events, whose attributes count towards the 16 MiB
+     * @return the first event's offset, the position and the time
+     */
+    public AppendResult appendEvents(StreamId stream, Collection<NewEvent> events) {
+        return operations.appendAndWait(stream, Batch.ofEvents(events), Abi.ANY_OFFSET);
+    }
+
+    /**
+     * Like {@link #appendAt}, for events with attributes.
+     *
+     * @param stream the stream to append to
+     * @param expectedOffset the offset that the first event must get
+     * @param events the events
+     * @return the first event's offset, the position and the time
+     */
+    public AppendResult appendEventsAt(
+            StreamId stream, long expectedOffset, Collection<NewEvent> events) {
+        return operations.appendAndWait(
+                stream, Batch.ofEvents(events), Operations.expected(expectedOffset));
+    }
+
+    /**
+     * Like {@link #appendWithKey}, for events with attributes.
+     *
+     * @param key the key from the error
+     * @param stream the stream of the first attempt
+     * @param events the events of the first attempt, with the same attributes
+     * @return the outcome of the append
+     */
+    public AppendResult appendEventsWithKey(
+            AppendKey key, StreamId stream, Collection<NewEvent> events) {
+        return Waiting.run(
+                operations.appendWithKey(key, stream, Batch.ofEvents(events), Abi.ANY_OFFSET));
+    }
+
+    /**
+     * Like {@link #appendWithKeyAt}, for events with attributes.
+     *
+     * @param key the key from the error
+     * @param stream the stream of the first attempt
+     * @param expectedOffset the offset that was expected
+     * @param events the events of the first attempt, with the same attributes
+     * @return the outcome of the append
+     */
+    public AppendResult appendEventsWithKeyAt(
+            AppendKey key, StreamId stream, long expectedOffset, Collection<NewEvent> events) {
+        return Waiting.run(
+                operations.appendWithKey(
+                        key, stream, Batch.ofEvents(events), Operations.expected(expectedOffset)));
     }
 
     /**

@@ -92,7 +92,7 @@ final class Native {
             int flags,
             byte[] name);
 
-    static native long append(
+    static native long appendEvents(
             long client,
             long queue,
             long tag,
@@ -102,11 +102,10 @@ final class Native {
             long stream,
             long expectedOffset,
             byte[] data,
-            int dataLength,
             int[] lengths,
-            int count);
+            int attributes);
 
-    static native long appendWithKey(
+    static native long appendEventsWithKey(
             long client,
             long queue,
             long tag,
@@ -116,22 +115,20 @@ final class Native {
             long stream,
             long expectedOffset,
             byte[] data,
-            int dataLength,
             int[] lengths,
-            int count,
+            int attributes,
             long producer,
             long sequence);
 
     /** Appends on the calling thread, and waits for it. */
-    static native long appendHere(
+    static native long appendEventsHere(
             long client,
             long timeoutMs,
             long stream,
             long expectedOffset,
             byte[] data,
-            int dataLength,
             int[] lengths,
-            int count,
+            int attributes,
             long[] appended);
 
     static native long openProducer(
@@ -251,9 +248,20 @@ final class Native {
 
     static native void subscriptionClose(long subscription);
 
+    // CloudEvents. Both return a page for pageFree.
+
+    static native long fromCloudEvents(byte[] json);
+
+    static native long toCloudEvents(
+            byte[] data, int[] lengths, int attributes, long firstOffset, byte[] source);
+
     // Results.
 
-    static native void page(long page, long[] numbers);
+    static native long pageNumbers(long page, long[] numbers);
+
+    static native long pageAttributes(long page, byte[] data, int[] ends);
+
+    static native void pageFree(long page);
 
     static native void pageColumns(long page, byte[] data, int[] ends, long[] timestamps);
 

@@ -3,7 +3,6 @@ package com.kimberlite;
 import java.lang.ref.Reference;
 import java.util.ArrayList;
 import java.util.Arrays;
-import java.util.Collection;
 import java.util.Collections;
 import java.util.List;
 import java.util.function.Function;
@@ -128,28 +127,26 @@ final class Operations {
      * Appends and waits. With an embedded database, a platform thread does the work itself, which
      * saves waking two threads; it only waits for the disk.
      */
-    AppendResult appendAndWait(StreamId stream, Collection<byte[]> events, long expectedOffset) {
+    AppendResult appendAndWait(StreamId stream, Batch batch, long expectedOffset) {
         if (!connection.local() || Waiting.virtual()) {
-            return Waiting.run(append(stream, events, expectedOffset));
+            return Waiting.run(append(stream, batch, expectedOffset));
         }
-        Batch batch = Batch.of(events);
         long[] appended = new long[APPENDED_NUMBERS];
         try {
             Failure.check(
-                    Native.appendHere(
+                    Native.appendEventsHere(
                             connection.handle(),
                             call.timeoutMs(),
                             stream.value(),
                             expectedOffset,
                             batch.data,
-                            batch.data.length,
                             batch.lengths,
-                            batch.lengths.length,
+                            batch.attributes,
                             appended));
         } finally {
             Reference.reachabilityFence(connection);
         }
-        return new AppendResult(appended[0], batch.lengths.length, appended[2], appended[1]);
+        return new AppendResult(appended[0], batch.count(), appended[2], appended[1]);
     }
 
     /** Checks a caller's offset, which must not be the number that means any offset. */
@@ -161,13 +158,11 @@ final class Operations {
         return offset;
     }
 
-    Operation<AppendResult> append(
-            StreamId stream, Collection<byte[]> events, long expectedOffset) {
+    Operation<AppendResult> append(StreamId stream, Batch batch, long expectedOffset) {
         long id = stream.value();
-        Batch batch = Batch.of(events);
         return copying(
                 (client, queue, tag, timeout, position, flags) ->
-                        Native.append(
+                        Native.appendEvents(
                                 client,
                                 queue,
                                 tag,
@@ -177,21 +172,19 @@ final class Operations {
                                 id,
                                 expectedOffset,
                                 batch.data,
-                                batch.data.length,
                                 batch.lengths,
-                                batch.lengths.length),
+                                batch.attributes),
                 completion -> appended(completion, batch));
     }
 
     Operation<AppendResult> appendWithKey(
-            AppendKey key, StreamId stream, Collection<byte[]> events, long expectedOffset) {
+            AppendKey key, StreamId stream, Batch batch, long expectedOffset) {
         long id = stream.value();
         long producer = key.producerId();
         long sequence = key.sequence();
-        Batch batch = Batch.of(events);
         return copying(
                 (client, queue, tag, timeout, position, flags) ->
-                        Native.appendWithKey(
+                        Native.appendEventsWithKey(
                                 client,
                                 queue,
                                 tag,
@@ -201,9 +194,8 @@ final class Operations {
                                 id,
                                 expectedOffset,
                                 batch.data,
-                                batch.data.length,
                                 batch.lengths,
-                                batch.lengths.length,
+                                batch.attributes,
                                 producer,
                                 sequence),
                 completion -> appended(completion, batch));
@@ -211,7 +203,7 @@ final class Operations {
 
     private static AppendResult appended(Completion completion, Batch batch) {
         return new AppendResult(
-                completion.first(), batch.lengths.length, completion.third(), completion.second());
+                completion.first(), batch.count(), completion.third(), completion.second());
     }
 
     Operation<Long> openProducer() {

@@ -14,9 +14,9 @@ import java.util.RandomAccess;
  * and {@link #end(int)}, which need no object for each event.
  */
 public final class Page extends AbstractList<Event> implements RandomAccess {
-    private static final int NUMBERS = 9;
+    private static final int NUMBERS = 13;
 
-    private final ByteBuffer data;
+    private final PageValues values;
     private final IntBuffer ends;
     private final LongBuffer timestamps;
 
@@ -31,8 +31,8 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
     private final long endOffset;
     private final long position;
 
-    private Page(long[] numbers, ByteBuffer data, IntBuffer ends, LongBuffer timestamps) {
-        this.data = data.asReadOnlyBuffer();
+    private Page(long[] numbers, PageValues values, IntBuffer ends, LongBuffer timestamps) {
+        this.values = values;
         this.ends = ends;
         this.timestamps = timestamps;
         first = 0;
@@ -44,7 +44,7 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
 
     private static long[] numbers(long page) {
         long[] numbers = new long[NUMBERS];
-        Native.page(page, numbers);
+        Failure.check(Native.pageNumbers(page, numbers));
         return numbers;
     }
 
@@ -56,8 +56,30 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
         int[] ends = new int[count];
         long[] timestamps = new long[count];
         Native.pageColumns(page, data, ends, timestamps);
-        return new Page(
-                numbers, ByteBuffer.wrap(data), IntBuffer.wrap(ends), LongBuffer.wrap(timestamps));
+        PageValues values = copyValues(page, numbers, ByteBuffer.wrap(data));
+        return new Page(numbers, values, IntBuffer.wrap(ends), LongBuffer.wrap(timestamps));
+    }
+
+    private static PageValues copyValues(long page, long[] numbers, ByteBuffer data) {
+        int attributes = (int) numbers[9];
+        if (attributes == 0) {
+            return new PageValues(data);
+        }
+        byte[] values = new byte[Math.toIntExact(numbers[10])];
+        int[] ends = new int[Math.toIntExact(numbers[0] * Integer.bitCount(attributes))];
+        Failure.check(Native.pageAttributes(page, values, ends));
+        return new PageValues(
+                data, attributes, numbers[1], ByteBuffer.wrap(values), IntBuffer.wrap(ends));
+    }
+
+    /** Copies and frees the page that a native method returned, or throws its failure. */
+    static Page take(long answer) {
+        long page = Failure.check(answer);
+        try {
+            return copy(page);
+        } finally {
+            Native.pageFree(page);
+        }
     }
 
     /** Returns a page that uses the library's memory until the loan is closed. */
@@ -66,13 +88,28 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
         long count = numbers[0];
         return new Page(
                 numbers,
-                loan.show(numbers[6], numbers[2]),
+                showValues(numbers, loan),
                 loan.show(numbers[7], count * Integer.BYTES).asIntBuffer(),
                 loan.show(numbers[8], count * Long.BYTES).asLongBuffer());
     }
 
+    private static PageValues showValues(long[] numbers, Loan loan) {
+        ByteBuffer data = loan.show(numbers[6], numbers[2]);
+        int attributes = (int) numbers[9];
+        if (attributes == 0) {
+            return new PageValues(data);
+        }
+        long count = numbers[0] * Integer.bitCount(attributes);
+        return new PageValues(
+                data,
+                attributes,
+                numbers[1],
+                loan.show(numbers[11], numbers[10]),
+                loan.show(numbers[12], count * Integer.BYTES).asIntBuffer());
+    }
+
     private Page(Page page, int taken) {
-        data = page.data;
+        values = page.values;
         ends = page.ends;
         timestamps = page.timestamps;
         first = page.first + taken;
@@ -91,7 +128,7 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
     public Event get(int index) {
         Objects.checkIndex(index, size());
         long timestamp = timestamps.get(first + index);
-        return new Event(data, start(index), end(index), firstOffset + index, timestamp);
+        return new Event(values, start(index), end(index), firstOffset + index, timestamp);
     }
 
     @Override
@@ -141,7 +178,7 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
      * @return a read-only view
      */
     public ByteBuffer data() {
-        return data.duplicate();
+        return values.data.duplicate();
     }
 
     /**
@@ -169,6 +206,6 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
     public String toString() {
         return String.format(
                 "Page[%d events from offset %s, %d bytes]",
-                size(), Long.toUnsignedString(firstOffset), data.limit() - start(0));
+                size(), Long.toUnsignedString(firstOffset), values.data.limit() - start(0));
     }
 }

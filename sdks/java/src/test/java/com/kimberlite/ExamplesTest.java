@@ -60,6 +60,7 @@ class ExamplesTest {
                 "Quickstart | verify: valid=true, 3 events",
                 "QuickstartAsync | 100",
                 "Crud | history: 5 events",
+                "Attributes | visit.created patient/7",
                 "AuditTrail | heads equal=true",
                 "LiveSubscription | 10 readings, none missed",
                 "MultiTenant | south: STREAM_NOT_FOUND",

@@ -5,9 +5,11 @@ import com.kimberlite.ScenarioValues.ScenarioException;
 
 import java.math.BigInteger;
 import java.nio.ByteBuffer;
+import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.function.BiFunction;
 
 /**
  * The arguments of a step. An operation takes those that it knows; any remaining argument is an
@@ -87,6 +89,27 @@ final class ScenarioArguments {
         return list("events").stream()
                 .map(event -> ScenarioValues.data((ByteBuffer) event))
                 .toList();
+    }
+
+    /** Takes the lists of attributes, and gives them to events. */
+    List<NewEvent> withAttributes(List<byte[]> data) {
+        List<NewEvent> events = new ArrayList<>(data.stream().map(NewEvent::of).toList());
+        give(events, "types", (event, value) -> event.withType((String) value));
+        give(events, "subjects", (event, value) -> event.withSubject((String) value));
+        give(events, "event_ids", (event, value) -> event.withEventId((String) value));
+        give(events, "times", (event, value) -> event.withTimeNs(number(value, "times")));
+        give(events, "metadata", (event, value) -> event.withMetadata((String) value));
+        return events;
+    }
+
+    private void give(
+            List<NewEvent> events, String key, BiFunction<NewEvent, Object, NewEvent> with) {
+        List<?> list = list(key, List.of());
+        for (int i = 0; i < list.size(); i++) {
+            if (list.get(i) != null) {
+                events.set(i, with.apply(events.get(i), list.get(i)));
+            }
+        }
     }
 
     /** Takes a map with any keys. */

@@ -16,6 +16,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.function.Function;
+import java.util.stream.LongStream;
 
 /**
  * The operations of scenarios, performed through this SDK; each returns the fields of its result.
@@ -62,6 +63,8 @@ final class ScenarioOperations implements AutoCloseable {
             case "read_all" -> readAll(arguments);
             case "subscribe" -> subscribe(arguments);
             case "next" -> next(arguments);
+            case "from_cloud_events" -> fromCloudEvents(arguments);
+            case "to_cloud_events" -> toCloudEvents(arguments);
             case "query" -> query(arguments);
             case "verify" -> verify(arguments);
             case "list_streams" -> listStreams(arguments);
@@ -179,37 +182,20 @@ final class ScenarioOperations implements AutoCloseable {
     private Map<String, Object> append(String operation, ScenarioArguments arguments) {
         KimberliteClient client = client(arguments);
         StreamId stream = stream(arguments.any("stream"));
-        List<byte[]> events = arguments.events();
+        List<byte[]> data = arguments.events();
+        List<NewEvent> events = arguments.withAttributes(data);
         Object at = arguments.take("expected_offset", null);
-        long expected = at == null ? 0 : ScenarioArguments.number(at, "expected_offset");
-        AppendResult result;
-        if (operation.equals("append_with_key")) {
-            AppendKey key =
-                    new AppendKey(arguments.number("producer_id"), arguments.number("sequence"));
-            arguments.done();
-            result =
-                    at == null
-                            ? of(
-                                    client,
-                                    c -> c.appendWithKey(key, stream, events),
-                                    c -> c.appendWithKey(key, stream, events))
-                            : of(
-                                    client,
-                                    c -> c.appendWithKeyAt(key, stream, expected, events),
-                                    c -> c.appendWithKeyAt(key, stream, expected, events));
-        } else {
-            arguments.done();
-            result =
-                    at == null
-                            ? of(
-                                    client,
-                                    c -> c.append(stream, events),
-                                    c -> c.append(stream, events))
-                            : of(
-                                    client,
-                                    c -> c.appendAt(stream, expected, events),
-                                    c -> c.appendAt(stream, expected, events));
-        }
+        Long expected = at == null ? null : ScenarioArguments.number(at, "expected_offset");
+        AppendKey key =
+                operation.equals("append_with_key")
+                        ? new AppendKey(
+                                arguments.number("producer_id"), arguments.number("sequence"))
+                        : null;
+        arguments.done();
+        AppendResult result =
+                events.stream().allMatch(event -> event.attributes() == 0)
+                        ? appendBytes(client, key, stream, expected, data)
+                        : appendEvents(client, key, stream, expected, events);
         return Map.of(
                 "first_offset", unsigned(result.firstOffset()),
                 "count", BigInteger.valueOf(result.count()),
@@ -217,12 +203,101 @@ final class ScenarioOperations implements AutoCloseable {
                 "position", unsigned(result.position()));
     }
 
+    private AppendResult appendBytes(
+            KimberliteClient client, AppendKey key, StreamId stream, Long at, List<byte[]> events) {
+        if (key == null) {
+            return at == null
+                    ? of(client, c -> c.append(stream, events), c -> c.append(stream, events))
+                    : of(
+                            client,
+                            c -> c.appendAt(stream, at, events),
+                            c -> c.appendAt(stream, at, events));
+        }
+        return at == null
+                ? of(
+                        client,
+                        c -> c.appendWithKey(key, stream, events),
+                        c -> c.appendWithKey(key, stream, events))
+                : of(
+                        client,
+                        c -> c.appendWithKeyAt(key, stream, at, events),
+                        c -> c.appendWithKeyAt(key, stream, at, events));
+    }
+
+    private AppendResult appendEvents(
+            KimberliteClient client,
+            AppendKey key,
+            StreamId stream,
+            Long at,
+            List<NewEvent> events) {
+        if (key == null) {
+            return at == null
+                    ? of(
+                            client,
+                            c -> c.appendEvents(stream, events),
+                            c -> c.appendEvents(stream, events))
+                    : of(
+                            client,
+                            c -> c.appendEventsAt(stream, at, events),
+                            c -> c.appendEventsAt(stream, at, events));
+        }
+        return at == null
+                ? of(
+                        client,
+                        c -> c.appendEventsWithKey(key, stream, events),
+                        c -> c.appendEventsWithKey(key, stream, events))
+                : of(
+                        client,
+                        c -> c.appendEventsWithKeyAt(key, stream, at, events),
+                        c -> c.appendEventsWithKeyAt(key, stream, at, events));
+    }
+
     private static Map<String, Object> events(List<Event> events) {
-        return Map.of(
-                "count", BigInteger.valueOf(events.size()),
-                "offsets", events.stream().map(event -> unsigned(event.offset())).toList(),
-                "events", events.stream().map(event -> bytes(event.data())).toList(),
+        Map<String, Object> fields = newEvents(events.stream().map(Event::toNewEvent).toList());
+        fields.put("offsets", events.stream().map(event -> unsigned(event.offset())).toList());
+        fields.put(
                 "timestamps", events.stream().map(event -> unsigned(event.timestampNs())).toList());
+        return fields;
+    }
+
+    private static Map<String, Object> newEvents(List<NewEvent> events) {
+        Map<String, Object> fields = new HashMap<>();
+        fields.put("count", BigInteger.valueOf(events.size()));
+        fields.put("events", events.stream().map(event -> bytes(event.data())).toList());
+        fields.put("types", column(events, NewEvent::type));
+        fields.put("subjects", column(events, NewEvent::subject));
+        fields.put("event_ids", column(events, NewEvent::eventId));
+        fields.put(
+                "times",
+                column(
+                        events,
+                        event -> event.timeNs().stream().mapToObj(BigInteger::valueOf).findAny()));
+        fields.put("metadata", column(events, NewEvent::metadata));
+        return fields;
+    }
+
+    private static List<?> column(List<NewEvent> events, Function<NewEvent, Optional<?>> value) {
+        return events.stream().map(event -> value.apply(event).orElse(null)).toList();
+    }
+
+    private static Map<String, Object> fromCloudEvents(ScenarioArguments arguments) {
+        String json = arguments.text("json");
+        arguments.done();
+        List<NewEvent> events = NewEvent.fromCloudEvents(json);
+        Map<String, Object> fields = newEvents(events);
+        fields.put(
+                "offsets",
+                LongStream.range(0, events.size()).mapToObj(BigInteger::valueOf).toList());
+        return fields;
+    }
+
+    private Map<String, Object> toCloudEvents(ScenarioArguments arguments) {
+        KimberliteClient client = client(arguments);
+        StreamId stream = stream(arguments.any("stream"));
+        String source = arguments.text("source");
+        arguments.done();
+        Page page = of(client, c -> c.read(stream), c -> c.read(stream, 0, Abi.READ_EVENTS));
+        return Map.of("lines", page.stream().map(event -> event.toCloudEvent(source)).toList());
     }
 
     private Map<String, Object> read(ScenarioArguments arguments) {

@@ -27,6 +27,11 @@ class TypesTest {
                 long id = visit.id();
             }
             long offset = client.append(stream, new byte[1]).firstOffset();
+            client.append(stream, NewEvent.of("a"), NewEvent.of(new byte[1]).withType("t"));
+            // Overloads for events with attributes must not make these ambiguous.
+            client.append(stream);
+            client.append(stream, List.of());
+            client.async().appendAt(stream, 0, new java.util.ArrayList<>());
             String text = client.read(stream).get(0).text();
             Visit first = client.async().query("", List.of(), Visit.class).get().get(0);
             try (RowCursor<Visit> rows = client.queryCursor("", List.of(), Visit.class)) {
@@ -40,6 +45,7 @@ class TypesTest {
                     "client.append(1L, new byte[1]);",
                     "client.append(stream, \"text\");",
                     "client.query(\"\", List.of(), Plain.class);",
+                    "NewEvent.of(\"a\").withTime(java.time.LocalDateTime.MIN);",
                     "client.createStream(\"name\", 0);",
                     "new KimberliteClient();",
                     "String text = client.query(\"\", List.of(), Visit.class).get(0);",

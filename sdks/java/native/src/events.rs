@@ -1,0 +1,204 @@
+//! What takes packed events or makes them: appends, and CloudEvents in both directions.
+
+use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jintArray, jlong, jlongArray};
+use kimberlite_ffi::*;
+
+use crate::calls::options;
+use crate::environment::{Env, call_library};
+
+/// Packed events, copied out of Java's arrays: their data, then a column for each attribute.
+struct Events {
+    data: Vec<u8>,
+    lens: Vec<u32>,
+    attributes: u32,
+}
+
+impl Events {
+    fn new(env: *mut JNIEnv, data: jbyteArray, lens: jintArray, attributes: jint) -> Events {
+        let env = Env::new(env);
+        let (data, lens) = (env.all_bytes(data), env.all_ints(lens));
+        Events { data, lens, attributes: attributes as u32 }
+    }
+
+    fn count(&self) -> usize {
+        self.lens.len() / (1 + self.attributes.count_ones() as usize)
+    }
+}
+
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_appendEvents(
+    env: *mut JNIEnv,
+    _: jclass,
+    client: jlong,
+    queue: jlong,
+    tag: jlong,
+    timeout_ms: jlong,
+    min_position: jlong,
+    flags: jint,
+    stream: jlong,
+    expected_offset: jlong,
+    data: jbyteArray,
+    lens: jintArray,
+    attributes: jint,
+) -> jlong {
+    call_library(|operation, detail| {
+        let events = Events::new(env, data, lens, attributes);
+        let call = options(timeout_ms, min_position, flags);
+        // SAFETY: client and queue are handles, and the events have their lengths.
+        unsafe {
+            kmb_submit_append_events(
+                client as *mut KmbClient,
+                queue as *mut KmbQueue,
+                stream as u64,
+                expected_offset as u64,
+                events.data.as_ptr(),
+                events.data.len(),
+                events.lens.as_ptr(),
+                events.count(),
+                events.attributes,
+                &call,
+                tag as u64,
+                operation,
+                detail,
+            )
+        }
+    })
+}
+
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_appendEventsWithKey(
+    env: *mut JNIEnv,
+    _: jclass,
+    client: jlong,
+    queue: jlong,
+    tag: jlong,
+    timeout_ms: jlong,
+    min_position: jlong,
+    flags: jint,
+    stream: jlong,
+    expected_offset: jlong,
+    data: jbyteArray,
+    lens: jintArray,
+    attributes: jint,
+    producer: jlong,
+    sequence: jlong,
+) -> jlong {
+    call_library(|operation, detail| {
+        let events = Events::new(env, data, lens, attributes);
+        let call = options(timeout_ms, min_position, flags);
+        // SAFETY: client and queue are handles, and the events have their lengths.
+        unsafe {
+            kmb_submit_append_events_with_key(
+                client as *mut KmbClient,
+                queue as *mut KmbQueue,
+                producer as u64,
+                sequence as u64,
+                stream as u64,
+                expected_offset as u64,
+                events.data.as_ptr(),
+                events.data.len(),
+                events.lens.as_ptr(),
+                events.count(),
+                events.attributes,
+                &call,
+                tag as u64,
+                operation,
+                detail,
+            )
+        }
+    })
+}
+
+/// Appends on the calling thread and waits. First offset, position and time go to `out`.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_appendEventsHere(
+    env: *mut JNIEnv,
+    _: jclass,
+    client: jlong,
+    timeout_ms: jlong,
+    stream: jlong,
+    expected_offset: jlong,
+    data: jbyteArray,
+    lens: jintArray,
+    attributes: jint,
+    out: jlongArray,
+) -> jlong {
+    call_library(|_, detail| {
+        let events = Events::new(env, data, lens, attributes);
+        let call = options(timeout_ms, 0, 0);
+        let mut appended =
+            KmbAppended { first_offset: 0, position: 0, timestamp_ns: 0, count: 0, reserved: 0 };
+        // SAFETY: client is a handle, the events have their lengths, and the outputs are valid.
+        let code = unsafe {
+            kmb_append_events(
+                client as *mut KmbClient,
+                stream as u64,
+                expected_offset as u64,
+                events.data.as_ptr(),
+                events.data.len(),
+                events.lens.as_ptr(),
+                events.count(),
+                events.attributes,
+                &call,
+                &mut appended,
+                detail,
+            )
+        };
+        let numbers = [appended.first_offset, appended.position, appended.timestamp_ns];
+        Env::new(env).put_longs(out, &numbers);
+        code
+    })
+}
+
+/// Parses CloudEvents; returns the address of a page with their events.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_fromCloudEvents(
+    env: *mut JNIEnv,
+    _: jclass,
+    json: jbyteArray,
+) -> jlong {
+    call_library(|page, detail| {
+        let json = Env::new(env).all_bytes(json);
+        let mut made = std::ptr::null_mut();
+        // SAFETY: the text has its length, and the outputs are valid.
+        let code =
+            unsafe { kmb_from_cloud_events(json.as_ptr().cast(), json.len(), &mut made, detail) };
+        *page = made as u64;
+        code
+    })
+}
+
+/// Writes CloudEvents; returns the address of a page with a line for each event.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_toCloudEvents(
+    env: *mut JNIEnv,
+    _: jclass,
+    data: jbyteArray,
+    lens: jintArray,
+    attributes: jint,
+    first_offset: jlong,
+    source: jbyteArray,
+) -> jlong {
+    call_library(|page, detail| {
+        let events = Events::new(env, data, lens, attributes);
+        let source = Env::new(env).all_bytes(source);
+        let mut made = std::ptr::null_mut();
+        // SAFETY: the events and the text have their lengths, and the outputs are valid.
+        let code = unsafe {
+            kmb_to_cloud_events(
+                events.data.as_ptr(),
+                events.data.len(),
+                events.lens.as_ptr(),
+                events.count(),
+                events.attributes,
+                first_offset as u64,
+                source.as_ptr().cast(),
+                source.len(),
+                &mut made,
+                detail,
+            )
+        };
+        *page = made as u64;
+        code
+    })
+}
