@@ -5,7 +5,8 @@ using System.Linq;
 
 namespace Kimberlite.Client
 {
-    /// <summary>The events of one append: text, bytes, or several of either.</summary>
+    /// <summary>The events of one append: text, bytes, a <see cref="NewEvent"/> with attributes,
+    /// or several of them.</summary>
     /// <remarks> Strings, arrays and lists are converted implicitly: <c>AppendAsync(stream,
     /// "{…}")</c>, <c>AppendAsync(stream, bytes)</c>, <c>AppendAsync(stream, new[] { "a", "b"
     /// })</c>. Text is stored as UTF-8. The data is copied by the append, and not used afterwards.
@@ -15,7 +16,7 @@ namespace Kimberlite.Client
         /// <summary>Marks a single event of bytes.</summary>
         private static readonly object One = new object();
 
-        /// <summary>A string, a list of one of the three kinds, or <see cref="One"/>.</summary>
+        /// <summary>A string, a new event, a list of events, or <see cref="One"/>.</summary>
         private readonly object? source;
         private readonly ReadOnlyMemory<byte> one;
 
@@ -59,6 +60,18 @@ namespace Kimberlite.Client
         /// <param name="datas">The data of each.</param>
         public static implicit operator Events(ReadOnlyMemory<byte>[] datas) => new Events(datas);
 
+        /// <summary>One event with attributes.</summary>
+        /// <param name="one">The event.</param>
+        public static implicit operator Events(NewEvent one) => new Events(one);
+
+        /// <summary>Several events with attributes.</summary>
+        /// <param name="events">The events.</param>
+        public static implicit operator Events(NewEvent[] events) => new Events(events);
+
+        /// <summary>Several events with attributes.</summary>
+        /// <param name="events">The events.</param>
+        public static implicit operator Events(List<NewEvent> events) => new Events(events);
+
         /// <summary>Several events of text, from any sequence.</summary>
         /// <param name="texts">The text of each.</param>
         /// <returns>The events.</returns>
@@ -94,6 +107,10 @@ namespace Kimberlite.Client
                     return Packed.Of(datas.ToArray());
                 case IReadOnlyList<string> texts:
                     return Packed.Of(Encoded(texts));
+                case NewEvent single:
+                    return AttributePacker.Pack(new[] { single });
+                case IReadOnlyList<NewEvent> events:
+                    return AttributePacker.Pack(events.ToArray());
                 default:
                     return Packed.Of((ReadOnlyMemory<byte>[])source);
             }
@@ -110,15 +127,31 @@ namespace Kimberlite.Client
         }
     }
 
-    /// <summary>The concatenated data of events, and the length of each, in arrays that are
-    /// reused.</summary>
+    /// <summary>The concatenated data and attributes of events, and the length of each, in arrays
+    /// that are reused.</summary>
     internal readonly struct Packed : IDisposable
     {
         private readonly byte[]? rented;
         private readonly uint[] lengths;
 
+        /// <summary>The number of lengths.</summary>
+        private readonly int values;
+
         private Packed(ReadOnlyMemory<byte> data, byte[]? rented, uint[] lengths, int count)
+            : this(data, rented, lengths, count, 0, count)
         {
+        }
+
+        internal Packed(
+            ReadOnlyMemory<byte> data,
+            byte[]? rented,
+            uint[] lengths,
+            int count,
+            uint attributes,
+            int values)
+        {
+            Attributes = attributes;
+            this.values = values;
             Data = data;
             this.rented = rented;
             this.lengths = lengths;
@@ -129,7 +162,10 @@ namespace Kimberlite.Client
 
         internal int Count { get; }
 
-        internal ReadOnlySpan<uint> Lengths => lengths.AsSpan(0, Count);
+        /// <summary>The set of the attributes that have a column.</summary>
+        internal uint Attributes { get; }
+
+        internal ReadOnlySpan<uint> Lengths => lengths.AsSpan(0, values);
 
         /// <summary>A single event, which is not copied.</summary>
         internal static Packed One(ReadOnlyMemory<byte> data)
@@ -179,7 +215,7 @@ namespace Kimberlite.Client
         }
 
         /// <summary>Returns an array for events of these lengths.</summary>
-        private static byte[] Room(ReadOnlySpan<uint> lengths)
+        internal static byte[] Room(ReadOnlySpan<uint> lengths)
         {
             long size = 0;
             foreach (uint length in lengths)

@@ -17,8 +17,8 @@ namespace Kimberlite.Client
         /// exception), the error has an <see cref="KimberliteException.AppendKey"/>, with which
         /// <see cref="AppendWithKeyAsync"/> settles the append.</remarks>
         /// <param name="stream">The stream to append to.</param>
-        /// <param name="events">One or more events of text or bytes: each at most 8 MiB, together
-        /// at most 65,536 events and 16 MiB.</param>
+        /// <param name="events">One or more events of text or bytes, or <see cref="NewEvent"/>s
+        /// with attributes: each at most 8 MiB, together at most 65,536 events and 16 MiB.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
         /// <returns>The first event's offset, the position and the time.</returns>
         public Task<AppendResult> AppendAsync(
@@ -91,14 +91,14 @@ namespace Kimberlite.Client
                         var count = (UIntPtr)packed.Count;
                         ulong id = (ulong)stream.Value;
                         return key is AppendKey known
-                            ? Native.kmb_submit_append_with_key(
+                            ? Native.kmb_submit_append_events_with_key(
                                 client, queue, (ulong)known.ProducerId, (ulong)known.Sequence, id,
-                                expectedOffset, data, size, lengths, count, call, tag,
-                                operation, detail)
-                            : Native.kmb_submit_append(
+                                expectedOffset, data, size, lengths, count, packed.Attributes,
+                                call, tag, operation, detail)
+                            : Native.kmb_submit_append_events(
                                 client, queue, id,
-                                expectedOffset, data, size, lengths, count, call, tag,
-                                operation, detail);
+                                expectedOffset, data, size, lengths, count, packed.Attributes,
+                                call, tag, operation, detail);
                     }
                 },
                 completion => new AppendResult(

@@ -1,9 +1,11 @@
 using System;
+using System.Buffers.Binary;
 using System.Collections;
 using System.Collections.Generic;
 using System.Runtime.Serialization;
 using System.Text;
 #if NETCOREAPP
+using System.Text.Json;
 using System.Text.Json.Serialization;
 #endif
 
@@ -11,7 +13,8 @@ namespace Kimberlite.Client
 {
     /// <summary>An event of a stream.</summary>
     /// <remarks>It refers to memory shared with other events, up to 80 KB. To keep an event for a
-    /// long time, keep a copy of its data, <c>Data.ToArray()</c>.</remarks>
+    /// long time, keep a copy of its data, <c>Data.ToArray()</c>, or <see cref="ToNewEvent"/>. Its
+    /// attributes are decoded on each access.</remarks>
     [Serializable]
     public readonly struct Event : ISerializable
     {
@@ -45,6 +48,61 @@ namespace Kimberlite.Client
         /// <summary>The number of bytes of its data.</summary>
         public int Size => part.Span(index).Length;
 
+        /// <summary>What has happened, such as <c>visit.created</c>; null if it has no
+        /// type.</summary>
+        public string? Type => TextOf(Abi.AttributeType);
+
+        /// <summary>Whom or what it is about, such as <c>patient/7</c>; null if it has no
+        /// subject.</summary>
+        public string? Subject => TextOf(Abi.AttributeSubject);
+
+        /// <summary>The writer's id for it; null if it has none.</summary>
+        public string? EventId => TextOf(Abi.AttributeEventId);
+
+        /// <summary>When it happened, in nanoseconds since the Unix epoch, negative before 1970;
+        /// null if it has no time.</summary>
+        public long? TimeNs
+        {
+            get
+            {
+                ReadOnlySpan<byte> value = part.Value(Abi.AttributeTime, index);
+                return value.IsEmpty ? (long?)null : BinaryPrimitives.ReadInt64LittleEndian(value);
+            }
+        }
+
+        /// <summary>When it happened, rounded down to 100 ns; null if it has no time.</summary>
+        public DateTimeOffset? Time => Times.OfSigned(TimeNs);
+
+        /// <summary>The text of a JSON object, exactly as it was given; null if it has no
+        /// metadata.</summary>
+        public string? Metadata => TextOf(Abi.AttributeMetadata);
+
+        private string? TextOf(uint attribute)
+        {
+            ReadOnlySpan<byte> value = part.Value(attribute, index);
+            return value.IsEmpty ? null : Encoding.UTF8.GetString(value);
+        }
+
+#if NETCOREAPP
+        /// <summary>Parses its metadata.</summary>
+        /// <returns>The members by name; none if it has no metadata.</returns>
+        public IReadOnlyDictionary<string, JsonElement> ParseMetadata() =>
+            MetadataJson.Parse(Metadata);
+#endif
+
+        /// <summary>Copies its data and attributes, to append them elsewhere or to keep them
+        /// without their page.</summary>
+        /// <returns>The copy.</returns>
+        public NewEvent ToNewEvent() =>
+            new NewEvent(part.Span(index).ToArray(), Type, Subject, EventId, TimeNs, Metadata);
+
+        /// <summary>Writes the event as a CloudEvent 1.0. Without an id it gets its offset as one,
+        /// and without a type <c>kimberlite.event</c>.</summary>
+        /// <param name="source">A URI for the stream, such as <c>/clinic/visits</c>; a
+        /// <c>source</c> in the event's metadata takes precedence.</param>
+        /// <returns>One line of JSON.</returns>
+        public string ToCloudEvent(string source) => CloudEvents.Format(this, source);
+
         /// <summary>Passes the properties to Newtonsoft.Json, which cannot read
         /// <c>ReadOnlyMemory</c>.</summary>
         /// <param name="info">Receives the values.</param>
@@ -57,6 +115,12 @@ namespace Kimberlite.Client
             info.AddValue(nameof(Data), Data.ToArray());
             info.AddValue(nameof(Text), Text);
             info.AddValue(nameof(Size), Size);
+            info.AddValue(nameof(Type), Type);
+            info.AddValue(nameof(Subject), Subject);
+            info.AddValue(nameof(EventId), EventId);
+            info.AddValue(nameof(TimeNs), TimeNs);
+            info.AddValue(nameof(Time), Time);
+            info.AddValue(nameof(Metadata), Metadata);
         }
 
         /// <summary>Returns the offset and the size, but no data, so that the text can be

@@ -16,6 +16,9 @@ namespace Kimberlite.Client
         internal abstract ReadOnlyMemory<byte> Data(int index);
 
         internal abstract ReadOnlySpan<byte> Span(int index);
+
+        /// <summary>Returns an attribute's value; empty if the event lacks it.</summary>
+        internal abstract ReadOnlySpan<byte> Value(uint attribute, int index);
     }
 
     /// <summary>Events that were copied into arrays of .NET.</summary>
@@ -31,8 +34,9 @@ namespace Kimberlite.Client
         private readonly byte[] data;
         private readonly int[] ends;
         private readonly long[] timestamps;
+        private readonly CopiedAttributes? attributes;
 
-        private CopiedPart(KmbPage* page, int from, int count)
+        private CopiedPart(KmbPage* page, in AttributeColumns columns, int from, int count)
             : base((long)page->FirstOffset + from)
         {
             uint start = page->Ends[from] - page->Lens[from];
@@ -44,6 +48,7 @@ namespace Kimberlite.Client
                 ends[i] = (int)(page->Ends[from + i] - start);
             }
             timestamps = new ReadOnlySpan<long>(page->Timestamps + from, count).ToArray();
+            attributes = columns.Count == 0 ? null : new CopiedAttributes(columns, from, count);
         }
 
         internal static PagePart[] All(KmbPage* page)
@@ -53,30 +58,37 @@ namespace Kimberlite.Client
             {
                 return Array.Empty<PagePart>();
             }
-            if (count <= MostEvents && (ulong)page->DataLen <= MostBytes)
+            var columns = new AttributeColumns(page);
+            int most = columns.Count == 0
+                ? MostEvents
+                : Math.Min(MostEvents, MostBytes / sizeof(int) / columns.Count);
+            if (count <= most
+                && (ulong)page->DataLen <= MostBytes
+                && columns.Bytes(0, count) <= MostBytes)
             {
-                return new PagePart[] { new CopiedPart(page, 0, count) };
+                return new PagePart[] { new CopiedPart(page, columns, 0, count) };
             }
             var all = new List<PagePart>();
             for (int from = 0; from < count;)
             {
-                int fits = Fitting(page, from, Math.Min(count - from, MostEvents));
-                all.Add(new CopiedPart(page, from, fits));
+                int fits = Fitting(page, columns, from, Math.Min(count - from, most));
+                all.Add(new CopiedPart(page, columns, from, fits));
                 from += fits;
             }
             return all.ToArray();
         }
 
-        /// <summary>Returns how many of the next events fit into an array, but at least
+        /// <summary>Returns how many of the next events fit into the arrays, but at least
         /// one.</summary>
-        private static int Fitting(KmbPage* page, int from, int most)
+        private static int Fitting(KmbPage* page, in AttributeColumns columns, int from, int most)
         {
             long limit = (long)page->Ends[from] - page->Lens[from] + MostBytes;
             int low = 1;
             while (low < most)
             {
                 int middle = (low + most + 1) / 2;
-                if (page->Ends[from + middle - 1] <= limit)
+                if (page->Ends[from + middle - 1] <= limit
+                    && columns.Bytes(from, middle) <= MostBytes)
                 {
                     low = middle;
                 }
@@ -97,6 +109,9 @@ namespace Kimberlite.Client
 
         internal override ReadOnlySpan<byte> Span(int index) =>
             data.AsSpan(Start(index), ends[index] - Start(index));
+
+        internal override ReadOnlySpan<byte> Value(uint attribute, int index) =>
+            attributes == null ? default : attributes.Value(attribute, index);
     }
 
     /// <summary>Events in the library's memory, lent to a function until it returns.</summary>
@@ -104,11 +119,13 @@ namespace Kimberlite.Client
     {
         private readonly Loan loan;
         private readonly KmbPage* page;
+        private readonly AttributeColumns columns;
 
         internal LentPart(KmbPage* page)
             : base((long)page->FirstOffset)
         {
             this.page = page;
+            columns = new AttributeColumns(page);
             loan = new Loan(page->Data, (int)page->DataLen);
         }
 
@@ -132,6 +149,13 @@ namespace Kimberlite.Client
             loan.Check();
             uint length = page->Lens[index];
             return new ReadOnlySpan<byte>(page->Data + (page->Ends[index] - length), (int)length);
+        }
+
+        internal override ReadOnlySpan<byte> Value(uint attribute, int index)
+        {
+            loan.Check();
+            int column = AttributeColumns.Column(columns.Set, attribute);
+            return column < 0 ? default : columns.Values(column, index, 1);
         }
     }
 

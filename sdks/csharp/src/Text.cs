@@ -22,9 +22,12 @@ namespace Kimberlite.Client
             }
             catch (EncoderFallbackException e)
             {
-                throw new InvalidUtf8Exception($"{name} has a lone surrogate at index {e.Index}");
+                throw LoneSurrogate(name, e);
             }
         }
+
+        internal static Exception LoneSurrogate(string name, EncoderFallbackException e) =>
+            new InvalidUtf8Exception($"{name} has a lone surrogate at index {e.Index}");
 
         internal static unsafe string Of(byte* utf8, UIntPtr length) =>
             length == UIntPtr.Zero ? "" : Encoding.UTF8.GetString(utf8, checked((int)length));

@@ -18,6 +18,23 @@ namespace Kimberlite.Client
         internal static DateTimeOffset Of(long timestampNs) =>
             DateTimeOffset.UnixEpoch.AddTicks((long)((ulong)timestampNs / NanosecondsPerTick));
 
+        /// <summary>Converts the time of an event, which may lie before 1970.</summary>
+        internal static DateTimeOffset? OfSigned(long? timeNs) =>
+            timeNs is long ns
+                ? DateTimeOffset.UnixEpoch.AddTicks(Floor(ns, NanosecondsPerTick))
+                : (DateTimeOffset?)null;
+
+        /// <summary>Converts the time of an event for the library; one out of range is
+        /// refused.</summary>
+        internal static long SignedNs(long utcTicks)
+        {
+            long ticks = utcTicks - DateTimeOffset.UnixEpoch.Ticks;
+            return Math.Abs(ticks) <= long.MaxValue / NanosecondsPerTick
+                ? ticks * NanosecondsPerTick
+                : throw new InvalidArgumentException(
+                    "time must lie between 1677-09-21T00:12:44Z and 2262-04-11T23:47:16Z");
+        }
+
         /// <summary>Returns the last nanosecond of a time, which has a precision of a tenth of a
         /// microsecond, so that a query at an event's own time includes the event. A time out of
         /// range becomes the nearest one in range.</summary>

@@ -38,6 +38,7 @@ namespace Kimberlite.Client.Tests
             {
                 ["Quickstart"] = "verify: valid=True, 3 events",
                 ["Crud"] = "history: 5 events",
+                ["Attributes"] = "visit.created patient/7",
                 ["AuditTrail"] = "heads equal=True",
                 ["LiveSubscription"] = "10 readings, none missed",
                 ["MultiTenant"] = "south: STREAM_NOT_FOUND",

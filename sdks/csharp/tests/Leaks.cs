@@ -62,7 +62,8 @@ namespace Kimberlite.Client.Tests
         {
             await client.AppendAsync(stream, new byte[100]);
             await client.ForEachPageAsync(stream, page => page.Sum(one => one.Size), 0, 10);
-            await client.ReadAsync(stream, 0, 10);
+            Page first = await client.ReadAsync(stream, 0, 10);
+            NewEvent.FromCloudEvents(first[0].ToCloudEvent("/events"));
             using (var stop = new CancellationTokenSource())
             {
                 Task<Page> read = client.WithMinPosition(1_000_000).ReadAsync(

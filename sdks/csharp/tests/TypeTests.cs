@@ -30,6 +30,7 @@ namespace Kimberlite.Client.Tests
             "await client.AppendAsync(stream, 7);",
             "await client.CreateStreamAsync(\"name\", 1);",
             "new KimberliteClient();",
+            "string type = (await client.ReadAsync(stream))[0].Type;",
             "string text = (await client.QueryAsync(\"\"))[0].GetString(0);",
             "Page page = await (await client.SubscribeAsync(stream)).NextPageAsync(default);",
             "string text = (await client.QueryAsync<Visit>(\"\"))[0];",

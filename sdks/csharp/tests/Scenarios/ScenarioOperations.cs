@@ -42,6 +42,8 @@ namespace Kimberlite.Client.Tests.Scenarios
                 "read_all" => ReadAllAsync(arguments),
                 "subscribe" => SubscribeAsync(arguments),
                 "next" => NextAsync(arguments),
+                "from_cloud_events" => Task.FromResult(FromCloudEvents(arguments)),
+                "to_cloud_events" => ToCloudEventsAsync(arguments),
                 "query" => QueryAsync(arguments),
                 "verify" => VerifyAsync(arguments),
                 "list_streams" => ListStreamsAsync(arguments),
@@ -131,11 +133,30 @@ namespace Kimberlite.Client.Tests.Scenarios
             return new Result { ["stream_id"] = Unsigned(stream.Value) };
         }
 
+        /// <summary>Takes the events: plain bytes, unless the step has attributes.</summary>
+        private static Events NewEvents(ScenarioArguments arguments)
+        {
+            byte[][] datas = arguments.List("events").Select(one => ((Blob)one!).Data).ToArray();
+            var lists = new[] { "types", "subjects", "event_ids", "times", "metadata" }
+                .ToDictionary(key => key, key => (List<object?>?)arguments.Take(key));
+            if (lists.Values.All(list => list == null))
+            {
+                return datas;
+            }
+            return datas.Select((data, i) =>
+            {
+                string? Text(string key) => (string?)lists[key]?.ElementAtOrDefault(i);
+                return new NewEvent(data, Text("types"), Text("subjects"), Text("event_ids"))
+                    .WithTimeNs((long?)(BigInteger?)lists["times"]?.ElementAtOrDefault(i))
+                    .WithMetadata(Text("metadata"));
+            }).ToArray();
+        }
+
         private async Task<Result> AppendAsync(ScenarioArguments arguments, bool withKey)
         {
             KimberliteClient client = Client(arguments);
             StreamId stream = Stream(arguments);
-            Events events = arguments.List("events").Select(one => ((Blob)one!).Data).ToArray();
+            Events events = NewEvents(arguments);
             object? at = arguments.Take("expected_offset");
             long? expected =
                 at == null ? (long?)null : ScenarioArguments.Number(at, "expected_offset");
@@ -172,14 +193,48 @@ namespace Kimberlite.Client.Tests.Scenarios
 
         private static Result All(List<Event> events)
         {
-            List<object?> Column(Func<Event, object> value) =>
-                events.Select(one => (object?)value(one)).ToList();
+            Result fields = All(events.Select(one => one.ToNewEvent()).ToArray());
+            fields["offsets"] = events.Select(one => (object?)Unsigned(one.Offset)).ToList();
+            fields["timestamps"] =
+                events.Select(one => (object?)Unsigned(one.TimestampNs)).ToList();
+            return fields;
+        }
+
+        private static Result All(NewEvent[] events)
+        {
+            List<object?> Column(Func<NewEvent, object?> value) => events.Select(value).ToList();
             return new Result
             {
-                ["count"] = Unsigned(events.Count),
-                ["offsets"] = Column(one => Unsigned(one.Offset)),
+                ["count"] = Unsigned(events.Length),
                 ["events"] = Column(one => new Blob(one.Data.Span)),
-                ["timestamps"] = Column(one => Unsigned(one.TimestampNs)),
+                ["types"] = Column(one => one.Type),
+                ["subjects"] = Column(one => one.Subject),
+                ["event_ids"] = Column(one => one.EventId),
+                ["times"] = Column(one => (BigInteger?)one.TimeNs),
+                ["metadata"] = Column(one => one.Metadata),
+            };
+        }
+
+        private static Result FromCloudEvents(ScenarioArguments arguments)
+        {
+            string json = arguments.Text("json");
+            arguments.Done();
+            NewEvent[] events = NewEvent.FromCloudEvents(json);
+            Result fields = All(events);
+            fields["offsets"] = events.Select((_, i) => (object?)Unsigned(i)).ToList();
+            return fields;
+        }
+
+        private async Task<Result> ToCloudEventsAsync(ScenarioArguments arguments)
+        {
+            KimberliteClient client = Client(arguments);
+            StreamId stream = Stream(arguments);
+            string source = arguments.Text("source");
+            arguments.Done();
+            Page page = await client.ReadAsync(stream);
+            return new Result
+            {
+                ["lines"] = page.Select(one => (object?)one.ToCloudEvent(source)).ToList(),
             };
         }
 
