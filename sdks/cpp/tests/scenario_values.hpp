@@ -71,6 +71,14 @@ inline std::uint64_t unsigned_of(const Json &value) {
   return static_cast<std::uint64_t>(*number);
 }
 
+inline std::int64_t signed_of(const Json &value) {
+  const std::optional<Integer> number = as_integer(value);
+  if (!number || *number < INT64_MIN || *number > INT64_MAX) {
+    throw Mistake(value.dump() + " is not a signed number of 64 bits");
+  }
+  return static_cast<std::int64_t>(*number);
+}
+
 /// Returns the single JSON form of bytes.
 inline Json hex(kimberlite::ByteView bytes) {
   std::string text;

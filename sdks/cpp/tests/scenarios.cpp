@@ -7,6 +7,7 @@
 #include <fstream>
 #include <iostream>
 #include <map>
+#include <optional>
 #include <stdexcept>
 #include <string>
 #include <vector>
@@ -51,15 +52,34 @@ class Arguments {
                : std::nullopt;
   }
 
-  std::vector<std::string> events() const {
-    std::vector<std::string> events;
-    for (const Json &event : (*this)["events"]) {
-      events.push_back(scenario::bytes_of(event));
+  std::vector<kimberlite::NewEvent> events() const {
+    std::vector<kimberlite::NewEvent> events;
+    for (const Json &data : (*this)["events"]) {
+      const std::size_t index = events.size();
+      events.push_back({scenario::bytes_of(data), text_at("types", index),
+                        text_at("subjects", index), text_at("event_ids", index),
+                        time_at("times", index), text_at("metadata", index)});
     }
     return events;
   }
 
  private:
+  /// A list of attributes may be shorter than that of the events.
+  Json element(const char *key, std::size_t index) const {
+    return index < (*this)[key].size() ? (*this)[key].at(index) : Json();
+  }
+
+  std::optional<std::string> text_at(const char *key, std::size_t index) const {
+    const Json value = element(key, index);
+    return value.is_null() ? std::nullopt : std::optional(value.get<std::string>());
+  }
+
+  kimberlite::EventTime time_at(const char *key, std::size_t index) const {
+    const Json value = element(key, index);
+    if (value.is_null()) return std::nullopt;
+    return kimberlite::Timestamp(std::chrono::nanoseconds(scenario::signed_of(value)));
+  }
+
   const Json &all_;
 };
 
@@ -68,13 +88,19 @@ const std::map<std::string, std::vector<std::string>> operations = {
     {"connect", {"tenant", "token", "addresses", "options"}},
     {"close", {"subscription"}},
     {"create_stream", {"name", "data_class"}},
-    {"append", {"stream", "events", "expected_offset"}},
+    {"append",
+     {"stream", "events", "types", "subjects", "event_ids", "times", "metadata",
+      "expected_offset"}},
     {"open_producer", {}},
-    {"append_with_key", {"stream", "events", "expected_offset", "producer_id", "sequence"}},
+    {"append_with_key",
+     {"stream", "events", "types", "subjects", "event_ids", "times", "metadata", "expected_offset",
+      "producer_id", "sequence"}},
     {"read", {"stream", "from_offset", "max_events", "max_bytes", "min_position"}},
     {"read_all", {"stream", "from_offset", "page_events"}},
     {"subscribe", {"stream", "from_offset", "subscription"}},
     {"next", {"subscription", "wanted"}},
+    {"from_cloud_events", {"json"}},
+    {"to_cloud_events", {"stream", "source"}},
     {"query", {"sql", "params", "times", "at_position", "at_timestamp_ns", "min_position"}},
     {"verify", {"stream"}},
     {"list_streams", {}},
@@ -102,6 +128,7 @@ class World {
   Json operate(const std::string &operation, const Arguments &a) {
     if (operation == "connect") return connect(a);
     if (operation == "next") return next(a);
+    if (operation == "from_cloud_events") return from_cloud_events(a);
     if (operation == "close" && a.has("subscription")) {
       subscription(a).close();
       return Json::object();
@@ -116,6 +143,7 @@ class World {
     }
     if (operation == "read") return read(client, a);
     if (operation == "read_all") return read_all(client, a);
+    if (operation == "to_cloud_events") return to_cloud_events(client, a);
     if (operation == "subscribe") {
       auto made = client.subscribe(stream(a), a.number("from_offset", 0), options);
       subscriptions_.insert_or_assign(a.text("subscription", "sub"), std::move(made));
@@ -225,17 +253,57 @@ class World {
   }
 
   static void add(Json &result, const kimberlite::Event &event) {
-    result["offsets"].push_back(scenario::integer(event.offset));
-    result["events"].push_back(scenario::hex(event.data));
+    add(result, event.offset, event.data, event.time(),
+        {event.type(), event.subject(), event.event_id(), event.metadata()});
     result["timestamps"].push_back(nanoseconds(event.timestamp));
+  }
+
+  struct Texts {
+    std::optional<std::string_view> type, subject, event_id, metadata;
+  };
+
+  static void add(Json &result, kimberlite::Offset offset, kimberlite::ByteView data,
+                  std::optional<kimberlite::Timestamp> time, const Texts &texts) {
+    const auto text = [](std::optional<std::string_view> value) {
+      return value ? Json(std::string(*value)) : Json();
+    };
+    result["offsets"].push_back(scenario::integer(offset));
+    result["events"].push_back(scenario::hex(data));
+    result["types"].push_back(text(texts.type));
+    result["subjects"].push_back(text(texts.subject));
+    result["event_ids"].push_back(text(texts.event_id));
+    result["times"].push_back(time ? nanoseconds(*time) : Json());
+    result["metadata"].push_back(text(texts.metadata));
     result["count"] = result["events"].size();
   }
 
   static Json no_events() {
-    return {{"count", 0},
-            {"offsets", Json::array()},
-            {"events", Json::array()},
-            {"timestamps", Json::array()}};
+    Json result = {{"count", 0}};
+    for (const char *list : {"offsets", "events", "timestamps", "types", "subjects", "event_ids",
+                             "times", "metadata"}) {
+      result[list] = Json::array();
+    }
+    return result;
+  }
+
+  static Json from_cloud_events(const Arguments &a) {
+    Json result = no_events();
+    kimberlite::Offset offset = 0;
+    for (const kimberlite::NewEvent &event : kimberlite::from_cloud_events(a.text("json", ""))) {
+      add(result, offset++, event.data, event.time.timestamp(),
+          {event.type, event.subject, event.event_id, event.metadata});
+    }
+    return result;
+  }
+
+  Json to_cloud_events(Client &client, const Arguments &a) {
+    kimberlite::ReadOptions options;
+    options.timeout = a.timeout();
+    Json lines = Json::array();
+    for (const kimberlite::Event event : client.read(stream(a), options)) {
+      lines.push_back(kimberlite::to_cloud_event(event, a.text("source", "")));
+    }
+    return {{"lines", lines}};
   }
 
   Json read(Client &client, const Arguments &a) {

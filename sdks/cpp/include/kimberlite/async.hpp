@@ -443,7 +443,7 @@ class AsyncClient {
   Call<AppendResult> append(StreamId stream, const Batch &events,
                             const AppendOptions &options = {}) {
     return append_by(events, options, [&](KmbQueue *queue, auto... arguments) {
-      return kmb_submit_append(client_, queue, stream.value, arguments...);
+      return kmb_submit_append_events(client_, queue, stream.value, arguments...);
     });
   }
 
@@ -451,8 +451,8 @@ class AsyncClient {
   Call<AppendResult> append_with_key(const AppendKey &key, StreamId stream, const Batch &events,
                                      const AppendOptions &options = {}) {
     return append_by(events, options, [&](KmbQueue *queue, auto... arguments) {
-      return kmb_submit_append_with_key(client_, queue, key.producer_id, key.sequence, stream.value,
-                                        arguments...);
+      return kmb_submit_append_events_with_key(client_, queue, key.producer_id, key.sequence,
+                                               stream.value, arguments...);
     });
   }
 
@@ -663,6 +663,10 @@ class AsyncClient {
     if (!expected) {
       return refused<AppendResult>(expected.error());
     }
+    const Result<internal::PackedBatch> packed = internal::PackedBatch::of(events);
+    if (!packed) {
+      return refused<AppendResult>(packed.error());
+    }
     const KmbCallOptions call = internal::call_options(options.timeout);
     return start<AppendResult>(
         [count = events.size()](KmbCompletion &completion) {
@@ -670,8 +674,8 @@ class AsyncClient {
                               completion.values[1]};
         },
         [&](KmbQueue *queue, auto... end) {
-          return submit(queue, *expected, events.data().data(), events.data().size(),
-                        events.lengths().data(), events.size(), &call, end...);
+          return submit(queue, *expected, packed->data().data(), packed->data().size(),
+                        packed->lengths(), events.size(), packed->attributes(), &call, end...);
         });
   }
 

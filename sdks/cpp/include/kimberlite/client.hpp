@@ -200,8 +200,9 @@ class BasicClient {
   /// settles the append.
   Returned<AppendResult> append(StreamId stream, const Batch &events,
                                 const AppendOptions &options = {}) {
-    return append_by(stream, events, options,
-                     [&](auto... arguments) { return kmb_append(client_.get(), arguments...); });
+    return append_by(stream, events, options, [&](auto... arguments) {
+      return kmb_append_events(client_.get(), arguments...);
+    });
   }
 
   /// Settles an append whose outcome is unknown, using the key from its error. Given the same
@@ -211,7 +212,7 @@ class BasicClient {
   Returned<AppendResult> append_with_key(const AppendKey &key, StreamId stream, const Batch &events,
                                          const AppendOptions &options = {}) {
     return append_by(stream, events, options, [&](auto... arguments) {
-      return kmb_append_with_key(client_.get(), key.producer_id, key.sequence, arguments...);
+      return kmb_append_events_with_key(client_.get(), key.producer_id, key.sequence, arguments...);
     });
   }
 
@@ -369,12 +370,16 @@ class BasicClient {
     if (!expected) {
       return Failures::give(Result<AppendResult>(expected.error()));
     }
+    const Result<internal::PackedBatch> packed = internal::PackedBatch::of(events);
+    if (!packed) {
+      return Failures::give(Result<AppendResult>(packed.error()));
+    }
     const KmbCallOptions call = internal::call_options(options.timeout);
     KmbAppended done{};
     KmbDetail *detail = nullptr;
     const KmbError error =
-        append(stream.value, *expected, events.data().data(), events.data().size(),
-               events.lengths().data(), events.size(), &call, &done, &detail);
+        append(stream.value, *expected, packed->data().data(), packed->data().size(),
+               packed->lengths(), events.size(), packed->attributes(), &call, &done, &detail);
     return finish(error, detail, [&] {
       return AppendResult{done.first_offset, done.count, internal::time_of(done.timestamp_ns),
                           done.position};

@@ -63,12 +63,23 @@ void to_json(Json &json, const Row &row) {
   json = std::move(object);
 }
 
-/// Converts an event to an object of nlohmann::json; a Page becomes an array of these.
+/// Converts an event to an object of nlohmann::json, with the attributes that it has; a Page
+/// becomes an array of these. Metadata remains text, like the data.
 template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
 void to_json(Json &json, const Event &event) {
   json = Json{{"offset", event.offset},
               {"timestamp", internal::iso(internal::parts_of(event.timestamp))},
               {"data", event.data.string()}};
+  for (const auto &[name, text] :
+       {std::pair("type", event.type()), std::pair("subject", event.subject()),
+        std::pair("event_id", event.event_id()), std::pair("metadata", event.metadata())}) {
+    if (text) {
+      json[name] = std::string(*text);
+    }
+  }
+  if (const std::optional<Timestamp> time = event.time()) {
+    json["time"] = internal::iso(internal::parts_of(*time));
+  }
 }
 
 }  // namespace KIMBERLITE_MODE

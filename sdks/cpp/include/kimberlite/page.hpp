@@ -11,8 +11,10 @@
 #include <memory>
 #include <string>
 
+#include "attribute_columns.hpp"
 #include "bytes.hpp"
 #include "error.hpp"
+#include "event.hpp"
 #include "types.hpp"
 
 namespace kimberlite {
@@ -35,22 +37,12 @@ inline Timestamp time_of(std::uint64_t nanoseconds) {
 
 }  // namespace internal
 
-/// One event of a stream. Its data belongs to its page, and is valid as long as that.
-struct Event {
-  /// Its offset in the stream.
-  Offset offset = 0;
-  /// Its bytes.
-  ByteView data;
-  /// When it was committed.
-  Timestamp timestamp;
-};
-
 /// Events that were read together, in order, in the library's memory, without copying them. The
 /// page owns that memory, and may outlive the client.
 class Page {
  public:
   /// Takes ownership of a page of the library.
-  explicit Page(KmbPage *page) noexcept : page_(page) {}
+  explicit Page(KmbPage *page) noexcept : page_(page), columns_(internal::PageColumns::of(page)) {}
 
   /// Iterates over the events.
   class Iterator {
@@ -109,7 +101,8 @@ class Page {
     const std::uint32_t length = page_->lens[at];
     return {page_->first_offset + at,
             {page_->data + (page_->ends[at] - length), length},
-            internal::time_of(page_->timestamps[at])};
+            internal::time_of(page_->timestamps[at]),
+            {columns_.get(), at}};
   }
   /// The first event.
   Iterator begin() const noexcept { return {this, 0}; }
@@ -154,6 +147,7 @@ class Page {
   }
 
   std::unique_ptr<KmbPage, internal::Freed<kmb_page_free>> page_;
+  std::unique_ptr<const internal::PageColumns> columns_;
   std::size_t skipped_ = 0;
 };
 

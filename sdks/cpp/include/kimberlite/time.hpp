@@ -9,6 +9,7 @@
 #include <cstdio>
 #include <limits>
 #include <optional>
+#include <ratio>
 #include <string>
 #include <string_view>
 
@@ -31,9 +32,11 @@ struct Parts {
 template <typename Duration>
 Parts parts_of(Clock<Duration> time) {
   const auto since = time.time_since_epoch();
-  const auto seconds = std::chrono::floor<std::chrono::duration<std::int64_t>>(since);
-  const auto beyond = std::chrono::duration_cast<std::chrono::nanoseconds>(since - seconds);
-  return {seconds.count(), beyond.count()};
+  // This rounds towards zero, because the second before the earliest Timestamp would overflow.
+  const auto seconds = std::chrono::duration_cast<std::chrono::duration<std::int64_t>>(since);
+  const std::int64_t beyond = std::chrono::floor<std::chrono::nanoseconds>(since - seconds).count();
+  return beyond < 0 ? Parts{seconds.count() - 1, beyond + std::nano::den}
+                    : Parts{seconds.count(), beyond};
 }
 
 inline constexpr std::int64_t seconds_of_day = 86'400;

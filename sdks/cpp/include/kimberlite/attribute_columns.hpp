@@ -1,0 +1,167 @@
+#pragma once
+
+#include <kimberlite-ffi.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "byte_view.hpp"
+#include "types.hpp"
+
+namespace kimberlite {
+inline namespace KIMBERLITE_MODE {
+namespace internal {
+
+/// A length above 32 bits exceeds the limit anyway, and still does after this.
+inline std::uint32_t length_of(ByteView bytes) noexcept {
+  return static_cast<std::uint32_t>(std::min<std::uint64_t>(bytes.size(), UINT32_MAX));
+}
+
+/// The attributes of events that are to be appended, as the columns of the C ABI.
+class NewColumns {
+ public:
+  void add_text(std::uint32_t attribute, std::size_t index, std::optional<std::string_view> text) {
+    if (text && !text->empty()) {
+      add(attribute, index, *text);
+    }
+  }
+
+  void add_time(std::uint32_t attribute, std::size_t index, std::optional<Timestamp> time) {
+    if (time) {
+      auto rest = static_cast<std::uint64_t>(time->time_since_epoch().count());
+      std::array<std::uint8_t, sizeof rest> little_endian{};
+      for (std::uint8_t &byte : little_endian) {
+        byte = static_cast<std::uint8_t>(rest);
+        rest >>= 8;
+      }
+      add(attribute, index, little_endian);
+    }
+  }
+
+  void clear() noexcept {
+    for (Values &column : columns_) {
+      column.data.clear();
+      column.lengths.clear();
+    }
+  }
+
+  /// The bits of the attributes that some event has.
+  std::uint32_t set() const noexcept {
+    std::uint32_t bits = 0;
+    for (std::size_t attribute = 0; attribute < columns_.size(); ++attribute) {
+      bits |= columns_[attribute].lengths.empty() ? 0 : std::uint32_t{1} << attribute;
+    }
+    return bits;
+  }
+
+  /// The size of all values.
+  std::size_t bytes() const noexcept {
+    std::size_t sum = 0;
+    for (const Values &column : columns_) {
+      sum += column.data.size();
+    }
+    return sum;
+  }
+
+  /// Writes the columns of `set()` after the data and the lengths of `count` events.
+  void write(std::size_t count, std::vector<std::uint8_t> &data,
+             std::vector<std::uint32_t> &lengths) const {
+    for (const Values &column : columns_) {
+      if (!column.lengths.empty()) {
+        const std::size_t end = lengths.size() + count;
+        data.insert(data.end(), column.data.begin(), column.data.end());
+        lengths.insert(lengths.end(), column.lengths.begin(), column.lengths.end());
+        lengths.resize(end);
+      }
+    }
+  }
+
+ private:
+  struct Values {
+    std::vector<std::uint8_t> data;
+    /// They end with the last event that has a value, so that other events cost nothing.
+    std::vector<std::uint32_t> lengths;
+  };
+
+  void add(std::uint32_t attribute, std::size_t index, ByteView value) {
+    if (columns_.size() <= attribute) {
+      columns_.resize(attribute + 1);
+    }
+    Values &column = columns_[attribute];
+    column.data.insert(column.data.end(), value.begin(), value.end());
+    column.lengths.resize(index);
+    column.lengths.push_back(length_of(value));
+  }
+
+  /// Indexed by the attribute's number.
+  std::vector<Values> columns_;
+};
+
+/// The attributes of a page's events, in the library's memory.
+struct PageColumns {
+  KmbAttributes raw;
+  std::size_t count;
+
+  /// Returns null if no event has any. Events point to the result, so it must not move with the
+  /// Page.
+  static std::unique_ptr<const PageColumns> of(const KmbPage *page) {
+    KmbAttributes found{};
+    if (kmb_page_attributes(page, &found, nullptr) != KMB_OK || found.attributes == 0) {
+      return nullptr;
+    }
+    return std::make_unique<const PageColumns>(PageColumns{found, page->count});
+  }
+};
+
+/// One event's place in the columns of its page. A value is looked up when it is asked for.
+class AttributeRow {
+ public:
+  constexpr AttributeRow() noexcept = default;
+  AttributeRow(const PageColumns *columns, std::size_t index) noexcept
+      : columns_(columns), index_(index) {}
+
+  std::optional<std::string_view> text(std::uint32_t attribute) const noexcept {
+    const ByteView bytes = value(attribute);
+    return bytes.empty() ? std::nullopt : std::optional(bytes.text());
+  }
+
+  std::optional<Timestamp> time(std::uint32_t attribute) const noexcept {
+    const ByteView bytes = value(attribute);
+    if (bytes.empty()) {
+      return std::nullopt;
+    }
+    std::uint64_t number = 0;
+    for (std::size_t at = bytes.size(); at > 0; --at) {
+      number = number << 8 | bytes.data()[at - 1];
+    }
+    return Timestamp(std::chrono::nanoseconds(static_cast<std::int64_t>(number)));
+  }
+
+ private:
+  ByteView value(std::uint32_t attribute) const noexcept {
+    if (columns_ == nullptr || (columns_->raw.attributes >> attribute & 1) == 0) {
+      return {};
+    }
+    const KmbAttributes &raw = columns_->raw;
+    std::size_t at = index_;
+    for (std::uint32_t lower = 0; lower < attribute; ++lower) {
+      at += (raw.attributes >> lower & 1) * columns_->count;
+    }
+    const std::uint32_t start = at == 0 ? 0 : raw.ends[at - 1];
+    return {raw.data + start, raw.ends[at] - start};
+  }
+
+  const PageColumns *columns_ = nullptr;
+  std::size_t index_ = 0;
+};
+
+}  // namespace internal
+}  // namespace KIMBERLITE_MODE
+}  // namespace kimberlite

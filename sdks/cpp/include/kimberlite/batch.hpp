@@ -1,0 +1,215 @@
+#pragma once
+
+#include <kimberlite-ffi.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <initializer_list>
+#include <iterator>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <type_traits>
+#include <vector>
+
+#include "attribute_columns.hpp"
+#include "byte_view.hpp"
+#include "error.hpp"
+#include "event.hpp"
+
+namespace kimberlite {
+inline namespace KIMBERLITE_MODE {
+
+namespace internal {
+
+template <typename T>
+inline constexpr bool has_attributes = std::is_base_of_v<NewEvent, T> || std::is_same_v<T, Event>;
+
+template <typename T>
+inline constexpr bool is_event =
+    std::is_convertible_v<T, ByteView> || has_attributes<std::decay_t<T>>;
+
+/// An element of a list in which events with and without attributes are mixed.
+struct ListedEvent {
+  template <typename Bytes,
+            std::enable_if_t<
+                std::is_convertible_v<const Bytes &, ByteView> && !has_attributes<Bytes>, int> = 0>
+  ListedEvent(const Bytes &bytes) : data(bytes) {}
+  ListedEvent(const NewEvent &event) noexcept : data(event.data), created(&event) {}
+  ListedEvent(const Event &event) noexcept : data(event.data), read(&event) {}
+
+  ByteView data;
+  const NewEvent *created = nullptr;
+  const Event *read = nullptr;
+};
+
+class PackedBatch;
+
+}  // namespace internal
+
+/// Events to append, packed for the library.
+///
+/// Lists and containers of strings, bytes, NewEvent or Event are converted implicitly:
+/// `client.append(visits, {"a", "b"})`. To append often, clear and reuse a batch, which also reuses
+/// its memory.
+class Batch {
+ public:
+  /// Creates an empty batch.
+  Batch() = default;
+
+  /// Creates a batch from a list of events.
+  Batch(std::initializer_list<ByteView> events) { add_all(events); }
+
+  /// Creates a batch from a list in which some events have attributes. As a template, it leaves
+  /// lists of only strings or bytes to the other constructor.
+  template <typename = void>
+  Batch(std::initializer_list<internal::ListedEvent> events) {
+    add_all(events);
+  }
+
+  /// Creates a batch from a container of events, or from a Page.
+  template <typename Events, typename = std::enable_if_t<internal::is_event<
+                                 decltype(*std::begin(std::declval<const Events &>()))>>>
+  Batch(const Events &events) {
+    add_all(events);
+  }
+
+  /// Copies an event to the end of the batch.
+  void add(ByteView event) {
+    data_.insert(data_.end(), event.begin(), event.end());
+    lengths_.push_back(internal::length_of(event));
+  }
+
+  /// Copies a NewEvent, or an Event that was read, with its attributes to the end of the batch.
+  template <typename Attributed, std::enable_if_t<internal::has_attributes<Attributed>, int> = 0>
+  void add(const Attributed &event) {
+    add_attributes(event);
+    add(ByteView(event.data));
+  }
+
+  /// Reserves memory for a number of events with this total size.
+  void reserve(std::size_t events, std::size_t bytes) {
+    lengths_.reserve(events);
+    data_.reserve(bytes);
+  }
+
+  /// Removes all events, but keeps the memory.
+  void clear() noexcept {
+    data_.clear();
+    lengths_.clear();
+    columns_.clear();
+    unfit_time_.reset();
+  }
+
+  /// The number of events.
+  std::size_t size() const noexcept { return lengths_.size(); }
+  /// Whether it is empty.
+  bool empty() const noexcept { return lengths_.empty(); }
+  /// The data of all events, concatenated.
+  ByteView data() const noexcept { return data_; }
+  /// The length of each event.
+  const std::vector<std::uint32_t> &lengths() const noexcept { return lengths_; }
+
+ private:
+  friend class internal::PackedBatch;
+
+  template <typename Events>
+  void add_all(const Events &events) {
+    std::size_t count = 0;
+    std::size_t bytes = 0;
+    for (const auto &event : events) {
+      count += 1;
+      bytes += data_of(event).size();
+    }
+    reserve(count, bytes);
+    for (const auto &event : events) {
+      add_attributes(event);
+      add(data_of(event));
+    }
+  }
+
+  template <typename T>
+  static ByteView data_of(const T &event) {
+    if constexpr (internal::has_attributes<T> || std::is_same_v<T, internal::ListedEvent>) {
+      return event.data;
+    } else {
+      return event;
+    }
+  }
+
+  /// Stores the attributes of the event that is added next.
+  template <typename T>
+  void add_attributes(const T &event) {
+    if constexpr (std::is_same_v<T, internal::ListedEvent>) {
+      if (event.created != nullptr) {
+        add_attributes(*event.created);
+      } else if (event.read != nullptr) {
+        add_attributes(*event.read);
+      }
+    } else if constexpr (std::is_same_v<T, Event>) {
+      add_values(event.type(), event.subject(), event.event_id(), event.time(), event.metadata());
+    } else if constexpr (internal::has_attributes<T>) {
+      add_values(event.type, event.subject, event.event_id, event.time, event.metadata);
+    }
+  }
+
+  using Text = std::optional<std::string_view>;
+
+  void add_values(Text type, Text subject, Text event_id, const EventTime &time, Text metadata) {
+    columns_.add_text(KMB_ATTRIBUTE_TYPE, size(), type);
+    columns_.add_text(KMB_ATTRIBUTE_SUBJECT, size(), subject);
+    columns_.add_text(KMB_ATTRIBUTE_EVENT_ID, size(), event_id);
+    columns_.add_time(KMB_ATTRIBUTE_TIME, size(), time.timestamp());
+    columns_.add_text(KMB_ATTRIBUTE_METADATA, size(), metadata);
+    if (!time.fits() && !unfit_time_) {
+      unfit_time_ = size();
+    }
+  }
+
+  std::vector<std::uint8_t> data_;
+  std::vector<std::uint32_t> lengths_;
+  internal::NewColumns columns_;
+  /// The first event with a time that cannot be stored. Appending reports it, because `add` has no
+  /// result.
+  std::optional<std::size_t> unfit_time_;
+};
+
+namespace internal {
+
+/// A batch as `kmb_append_events` takes it. Without attributes, it is a view of the batch.
+class PackedBatch {
+ public:
+  static Result<PackedBatch> of(const Batch &batch) {
+    if (batch.unfit_time_) {
+      return Error(ErrorCode::InvalidArgument, "event " + std::to_string(*batch.unfit_time_) +
+                                                   "'s time must lie in the years 1678 to 2261");
+    }
+    return PackedBatch(batch);
+  }
+
+  ByteView data() const noexcept { return attributes_ == 0 ? batch_->data() : ByteView(data_); }
+  const std::uint32_t *lengths() const noexcept {
+    return attributes_ == 0 ? batch_->lengths().data() : lengths_.data();
+  }
+  std::uint32_t attributes() const noexcept { return attributes_; }
+
+ private:
+  explicit PackedBatch(const Batch &batch) : batch_(&batch), attributes_(batch.columns_.set()) {
+    if (attributes_ != 0) {
+      data_.reserve(batch.data_.size() + batch.columns_.bytes());
+      data_.assign(batch.data_.begin(), batch.data_.end());
+      lengths_ = batch.lengths_;
+      batch.columns_.write(batch.size(), data_, lengths_);
+    }
+  }
+
+  const Batch *batch_;
+  std::uint32_t attributes_;
+  std::vector<std::uint8_t> data_;
+  std::vector<std::uint32_t> lengths_;
+};
+
+}  // namespace internal
+
+}  // namespace KIMBERLITE_MODE
+}  // namespace kimberlite
