@@ -27,6 +27,7 @@ MAX_LINE_BYTES: Final = 6 * _MAX_TEXT_BYTES + 1024
 # How much of a file to read at a time when looking for its last line.
 _STEP_BYTES: Final = 65536
 _NS: Final = 1_000_000_000
+_SECOND: Final = datetime.timedelta(seconds=1)
 _EPOCH: Final = datetime.datetime(1970, 1, 1)
 
 # The beginning of every line of an export.
@@ -71,15 +72,16 @@ def rfc3339(timestamp_ns: int) -> str:
     return f"{(_EPOCH + datetime.timedelta(seconds=seconds)).isoformat()}.{ns:09d}Z"
 
 
-def _time_ns(text: str) -> int:
-    """Reads a time in RFC 3339 to the nanosecond."""
+def _time_ns(text: object) -> int | None:
+    """Reads a time that has exactly the form that an export writes, and fits an attribute."""
+    if not isinstance(text, str) or not (found := _MOMENT.fullmatch(text)):
+        return None
     try:
-        if found := _MOMENT.fullmatch(text):
-            time = datetime.datetime.fromisoformat(found[1] + (found[3] or "+00:00"))
-            return int(time.timestamp()) * _NS + int(f"{found[2] or '':0<9.9}")
-    except ValueError:
-        pass
-    raise InvalidArgumentError("time must look like 2026-03-01T12:00:00Z (RFC 3339)")
+        seconds = (datetime.datetime.fromisoformat(found[1]) - _EPOCH) // _SECOND
+        time_ns = seconds * _NS + int(found[2] or 0)
+        return time_ns if rfc3339(time_ns) == text and -(2**63) <= time_ns < 2**63 else None
+    except (ValueError, OverflowError):
+        return None
 
 
 class LineReader:
@@ -135,7 +137,7 @@ def _kind_of(line: bytes) -> tuple[_Kind, bytes | NewEvent]:
         return other
     fields = cast("dict[str, Any]", value)
     further = fields.keys() - _FIELDS
-    if further and not all(_is_attribute(name, fields[name]) for name in further):
+    if further and not _are_attributes(further, fields):
         return other
     text, encoded = fields.get("data"), fields.get("data_base64")
     offset, moment = fields.get("offset"), fields.get("timestamp")
@@ -156,14 +158,17 @@ def _kind_of(line: bytes) -> tuple[_Kind, bytes | NewEvent]:
     return kind, _with_attributes(data, fields) if further else data
 
 
-def _is_attribute(name: str, value: object) -> bool:
-    return name in _ATTRIBUTES and (value is None or isinstance(value, str))
+def _are_attributes(names: set[str], fields: dict[str, Any]) -> bool:
+    """Other programs write ``type`` and ``time`` too, but not in just the form of an export."""
+    are_texts = all(name in _ATTRIBUTES and isinstance(fields[name], str) for name in names)
+    times = [fields.get("timestamp"), *(fields[name] for name in names & {"time"})]
+    return are_texts and all(_time_ns(time) is not None for time in times)
 
 
 def _with_attributes(data: bytes, fields: dict[str, Any]) -> NewEvent:
     """Returns the event of an exported line. It is checked now, before anything is appended."""
     kind, subject, event_id, time, metadata = map(fields.get, _ATTRIBUTES)
-    time_ns = None if time is None else _time_ns(time)
+    time_ns = _time_ns(time)
     event = NewEvent(
         data, type=kind, subject=subject, event_id=event_id, time_ns=time_ns, metadata=metadata
     )
