@@ -1739,7 +1739,7 @@ KmbError kmb_page_arrow(const KmbPage *page, ArrowArrayStream *stream_out, KmbDe
 /**
  * Gives the attributes of a page's events, without copying them.
  *
- * attributes_out: receives them.
+ * page: the pointer that the library gave, not that of a copy. attributes_out: receives them.
  */
 KmbError kmb_page_attributes(const KmbPage *page,
                              KmbAttributes *attributes_out,

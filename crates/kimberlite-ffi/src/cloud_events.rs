@@ -54,7 +54,8 @@ pub unsafe extern "C" fn kmb_to_cloud_events(
     boundary!(detail_out, {
         let page_out = OutParam::new("page_out", page_out)?;
         let source = text("source", source, source_len)?;
-        let events = Page::of_batch(Some(&packed_batch(data, data_len, lens, count, attributes)?))?;
+        let batch = (count > 0).then(|| packed_batch(data, data_len, lens, count, attributes));
+        let events = Page::of_batch(batch.transpose()?.as_ref())?;
         let lines = events.events_with_attributes().map(|(event, attributes)| {
             to_cloud_event(event.data, &attributes, first_offset.wrapping_add(event.offset), source)
         });

@@ -78,7 +78,7 @@ pub(crate) fn page_pointer(page: Option<Page>) -> ResultPointer<KmbPage> {
 
 /// Gives the attributes of a page's events, without copying them.
 ///
-/// attributes_out: receives them.
+/// page: the pointer that the library gave, not that of a copy. attributes_out: receives them.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn kmb_page_attributes(
     page: *const KmbPage,
