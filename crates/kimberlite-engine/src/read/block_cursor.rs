@@ -94,15 +94,17 @@ impl BlockCursor {
 
     /// Where in these bytes the first block begins that the receiver cannot read, and its offset.
     fn first_too_new(&self, blocks: &[u8]) -> Option<(usize, u64)> {
+        if self.knows_attributes {
+            return None;
+        }
         let mut at = 0;
-        while !self.knows_attributes {
+        loop {
             let header = BlockHeader::decode(blocks.get(at..)?).ok()?;
             if header.has_attributes() {
                 return Some((at, header.first_offset));
             }
             at += header.block_len();
         }
-        None
     }
 
     fn too_new(&self, offset: u64) -> Error {
