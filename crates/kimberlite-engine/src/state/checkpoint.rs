@@ -28,8 +28,12 @@ use super::stream::{Stream, StreamBlocks, StreamIdentity};
 use crate::sync::lock;
 
 const VERSION: u16 = 1;
+/// The same bytes for a log with attributes. A release without them then reads the log and refuses
+/// it; with the checkpoint it would open it, and later take those blocks for damage.
+const VERSION_WITH_ATTRIBUTES: u16 = 2;
 
 struct DecodedCheckpoint {
+    has_attributes: bool,
     cluster: Option<ClusterHistory>,
     sequence: SequencerPosition,
     times: RecentTimes,
@@ -71,7 +75,8 @@ impl StateMachine for EngineStateMachine {
 
     fn encode(&self, first_segment: u64) -> Vec<u8> {
         let mut out = Vec::new();
-        VERSION.put(&mut out);
+        let version = if self.has_attributes { VERSION_WITH_ATTRIBUTES } else { VERSION };
+        version.put(&mut out);
         put_bytes(&self.cluster.as_ref().map(ClusterHistory::encode).unwrap_or_default(), &mut out);
         self.sequence.epoch.put(&mut out);
         self.sequence.ordinal.put(&mut out);
@@ -88,7 +93,8 @@ impl StateMachine for EngineStateMachine {
 
 impl EngineStateMachine {
     fn replace(&mut self, decoded: DecodedCheckpoint) {
-        let DecodedCheckpoint { cluster, sequence, times, catalogue, producers } = decoded;
+        let DecodedCheckpoint { has_attributes, cluster, sequence, times, catalogue, producers } =
+            decoded;
         let applied: &AppliedState = &self.applied;
         {
             let mut by_segment = lock(&applied.streams_by_segment);
@@ -105,6 +111,7 @@ impl EngineStateMachine {
         self.producers = producers;
         self.sequence = sequence;
         self.cluster = cluster;
+        self.has_attributes = has_attributes;
     }
 }
 
@@ -128,9 +135,11 @@ fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
 
 fn decode(state: &[u8], is_member: bool) -> Result<DecodedCheckpoint, DecodeError> {
     let reader = &mut Reader::new(state);
-    if u16::take(reader)? != VERSION {
-        return Err(DecodeError::new("is of another version"));
-    }
+    let has_attributes = match u16::take(reader)? {
+        VERSION => false,
+        VERSION_WITH_ATTRIBUTES => true,
+        _ => return Err(DecodeError::new("is of another version")),
+    };
     let cluster = reader.take_bytes()?;
     if !is_member && !cluster.is_empty() {
         // Without it the log is read, and refused at the entry that names the members.
@@ -144,7 +153,7 @@ fn decode(state: &[u8], is_member: bool) -> Result<DecodedCheckpoint, DecodeErro
     if !reader.is_empty() {
         return Err(DecodeError::new("goes on after its end"));
     }
-    Ok(DecodedCheckpoint { cluster, sequence, times, catalogue, producers })
+    Ok(DecodedCheckpoint { has_attributes, cluster, sequence, times, catalogue, producers })
 }
 
 fn encode_times_of_segments(recent: &RecentTimes, first_segment: u64, out: &mut Vec<u8>) {

@@ -40,6 +40,8 @@ pub(crate) struct EngineStateMachine {
     /// How many streams a tenant may have besides its audit stream. It limits new streams only:
     /// what the log holds is applied whatever the limit is now.
     pub(crate) streams_per_tenant: u64,
+    /// Whether any block has attributes.
+    pub(super) has_attributes: bool,
     /// The streams with new blocks whose waiters were not woken yet.
     changed: Vec<Arc<Stream>>,
 }
@@ -52,6 +54,7 @@ impl EngineStateMachine {
             sequence: SequencerPosition::default(),
             cluster: None,
             streams_per_tenant: u64::MAX,
+            has_attributes: false,
             changed: Vec::new(),
         }
     }
@@ -127,6 +130,7 @@ impl EngineStateMachine {
         let mut at = 0;
         while entry.blocks.len() - at >= BLOCK_HEADER_BYTES {
             let header = BlockHeader::decode(&entry.blocks[at..])?;
+            self.has_attributes |= header.has_attributes();
             let stream = catalogue.stream(header.stream_id).ok_or_else(|| {
                 let (index, stream_id) = (entry.index, header.stream_id);
                 let detail =
