@@ -1,10 +1,21 @@
 /**
  * Gathers in build/src what the package is compiled from: the sources of `@kimberlite/client`, some
- * of which are replaced by those in src. Copies the module of the client core into dist.
+ * of which are replaced by those in src. Writes their JavaScript and the module of the client core
+ * to dist; tsc then checks the types and adds their declarations.
  */
 
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, cpSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  cpSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { buildSync } from '../typescript/node_modules/esbuild/lib/main.js';
 
 // What was removed from the sources must not stay.
 for (const folder of ['build', 'dist']) {
@@ -26,6 +37,19 @@ const module =
   });
 mkdirSync('dist');
 copyFileSync(module.trim(), 'dist/kimberlite.wasm');
+// Pages download these files, so they have no comments or indentation, except the one with comments
+// for bundlers. Their source maps have the original text.
+for (const name of readdirSync('build/src')) {
+  const source = `build/src/${name}`;
+  buildSync({
+    entryPoints: [source],
+    outdir: 'dist',
+    format: 'esm',
+    target: 'es2022',
+    minifyWhitespace: !readFileSync(source, 'utf8').includes('webpackIgnore'),
+    sourcemap: true,
+  });
+}
 // Runtimes at the edge import it compiled.
 writeFileSync(
   'dist/kimberlite.wasm.d.ts',
