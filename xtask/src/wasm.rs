@@ -111,7 +111,7 @@ fn run_examples(root: &Path) -> Result<(), String> {
     typescript::compile(root)?;
     let examples = stand_in(root, &typescript::build_examples(root)?, ".js")?;
     let node = node(root)?;
-    for name in ["crud", "audit_trail", "live_subscription", "multi_tenant"] {
+    for name in ["crud", "audit_trail", "live_subscription", "multi_tenant", "attributes"] {
         println!("--- example {name}");
         let server = start_server(root)?;
         let program = examples.join(name).with_extension("js");

@@ -1,14 +1,17 @@
 /** Packs events for the library, which copies them before the call returns. @internal */
 
-import { hasUtf8, text, wrongType } from './arguments.js';
+import { hasUtf8, text } from './arguments.js';
 import { Limit } from './generated.js';
+import { type ColumnValue, columnsOf } from './new-events.js';
 import { type Buffer, isBytes, room, utf8Length } from './platform.js';
-import type { Data } from './types.js';
+import type { Data, NewEvent } from './types.js';
 
-/** The concatenated data of events, and the length of each. @internal */
+/** The concatenated data of events, then their attributes, and the length of each. @internal */
 export interface Packed {
   readonly data: Uint8Array;
   readonly lengths: Uint32Array;
+  /** The attributes that have a column, as bits. */
+  readonly attributes: number;
 }
 
 /**
@@ -16,7 +19,9 @@ export interface Packed {
  * takes longer than the copy.
  */
 const KEPT_BYTES = 1_048_576;
-const KEPT_EVENTS = 1_024;
+const KEPT_LENGTHS = 1_024;
+
+const TIME_BYTES = BigInt64Array.BYTES_PER_ELEMENT;
 
 /**
  * Texts up to this average length are encoded together, because each call of the encoder costs more
@@ -25,7 +30,7 @@ const KEPT_EVENTS = 1_024;
 const JOINED_BYTES = 128;
 
 let keptData = room(0);
-const keptLengths = new Uint32Array(KEPT_EVENTS);
+const keptLengths = new Uint32Array(KEPT_LENGTHS);
 
 /** Returns a buffer for a batch. The reused buffer is no larger than the largest batch so far. */
 function roomFor(bytes: number): Buffer {
@@ -38,7 +43,12 @@ function roomFor(bytes: number): Buffer {
   return keptData.subarray(0, bytes);
 }
 
-function lengthOf(event: Data | undefined, index: number): number {
+function roomForLengths(count: number): Uint32Array {
+  return count <= KEPT_LENGTHS ? keptLengths.subarray(0, count) : new Uint32Array(count);
+}
+
+/** Returns the length of an event that is only data, or undefined for anything else. */
+function lengthOf(event: Data | NewEvent | undefined, index: number): number | undefined {
   if (typeof event === 'string') {
     return utf8Length(hasUtf8(event) ? event : text(event, `events[${index}]`));
   }
@@ -47,21 +57,22 @@ function lengthOf(event: Data | undefined, index: number): number {
     // The same as byteLength, which is ten times slower in Node 20.
     return event.length;
   }
-  throw wrongType(`events[${index}]`, 'a Uint8Array, such as a Buffer, or a string', event);
+  return undefined;
 }
 
 /**
  * Returns the events as a list. A single string is refused, because JavaScript would iterate over
  * its characters. @internal
  */
-export function listOf(events: Iterable<Data>): readonly Data[] {
-  if (typeof events === 'string' || events instanceof Uint8Array) {
+export function listOf(events: Iterable<Data | NewEvent>): readonly (Data | NewEvent)[] {
+  if (Array.isArray(events)) {
+    return events as readonly (Data | NewEvent)[];
+  }
+  const isIterable = Symbol.iterator in Object(events);
+  if (!isIterable || typeof events === 'string' || events instanceof Uint8Array) {
     throw new TypeError('events must be a list of events; put one event into an array');
   }
-  if (Array.isArray(events)) {
-    return events as readonly Data[];
-  }
-  const list: Data[] = [];
+  const list: (Data | NewEvent)[] = [];
   for (const event of events) {
     list.push(event);
     // The library would refuse this many anyway, and a generator may never end.
@@ -73,33 +84,79 @@ export function listOf(events: Iterable<Data>): readonly Data[] {
 }
 
 /** Packs events; the result is valid until the next call. @internal */
-export function pack(events: Iterable<Data>): Packed {
+export function pack(events: Iterable<Data | NewEvent>): Packed {
   const list = listOf(events);
   const count = list.length;
-  const lengths = count <= KEPT_EVENTS ? keptLengths.subarray(0, count) : new Uint32Array(count);
+  const lengths = roomForLengths(count);
   let total = 0;
   for (let index = 0; index < count; index += 1) {
     const length = lengthOf(list[index], index);
+    if (length === undefined) {
+      return packColumns(list);
+    }
     lengths[index] = length;
     total += length;
   }
   const only = list[0];
   if (count === 1 && only instanceof Uint8Array) {
-    return { data: only, lengths };
+    return { data: only, lengths, attributes: 0 };
   }
   const data = roomFor(total);
-  if (total <= JOINED_BYTES * count && list.every((event) => typeof event === 'string')) {
-    data.write(list.join(''), 0);
-    return { data, lengths };
-  }
+  write(list as readonly Data[], total, data, 0);
+  return { data, lengths, attributes: 0 };
+}
+
+/** Packs events of which some have attributes. */
+function packColumns(events: readonly (Data | NewEvent)[]): Packed {
+  // This runs the caller's getters, which may append too, so it precedes any use of the buffers.
+  const { attributes, columns } = columnsOf(events);
+  const lengths = roomForLengths(columns.reduce((count, column) => count + column.length, 0));
+  let at = 0;
+  const totals = columns.map((column) => {
+    let total = 0;
+    for (const value of column) {
+      const length = bytesOf(value);
+      lengths[at] = length;
+      at += 1;
+      total += length;
+    }
+    return total;
+  });
+  const data = roomFor(totals.reduce((sum, total) => sum + total));
   let offset = 0;
-  for (const event of list) {
-    if (typeof event === 'string') {
-      offset += data.write(event, offset);
+  for (const [index, column] of columns.entries()) {
+    const total = totals[index] ?? 0;
+    write(column, total, data, offset);
+    offset += total;
+  }
+  return { data, lengths, attributes };
+}
+
+function bytesOf(value: ColumnValue): number {
+  if (typeof value === 'string') {
+    return value === '' ? 0 : utf8Length(value);
+  }
+  return typeof value === 'bigint' ? TIME_BYTES : value.length;
+}
+
+/** Writes values, which have `total` bytes together, from an offset on. */
+function write(values: readonly ColumnValue[], total: number, data: Buffer, start: number): void {
+  if (total <= JOINED_BYTES * values.length && values.every((value) => typeof value === 'string')) {
+    data.write(values.join(''), start);
+    return;
+  }
+  let offset = start;
+  let times: DataView | undefined;
+  for (const value of values) {
+    if (typeof value === 'string') {
+      offset += data.write(value, offset);
+    } else if (typeof value === 'bigint') {
+      times ??= new DataView(data.buffer, data.byteOffset, data.length);
+      times.setBigInt64(offset, value, true);
+      offset += TIME_BYTES;
     } else {
-      data.set(event, offset);
-      offset += event.length;
+      data.set(value, offset);
+      offset += value.length;
     }
   }
-  return { data, lengths };
 }

@@ -30,6 +30,7 @@ import type {
   Data,
   IterationOptions,
   Moment,
+  NewEvent,
   PageOptions,
   Param,
   QueryOptions,
@@ -262,7 +263,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Appends events, all or none, and returns the first offset once they are durable.
+   * Appends events, all or none, and returns the first offset once they are durable. Each is
+   * its data alone, or a {@link NewEvent} with attributes.
    *
    * An event can have up to 8 MiB, and a batch up to 65,536 events and 16 MiB. If a connection is
    * lost, the library may send a batch again; it is still appended only once. If the outcome
@@ -271,7 +273,7 @@ export class Client implements AsyncDisposable {
    */
   async append(
     streamId: StreamId,
-    events: Iterable<Data> & object,
+    events: Iterable<Data | NewEvent> & object,
     options: AppendOptions = {},
   ): Promise<Offset> {
     return await this.#append(undefined, streamId, events, options, (answer) => answer.number(0));
@@ -280,7 +282,7 @@ export class Client implements AsyncDisposable {
   /** Appends like {@link Client.append}, and also returns the commit time and the position. */
   async appendResult(
     streamId: StreamId,
-    events: Iterable<Data> & object,
+    events: Iterable<Data | NewEvent> & object,
     options: AppendOptions = {},
   ): Promise<AppendResult> {
     const list = listOf(events);
@@ -297,7 +299,7 @@ export class Client implements AsyncDisposable {
   async appendWithKey(
     key: AppendKey,
     streamId: StreamId,
-    events: Iterable<Data> & object,
+    events: Iterable<Data | NewEvent> & object,
     options: AppendOptions = {},
   ): Promise<AppendResult> {
     // Without a key this would be a normal append, which might happen twice.
@@ -311,7 +313,7 @@ export class Client implements AsyncDisposable {
   #append<T>(
     key: AppendKey | undefined,
     streamId: StreamId,
-    events: Iterable<Data>,
+    events: Iterable<Data | NewEvent>,
     options: AppendOptions,
     decode: (answer: Answer) => T,
   ): Promise<T> {
@@ -325,13 +327,14 @@ export class Client implements AsyncDisposable {
           throw new InvalidArgumentError('expectedOffset is 2^64 - 1, but no stream is that long');
         }
         // The call must follow the packing directly, because the next batch reuses the same buffer.
-        const { data, lengths } = pack(events);
+        const { data, lengths, attributes } = pack(events);
         if (key === undefined) {
-          return queue.append(client, stream, expected, data, lengths, timeoutMs, tag);
+          return queue.append(client, stream, expected, data, lengths, attributes, timeoutMs, tag);
         }
         const { producerId, sequence } = key;
         const pair = [u64(producerId, 'producerId'), u64(sequence, 'sequence')] as const;
-        return queue.appendWithKey(client, pair, stream, expected, data, lengths, timeoutMs, tag);
+        const batch = [data, lengths, attributes] as const;
+        return queue.appendWithKey(client, pair, stream, expected, ...batch, timeoutMs, tag);
       },
       decode,
       options,

@@ -3,6 +3,7 @@
 /** The exports that `@kimberlite/client` and `@kimberlite/wasm` have in common. */
 
 export { Client, type ConnectOptions } from './client.js';
+export { fromCloudEvents, toCloudEvent } from './cloud-events.js';
 export { type AppendKey, type ErrorFacts, type ErrorKind, KimberliteError } from './error-base.js';
 export * from './generated.js';
 export { type Logger, setLogger } from './logging.js';

@@ -27,7 +27,7 @@ export function errorOf(failure: Failure, signal?: AbortSignal): Error {
 }
 
 /** Returns the addon's result, or throws its error. @internal */
-export function checked<T extends object | number | bigint>(result: T | Failure): T {
+export function checked<T extends object | number | bigint | string>(result: T | Failure): T {
   if (typeof result === 'object' && 'retryable' in result) {
     throw errorOf(result);
   }

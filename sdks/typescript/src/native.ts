@@ -49,6 +49,15 @@ export interface Schema {
   readonly position: U64;
 }
 
+/** The events of a page; `native/src/pages.rs` describes the bytes. @internal */
+export interface PackedPage {
+  readonly count: number;
+  /** The attributes that have a column, as bits. */
+  readonly attributes: number;
+  readonly dataBytes: number;
+  readonly bytes: Uint8Array;
+}
+
 /** The types of SQL parameters that the addon accepts. @internal */
 export type NativeParam = null | boolean | number | bigint | string | Uint8Array;
 
@@ -66,6 +75,7 @@ export interface NativeQueue {
     expectedOffset: U64,
     data: Uint8Array,
     lengths: Uint32Array,
+    attributes: number,
     timeoutMs: U64,
     tag: number,
   ): Started;
@@ -76,6 +86,7 @@ export interface NativeQueue {
     expectedOffset: U64,
     data: Uint8Array,
     lengths: Uint32Array,
+    attributes: number,
     timeoutMs: U64,
     tag: number,
   ): Started;
@@ -139,6 +150,14 @@ export interface Addon {
   readonly RECORD_WORDS: number;
   version(): string;
   abiVersion(): number;
+  fromCloudEvents(json: Uint8Array): PackedPage | Failure;
+  toCloudEvent(
+    data: Uint8Array,
+    lengths: Uint32Array,
+    attributes: number,
+    offset: U64,
+    source: string,
+  ): string | Failure;
   setLog(
     level: number,
     sink: ((level: number, target: string, message: string) => void) | null,

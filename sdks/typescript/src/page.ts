@@ -1,6 +1,9 @@
-import { READ_INTO_EVENT_BYTES } from './abi.js';
+import { AttributeColumns, columnCount } from './attributes.js';
+import type { PackedPage } from './native.js';
 import { type Buffer, view } from './platform.js';
 import type { Answer } from './queue.js';
+import { NS_IN_MS, formatTime } from './times.js';
+import type { EventAttributes } from './types.js';
 
 /**
  * An event's number within its stream, counted from 0 without gaps. It is a `number`, which is
@@ -11,9 +14,6 @@ export type Offset = number;
 
 /** A point in the database's history: an opaque number that only grows. */
 export type Position = number;
-
-const NS_IN_MS = 1_000_000n;
-const NS_IN_SECOND = 1_000_000_000n;
 
 /**
  * Converts the 32-bit halves of a time to milliseconds: exactly, and without a `bigint` for each
@@ -35,10 +35,35 @@ export interface EventJson {
   data?: string;
   /** Its bytes in Base64, if they are not UTF-8. */
   data_base64?: string;
+  /** What has happened. */
+  type?: string;
+  /** Whom or what it is about. */
+  subject?: string;
+  /** The writer's id for it. */
+  event_id?: string;
+  /** When it happened, with nanoseconds. */
+  time?: string;
+  /** The text of its metadata. */
+  metadata?: string;
 }
 
-/** One event of a stream. */
-export class StreamEvent {
+/** One event of a stream. It has a property only for those attributes that it was given. */
+export class StreamEvent implements EventAttributes {
+  /** What has happened, such as `visit.created`. */
+  declare readonly type?: string | undefined;
+  /** Whom or what it is about, such as `patient/7`. */
+  declare readonly subject?: string | undefined;
+  /** The writer's id for it. */
+  declare readonly eventId?: string | undefined;
+  /** When it happened, with milliseconds; `timestamp` is when it was committed. */
+  declare readonly time?: Date | undefined;
+  /** When it happened, in nanoseconds since the Unix epoch; negative before 1970. */
+  declare readonly timeNs?: bigint | undefined;
+  /** Its metadata, which is parsed on first access; `JSON.parse` rounds integers beyond 2^53. */
+  declare readonly metadata?: Readonly<Record<string, unknown>> | undefined;
+  /** The text of its metadata, exactly as it is stored. */
+  declare readonly metadataJson?: string | undefined;
+
   /** Created by the library. */
   constructor(
     /** Its offset in the stream. */
@@ -56,14 +81,29 @@ export class StreamEvent {
 
   /** Returns the event as `JSON.stringify` writes it. */
   toJSON(): EventJson {
-    const second = new Date(Number(this.timestampNs / NS_IN_MS)).toISOString().slice(0, 19);
-    const fraction = String(this.timestampNs % NS_IN_SECOND).padStart(9, '0');
-    const head = { offset: this.offset, timestamp: `${second}.${fraction}Z` };
+    const json: EventJson = { offset: this.offset, timestamp: formatTime(this.timestampNs) };
     try {
-      return { ...head, data: decoder.decode(this.data) };
+      json.data = decoder.decode(this.data);
     } catch {
-      return { ...head, data_base64: this.data.toString('base64') };
+      json.data_base64 = this.data.toString('base64');
     }
+    const { type, subject, eventId, timeNs, metadataJson } = this;
+    if (type !== undefined) {
+      json.type = type;
+    }
+    if (subject !== undefined) {
+      json.subject = subject;
+    }
+    if (eventId !== undefined) {
+      json.event_id = eventId;
+    }
+    if (timeNs !== undefined) {
+      json.time = formatTime(timeNs);
+    }
+    if (metadataJson !== undefined) {
+      json.metadata = metadataJson;
+    }
+    return json;
   }
 }
 
@@ -73,6 +113,7 @@ export class StreamEvent {
  */
 export class Page implements Iterable<StreamEvent> {
   #events: StreamEvent[] | undefined;
+  #attributes: AttributeColumns | undefined;
 
   /** Created by the library. */
   constructor(
@@ -89,6 +130,12 @@ export class Page implements Iterable<StreamEvent> {
     /** When each event was committed, in nanoseconds since the Unix epoch. */
     readonly timestampsNs: BigUint64Array,
   ) {}
+
+  /** Gives a new page the attributes of its events. @internal */
+  static withAttributes(page: Page, attributes: AttributeColumns | undefined): Page {
+    page.#attributes = attributes;
+    return page;
+  }
 
   /** The number of events. */
   get length(): number {
@@ -127,6 +174,7 @@ export class Page implements Iterable<StreamEvent> {
       );
       start = end;
     }
+    this.#attributes?.addTo(events);
     return events;
   }
 
@@ -141,16 +189,40 @@ export class Page implements Iterable<StreamEvent> {
   }
 }
 
-/** Creates a page from a response: timestamps, lengths and data in one array of bytes. @internal */
-export function pageOf(answer: Answer): Page {
-  const { buffer, byteOffset, byteLength } = answer.payload as Uint8Array<ArrayBuffer>;
-  const count = answer.number(0);
+/** @internal */
+interface PageParts {
+  readonly timestamps: BigUint64Array;
+  readonly lengths: Uint32Array;
+  readonly data: Buffer;
+  readonly attributes: AttributeColumns | undefined;
+}
+
+/** Returns views of a page's parts. @internal */
+export function partsOf({ count, attributes, dataBytes, bytes }: PackedPage): PageParts {
+  const { buffer, byteOffset, byteLength } = bytes as Uint8Array<ArrayBuffer>;
   const timestamps = new BigUint64Array(buffer, byteOffset, count);
   const lengths = new Uint32Array(buffer, byteOffset + timestamps.byteLength, count);
-  const columns = READ_INTO_EVENT_BYTES * count;
-  const data = view(buffer, byteOffset + columns, byteLength - columns);
-  const position = answer.number(3);
-  return new Page(answer.number(1), answer.number(2), position, data, lengths, timestamps);
+  const endsStart = byteOffset + timestamps.byteLength + lengths.byteLength;
+  if (attributes === 0) {
+    return { timestamps, lengths, data: view(buffer, endsStart, dataBytes), attributes: undefined };
+  }
+  const ends = new Uint32Array(buffer, endsStart, count * columnCount(attributes));
+  const data = view(buffer, endsStart + ends.byteLength, dataBytes);
+  const valuesStart = endsStart + ends.byteLength + dataBytes;
+  const values = view(buffer, valuesStart, byteOffset + byteLength - valuesStart);
+  return { timestamps, lengths, data, attributes: new AttributeColumns(attributes, ends, values) };
+}
+
+/** Creates a page from a response. @internal */
+export function pageOf(answer: Answer): Page {
+  const { timestamps, lengths, data, attributes } = partsOf({
+    count: answer.number(0),
+    attributes: answer.number(4),
+    dataBytes: answer.number(5),
+    bytes: answer.payload as Uint8Array,
+  });
+  const [first, end, position] = [answer.number(1), answer.number(2), answer.number(3)];
+  return Page.withAttributes(new Page(first, end, position, data, lengths, timestamps), attributes);
 }
 
 /** Creates a page, or returns undefined if the response has none. @internal */

@@ -21,6 +21,48 @@ export function StreamId(id: number): StreamId {
 /** The data of an event to append; a string is encoded as UTF-8. */
 export type Data = Uint8Array | string;
 
+/** What an event may have beside its data. An attribute that it lacks is undefined. */
+export interface EventAttributes {
+  /** What has happened, such as `visit.created`. */
+  readonly type?: string | undefined;
+  /** Whom or what it is about: a pseudonym such as `patient/7`, never a name. */
+  readonly subject?: string | undefined;
+  /** The writer's id for it. The database does not compare ids. */
+  readonly eventId?: string | undefined;
+  /** When it happened, with milliseconds. */
+  readonly time?: Date | undefined;
+  /** When it happened, in nanoseconds since the Unix epoch; negative before 1970. */
+  readonly timeNs?: bigint | undefined;
+  /** A JSON object, for trace context, correlation and the content type. */
+  readonly metadata?: Readonly<Record<string, unknown>> | undefined;
+  /** The text of its metadata, exactly as it is stored. */
+  readonly metadataJson?: string | undefined;
+}
+
+/**
+ * An event with attributes, to be appended:
+ *
+ * ```ts
+ * await client.append(visits, [{ data: '{"room": 7}', type: 'visit.created', time: new Date() }]);
+ * ```
+ *
+ * An empty string counts as absent, and an unknown property is refused. An event that was read can
+ * be appended as it is: `time` may come with `timeNs`, and `metadata` with `metadataJson`, if they
+ * agree. The exact one is then stored.
+ */
+export interface NewEvent extends Omit<EventAttributes, 'metadata'> {
+  /** Its data. */
+  readonly data: Data;
+  /** A plain object, which is stored as `JSON.stringify` writes it. */
+  readonly metadata?: object | undefined;
+}
+
+/** A {@link NewEvent} that {@link fromCloudEvents} has parsed. */
+export interface ParsedEvent extends EventAttributes {
+  /** Its bytes. */
+  readonly data: Buffer;
+}
+
 /**
  * A value in a query's result. An integer is a `number` if that is exact (up to 2^53), otherwise a
  * `bigint`, so that no digit is ever lost.
@@ -88,7 +130,7 @@ export interface PageOptions extends IterationOptions {
   /**
    * Makes each page valid only in the loop's body, and reads the next one into the same memory,
    * which is faster. After the body, the page and its events are empty, so copy what you want to
-   * keep.
+   * keep. The attributes of events are copies already.
    */
   borrow?: boolean | undefined;
 }

@@ -12,9 +12,11 @@ import {
   VERSION,
   ValueType,
 } from './generated.js';
+import { Converter } from './converter.js';
 import { Instance, log } from './instance.js';
 import {
   type Answer,
+  type Conversion,
   type Message,
   type Module,
   type ModuleSource,
@@ -27,6 +29,7 @@ import type {
   Failure,
   NativeParam,
   NativeQueue,
+  PackedPage,
   Schema,
   Started,
   StreamRecord,
@@ -115,8 +118,14 @@ function parameter(value: NativeParam): [type: number, number: U64] {
 /** The module, loaded by `loadModule` or else by the first client. */
 let compiled: Promise<WebAssembly.Module> | undefined;
 
+/** Converts CloudEvents, once a module is loaded. */
+let converter: Converter | undefined;
+
 function load(source?: ModuleSource): Promise<WebAssembly.Module> {
-  const loading = compile(source);
+  const loading = compile(source).then((module) => {
+    converter = new Converter(module);
+    return module;
+  });
   compiled = loading;
   loading.catch(() => {
     // The next client tries again.
@@ -342,10 +351,11 @@ class Queue implements NativeQueue {
     expectedOffset: U64,
     data: Uint8Array,
     lengths: Uint32Array,
+    attributes: number,
     timeoutMs: U64,
     tag: number,
   ): Started {
-    const numbers = [client, timeoutMs, 0, 0, 0, streamId, expectedOffset];
+    const numbers = [client, timeoutMs, 0, 0, 0, streamId, expectedOffset, attributes];
     return this.#call(CompletionKind.Append, tag, numbers, [bytesOf(lengths), data]);
   }
 
@@ -356,10 +366,11 @@ class Queue implements NativeQueue {
     expectedOffset: U64,
     data: Uint8Array,
     lengths: Uint32Array,
+    attributes: number,
     timeoutMs: U64,
     tag: number,
   ): Started {
-    const numbers = [client, timeoutMs, 0, 0, 1, ...key, streamId, expectedOffset];
+    const numbers = [client, timeoutMs, 0, 0, 1, ...key, streamId, expectedOffset, attributes];
     return this.#call(CompletionKind.Append, tag, numbers, [bytesOf(lengths), data]);
   }
 
@@ -501,6 +512,28 @@ function bytesOf(lengths: Uint32Array): Uint8Array {
   return new Uint8Array(lengths.buffer, lengths.byteOffset, lengths.byteLength);
 }
 
+/** Runs a function of the module that needs no client. */
+function convert<T>(
+  name: Conversion,
+  numbers: readonly U64[],
+  pieces: readonly Piece[],
+  decode: (answer: Answer) => T,
+): T | Failure {
+  if (converter === undefined) {
+    throw new Error(
+      'CloudEvents are converted by the WebAssembly module, which is not loaded yet; ' +
+        'connect a client or await loadModule() first',
+    );
+  }
+  const answer = converter.run(name, numbers, pieces);
+  return answer.record[1] === 0n ? decode(answer) : failureOf(answer.payload);
+}
+
+function packedPageOf({ record, payload }: Answer): PackedPage {
+  const [, , count = 0, , , , attributes = 0, dataBytes = 0] = Array.from(record, Number);
+  return { count, attributes, dataBytes, bytes: payload.whole() };
+}
+
 /** The interface of the native addon, implemented with the module. @internal */
 export const addon: Addon = {
   Queue,
@@ -508,6 +541,12 @@ export const addon: Addon = {
   RECORD_WORDS,
   version: () => VERSION,
   abiVersion: () => ABI_VERSION,
+  fromCloudEvents: (json) => convert('from_cloud_events', [], [json], packedPageOf),
+  toCloudEvent(data, lengths, attributes, offset, source) {
+    const pieces = [bytesOf(lengths), data, source];
+    const decode = ({ payload }: Answer): string => payload.whole().toString();
+    return convert('to_cloud_event', [attributes, offset], pieces, decode);
+  },
   setLog(level, sink) {
     if (!Object.values<number>(LogLevel).includes(level)) {
       return new InvalidArgumentError(`there is no level ${level}`);

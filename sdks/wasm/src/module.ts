@@ -12,6 +12,8 @@ interface Exports {
   allocate(bytes: number): number;
   start(operation: number, tag: number, address: number, bytes: number): void;
   reader(address: number, bytes: number): number;
+  from_cloud_events(address: number, bytes: number): number;
+  to_cloud_event(address: number, bytes: number): number;
   next_done(): number;
   cancel(tag: number): void;
   let_go(handle: number): void;
@@ -25,6 +27,9 @@ interface Exports {
 
 /** The sources of a module. A `URL` or a `Response` is compiled during the download. */
 export type ModuleSource = WebAssembly.Module | BufferSource | Response | URL;
+
+/** The module's functions that need no client. @internal */
+export type Conversion = 'from_cloud_events' | 'to_cloud_event';
 
 /** Receives a log message. @internal */
 export type Sink = (level: number, target: string, message: string) => void;
@@ -151,6 +156,21 @@ export class Module {
     return new Module(exports);
   }
 
+  /** Starts a module at once, for conversions only: it has no clock, sockets or log. */
+  static startOffline(compiled: WebAssembly.Module): Module {
+    const names = WebAssembly.Module.imports(compiled).map(({ name }) => name);
+    const refuse = (): never => {
+      throw new Error('a conversion has called the host');
+    };
+    const host = Object.fromEntries(names.map((name) => [name, refuse]));
+    return new Module(new WebAssembly.Instance(compiled, { host }).exports as unknown as Exports);
+  }
+
+  /** The size of its memory, which never shrinks. */
+  get memoryBytes(): number {
+    return this.#exports.memory.buffer.byteLength;
+  }
+
   /** Allocates memory that the next function takes ownership of. */
   #room(bytes: number): Uint8Array {
     const address = this.#exports.allocate(bytes);
@@ -201,6 +221,10 @@ export class Module {
 
   reader(message: Passed): Answer {
     return this.#answer(this.#exports.reader(...message));
+  }
+
+  convert(name: Conversion, message: Passed): Answer {
+    return this.#answer(this.#exports[name](...message));
   }
 
   /** Returns the next completed operation. */

@@ -13,7 +13,10 @@ import {
   InvalidArgumentError,
   LimitExceededError,
   LogLevel,
+  fromCloudEvents,
+  loadModule,
   setLogger,
+  toCloudEvent,
 } from '../dist/index.js';
 import { Server } from './server.mjs';
 
@@ -26,13 +29,29 @@ function withClient(name: string, body: (client: Client, server: Server) => Prom
   });
 }
 
-// This must be the first test, because afterwards the module is loaded.
+// These two must be the first tests, because afterwards the module is loaded.
+test('CloudEvents need the module, and the error says how to load it', () => {
+  assert.throws(() => fromCloudEvents('[]'), /await loadModule\(\)/);
+});
+
 test('connecting can be cancelled while the module is loaded', async () => {
   const aborted = new AbortController();
   const options = { addresses: ['127.0.0.1:1'], tenantId: 1, signal: aborted.signal };
   const connecting = Client.connect(options);
   aborted.abort();
   await assert.rejects(connecting, CancelledError);
+});
+
+test('CloudEvents need no client, and outlast an error and a large input', async () => {
+  await loadModule();
+  const cloud = (data: string): string =>
+    JSON.stringify({ specversion: '1.0', id: '1', source: '/', type: 'é', data });
+  const [first] = fromCloudEvents(cloud('a'));
+  assert.throws(() => fromCloudEvents('{'), InvalidArgumentError);
+  assert.throws(() => fromCloudEvents(new Uint8Array([255])), { code: 'INVALID_UTF8' });
+  assert.equal(fromCloudEvents(cloud('x'.repeat(4_000_000)))[0]?.data.length, 4_000_002);
+  assert.deepEqual(fromCloudEvents('[]'), []);
+  assert.deepEqual([`${first?.data}`, first?.type, first?.metadata], ['"a"', 'é', { source: '/' }]);
 });
 
 test('a page loads at most 250 KB, compressed', async () => {
@@ -62,6 +81,25 @@ withClient('events go in as texts and bytes and come out as both', async (client
   assert.deepEqual([bytes.toString('hex'), bytes.toString('base64')], ['00ff', 'AP8=']);
   assert.equal(JSON.stringify(bytes), '{"type":"Buffer","data":[0,255]}');
   assert.match(JSON.stringify(events.at(-1)), /"data_base64":"AP8="/);
+});
+
+withClient('attributes outlive a borrowed page, and become CloudEvents', async (client) => {
+  const stream = await client.createStream('visits', DataClass.PHI);
+  const subjects = ['\uFEFFZoë', '𝄞'];
+  await client.append(
+    stream,
+    subjects.map((subject) => ({ data: '7', subject, time: new Date(-1) })),
+  );
+  const kept = [];
+  for await (const page of client.pages(stream, { pageEvents: 1, borrow: true })) {
+    kept.push(...page.events.map((event) => ({ event, line: toCloudEvent(event, '/visits') })));
+  }
+  const cloud = { specversion: '1.0', source: '/visits', type: 'kimberlite.event', data: 7 };
+  const time = '1969-12-31T23:59:59.999Z';
+  assert.deepEqual(
+    kept.map(({ event, line }) => [event.subject, JSON.parse(line) as unknown]),
+    subjects.map((subject, id) => [subject, { ...cloud, id: String(id), subject, time }]),
+  );
 });
 
 withClient('parameters and rows keep their types', async (client) => {

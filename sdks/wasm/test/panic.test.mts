@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client, PanicError, loadModule } from '../dist/index.js';
+import { Client, PanicError, fromCloudEvents, loadModule } from '../dist/index.js';
 import { Server } from './server.mjs';
 
 const [I32, F64] = [0x7f, 0x7c];
@@ -17,6 +17,7 @@ const FUNCTIONS: readonly (readonly [string, takes: number[], gives: number[], b
     ['set_log_level', [I32], [], []],
     ['allocate', [I32], [I32], [0x41, 8]],
     ['start', [I32, I32, I32, I32], [], [0x00]],
+    ['from_cloud_events', [I32, I32], [I32], [0x00]],
     ['next_done', [], [I32], [0x41, 0]],
     ['next_wake_ms', [], [F64], [0x44, 0, 0, 0, 0, 0, 0, 0xf0, 0x7f]],
   ];
@@ -60,8 +61,10 @@ test('a panic ends the calls of its client, but not of others', async () => {
   await using client = await Client.connect(server.options);
   await loadModule(await brokenModule());
   await assert.rejects(Client.connect(server.options), PanicError);
+  assert.throws(() => fromCloudEvents('[]'), PanicError);
   assert.deepEqual(await client.streams(), []);
   await loadModule();
+  assert.deepEqual(fromCloudEvents('[]'), []);
   await using next = await Client.connect(server.options);
   assert.deepEqual(await next.streams(), []);
 });

@@ -7,8 +7,8 @@ use kimberlite_ffi::{
     KMB_CALL_STALE, KMB_OK, KmbCallOptions, KmbClient, KmbCompletion, KmbOptions, kmb_cancel,
     kmb_completion_free, kmb_options_add_address, kmb_options_free, kmb_options_new,
     kmb_options_set_auth_token, kmb_options_set_string, kmb_options_set_tenant,
-    kmb_options_set_u64, kmb_submit_append, kmb_submit_append_with_key, kmb_submit_close,
-    kmb_submit_connect, kmb_submit_create_stream, kmb_submit_create_tenant,
+    kmb_options_set_u64, kmb_submit_append_events, kmb_submit_append_events_with_key,
+    kmb_submit_close, kmb_submit_connect, kmb_submit_create_stream, kmb_submit_create_tenant,
     kmb_submit_delete_tenant, kmb_submit_list_streams, kmb_submit_list_tenants,
     kmb_submit_open_producer, kmb_submit_read_page, kmb_submit_stream_by_name,
     kmb_submit_stream_info, kmb_submit_verify, kmb_submit_verify_locally,
@@ -41,6 +41,11 @@ pub(crate) fn reading(timeout_ms: U64, min_position: U64, stale: bool) -> KmbCal
 /// A handle from its number. The library looks handles up and never follows them.
 pub(crate) fn handle<T>(number: U64) -> *mut T {
     std::ptr::without_provenance_mut(number.0 as usize)
+}
+
+/// The number of packed events: each has a length for its data and for each attribute in the set.
+pub(crate) fn event_count(lengths: &[u32], attributes: u32) -> usize {
+    lengths.len() / (1 + attributes.count_ones() as usize)
 }
 
 /// Starts an operation of a client: `start!(self, function(client, arguments), options, tag)`. The
@@ -203,19 +208,21 @@ impl Queue {
         expected_offset: U64,
         data: &[u8],
         lengths: &[u32],
+        attributes: u32,
         timeout_ms: U64,
         tag: u32,
     ) -> Started {
         start!(
             self,
-            kmb_submit_append(
+            kmb_submit_append_events(
                 client,
                 stream_id.0,
                 expected_offset.0,
                 data.as_ptr(),
                 data.len(),
                 lengths.as_ptr(),
-                lengths.len()
+                event_count(lengths, attributes),
+                attributes
             ),
             deadline(timeout_ms),
             tag
@@ -232,13 +239,14 @@ impl Queue {
         expected_offset: U64,
         data: &[u8],
         lengths: &[u32],
+        attributes: u32,
         timeout_ms: U64,
         tag: u32,
     ) -> Started {
         let (producer_id, sequence) = key;
         start!(
             self,
-            kmb_submit_append_with_key(
+            kmb_submit_append_events_with_key(
                 client,
                 producer_id.0,
                 sequence.0,
@@ -247,7 +255,8 @@ impl Queue {
                 data.as_ptr(),
                 data.len(),
                 lengths.as_ptr(),
-                lengths.len()
+                event_count(lengths, attributes),
+                attributes
             ),
             deadline(timeout_ms),
             tag

@@ -11,11 +11,13 @@
 
 mod buffers;
 mod calls;
+mod cloud_events;
 mod failure;
 mod feeds;
 mod js_thread;
 mod log;
 mod numbers;
+mod pages;
 mod params;
 mod query_rows;
 mod results;

@@ -9,16 +9,17 @@ use kimberlite_ffi::{
     KMB_COMPLETION_LIST_TENANTS, KMB_COMPLETION_OPEN_PRODUCER, KMB_COMPLETION_QUERY,
     KMB_COMPLETION_QUERY_CURSOR, KMB_COMPLETION_READ_PAGE, KMB_COMPLETION_READER_NEXT,
     KMB_COMPLETION_STREAM_INFO, KMB_COMPLETION_SUBSCRIBE, KMB_COMPLETION_SUBSCRIPTION_NEXT,
-    KMB_COMPLETION_VERIFY, KMB_ERR_LIMIT_EXCEEDED, KmbCompletion, KmbPage, KmbStreamInfo,
-    KmbStreamList, KmbTenantList, KmbVerification,
+    KMB_COMPLETION_VERIFY, KMB_ERR_LIMIT_EXCEEDED, KmbCompletion, KmbStreamInfo, KmbStreamList,
+    KmbTenantList, KmbVerification,
 };
 use napi::bindgen_prelude::ToNapiValue;
 use napi::{Result, check_status, sys};
 use napi_derive::napi;
 
-use crate::buffers::{Bytes, buffer, view};
+use crate::buffers::Bytes;
 use crate::failure::Failure;
 use crate::numbers::U64;
+use crate::pages::page;
 use crate::query_rows;
 
 /// The words of a record: the tag, the error's number, and six numbers by kind.
@@ -95,7 +96,7 @@ pub unsafe fn success(
             match kind {
                 KMB_COMPLETION_READ_PAGE
                 | KMB_COMPLETION_READER_NEXT
-                | KMB_COMPLETION_SUBSCRIPTION_NEXT => page(env, &*given.cast(), numbers, lent),
+                | KMB_COMPLETION_SUBSCRIPTION_NEXT => page(env, given.cast(), numbers, lent),
                 KMB_COMPLETION_QUERY => query_rows::rows(env, given.cast(), numbers, true),
                 KMB_COMPLETION_CURSOR_NEXT => query_rows::rows(env, given.cast(), numbers, false),
                 KMB_COMPLETION_VERIFY => verification(env, &*given.cast(), numbers),
@@ -108,46 +109,6 @@ pub unsafe fn success(
         },
     }
     .map(|payload| payload.filter(|value| !value.is_null()))
-}
-
-/// A page as one array of bytes in the layout of kmb_read_into: timestamps, lengths, data. They go
-/// to the ArrayBuffer that was lent for them if they fit.
-///
-/// # Safety
-/// The environment must be live.
-unsafe fn page(
-    env: sys::napi_env,
-    page: &KmbPage,
-    numbers: &mut [u64],
-    lent: Option<sys::napi_value>,
-) -> Result<Option<sys::napi_value>> {
-    let count = page.count;
-    let header = [count as u64, page.first_offset, page.end_offset, page.position];
-    numbers[..4].copy_from_slice(&header);
-    // SAFETY: a page's columns have a value for each event, and live as long as the page.
-    let (timestamps, lengths, data) = unsafe {
-        (
-            std::slice::from_raw_parts(page.timestamps.cast::<u8>(), count * 8),
-            std::slice::from_raw_parts(page.lens.cast::<u8>(), count * 4),
-            std::slice::from_raw_parts(page.data, page.data_len),
-        )
-    };
-    let length = timestamps.len() + lengths.len() + data.len();
-    let fill = |room: &mut [u8]| {
-        let (head, body) = room.split_at_mut(timestamps.len() + lengths.len());
-        let (first, second) = head.split_at_mut(timestamps.len());
-        first.copy_from_slice(timestamps);
-        second.copy_from_slice(lengths);
-        body.copy_from_slice(data);
-    };
-    // SAFETY: the caller's promise.
-    unsafe {
-        match lent {
-            Some(memory) => view(env, memory, length, fill),
-            None => buffer(env, length, fill),
-        }
-    }
-    .map(Some)
 }
 
 /// # Safety

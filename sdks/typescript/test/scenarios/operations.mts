@@ -5,10 +5,13 @@ import {
   type ClientOptions,
   DataClass,
   type Moment,
-  type Page,
+  type NewEvent,
+  type ParsedEvent,
   StreamId,
   type StreamEvent,
   type Subscription,
+  fromCloudEvents,
+  toCloudEvent,
 } from '@kimberlite/client';
 import {
   type Json,
@@ -20,6 +23,7 @@ import {
   integer,
   numberOf,
   plain,
+  textOf,
 } from './values.mjs';
 
 const CLASS_NAMES = Object.keys(DataClass);
@@ -57,13 +61,43 @@ export class Arguments {
   }
 }
 
-function eventsResult(events: Page | readonly StreamEvent[]): JsonObject {
-  const list = [...events];
+/** The events of an append: bytes alone, unless the step gives the event an attribute. */
+function newEvents(given: Arguments): (Uint8Array | NewEvent)[] {
+  return given.list('events').map((event, index) => {
+    const data = plain(event) as Uint8Array;
+    const attribute = <T,>(key: string, convert: (value: Json) => T): T | undefined => {
+      const value = given.list(key)[index] ?? null;
+      return value === null ? undefined : convert(value);
+    };
+    const attributes = {
+      type: attribute('types', textOf),
+      subject: attribute('subjects', textOf),
+      eventId: attribute('event_ids', textOf),
+      timeNs: attribute('times', (time) => BigInt(numberOf(time))),
+      metadataJson: attribute('metadata', textOf),
+    };
+    const isPlain = Object.values(attributes).every((value) => value === undefined);
+    return isPlain ? data : { data, ...attributes };
+  });
+}
+
+function contentsOf(events: readonly ParsedEvent[]): JsonObject {
   return {
-    count: list.length,
-    offsets: list.map((event) => integer(event.offset)),
-    events: list.map((event) => blob(event.data)),
-    timestamps: list.map((event) => integer(event.timestampNs)),
+    count: events.length,
+    events: events.map((event) => blob(event.data)),
+    types: events.map((event) => event.type ?? null),
+    subjects: events.map((event) => event.subject ?? null),
+    event_ids: events.map((event) => event.eventId ?? null),
+    times: events.map(({ timeNs }) => (timeNs === undefined ? null : integer(timeNs))),
+    metadata: events.map((event) => event.metadataJson ?? null),
+  };
+}
+
+function eventsResult(events: readonly StreamEvent[]): JsonObject {
+  return {
+    ...contentsOf(events),
+    offsets: events.map((event) => integer(event.offset)),
+    timestamps: events.map((event) => integer(event.timestampNs)),
   };
 }
 
@@ -137,6 +171,7 @@ function dataClassOf(value: Json): DataClass {
 }
 
 const APPEND = ['stream', 'events'];
+const ATTRIBUTES = ['types', 'subjects', 'event_ids', 'times', 'metadata'];
 
 const OPERATIONS: Readonly<Record<string, Operation>> = {
   connect: {
@@ -177,18 +212,18 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   },
   append: {
     required: APPEND,
-    optional: ['expected_offset'],
+    optional: [...ATTRIBUTES, 'expected_offset'],
     async run(given) {
-      const events = given.list('events').map((event) => plain(event) as Uint8Array);
+      const events = newEvents(given);
       const options = { ...given.call, expectedOffset: given.number('expected_offset') as number };
       return appended(await this.client(given).appendResult(this.stream(given), events, options));
     },
   },
   append_with_key: {
     required: [...APPEND, 'producer_id', 'sequence'],
-    optional: ['expected_offset'],
+    optional: [...ATTRIBUTES, 'expected_offset'],
     async run(given) {
-      const events = given.list('events').map((event) => plain(event) as Uint8Array);
+      const events = newEvents(given);
       const options = { ...given.call, expectedOffset: given.number('expected_offset') as number };
       const key = {
         producerId: given.number('producer_id', 0),
@@ -259,6 +294,20 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
         events.push(...more);
       }
       return eventsResult(events);
+    },
+  },
+  from_cloud_events: {
+    required: ['json'],
+    run(given) {
+      const events = fromCloudEvents(given.text('json', ''));
+      return Promise.resolve({ ...contentsOf(events), offsets: [...events.keys()] });
+    },
+  },
+  to_cloud_events: {
+    required: ['stream', 'source'],
+    async run(given) {
+      const events = await this.client(given).read(this.stream(given), given.call);
+      return { lines: events.map((event) => toCloudEvent(event, given.text('source', ''))) };
     },
   },
   query: {

@@ -9,6 +9,7 @@ import {
   StreamId,
   StreamNotFoundError,
   type Value,
+  fromCloudEvents,
 } from '@kimberlite/client';
 
 type Equal<A, B> =
@@ -47,6 +48,18 @@ for await (const event of client.events(stream)) {
 export const weight = doses[0]?.weight;
 // @ts-expect-error -- a row is an object, not a value.
 void client.query<number>('SELECT 1');
+
+// Events with attributes mix with plain data, and events that were read or parsed can be appended.
+declare const dose: Dose;
+void client.append(stream, ['text', { data: 'text', type: 't', time: new Date(), metadata: dose }]);
+void client.append(stream, [...(await client.readPage(stream)), ...fromCloudEvents('[]')]);
+expectType<bigint | undefined>()((await client.read(stream))[0]?.timeNs);
+// @ts-expect-error -- an event needs data.
+void client.append(stream, [{ type: 't' }]);
+// @ts-expect-error -- a number of milliseconds is not a time.
+void client.append(stream, [{ data: '', time: Date.now() }]);
+// @ts-expect-error -- text belongs in metadataJson.
+void client.append(stream, [{ data: '', metadata: '{}' }]);
 
 // A stream's id is not interchangeable with other numbers.
 void client.read(StreamId(7));

@@ -166,14 +166,20 @@ async fn append(mut a: Arguments, stop: Arc<Stop>) -> CallResult {
     let has_key = a.number() != 0;
     let key = has_key.then(|| AppendKey { producer_id: a.number(), sequence: a.number() });
     let (stream, expected) = (StreamId(a.number()), ExpectedOffset::from_number(a.number()));
+    let events = batch(&mut a)?;
+    let done = client.append_until(&stop, key, stream, expected, events, &options).await?;
+    Ok(CallResponse::of(&[done.first_offset, done.position, done.timestamp_ns], Vec::new()))
+}
+
+/// Packed events: the set of their attributes, their lengths, and their data and values.
+pub fn batch(a: &mut Arguments) -> Result<EventBatch, Error> {
+    let attributes = a.number() as u32;
     let lengths: Vec<u32> = a
         .bytes()
         .chunks_exact(4)
         .map(|length| u32::from_le_bytes(length.try_into().unwrap_or_default()))
         .collect();
-    let events = EventBatch::from_packed(&a.bytes(), &lengths)?;
-    let done = client.append_until(&stop, key, stream, expected, events, &options).await?;
-    Ok(CallResponse::of(&[done.first_offset, done.position, done.timestamp_ns], Vec::new()))
+    EventBatch::from_columns(&a.bytes(), &lengths, attributes)
 }
 
 fn at(a: &mut Arguments) -> Result<At, Error> {
@@ -208,12 +214,23 @@ fn bytes_of<const N: usize>(numbers: impl Iterator<Item = [u8; N]>) -> Vec<u8> {
     numbers.flatten().collect()
 }
 
-/// A page. JavaScript reads the pieces as one: timestamps, lengths, data.
-fn of_page(page: &Page) -> CallResponse {
+/// A page. JavaScript reads the pieces as one: timestamps, lengths, the ends of the attributes'
+/// values, data, and those values.
+pub fn of_page(page: &Page) -> CallResponse {
+    let words = |words: &[u32]| bytes_of(words.iter().map(|word| word.to_le_bytes()));
     let timestamps = bytes_of(page.timestamps().iter().map(|time| time.to_le_bytes()));
-    let lengths = bytes_of(page.lens().iter().map(|length| length.to_le_bytes()));
-    let numbers = [page.count() as u64, page.first_offset(), page.end_offset(), page.position()];
-    CallResponse::of(&numbers, write(&[], &[&timestamps, &lengths, page.data()]))
+    let columns = page.attribute_columns();
+    let numbers = [
+        page.count() as u64,
+        page.first_offset(),
+        page.end_offset(),
+        page.position(),
+        u64::from(columns.set()),
+        page.data().len() as u64,
+    ];
+    let (lengths, ends) = (words(page.lens()), words(columns.ends()));
+    let pieces = [&timestamps, &lengths, &ends, page.data(), columns.data()];
+    CallResponse::of(&numbers, write(&[], &pieces))
 }
 
 /// The rows of a result: values, types and heap.

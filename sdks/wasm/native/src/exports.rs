@@ -5,6 +5,7 @@ use kimberlite_client::host;
 use kimberlite_wire::LogLevel;
 
 use crate::calls;
+use crate::cloud_events;
 use crate::handles;
 use crate::imports;
 use crate::logging;
@@ -65,6 +66,31 @@ pub unsafe extern "C" fn reader(address: *mut u8, bytes: usize) -> *const Respon
     // SAFETY: the caller's promise.
     let message = unsafe { take_message(address, bytes) };
     put_response(0, calls::reader(&mut Arguments::read(Bytes::from(message))))
+}
+
+/// Parses CloudEvents and returns a page at once. It needs no `start_up`.
+///
+/// # Safety
+/// The message must be in memory from `allocate`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn from_cloud_events(
+    address: *mut u8,
+    bytes: usize,
+) -> *const ResponseRecord {
+    // SAFETY: the caller's promise.
+    let message = unsafe { take_message(address, bytes) };
+    put_response(0, cloud_events::parse(&mut Arguments::read(Bytes::from(message))))
+}
+
+/// Formats an event as a CloudEvent and returns it at once. It needs no `start_up`.
+///
+/// # Safety
+/// The message must be in memory from `allocate`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn to_cloud_event(address: *mut u8, bytes: usize) -> *const ResponseRecord {
+    // SAFETY: the caller's promise.
+    let message = unsafe { take_message(address, bytes) };
+    put_response(0, cloud_events::format(&mut Arguments::read(Bytes::from(message))))
 }
 
 /// The next call that has ended; null if there is none. It is valid until the next call of a

@@ -3,10 +3,12 @@
 //!
 //! Each module uses only those before it: `imports` (what JavaScript provides), `logging`,
 //! `message` (the format of arguments and payloads), `response`, `tasks` (the executor), `handles`
-//! (what JavaScript holds), `calls` (the operations), `exports` (what JavaScript calls).
+//! (what JavaScript holds), `calls` (the operations), `cloud_events`, `exports` (what
+//! JavaScript calls).
 #![cfg(target_family = "wasm")]
 
 mod calls;
+mod cloud_events;
 mod exports;
 mod handles;
 mod imports;

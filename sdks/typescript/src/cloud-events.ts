@@ -1,0 +1,50 @@
+/** Converts events from and to CloudEvents 1.0 in JSON. */
+
+import { addon } from './addon.js';
+import { pack } from './append.js';
+import { text, u64, wrongType } from './arguments.js';
+import { checked } from './failures.js';
+import { type StreamEvent, partsOf } from './page.js';
+import { isBytes } from './platform.js';
+import type { Data, ParsedEvent } from './types.js';
+
+const encoder = new TextEncoder();
+
+/**
+ * Parses one CloudEvent in JSON, or an array of them, into events for {@link Client.append}.
+ *
+ * `id` becomes `eventId`; `source`, `datacontenttype` and extensions become the members of
+ * `metadata`. Throws {@link InvalidArgumentError}, which names the event and the member that is
+ * wrong. `@kimberlite/wasm` needs its module for this: connect or `await loadModule()` first.
+ */
+export function fromCloudEvents(json: Data): ParsedEvent[] {
+  if (typeof json !== 'string' && !isBytes(json)) {
+    throw wrongType('json', 'JSON in a string or a Uint8Array', json);
+  }
+  const bytes = typeof json === 'string' ? encoder.encode(text(json, 'json')) : json;
+  const page = checked(addon.fromCloudEvents(bytes));
+  const { data, lengths, attributes } = partsOf(page);
+  let end = 0;
+  const events = Array.from(lengths, (length): ParsedEvent => {
+    end += length;
+    return { data: data.subarray(end - length, end) };
+  });
+  attributes?.addTo(events);
+  return events;
+}
+
+/**
+ * Formats an event that was read as a CloudEvent, in one line of JSON.
+ *
+ * `source` is a URI such as `/clinic/visits`; it is used unless the event's metadata has a
+ * `source`. An event without an `eventId` gets its offset as `id`, and one without a `type` gets
+ * `kimberlite.event`.
+ */
+export function toCloudEvent(event: StreamEvent, source: string): string {
+  if (typeof event !== 'object' || (event as unknown) === null || isBytes(event)) {
+    throw wrongType('event', 'an event that was read', event);
+  }
+  const [offset, from] = [u64(event.offset, 'event.offset'), text(source, 'source')];
+  const { data, lengths, attributes } = pack([event]);
+  return checked(addon.toCloudEvent(data, lengths, attributes, offset, from));
+}

@@ -1,0 +1,197 @@
+/** Attributes in JavaScript: dates, objects, copies, borrowed memory, and bad input. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { runInNewContext } from 'node:vm';
+import './addon.mjs';
+import {
+  type Client,
+  DataClass,
+  type NewEvent,
+  type StreamEvent,
+  type StreamId,
+  fromCloudEvents,
+  toCloudEvent,
+} from '@kimberlite/client';
+import { testClient } from '@kimberlite/client/testing';
+
+function withStream(name: string, body: (client: Client, stream: StreamId) => Promise<void>): void {
+  test(name, async () => {
+    const client = await testClient();
+    try {
+      await body(client, await client.createStream('events', DataClass.NonPHI));
+    } finally {
+      await client.disconnect();
+    }
+  });
+}
+
+/** Appends an event and reads it back. */
+async function stored(client: Client, stream: StreamId, event: NewEvent): Promise<StreamEvent> {
+  const [read] = await client.read(stream, { fromOffset: await client.append(stream, [event]) });
+  assert.ok(read);
+  return read;
+}
+
+/** JavaScript can neither write this text nor hold its number. */
+const METADATA = '{"b": 1.50, "a": 9007199254740993}';
+const FULL = {
+  data: 'a',
+  type: 'visit.created',
+  subject: '\uFEFFZoë',
+  eventId: 'e-1',
+  timeNs: -1n,
+  metadataJson: METADATA,
+};
+
+withStream('an event has properties only for its attributes', async (client, stream) => {
+  const absent = { data: 'c', type: '', subject: null, time: undefined } as unknown as NewEvent;
+  await client.append(stream, ['a', { data: Buffer.from('b'), type: 't' }, absent]);
+  const plain = ['data', 'offset', 'timestamp', 'timestampNs'];
+  assert.deepEqual(
+    (await client.read(stream)).map((event) => Object.keys(event).sort()),
+    [plain, [...plain, 'type'], plain],
+  );
+});
+
+withStream('a time is a Date and exact, also before 1970', async (client, stream) => {
+  const times: [Partial<NewEvent>, bigint, string][] = [
+    [{ time: new Date(0) }, 0n, '1970-01-01T00:00:00.000Z'],
+    [{ time: runInNewContext('new Date(-1)') as Date }, -1_000_000n, '1969-12-31T23:59:59.999Z'],
+    [{ timeNs: -1n }, -1n, '1969-12-31T23:59:59.999Z'],
+    [{ timeNs: 1_999_999n, time: new Date(1) }, 1_999_999n, '1970-01-01T00:00:00.001Z'],
+    [{ timeNs: -(2n ** 63n) }, -(2n ** 63n), '1677-09-21T00:12:43.145Z'],
+  ];
+  for (const [given, timeNs, time] of times) {
+    const event = await stored(client, stream, { data: '', ...given });
+    assert.deepEqual([event.timeNs, event.time?.toISOString()], [timeNs, time]);
+  }
+});
+
+withStream('metadata is an object and a text', async (client, stream) => {
+  const metadata = { traceparent: '00-1', tags: ['é'] };
+  const event = await stored(client, stream, { data: '', metadata });
+  assert.equal(event.metadataJson, '{"traceparent":"00-1","tags":["é"]}');
+  assert.deepEqual(Object.freeze(event).metadata, metadata);
+  assert.equal(event.metadata, event.metadata);
+});
+
+withStream('an event and its copies can be appended without loss', async (client, stream) => {
+  const event = await stored(client, stream, FULL);
+  const again = async (copy: NewEvent): Promise<unknown> => {
+    const { data, type, subject, eventId, timeNs, metadataJson } = await stored(
+      client,
+      stream,
+      copy,
+    );
+    return { data: `${data}`, type, subject, eventId, timeNs, metadataJson };
+  };
+  assert.deepEqual(await again(event), FULL);
+  const copy: NewEvent = Object.assign({}, event);
+  for (const other of [copy, structuredClone(event), event]) {
+    assert.deepEqual(other.metadata, JSON.parse(METADATA));
+    assert.deepEqual(await again(other), FULL);
+  }
+  // A change of only one form of a value must not be dropped.
+  await assert.rejects(again({ ...copy, time: new Date(5) }), /time and a timeNs that differ/);
+  await assert.rejects(again({ ...copy, metadata: {} }), /metadataJson that differ/);
+  Object.assign(event.metadata ?? {}, { b: 2 });
+  await assert.rejects(again(event), /metadataJson that differ/);
+});
+
+withStream('an event becomes JSON with its attributes', async (client, stream) => {
+  const { timestamp: _, ...json } = (await stored(client, stream, FULL)).toJSON();
+  assert.deepEqual(json, {
+    offset: 0,
+    data: 'a',
+    type: FULL.type,
+    subject: FULL.subject,
+    event_id: 'e-1',
+    time: '1969-12-31T23:59:59.999999999Z',
+    metadata: METADATA,
+  });
+});
+
+withStream('attributes outlive a borrowed page', async (client, stream) => {
+  // More values and bytes than the reused buffers hold, with runs of equal types.
+  const given = Array.from({ length: 3_000 }, (_, n) => ({
+    data: 'x'.repeat(n % 1_000),
+    type: `t${Math.floor(n / 7)}`,
+    timeNs: n % 3 === 0 ? undefined : BigInt(n),
+    metadata: { n },
+  }));
+  await client.append(stream, given);
+  const kept: StreamEvent[] = [];
+  for await (const page of client.pages(stream, { pageEvents: 1_000, borrow: true })) {
+    assert.equal(`${page.data}`, page.events.map(({ offset }) => given[offset]?.data).join(''));
+    kept.push(...page);
+  }
+  assert.equal(kept[1]?.data.length, 0);
+  const attributes = ({ type, timeNs, metadata }: NewEvent): unknown => [type, timeNs, metadata];
+  assert.deepEqual(kept.map(attributes), given.map(attributes));
+});
+
+withStream('an append from within toJSON leaves the batch intact', async (client, stream) => {
+  let inner: Promise<unknown> | undefined;
+  const toJSON = (): object => {
+    inner = client.append(stream, ['inner', 'events']);
+    return {};
+  };
+  const fromOffset = await client.append(stream, ['a', { data: 'bc', metadata: { toJSON } }]);
+  await inner;
+  const events = await client.read(stream, { fromOffset, maxEvents: 2 });
+  assert.deepEqual(
+    events.map((event) => `${event.data}`),
+    ['a', 'bc'],
+  );
+});
+
+withStream('the error for a bad attribute names it', async (client, stream) => {
+  const [TYPE, INVALID] = ['TypeError', 'InvalidArgumentError'];
+  const bad: [object, string, RegExp][] = [
+    [{ data: undefined }, TYPE, /events\[1\]\.data must be/],
+    [{ data: { room: 7 } }, TYPE, /events\[1\]\.data must be/],
+    [{ data: '\uD800' }, 'InvalidUtf8Error', /events\[1\]\.data/],
+    [{ event_id: 'e' }, TYPE, /events\[1\] has the property event_id.* eventId/],
+    [{ timestamp: new Date() }, TYPE, /property timestamp/],
+    [{ type: 7 }, TYPE, /events\[1\]\.type must be a string/],
+    [{ subject: '\uD800' }, 'InvalidUtf8Error', /events\[1\]\.subject/],
+    [{ time: Date.now() }, TYPE, /\.time must be a Date/],
+    [{ time: new Date('no') }, INVALID, /\.time is an invalid Date/],
+    [{ time: new Date('2263-01-01') }, INVALID, /\.time does not fit/],
+    [{ timeNs: 5 }, TYPE, /\.timeNs must be a bigint/],
+    [{ timeNs: 2n ** 63n }, INVALID, /\.timeNs does not fit/],
+    [{ timeNs: -(2n ** 63n) - 1n }, INVALID, /\.timeNs does not fit/],
+    [{ metadata: '{}' }, TYPE, /\.metadata must be .*metadataJson/],
+    [{ metadata: new Map([['a', 1]]) }, TYPE, /\.metadata must be .* not Map/],
+    [{ metadata: { a: 1n } }, TYPE, /\.metadata cannot be written/],
+    [{ metadata: { toJSON: () => undefined } }, TYPE, /\.metadata\.toJSON/],
+    [{ metadata: {}, metadataJson: '{' }, INVALID, /differ/],
+  ];
+  for (const [fields, name, message] of bad) {
+    await assert.rejects(client.append(stream, ['a', { data: '', ...fields }]), { name, message });
+  }
+  await assert.rejects(
+    client.append(stream, { data: 'a' } as never),
+    /put one event into an array/,
+  );
+  assert.deepEqual(await client.read(stream), []);
+});
+
+withStream('CloudEvents come as text or bytes, and leave as they came', async (client, stream) => {
+  const time = '2026-03-01T12:00:00.123456789Z';
+  const cloud = { specversion: '1.0', id: '1', source: '/é', type: 't', time, data: { a: 1 } };
+  const [event] = fromCloudEvents(Buffer.from(JSON.stringify(cloud)));
+  assert.ok(event);
+  assert.deepEqual(event.metadata, { source: '/é' });
+  const read = await stored(client, stream, event);
+  assert.deepEqual(JSON.parse(toCloudEvent(read, '/other')), cloud);
+
+  assert.throws(() => fromCloudEvents(cloud as never), /json must be JSON in a string/);
+  assert.throws(() => fromCloudEvents(''), { code: 'INVALID_ARGUMENT' });
+  assert.throws(() => fromCloudEvents('"\uD800"'), { code: 'INVALID_UTF8' });
+  assert.throws(() => fromCloudEvents(new Uint8Array([255])), { code: 'INVALID_UTF8' });
+  assert.throws(() => toCloudEvent(null as never, '/'), /event must be an event that was read/);
+  assert.throws(() => toCloudEvent(event as never, '/'), /event\.offset must be/);
+  assert.throws(() => toCloudEvent(read, undefined as never), /source must be a string/);
+});

@@ -1,0 +1,22 @@
+//! Converts events from and to CloudEvents in JSON, without a client.
+
+use kimberlite_client::{EventBatch, Page, from_cloud_events, to_cloud_event};
+
+use crate::calls::{batch, of_page};
+use crate::message::{Arguments, write};
+use crate::response::{CallResponse, CallResult};
+
+/// Parses one CloudEvent or an array of them into a page.
+pub fn parse(a: &mut Arguments) -> CallResult {
+    let events = from_cloud_events(&a.text()?)?;
+    let batch = (!events.is_empty()).then(|| EventBatch::from_events(events)).transpose()?;
+    Ok(of_page(&Page::of_batch(batch.as_ref())?))
+}
+
+/// Formats one event, which is packed as for an append and followed by its offset and the source.
+pub fn format(a: &mut Arguments) -> CallResult {
+    let page = Page::of_batch(Some(&batch(a)?))?;
+    let attributes = page.attributes(0).unwrap_or_default();
+    let line = to_cloud_event(page.data(), &attributes, a.number(), &a.text()?)?;
+    Ok(CallResponse::of(&[], write(&[], &[line.as_bytes()])))
+}
