@@ -1,7 +1,7 @@
 //! Prints what a type, a subject and a time add to events of 100 bytes: to the time of appending and
 //! reading them, and to their size. The database is embedded, in a new folder below FOLDER.
 //!
-//! `cargo run --release -p kimberlite-client --example attributes_bench -- FOLDER`
+//! `cargo run --profile fast -p kimberlite-client --example attributes_bench -- FOLDER`
 #![allow(missing_docs)]
 
 use std::time::Instant;
