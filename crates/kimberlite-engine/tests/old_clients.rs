@@ -4,6 +4,7 @@ mod support;
 
 use std::sync::Arc;
 
+use kimberlite_engine::EngineOptions;
 use kimberlite_wire::*;
 use support::*;
 

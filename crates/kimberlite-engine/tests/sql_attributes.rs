@@ -176,6 +176,9 @@ fn time_compares_as_timestamp_does() {
         ("time > '2026-01-31T10:30:00.249Z'", "1"),
         ("time BETWEEN '1969-12-31T23:59:59.5Z' AND '1970-02-01'", "2; 3"),
         ("time_ns < '1970-01-02'", "2"),
+        ("time_ns BETWEEN '0001-01-01' AND '9999-12-31T23:59:59.999Z'", "1; 2; 3"),
+        ("timestamp_ns > '0001-01-01' AND timestamp_ns < '9999-12-31'", "0; 1; 2; 3; 4"),
+        ("timestamp_ns > '9999-12-31' OR time_ns < '0001-01-01'", ""),
         ("time IN ('1970-01-15 00:00', 5)", "3"),
         ("time IN (SELECT value FROM json_each('[\"1970-01-15T00:00:00Z\", -1]'))", "2; 3"),
         ("time = timestamp", "1"),
@@ -234,26 +237,51 @@ fn names_of_a_statement_come_first() {
     ]);
 }
 
+/// Once a statement needs an attribute, its aliases no longer hide that attribute.
+#[test]
+fn a_needed_attribute_is_an_ordinary_column() {
+    check(&[
+        (
+            "SELECT v.subject AS subject FROM visits v WHERE v.subject IN (SELECT subject FROM labs)",
+            "Zoë",
+        ),
+        (
+            "SELECT l.subject AS subject FROM labs l \
+             WHERE NOT EXISTS (SELECT 1 FROM visits WHERE subject = l.subject)",
+            "p/9",
+        ),
+        ("SELECT upper(type) AS type FROM visits WHERE type = 'closed'", "CLOSED; CLOSED"),
+        ("SELECT max(time) AS time FROM visits WHERE time < '2000-01-01'", "1209600"),
+        ("SELECT date(time) AS time FROM visits WHERE time > '2026-01-31T10:00Z'", "2026-01-31"),
+        (
+            "SELECT -time AS time FROM visits WHERE time NOTNULL ORDER BY time LIMIT 1",
+            "-1769855400",
+        ),
+        (
+            "SELECT * FROM (SELECT date(time) AS time FROM visits WHERE time > '2026-01-01') \
+             WHERE time = '2026-01-31'",
+            "2026-01-31",
+        ),
+        (
+            "SELECT DISTINCT * FROM (SELECT date(timestamp) AS timestamp FROM visits WHERE timestamp > '2026-01-01') \
+             WHERE timestamp = '2026-01-31'",
+            "2026-01-31",
+        ),
+        ("SELECT * FROM (SELECT subject FROM labs) NATURAL JOIN (SELECT 'Zoë' AS subject)", "Zoë"),
+        // The statement does not need the attribute `type`.
+        (
+            "SELECT data ->> 'type' AS type, count(*) FROM visits WHERE subject = 'p/7' GROUP BY type",
+            "a 1; b 1",
+        ),
+    ]);
+}
+
 #[test]
 fn a_name_may_have_both_meanings() {
     check(&[
         (
-            "SELECT data ->> 'type' AS type, count(*) FROM visits \
-             WHERE visits.type = 'closed' OR subject = 'Zoë' GROUP BY type",
-            "b 3",
-        ),
-        (
-            "SELECT coalesce(substr(type, 1, 1), data ->> 'type') AS type, count(*) FROM visits \
-             GROUP BY type",
-            "a 1; c 4",
-        ),
-        (
             "SELECT v.type, type FROM visits v, json_each(text) WHERE v.id = 2 LIMIT 1",
             "closed text",
-        ),
-        (
-            "SELECT data ->> 'time' AS time FROM visits v WHERE v.time < '1971-01-01' AND time = 7",
-            "7",
         ),
         (
             "SELECT * FROM (SELECT subject, max(time) AS time FROM visits GROUP BY subject) \
@@ -261,8 +289,8 @@ fn a_name_may_have_both_meanings() {
             "p/7 1769855400",
         ),
         (
-            "WITH p(subject) AS (VALUES ('Zoë')) SELECT subject, v.id, l.id FROM p \
-             JOIN visits v ON subject = v.subject JOIN labs l ON l.subject = p.subject",
+            "WITH p(subject) AS (VALUES ('Zoë')) SELECT p.subject, v.id, l.id FROM p \
+             JOIN visits v ON p.subject = v.subject JOIN labs l ON l.subject = p.subject",
             "Zoë 3 0",
         ),
         (
@@ -330,8 +358,8 @@ fn errors_speak_of_the_original_statement() {
         ("SELECT type, time FROM visits; ^SELECT type", "something follows"),
         ("SELECT type FROM ^wards", "no such table: wards"),
         (
-            "SELECT * FROM (SELECT type, ^subject FROM labs) NATURAL JOIN (SELECT 1 AS subject)",
-            "write `subject AS subject`",
+            "SELECT * FROM (SELECT subject, ^type FROM labs) NATURAL JOIN json_each('[1]')",
+            "write `type AS type`",
         ),
     ] {
         let (at, sql) = (marked.find('^').unwrap(), marked.replace('^', ""));
@@ -355,9 +383,9 @@ fn thousands_of_names_are_resolved_together() {
         let one = format!("SELECT max(type){alias} FROM visits");
         query(&snapshot, &vec![one; count].join(" UNION "), &[]).map(|rows| shown(&rows))
     };
-    assert_eq!(selects(400, "").unwrap(), "created");
-    assert_eq!(selects(128, " AS type").unwrap(), "created");
-    let error = selects(129, " AS type").unwrap_err();
+    assert_eq!(selects(400, " AS type").unwrap(), "created");
+    assert_eq!(selects(128, " AS 'type'").unwrap(), "created");
+    let error = selects(129, " AS 'type'").unwrap_err();
     assert_eq!((error.code, error.value), (ErrorCode::LimitExceeded, 128), "{error}");
 }
 

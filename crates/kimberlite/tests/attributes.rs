@@ -89,6 +89,15 @@ fn cloud_events_come_back() {
     }
 }
 
+/// Bytes stay bytes, also where they could be read as JSON.
+#[test]
+fn binary_data_stays_binary() {
+    let data = r#""source":"/a","data_base64":"CiAxCg==""#;
+    let event = &from_cloud_events(&cloud_event(data)).unwrap()[0];
+    let typed = format!(r#""datacontenttype":"application/octet-stream",{data}"#);
+    assert_eq!(written(event), cloud_event(&typed));
+}
+
 /// Metadata that no CloudEvent can have as members travels in one extension, and comes back.
 #[test]
 fn other_metadata_comes_back() {
@@ -116,6 +125,7 @@ fn invalid_cloud_events_are_named() {
         (with(r#""data":"secret","data_base64":"AA==""#), "both"),
         (with(r#""data_base64":"secret!""#), "Base64"),
         (with(r#""datacontenttype":"text/plain","data":{"secret":1}"#), "must be a string"),
+        (with(r#""kimberlitemetadata":"{\"source\":\"/secret\"}""#), "repeats"),
         ("[".repeat(100_000), "not JSON"),
     ] {
         let error = from_cloud_events(&json).unwrap_err();

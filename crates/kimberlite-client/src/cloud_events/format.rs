@@ -6,7 +6,9 @@ use chrono::{DateTime, SecondsFormat};
 use kimberlite_wire::{Attributes, Error};
 use serde_json::value::RawValue;
 
-use super::members::{Members, OTHER_METADATA, has_json_data, object, quoted, text, texts};
+use super::members::{
+    BINARY, Members, OTHER_METADATA, has_json_data, is_context, media_type, object, quoted, texts,
+};
 
 /// The type of an event that has none, because CloudEvents require one.
 const DEFAULT_TYPE: &str = "kimberlite.event";
@@ -39,7 +41,7 @@ pub fn to_cloud_event(
     ];
     let own: Vec<_> =
         own.iter().filter_map(|(name, t)| Some((*name, quoted(t.as_ref()?)))).collect();
-    let data = data_member(data, has_json_data(&context));
+    let data = data_member(data, &context);
     let (own, data) = (own.iter().map(borrowed), data.iter().map(borrowed));
     Ok(object(own.chain(texts(&context)).chain(data)))
 }
@@ -48,22 +50,10 @@ fn borrowed<'a>((name, json): &'a (&'static str, String)) -> (&'a str, &'a str) 
     (name, json)
 }
 
-/// Whether a member of metadata can be one of the CloudEvent, whose names and types are few.
-fn is_context(name: &str, value: &RawValue) -> bool {
-    let json = value.get();
-    match name {
-        "" | "specversion" | "id" | "type" | "subject" | "time" | "data" | OTHER_METADATA => false,
-        "source" | "datacontenttype" | "dataschema" => text(value).is_some_and(|t| !t.is_empty()),
-        _ => {
-            name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit())
-                && (json.starts_with(['"', 't', 'f']) || json.parse::<i32>().is_ok())
-        }
-    }
-}
-
-fn data_member(data: &[u8], is_json: bool) -> Option<(&'static str, String)> {
-    let text = std::str::from_utf8(data).ok();
-    let json = match is_json {
+fn data_member(data: &[u8], context: &Members<'_>) -> Option<(&'static str, String)> {
+    let text =
+        std::str::from_utf8(data).ok().filter(|_| media_type(context).as_deref() != Some(BINARY));
+    let json = match has_json_data(context) {
         // JSON has line ends only between its tokens.
         true => text
             .and_then(|text| serde_json::from_str::<&RawValue>(text).ok())

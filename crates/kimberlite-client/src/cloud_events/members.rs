@@ -10,18 +10,24 @@ pub(super) type Members<'a> = BTreeMap<String, &'a RawValue>;
 /// The extension that holds, as the text of a JSON object, metadata that CloudEvents cannot.
 pub(super) const OTHER_METADATA: &str = "kimberlitemetadata";
 
+pub(super) const CONTENT_TYPE: &str = "datacontenttype";
+/// The content type of data that is always written in Base64.
+pub(super) const BINARY: &str = "application/octet-stream";
+
 /// The text of a JSON string.
 pub(super) fn text(value: &RawValue) -> Option<String> {
     serde_json::from_str(value.get()).ok()
 }
 
+/// The content type without its parameters, in lower case.
+pub(super) fn media_type(members: &Members<'_>) -> Option<String> {
+    let content_type = text(members.get(CONTENT_TYPE)?)?;
+    Some(content_type.split(';').next()?.trim().to_ascii_lowercase())
+}
+
 /// Whether the member `data` holds JSON, and not the text of something else.
 pub(super) fn has_json_data(members: &Members<'_>) -> bool {
-    members.get("datacontenttype").and_then(|value| text(value)).is_none_or(|content_type| {
-        let media_type = content_type.split(';').next().unwrap_or_default();
-        let media_type = media_type.trim().to_ascii_lowercase();
-        media_type.ends_with("/json") || media_type.ends_with("+json")
-    })
+    media_type(members).is_none_or(|name| name.ends_with("/json") || name.ends_with("+json"))
 }
 
 /// The text of an object.
@@ -38,4 +44,16 @@ pub(super) fn quoted(text: &str) -> String {
 /// The names and texts of members.
 pub(super) fn texts<'a>(members: &'a Members<'_>) -> impl Iterator<Item = (&'a str, &'a str)> {
     members.iter().map(|(name, value)| (name.as_str(), value.get()))
+}
+/// Whether a member of metadata can be one of the CloudEvent, whose names and types are few.
+pub(super) fn is_context(name: &str, value: &RawValue) -> bool {
+    let json = value.get();
+    match name {
+        "" | "specversion" | "id" | "type" | "subject" | "time" | "data" | OTHER_METADATA => false,
+        "source" | CONTENT_TYPE | "dataschema" => text(value).is_some_and(|t| !t.is_empty()),
+        _ => {
+            name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit())
+                && (json.starts_with(['"', 't', 'f']) || json.parse::<i32>().is_ok())
+        }
+    }
 }

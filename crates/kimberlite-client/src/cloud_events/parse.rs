@@ -6,7 +6,10 @@ use chrono::DateTime;
 use kimberlite_wire::{Error, NewEvent, limit};
 use serde_json::value::RawValue;
 
-use super::members::{Members, OTHER_METADATA, has_json_data, object, text, texts};
+use super::members::{
+    BINARY, CONTENT_TYPE, Members, OTHER_METADATA, has_json_data, is_context, object, quoted, text,
+    texts,
+};
 
 /// The events of one CloudEvent in JSON, or of an array of them. INVALID_ARGUMENT names the event
 /// and the member that is wrong; LIMIT_EXCEEDED for more than one append takes.
@@ -43,7 +46,11 @@ fn event(document: &RawValue) -> Result<NewEvent, String> {
     if take_text(&mut members, "specversion")?.as_deref() != Some("1.0") {
         return Err("its specversion must be \"1.0\"".into());
     }
+    let is_untyped = members.contains_key("data_base64") && !members.contains_key(CONTENT_TYPE);
     let mut event = NewEvent::new(take_data(&mut members)?);
+    // Without a content type, such bytes would come back as JSON.
+    let looks_like_json = is_untyped && serde_json::from_slice::<&RawValue>(&event.data).is_ok();
+    let binary = looks_like_json.then(|| quoted(BINARY));
     event.event_id = take_text(&mut members, "id")?;
     event.event_type = take_text(&mut members, "type")?;
     event.subject = take_text(&mut members, "subject")?;
@@ -51,8 +58,14 @@ fn event(document: &RawValue) -> Result<NewEvent, String> {
     let other = take_text(&mut members, OTHER_METADATA)?;
     let other: Members<'_> = serde_json::from_str(other.as_deref().unwrap_or("{}"))
         .map_err(|_| format!("its {OTHER_METADATA} must be the text of a JSON object"))?;
-    members.retain(|name, _| !other.contains_key(name));
-    Ok(event.metadata(object(texts(&members).chain(texts(&other)))))
+    // Only a source that was made up for the event may give way.
+    let is_made_up = other.get("source").is_some_and(|own| !is_context("source", own));
+    members.retain(|name, _| !(is_made_up && name == "source"));
+    if other.keys().any(|name| members.contains_key(name)) {
+        return Err(format!("its {OTHER_METADATA} repeats one of its members"));
+    }
+    let binary = binary.as_deref().map(|json| (CONTENT_TYPE, json));
+    Ok(event.metadata(object(binary.into_iter().chain(texts(&members)).chain(texts(&other)))))
 }
 
 fn take_text(members: &mut Members<'_>, name: &str) -> Result<Option<String>, String> {
@@ -77,7 +90,8 @@ fn take_data(members: &mut Members<'_>) -> Result<Vec<u8>, String> {
 }
 
 fn time_ns(text: &str) -> Result<i64, String> {
-    let time = DateTime::parse_from_rfc3339(text)
-        .map_err(|_| "its time must have an offset, like 2026-03-01T12:00:00Z (RFC 3339)")?;
+    let time = DateTime::parse_from_rfc3339(text).map_err(
+        |_| "its time must exist and have an offset, like 2026-03-01T12:00:00Z (RFC 3339)",
+    )?;
     time.timestamp_nanos_opt().ok_or_else(|| "its time must lie in the years 1678 to 2261".into())
 }

@@ -150,7 +150,9 @@ fn time_column_value(call: &FunctionCall<'_>, unit: fn(ParsedTime) -> i128) -> F
     };
     let Some(text) = text else { return FunctionResult::NoMemory };
     if let Some(time) = ParsedTime::parse(text) {
-        return i64::try_from(unit(time)).map_or(FunctionResult::Null, FunctionResult::Integer);
+        // Nanoseconds of the year 9999 fit no integer, but must be greater than every time.
+        let far = |_| call.return_real(unit(time) as f64);
+        return i64::try_from(unit(time)).map_or_else(far, FunctionResult::Integer);
     }
     number_of(text).map_or(FunctionResult::Null, |number| call.return_real(number))
 }

@@ -1,9 +1,10 @@
 //! Decides where `type`, `time` and the other names of attributes mean the attribute.
 //!
 //! Statements use such words for their own columns, which a table's column would hide. So the
-//! tables have them behind a prefix, and a name gets the prefix only where SQLite misses a column.
-//! A subquery passes the column on under its longer name, which the query around it then misses in
-//! turn. Invariant: a statement that compiles as it was written remains as it is.
+//! tables have them behind a prefix, which a name gets once SQLite misses a column. It gets it in the
+//! whole statement, aliases included, and so follows the rules of any column. Only a name that
+//! cannot be changed everywhere, such as the `type` of `json_each`, gets it just where it is missed.
+//! Invariant: a statement that compiles as it was written remains as it is.
 
 use std::borrow::Cow;
 
@@ -12,8 +13,8 @@ use kimberlite_wire::{Error, ErrorCode};
 use super::attribute_places::{Place, attribute_number, find_places};
 use crate::sql::tables::{ATTRIBUTE_NAMES, ATTRIBUTE_PREFIX};
 
-/// In how many clauses a statement may use an attribute whose name it also gives to a column of its
-/// own. It is compiled again for each.
+/// In how many clauses a statement may use an attribute whose name cannot be changed everywhere. It
+/// is compiled again for each.
 const MAX_CLAUSES: u64 = 128;
 
 /// In how many ways the first four letters of a name can be written, in upper and lower case.
@@ -57,7 +58,8 @@ impl<'a> AttributeNames<'a> {
             }
         }
         // Under its longer name, the attribute would silently be left out of the join.
-        match self.attributes().find(|place| place.is_contested && place.may_join) {
+        let is_apart = |place: &Place| place.is_contested && !place.can_be_renamed;
+        match self.attributes().find(|place| is_apart(place) && place.may_join) {
             Some(place) => Err(self.unclear_join(place)),
             None => Ok(()),
         }
@@ -125,6 +127,9 @@ impl<'a> AttributeNames<'a> {
         let mut groups: Vec<usize> = places.map(|place| place.group).collect();
         groups.sort_unstable();
         groups.dedup();
+        if groups.first().is_some_and(|first| self.places[*first].can_be_renamed) {
+            return Ok(groups);
+        }
         // SQLite has no position for a name in ON or USING, but repeats how it is written. So each
         // share of the groups gets a spelling of its own, until one group is left.
         while groups.len() > 1 {

@@ -5,6 +5,8 @@
 use std::borrow::Cow;
 use std::collections::HashMap;
 
+use kimberlite_wire::Attribute;
+
 use super::comparisons::TABLES;
 use super::operands::StatementTokens;
 use crate::sql::tables::ATTRIBUTE_NAMES;
@@ -32,6 +34,8 @@ pub(super) struct Place {
     pub(super) group: usize,
     /// Whether the statement may have a column of its own with this name.
     pub(super) is_contested: bool,
+    /// Whether the statement stays the same if the name is changed in all its places.
+    pub(super) can_be_renamed: bool,
     /// The number, from 1, of its term in the ORDER BY of a compound SELECT.
     pub(super) order_term: Option<usize>,
     /// Whether it may be the column of a subquery by which a NATURAL join goes.
@@ -65,6 +69,10 @@ pub(super) fn find_places(sql: &str) -> Vec<Place> {
     let is_natural = (0..statement.tokens.len()).any(|at| statement.is_word(at, "NATURAL"));
     let (mut scope, mut outer) = (Scope::default(), Vec::new());
     let mut is_contested = [false; ATTRIBUTE_NAMES.len()];
+    // Comparisons are rewritten by name, so a time needs another one than a subquery's own column.
+    let is_time = |name: &str| name.starts_with(Attribute::Time.column());
+    let mut can_be_renamed =
+        ATTRIBUTE_NAMES.map(|name| statement.reads_tables_only || !is_time(name));
     let mut found = Vec::new();
     for at in 0..statement.tokens.len() {
         scope.advance(&statement, at, &mut outer);
@@ -72,16 +80,19 @@ pub(super) fn find_places(sql: &str) -> Vec<Place> {
         // The tables of JSON have a column `type`.
         let is_json_table = TABLES.iter().any(|table| table.eq_ignore_ascii_case(&text));
         if let Some(name) = attribute_number("type").filter(|_| is_json_table) {
-            is_contested[name] = true;
+            (is_contested[name], can_be_renamed[name]) = (true, false);
         }
         let Some(name) = attribute_number(&text) else { continue };
-        if statement.is(at + 1, "(") || statement.is(at + 1, ".") || scope.is_table(&statement, at)
-        {
+        let is_table = statement.is(at + 1, ".") || scope.is_table(&statement, at);
+        can_be_renamed[name] &= !is_table;
+        if is_table || statement.is(at + 1, "(") {
             continue;
         }
         let is_use = !scope.names_columns && is_use(&statement, at);
         is_contested[name] |= !is_use;
-        if statement.tokens[at].kind != TokenKind::Text {
+        if statement.tokens[at].kind == TokenKind::Text {
+            can_be_renamed[name] &= is_use;
+        } else {
             let is_result = statement.is_word(scope.clause, "SELECT")
                 && (statement.is(at + 1, ",") || statement.is_word(at + 1, "FROM"));
             let may_join = is_natural && is_result && !outer.is_empty();
@@ -97,7 +108,8 @@ pub(super) fn find_places(sql: &str) -> Vec<Place> {
         let group = *groups.entry(meaning).or_insert(places.len());
         let token = &statement.tokens[at];
         let at = token.span.start + usize::from(token.kind == TokenKind::QuotedName);
-        places.push(Place { name, at, group, is_contested, order_term, may_join });
+        let can_be_renamed = can_be_renamed[name];
+        places.push(Place { name, at, group, is_contested, can_be_renamed, order_term, may_join });
     }
     places
 }
