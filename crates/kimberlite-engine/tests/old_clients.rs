@@ -48,19 +48,18 @@ fn an_old_client_is_told_to_upgrade() {
 fn checkpoints_tell_of_attributes_for_good() {
     let folder = tempfile::tempdir().unwrap();
     let (plain, typed) = (NewEvent::new("a"), NewEvent::new("b").event_type("t"));
-    let mut checked = 0;
-    for (event, version) in [(&plain, 1), (&typed, 2), (&plain, 2)] {
+    let checkpoint_after = |event: &NewEvent| {
         let engine =
             open(EngineOptions { segment_bytes: 1 << 20, ..EngineOptions::folder(folder.path()) });
         let (writer, batch) = (writer(&engine), EventBatch::from_events([event]).unwrap());
         let appended = writer.append_with(writer.stream("s"), ANY, &batch, NO_KEY).unwrap();
         engine.close();
-        let file = folder.path().join(format!("state-{:020}", appended.position));
+        std::fs::read(folder.path().join(format!("state-{:020}", appended.position))).ok()
+    };
+    for (event, version) in [(&plain, 1), (&typed, 2), (&plain, 2)] {
         // A close on a stalled machine goes without a checkpoint.
-        let Ok(bytes) = std::fs::read(file) else { continue };
-        checked += 1;
+        let bytes = (0..20).find_map(|_| checkpoint_after(event)).expect("a checkpoint");
         let body = u32::from_le_bytes(bytes[12..16].try_into().unwrap()) as usize;
         assert_eq!(bytes[body..body + 2], [version, 0]);
     }
-    assert!(checked > 0);
 }
