@@ -452,6 +452,224 @@ scenarios:
       - query: {sql: "SELECT count(*), count(type) FROM s", at_position: $p1, expected_values: [[1, 0]]}
       - query: {sql: "SELECT text ->> '$.type' AS type FROM s WHERE type = 'old'", expected_values: [[old]]}
 
+  - name: fields_of_a_later_version
+    doc: A field that may be ignored is skipped; any other is refused with the cure.
+    backends: [embedded]
+    setup: [{connect: {client: later, addresses: ["later:optional_field"]}}]
+    steps:
+      - stream_info: {client: later, name: s, save_stream_id: s}
+      - read: {client: later, stream: $s, expected_events: [a, b], expected_types: [x, y]}
+      - read_filtered: {client: later, stream: $s, with_types: [y], expected_offsets: [1], expected_written_by: [null]}
+      - verify: {client: later, stream: $s, expected_valid: true, expected_count: 2}
+      - connect: {client: newer, addresses: ["later:required_field"], expected_error: VERSION_MISMATCH}
+
+  # --- Filters ----------------------------------------------------------------------------------------
+
+  - name: filtered_reads
+    doc: Any of the types and any of the subjects; the next read begins behind what did not pass.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b, c, d], types: [x, y, x, z], subjects: [p/1, p/1, p/2, p/2]}
+      - append: {stream: s, events: [e]}
+      - append: {stream: s, events: [f, g], types: [x, y], subjects: [p/ü, null], times: [-5000000000, null], save_position: p}
+    steps:
+      - read_filtered: {stream: s, with_types: [x], expected_offsets: [0, 2, 5], expected_events: [a, c, f], expected_subjects: [p/1, p/2, p/ü], expected_times: [null, null, -5000000000], expected_next_offset: 7}
+      - read_filtered: {stream: s, with_types: [x, z], with_subjects: [p/2], expected_offsets: [2, 3], expected_streams: [s, s]}
+      - read_filtered: {stream: s, with_subjects: [p/ü], expected_events: [f], expected_positions: [$p], expected_acting_for: [null]}
+      - read_filtered: {stream: s, with_types: [x], from_offset: 1, max_events: 1, expected_offsets: [2]}
+      - read_filtered: {stream: s, with_types: [X], expected_count: 0, expected_next_offset: 7}
+      - read_all: {stream: s, with_types: [y, z], page_events: 1, expected_offsets: [1, 3, 6], expected_events: [b, d, g]}
+      - read_filtered: {stream: s, with_types: [x], from_offset: 8, expected_error: OFFSET_OUT_OF_RANGE}
+      - read_filtered: {stream: s, with_types: [""], expected_error: INVALID_ARGUMENT}
+      - read_filtered: {stream: s, with_subjects: [{repeat: x, times: 256}], expected_error: LIMIT_EXCEEDED}
+
+  - name: filtered_subscription
+    setup:
+      - create_stream: {name: s, data_class: PHI}
+      - append: {stream: s, events: [a, b], subjects: [p/1, p/2]}
+    steps:
+      - subscribe: {stream: s, with_subjects: [p/2]}
+      - next: {expected_offsets: [1], expected_events: [b]}
+      - append: {stream: s, events: [c, d], subjects: [p/1, p/3]}
+      - append: {stream: s, events: [e], subjects: [p/2]}
+      - next: {expected_offsets: [4], expected_subjects: [p/2], expected_streams: [s]}
+      - place: {expected_next_offset: 5}
+      - query: {sql: "SELECT text ->> 'subjects' FROM _audit WHERE text ->> 'event' = 'access_started'", expected_values: [['["p/2"]']]}
+
+  # --- Who wrote it, and for whom ---------------------------------------------------------------------
+
+  - name: acting_for_a_person
+    setup:
+      - create_stream: {name: s, data_class: PHI}
+      - acting_for: {user: dr. Öz, purpose: treatment, as: oz}
+      - acting_for: {user: ann, as: ann}
+    steps:
+      - append: {client: oz, stream: s, events: [a], types: [x]}
+      - append: {client: ann, stream: s, events: [b]}
+      - append: {stream: s, events: [c]}
+      - read: {client: oz, stream: s, expected_events: [a, b, c]}
+      - read: {client: ann, stream: s, expected_count: 3}
+      - read: {client: ann, stream: s, expected_count: 3}
+      - query: {sql: "SELECT text ->> 'acting_for', text ->> 'purpose' FROM _audit WHERE text ->> 'event' = 'access_started'", expected_values: [[dr. Öz, treatment], [ann, null]]}
+      - follow: {client: ann}
+      - close: {client: ann}
+      - next: {wanted: 3, expected_acting_for: [dr. Öz, ann, null], expected_purposes: [treatment, null, null]}
+      - verify: {stream: s, expected_valid: true}
+      - acting_for: {user: "", as: nobody, expected_error: INVALID_ARGUMENT}
+      - acting_for: {user: ann, purpose: {repeat: x, times: 256}, as: nobody, expected_error: LIMIT_EXCEEDED}
+      - close: {}
+      - read: {client: oz, stream: s, expected_error: CLOSED}
+
+  - name: written_by_the_principal
+    backends: [server]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - connect: {client: w, token: writer}
+    steps:
+      - append: {client: w, stream: s, events: [a]}
+      - append: {stream: s, events: [b]}
+      - append: {client: w, stream: s, events: [c], types: [x]}
+      - follow: {}
+      - next: {wanted: 3, expected_written_by: [writer, admin, writer]}
+
+  - name: written_by_the_local_program
+    backends: [embedded]
+    setup: [{create_stream: {name: s, data_class: NonPHI}}]
+    steps:
+      - append: {stream: s, events: [a]}
+      - follow: {}
+      - next: {expected_written_by: [local]}
+
+  # --- Transactions -----------------------------------------------------------------------------------
+
+  - name: transaction
+    doc: All appends have one position, and each goes on where its stream ends.
+    setup:
+      - create_stream: {name: a, data_class: NonPHI}
+      - create_stream: {name: b, data_class: NonPHI}
+      - create_stream: {name: c, data_class: NonPHI}
+      - append: {stream: b, events: [x]}
+    steps:
+      - transact: {streams: [b, a], counts: [2, 1], offsets: [1, null], events: [b1, b2, a0], types: [null, t, u], unchanged_streams: [c], unchanged_offsets: [0], expected_first_offsets: [1, 0], save_position: p}
+      - read: {stream: a, expected_events: [a0], expected_types: [u]}
+      - read: {stream: b, expected_events: [x, b1, b2], expected_types: [null, null, t]}
+      - query: {sql: "SELECT (SELECT count(*) FROM a), (SELECT count(*) FROM b)", at_position: $p-1, expected_values: [[0, 1]]}
+      - follow: {from_position: $p}
+      - next: {wanted: 3, expected_streams: [a, b, b], expected_positions: [$p, $p, $p]}
+      - verify: {stream: b, expected_valid: true, expected_count: 3}
+
+  - name: transaction_refused
+    doc: A condition or an append that fails leaves every stream as it was.
+    setup:
+      - create_stream: {name: a, data_class: NonPHI}
+      - create_stream: {name: b, data_class: NonPHI}
+      - append: {stream: b, events: [x]}
+    steps:
+      - transact: {streams: [a], counts: [1], events: [y], unchanged_streams: [b], unchanged_offsets: [0], expected_error: OFFSET_MISMATCH, expected_error_detail_contains: unchanged}
+      - transact: {streams: [a, b], counts: [1, 1], offsets: [0, 2], events: [y, z], expected_error: OFFSET_MISMATCH}
+      - transact: {streams: [a, 999999], counts: [1, 1], events: [y, z], expected_error: STREAM_NOT_FOUND}
+      - transact: {streams: [a, a], counts: [1, 1], events: [y, z], expected_error: INVALID_ARGUMENT}
+      - transact: {streams: [a, b], counts: [1, 0], events: [y], expected_error: INVALID_ARGUMENT}
+      - transact: {streams: [], counts: [], events: [], expected_error: INVALID_ARGUMENT}
+      - stream_info: {stream: a, expected_next_offset: 0}
+      - stream_info: {stream: b, expected_next_offset: 1}
+
+  - name: transaction_with_key
+    setup:
+      - create_stream: {name: a, data_class: NonPHI}
+      - create_stream: {name: b, data_class: NonPHI}
+      - append: {stream: b, events: [x]}
+      - open_producer: {save_producer_id: id}
+    steps:
+      - transact: {producer_id: $id, sequence: 1, streams: [a, b], counts: [1, 1], offsets: [0, 1], events: [y, z], save_position: p}
+      - append: {stream: a, events: [later]}
+      - transact: {producer_id: $id, sequence: 1, streams: [a, b], counts: [1, 1], offsets: [0, 1], events: [y, z], expected_first_offsets: [0, 1], expected_position: $p}
+      - transact: {producer_id: $id, sequence: 1, streams: [b, a], counts: [1, 1], events: [y, z], expected_error: INVALID_ARGUMENT}
+      - read: {stream: a, expected_events: [y, later]}
+
+  # --- Following --------------------------------------------------------------------------------------
+
+  - name: follow_in_one_order
+    doc: Live and replayed the order is the same, new streams join, and a place resumes within a position.
+    setup:
+      - create_stream: {name: a, data_class: NonPHI}
+      - follow: {subscription: live}
+      - create_stream: {name: b, data_class: PHI}
+    steps:
+      - append: {stream: b, events: [b0]}
+      - append: {stream: a, events: [a0, a1], save_position: p}
+      - append: {stream: b, events: [b1]}
+      - next: {subscription: live, wanted: 4, expected_events: [b0, a0, a1, b1], expected_offsets: [0, 0, 1, 1], expected_streams: [b, a, a, b]}
+      - follow: {subscription: replay}
+      - next: {subscription: replay, wanted: 4, expected_events: [b0, a0, a1, b1]}
+      - follow: {subscription: within, from_position: $p, from_stream: a, from_offset: 1}
+      - next: {subscription: within, wanted: 2, expected_events: [a1, b1]}
+      - place: {subscription: within, expected_position_at_least: $p+1}
+      - follow: {subscription: new, from_now: true}
+      - append: {stream: a, events: [a2]}
+      - next: {subscription: new, expected_events: [a2]}
+      - follow: {from_position: 999999999, expected_error: OFFSET_OUT_OF_RANGE}
+
+  - name: follow_some
+    setup:
+      - create_stream: {name: Order-1, data_class: NonPHI}
+      - create_stream: {name: order-2, data_class: Deidentified}
+      - create_stream: {name: visits, data_class: PHI}
+      - append: {stream: Order-1, events: [a, b], types: [x, y]}
+      - append: {stream: visits, events: [c], types: [x], subjects: [p/1]}
+      - append: {stream: order-2, events: [d], types: [x]}
+      - connect: {client: other, tenant: 2}
+      - create_stream: {client: other, name: order-3, data_class: NonPHI}
+      - append: {client: other, stream: order-3, events: [foreign], types: [x]}
+      - append: {stream: order-2, events: [e], types: [y]}
+    steps:
+      - follow: {subscription: orders, prefix: order-}
+      - next: {subscription: orders, wanted: 4, expected_events: [a, b, d, e]}
+      - follow: {subscription: classes, data_classes: [PHI, Deidentified], with_types: [x]}
+      - next: {subscription: classes, wanted: 2, expected_events: [c, d], expected_subjects: [p/1, null]}
+
+  - name: named_reader
+    doc: It goes on after the last commit, also within one append, and has one owner.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b, c]}
+      - connect: {client: standby}
+    steps:
+      - reader: {name: billing}
+      - next: {wanted: 3, expected_events: [a, b, c]}
+      - commit: {event: 1}
+      - commit: {event: 0}
+      - list_readers: {expected_names: [billing], expected_lag_events: [1]}
+      - close: {subscription: sub}
+      - reader: {client: standby, name: billing, subscription: second}
+      - next: {subscription: second, expected_events: [c], expected_offsets: [2]}
+      - close: {client: standby}
+      - reader: {name: billing, subscription: third}
+      - next: {subscription: third, expected_events: [c]}
+      - delete_reader: {name: billing}
+      - commit: {subscription: third, event: 0, expected_error: READER_TAKEN, expected_error_retryable: false}
+      - list_readers: {expected_names: []}
+      - reader: {name: billing, subscription: anew, from_now: true}
+      - append: {stream: s, events: [d]}
+      - next: {subscription: anew, expected_events: [d]}
+      - reader: {name: "", expected_error: INVALID_ARGUMENT}
+
+  - name: named_reader_has_one_owner
+    setup: [{reader: {name: billing, prefix: order-}}]
+    steps:
+      - list_readers: {expected_active: [true], expected_lag_events: [0]}
+      - reader: {name: billing, subscription: second, timeout_ms: 1500, expected_error: READER_TAKEN}
+
+  - name: named_reader_of_another_principal
+    backends: [server]
+    setup: [{connect: {client: r, token: reader}}, {connect: {client: w, token: writer}}]
+    steps:
+      - reader: {client: r, name: billing}
+      - reader: {client: w, name: billing, subscription: other, expected_error: PERMISSION_DENIED}
+      - delete_reader: {client: w, name: billing, expected_error: PERMISSION_DENIED}
+      - delete_reader: {name: billing}
+      - transact: {client: r, streams: [1], counts: [1], events: [a], expected_error: PERMISSION_DENIED}
+
   # --- SQL ------------------------------------------------------------------------------------------
   - name: query_with_params
     setup: [{create_stream: {name: events, data_class: PHI}}, {append: {stream: events, events: [a, b, c]}}]
@@ -773,6 +991,53 @@ scenarios:
       - delete_tenant: {client: writer, tenant: 2, expected_error: PERMISSION_DENIED}
       - list_tenants: {client: writer, expected_error: PERMISSION_DENIED}
 
+  - name: service_names_a_person
+    doc: A token with require_actor reads and writes events only for a person, and its refusals are on record.
+    backends: [server]
+    setup:
+      - connect: {client: service, token: service}
+      - acting_for: {client: service, user: dr-lee, purpose: treatment, as: lee}
+    steps:
+      - create_stream: {client: service, name: s, data_class: PHI}
+      - append: {client: service, stream: s, events: [x], expected_error: PERMISSION_DENIED, expected_error_detail_contains: acting_for}
+      - append: {client: lee, stream: s, events: [a], subjects: [patient/7], expected_first_offset: 0}
+      - transact: {client: service, streams: [s], counts: [1], offsets: [null], events: [x], expected_error: PERMISSION_DENIED}
+      - read: {client: service, stream: s, expected_error: PERMISSION_DENIED}
+      - read_filtered: {client: service, stream: s, with_subjects: [patient/7], expected_error: PERMISSION_DENIED}
+      - subscribe: {client: service, stream: s, expected_error: PERMISSION_DENIED}
+      - follow: {client: service, expected_error: PERMISSION_DENIED}
+      - reader: {client: service, name: billing, expected_error: PERMISSION_DENIED}
+      - query: {client: service, sql: "SELECT id FROM s", expected_error: PERMISSION_DENIED}
+      - list_streams: {client: service, expected_names: [s]}
+      - query: {client: lee, sql: "SELECT written_by, acting_for, purpose FROM s WHERE subject = ?", params: [patient/7], expected_values: [[service, dr-lee, treatment]]}
+      - query: {sql: "SELECT principal, acting_for, subjects FROM _audit WHERE event = 'query_started'", expected_values: [[service, dr-lee, '["patient/7"]']]}
+      - query: {sql: "SELECT principal FROM _audit WHERE event = 'access_refused' AND operation = 'append'", expected_values: [[service]]}
+
+  - name: auditor_gets_no_events
+    doc: An auditor reads _audit, verifies and lists, and neither reads events nor writes.
+    backends: [server]
+    setup:
+      - create_stream: {name: s, data_class: PHI}
+      - append: {stream: s, events: [a]}
+      - read: {stream: s, expected_count: 1}
+      - reader: {name: billing}
+      - connect: {client: auditor, token: auditor}
+    steps:
+      - query: {client: auditor, sql: "SELECT principal, operation, stream FROM _audit WHERE event = 'access_started' ORDER BY id LIMIT 1", expected_values: [[admin, read, s]]}
+      - list_streams: {client: auditor, expected_names: [s]}
+      - stream_info: {client: auditor, name: s, expected_next_offset: 1}
+      - verify: {client: auditor, stream: s, expected_valid: true}
+      - query: {client: auditor, sql: "SELECT name FROM _streams", expected_values: [[s]]}
+      - list_readers: {client: auditor, expected_names: [billing]}
+      - query: {client: auditor, sql: "SELECT COUNT(*) FROM s", expected_error: PERMISSION_DENIED}
+      - read: {client: auditor, stream: s, expected_error: PERMISSION_DENIED}
+      - read_filtered: {client: auditor, stream: s, with_types: [x], expected_error: PERMISSION_DENIED}
+      - subscribe: {client: auditor, stream: s, subscription: own, expected_error: PERMISSION_DENIED}
+      - follow: {client: auditor, subscription: own, expected_error: PERMISSION_DENIED}
+      - reader: {client: auditor, name: own, subscription: own, expected_error: PERMISSION_DENIED}
+      - delete_reader: {client: auditor, name: billing, expected_error: PERMISSION_DENIED}
+      - append: {client: auditor, stream: s, events: [b], expected_error: PERMISSION_DENIED}
+
   - name: token_for_another_tenant
     backends: [server]
     steps:
@@ -935,3 +1200,22 @@ scenarios:
       - append: {stream: s, events: [b], expected_first_offset: 1}
       - read: {stream: s, expected_events: [a, b]}
       - next: {timeout_ms: 30000, expected_offsets: [1], expected_events: [b]}
+
+  - name: failover_of_a_transaction_and_a_reader
+    doc: The transaction happens once, and the reader keeps its place and its owner under the new leader.
+    backends: [cluster]
+    setup:
+      - create_stream: {name: a, data_class: NonPHI}
+      - create_stream: {name: b, data_class: PHI}
+      - acting_for: {user: ann, as: ann}
+      - append: {stream: a, events: [first]}
+      - reader: {name: billing}
+      - next: {expected_events: [first]}
+      - commit: {event: 0}
+    steps:
+      - cluster: {do: kill_before_answer}
+      - transact: {client: ann, streams: [a, b], counts: [1, 1], offsets: [1, 0], events: [{repeat: x, times: 4000}, y], expected_first_offsets: [1, 0]}
+      - next: {wanted: 2, timeout_ms: 30000, expected_streams: [a, b], expected_offsets: [1, 0], expected_acting_for: [ann, ann]}
+      - commit: {event: 0}
+      - list_readers: {expected_names: [billing], expected_lag_events: [1]}
+      - cluster: {do: restart}

@@ -24,8 +24,13 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/checkout@v7
+        with:
+          # The compatibility tests take the released commit from the history.
+          fetch-depth: 0
+      - name: Make room for the builds
+        run: sudo rm -rf /usr/local/lib/android /usr/local/.ghcup
+      - uses: actions/setup-go@v7
         with:
           go-version: stable
           cache: false

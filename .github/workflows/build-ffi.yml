@@ -1,58 +1,145 @@
-# The C library, the Python wheel and the Go module on every system, made and tried by the same commands.
+# Every package, made on one Linux machine by the same command as on a developer's, then installed and run
+# on a real machine of each platform. release.yml publishes what this workflow made and tried.
 name: build-ffi
 
 on:
   push:
     branches: [main]
-    tags: ["v*"]
   pull_request:
+    paths:
+      - ".github/scripts/**"
+      - ".github/workflows/build-ffi.yml"
+      - "Cargo.lock"
+      - "crates/kimberlite-log/**"
+      - "packaging/**"
+      - "xtask/src/cross.rs"
+      - "xtask/src/package/**"
+  workflow_dispatch:
+  workflow_call:
 
 permissions:
   contents: read
 
 concurrency:
-  group: build-ffi-${{ github.ref }}
-  cancel-in-progress: true
+  group: build-ffi-${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 env:
   CARGO_TERM_COLOR: always
+  RUST_BACKTRACE: "1"
+
+defaults:
+  run:
+    shell: bash
 
 jobs:
-  build:
-    strategy:
-      fail-fast: false
-      matrix:
-        os: [ubuntu-24.04, ubuntu-24.04-arm, macos-15-intel, macos-15, windows-2022]
-    runs-on: ${{ matrix.os }}
-    timeout-minutes: 90
-    defaults:
-      run:
-        shell: bash
+  package:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v7
+      - name: Make room for the builds
+        run: sudo rm -rf /usr/local/lib/android /usr/local/.ghcup
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.11"
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v7
         with:
           go-version: stable
           cache-dependency-path: sdks/go/go.sum
-      - uses: Swatinem/rust-cache@v2
-      - name: What also builds the library for Linux on arm64, and tries it
-        if: matrix.os == 'ubuntu-24.04'
+      # xtask adds the targets of packaging/targets.toml.
+      - run: rustup target add wasm32-unknown-unknown
+      - run: cargo xtask package --all-targets
+      - run: cargo xtask release --dry-run
+      - name: Leave out the folders that the packages were made from
+        working-directory: target/packages
         run: |
-          rustup target add aarch64-unknown-linux-gnu
-          sudo apt-get update
-          sudo apt-get install --yes --no-install-recommends qemu-user-static libc6-arm64-cross libgcc-s1-arm64-cross
-      - run: cargo xtask package ${{ matrix.os == 'ubuntu-24.04' && '--target aarch64-unknown-linux-gnu' || '' }}
-      - name: Install the packages in a clean place and run the quickstart
-        if: runner.os != 'Windows'
-        run: cargo xtask test package
-      - uses: actions/upload-artifact@v4
+          mkdir ../upload
+          cut -c 67- SHA256SUMS | xargs cp --parents --target-directory ../upload SHA256SUMS
+      - uses: actions/upload-artifact@v7
         with:
-          name: kimberlite-${{ matrix.os }}
-          path: |
-            target/packages/*.tar.gz
-            target/packages/*.whl
-            target/packages/go/github.com
+          name: packages
+          path: target/upload
           if-no-files-found: error
+
+  quickstarts:
+    needs: package
+    strategy:
+      fail-fast: false
+      matrix:
+        # The platforms have the names that packaging/targets.toml gives them for Java.
+        include:
+          - { os: ubuntu-24.04, platform: x86_64-linux, more: c }
+          - { os: ubuntu-24.04-arm, platform: aarch64-linux, more: c }
+          - { os: macos-15-intel, platform: x86_64-macos, more: c }
+          - { os: macos-15, platform: aarch64-macos, more: c }
+          - { os: windows-2025, platform: x86_64-windows }
+          - { os: windows-11-arm, platform: aarch64-windows }
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - name: Keep the line endings of the script
+        run: git config --global core.autocrlf false
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
+        with:
+          name: packages
+          path: target/packages
+      - uses: actions/setup-python@v7
+        with:
+          python-version: "3.13"
+      - uses: actions/setup-go@v7
+        with:
+          go-version: stable
+          cache: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version: "24"
+      - uses: actions/setup-java@v6
+        with:
+          # It has a JDK for all six platforms.
+          distribution: microsoft
+          java-version: "21"
+      - uses: actions/setup-dotnet@v6
+        with:
+          dotnet-version: "10.0.x"
+      - run: >-
+          .github/scripts/quickstarts.sh target/packages ${{ matrix.platform }}
+          python go typescript java csharp ${{ matrix.more }}
+
+  alpine:
+    needs: package
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { os: ubuntu-24.04, platform: x86_64-linux-musl }
+          - { os: ubuntu-24.04-arm, platform: aarch64-linux-musl }
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
+        with:
+          name: packages
+          path: target/packages
+      # Not as the job's container, because actions do not run in Alpine on arm64.
+      - run: >-
+          docker run --rm --volume "$PWD:/project" --workdir /project alpine:3.22 sh -c
+          'apk add bash nodejs npm openjdk21-jdk python3 &&
+          .github/scripts/quickstarts.sh target/packages ${{ matrix.platform }} python typescript java'
+
+  # Syncs, locks and renames are written for each system, and an emulator does not have its file system.
+  storage:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-24.04-arm, macos-15-intel, macos-15, windows-2025, windows-11-arm]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 90
+    steps:
+      - name: Keep the line endings of the fixtures
+        run: git config --global core.autocrlf false
+      - uses: actions/checkout@v7
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo test --locked --no-fail-fast --package kimberlite-log --package kimberlite-engine

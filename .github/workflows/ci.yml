@@ -1,4 +1,5 @@
-# The same commands as on a developer's machine: what fails here fails there too.
+# The same commands as on a developer's machine: what fails here fails there too. On a hosted
+# runner, xtask installs the system packages that a part needs with sudo.
 name: ci
 
 on:
@@ -19,33 +20,46 @@ env:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        # Without a part, .ci/run runs its own list; the other rows have what that leaves out.
+        parts: ["", mutants compatibility, arm64 wine]
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
+    env:
+      # The folder that the cache keeps.
+      CARGO_TARGET_DIR: ${{ github.workspace }}/target
+      CARGO_INCREMENTAL: "0"
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v7
         with:
-          python-version: "3.11"
-      - uses: actions/setup-go@v5
+          # The compatibility tests take the released commit from the history.
+          fetch-depth: 0
+      - name: Make room for the builds
+        run: sudo rm -rf /usr/local/lib/android /usr/local/.ghcup
+      - uses: actions/setup-python@v7
+        with:
+          # Those of tox in sdks/python/pyproject.toml; the last one is `python3`.
+          python-version: |
+            3.9
+            3.13
+            3.11
+      - uses: actions/setup-go@v7
         with:
           go-version: stable
           cache-dependency-path: sdks/go/go.sum
+      - run: rustup target add wasm32-unknown-unknown aarch64-unknown-linux-gnu x86_64-pc-windows-gnu
       - uses: Swatinem/rust-cache@v2
-      # apt-get needs root here; on the runner xtask is not.
-      - run: >-
-          sudo apt-get update && sudo apt-get install --yes --no-install-recommends
-          clang clang-format clang-tidy cmake doxygen g++-aarch64-linux-gnu libc6-arm64-cross libcjson-dev
-          libclang-rt-dev libgcc-s1-arm64-cross libgmock-dev libgtest-dev nlohmann-json3-dev pkg-config
-          qemu-user-static valgrind
-      - run: rustup target add wasm32-unknown-unknown aarch64-unknown-linux-gnu
-      - run: .ci/run
-      - run: cargo xtask test mutants arm64
+        with:
+          key: ${{ strategy.job-index }}
+      - run: .ci/run ${{ matrix.parts }}
 
   advisories:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: EmbarkStudios/cargo-deny-action@v2
         with:
           command: check
@@ -58,8 +72,8 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
         with:
           python-version: ${{ matrix.python }}
       - uses: Swatinem/rust-cache@v2
@@ -69,8 +83,8 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
         with:
           go-version: stable
           cache-dependency-path: sdks/go/go.sum
@@ -81,7 +95,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with:
+          python-version: "3.11"
       - uses: Swatinem/rust-cache@v2
       # xtask fetches the SDK of .NET Core 3.1, which the hosted runners no longer have.
       - run: cargo xtask test csharp
@@ -91,12 +108,8 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: Swatinem/rust-cache@v2
-      - run: >-
-          sudo apt-get update && sudo apt-get install --yes --no-install-recommends
-          clang clang-format clang-tidy cmake doxygen libclang-rt-dev libgmock-dev libgtest-dev
-          nlohmann-json3-dev pkg-config
       - run: cargo xtask test cpp
       - run: cargo xtask test scenarios --sdk cpp
 
@@ -105,7 +118,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: Swatinem/rust-cache@v2
       - run: rustup target add wasm32-unknown-unknown
       - run: cargo xtask test wasm
@@ -119,8 +132,8 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
           node-version: ${{ matrix.node }}
       - uses: Swatinem/rust-cache@v2
@@ -134,8 +147,8 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-java@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-java@v6
         with:
           distribution: temurin
           java-version: ${{ matrix.java }}

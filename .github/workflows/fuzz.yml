@@ -29,21 +29,21 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: Swatinem/rust-cache@v2
         with:
           workspaces: |
             .
             fuzz
       - run: rustup toolchain install nightly --profile minimal
-      - uses: actions/cache@v4
+      - uses: actions/cache@v6
         with:
           path: fuzz/corpus
           key: fuzz-corpus-${{ matrix.targets }}-${{ github.run_id }}
           restore-keys: fuzz-corpus-${{ matrix.targets }}-
       - run: cargo xtask fuzz ${{ matrix.targets }} --injected --seconds 600
       - run: cargo xtask fuzz ${{ matrix.targets }} --seconds "$SECONDS_EACH"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: findings-${{ strategy.job-index }}

@@ -170,12 +170,13 @@ struct ArrowArrayStream {
 #define KMB_COMPLETION_APPEND 3
 
 /**
- * kmb_submit_read_page; result: KmbPage.
+ * kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage.
  */
 #define KMB_COMPLETION_READ_PAGE 4
 
 /**
- * kmb_submit_subscribe; result: KmbSubscription.
+ * kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and
+ * kmb_submit_named_reader_open; result: KmbSubscription.
  */
 #define KMB_COMPLETION_SUBSCRIBE 5
 
@@ -218,6 +219,26 @@ struct ArrowArrayStream {
  * kmb_submit_list_tenants; result: KmbTenantList.
  */
 #define KMB_COMPLETION_LIST_TENANTS 13
+
+/**
+ * kmb_submit_transact; result: KmbTransacted.
+ */
+#define KMB_COMPLETION_TRANSACT 17
+
+/**
+ * kmb_submit_named_reader_commit.
+ */
+#define KMB_COMPLETION_COMMIT_READER 21
+
+/**
+ * kmb_submit_list_readers; result: KmbReaderList.
+ */
+#define KMB_COMPLETION_LIST_READERS 22
+
+/**
+ * kmb_submit_delete_reader.
+ */
+#define KMB_COMPLETION_DELETE_READER 23
 
 /**
  * kmb_submit_read_blocks; result: KmbBlocks.
@@ -268,6 +289,16 @@ struct ArrowArrayStream {
  * The timeout_ms of a wait without end, for kmb_queue_poll and the next page of a subscription.
  */
 #define KMB_FOREVER UINT64_MAX
+
+/**
+ * The position from which to follow only what is committed from now on.
+ */
+#define KMB_FROM_NOW UINT64_MAX
+
+/**
+ * How long the owner of a named reader may be silent before another can take over.
+ */
+#define KMB_READER_LEASE_MS 4000
 
 /**
  * Bytes of a hash.
@@ -350,7 +381,8 @@ struct ArrowArrayStream {
 #define KMB_LIMIT_BATCH_BYTES 16777216
 
 /**
- * Bytes of UTF-8 in an event's type, subject or id.
+ * Bytes of UTF-8 in an event's type, subject or id, an actor's name or purpose, and a reader's
+ * name.
  */
 #define KMB_LIMIT_ATTRIBUTE_BYTES 255
 
@@ -358,6 +390,21 @@ struct ArrowArrayStream {
  * Bytes of JSON in an event's metadata.
  */
 #define KMB_LIMIT_METADATA_BYTES 16384
+
+/**
+ * Appends and conditions of one transaction. Its events together have the limits of one append.
+ */
+#define KMB_LIMIT_TRANSACTION_STREAMS 256
+
+/**
+ * Types of one filter; the same for its subjects.
+ */
+#define KMB_LIMIT_FILTER_VALUES 256
+
+/**
+ * Named readers of one tenant.
+ */
+#define KMB_LIMIT_READERS_PER_TENANT 1024
 
 /**
  * Bytes of event data and attributes in one read result, unless its one event is larger; a read
@@ -464,9 +511,9 @@ typedef struct ArrowSchema ArrowSchema;
 /**
  * A client of one database and tenant.
  *
- * Ownership: made by kmb_client_connect, kmb_connect or a completion of kmb_submit_connect; closed
- * by kmb_client_close, kmb_client_disconnect or kmb_submit_close. Threads: safe from every thread,
- * also while another one closes it: a closed one gives CLOSED.
+ * Ownership: made by kmb_client_connect, kmb_connect, kmb_client_acting_for or a completion of
+ * kmb_submit_connect; closed by kmb_client_close, kmb_client_disconnect or kmb_submit_close.
+ * Threads: safe from every thread, also while another one closes it: a closed one gives CLOSED.
  */
 typedef struct KmbClient KmbClient;
 
@@ -504,8 +551,8 @@ typedef struct KmbReader KmbReader;
 /**
  * Gives every event of a stream from an offset on, then each new one as it is committed.
  *
- * Ownership: made by kmb_subscribe or a completion of kmb_submit_subscribe, closed by
- * kmb_subscription_close. Threads: safe from every thread.
+ * Ownership: made by kmb_subscribe, kmb_subscribe_filtered, kmb_follow, kmb_named_reader_open or
+ * their submitted forms, closed by kmb_subscription_close. Threads: safe from every thread.
  */
 typedef struct KmbSubscription KmbSubscription;
 
@@ -795,8 +842,65 @@ typedef struct {
 } KmbCompletion;
 
 /**
- * A packed page of events. Event i is at offset first_offset + i; its data are the `lens[i]` bytes
- * that end before `data[ends[i]]`.
+ * A point in the order of a tenant's events, which is by position, stream id and offset. The
+ * events from it on come next; with a stream_id and offset of 0 those are all of the position.
+ */
+typedef struct {
+  /**
+   * A position.
+   */
+  uint64_t position;
+  /**
+   * A stream within that position.
+   */
+  uint64_t stream_id;
+  /**
+   * An offset of that stream.
+   */
+  uint64_t offset;
+} KmbPlace;
+
+/**
+ * Which events are wanted: those that pass all four tests. Functions copy it before they return;
+ * NULL instead of a pointer to it, or a struct of zeros, lets all pass.
+ */
+typedef struct {
+  /**
+   * UTF-8: how the stream's name begins, whatever the case of ASCII letters; then the types, of
+   * which the event must have one; then the subjects, of which it must have one.
+   */
+  const char *text;
+  /**
+   * Bytes of text.
+   */
+  size_t text_len;
+  /**
+   * The lengths of the types, then those of the subjects, in bytes.
+   */
+  const uint32_t *lens;
+  /**
+   * The length of the prefix in bytes; 0 for any name.
+   */
+  uint32_t prefix_len;
+  /**
+   * How many types there are; 0 for any.
+   */
+  uint32_t type_count;
+  /**
+   * How many subjects there are; 0 for any.
+   */
+  uint32_t subject_count;
+  /**
+   * The classes of which the stream must have one, each as the bit 1 << KMB_DATA_CLASS_…; 0 for
+   * any.
+   */
+  uint32_t data_classes;
+} KmbFilter;
+
+/**
+ * A packed page of events. The data of event i are the `lens[i]` bytes that end before
+ * `data[ends[i]]`. It is at offset first_offset + i, unless the page is from a filter or a
+ * follower: then kmb_page_origins says where.
  *
  * Ownership: freed once by kmb_page_free; every pointer is valid until then. Threads: it never
  * changes, so any thread may read it.
@@ -807,7 +911,7 @@ typedef struct {
    */
   size_t count;
   /**
-   * The offset of the first event; the others follow without gaps.
+   * The offset of the first event.
    */
   uint64_t first_offset;
   /**
@@ -831,7 +935,7 @@ typedef struct {
    */
   const uint64_t *timestamps;
   /**
-   * Where to read on: the offset after the last event.
+   * Where to read on: after the last event, and after those behind it that a filter left out.
    */
   uint64_t next_offset;
   /**
@@ -843,6 +947,73 @@ typedef struct {
    */
   uint64_t position;
 } KmbPage;
+
+/**
+ * A named reader's description.
+ */
+typedef struct {
+  /**
+   * Its name, UTF-8 with a NUL behind it; valid until the list is freed.
+   */
+  const char *name;
+  /**
+   * Bytes of the name, without the NUL.
+   */
+  size_t name_len;
+  /**
+   * Whose it is, in the same form.
+   */
+  const char *principal;
+  /**
+   * Bytes of the principal, without the NUL.
+   */
+  size_t principal_len;
+  /**
+   * The position of the KmbPlace where it goes on.
+   */
+  uint64_t position;
+  /**
+   * The stream of that place.
+   */
+  uint64_t stream_id;
+  /**
+   * The offset of that place.
+   */
+  uint64_t offset;
+  /**
+   * Events from there on in the streams that it follows, of any type and subject.
+   */
+  uint64_t lag_events;
+  /**
+   * How long ago the first of them was committed, in milliseconds; 0 without any.
+   */
+  uint64_t lag_ms;
+  /**
+   * 1 if it has an owner whose lease lasts, else 0.
+   */
+  uint32_t is_active;
+  /**
+   * 0.
+   */
+  uint32_t reserved;
+} KmbReaderInfo;
+
+/**
+ * Named readers by name.
+ *
+ * Ownership: freed once by kmb_reader_list_free; every pointer is valid until then. Threads: any
+ * thread may read it.
+ */
+typedef struct {
+  /**
+   * The readers.
+   */
+  const KmbReaderInfo *readers;
+  /**
+   * How many there are.
+   */
+  size_t count;
+} KmbReaderList;
 
 /**
  * A stream's description.
@@ -969,6 +1140,54 @@ typedef struct {
 } KmbAttributes;
 
 /**
+ * Where the events of a page are and who wrote them. The pointers are valid as long as the page,
+ * and not NULL.
+ *
+ * Each event has a source: a stream and a writer. Source s has four texts of UTF-8: the stream's
+ * name, the principal who wrote it, the person for whom, and the purpose. Text t ends before
+ * `text[text_ends[4 * s + t]]` and begins where the text before it ends, or at 0. It is empty if it
+ * is not known. The KmbPlace after an event is its position, its stream and its offset + 1.
+ */
+typedef struct {
+  /**
+   * As many as the page has events; 0 if it is from a read or subscription without a filter.
+   */
+  size_t count;
+  /**
+   * For each event, its offset.
+   */
+  const uint64_t *offsets;
+  /**
+   * For each event, its position.
+   */
+  const uint64_t *positions;
+  /**
+   * For each event, the number of its source, from 0.
+   */
+  const uint32_t *sources;
+  /**
+   * How many sources there are.
+   */
+  size_t source_count;
+  /**
+   * For each source, its stream.
+   */
+  const uint64_t *stream_ids;
+  /**
+   * All texts.
+   */
+  const uint8_t *text;
+  /**
+   * Bytes of text.
+   */
+  size_t text_len;
+  /**
+   * For each text, where it ends.
+   */
+  const uint32_t *text_ends;
+} KmbOrigins;
+
+/**
  * Every cell of a result, row by row: the cell of a row and a column is in both arrays at
  * row * column_count + column.
  *
@@ -1045,6 +1264,49 @@ typedef struct {
  * until the queue was empty, so always take every completion.
  */
 typedef void (*KmbWakeCallback)(void *user_data);
+
+/**
+ * An append or a condition of a transaction.
+ */
+typedef struct {
+  /**
+   * The stream.
+   */
+  uint64_t stream_id;
+  /**
+   * The next offset that it must have; for an append also KMB_ANY_OFFSET.
+   */
+  uint64_t offset;
+  /**
+   * For an append, how many events it has; for a condition 0.
+   */
+  uint64_t count;
+} KmbStreamPart;
+
+/**
+ * Where a transaction landed.
+ *
+ * Ownership: freed once by kmb_transacted_free; first_offsets is valid until then. Threads: any
+ * thread may read it.
+ */
+typedef struct {
+  /**
+   * For each append, the offset of its first event.
+   */
+  const uint64_t *first_offsets;
+  /**
+   * How many appends there are.
+   */
+  size_t count;
+  /**
+   * Its position, which no other events have.
+   */
+  uint64_t position;
+  /**
+   * The commit time, in nanoseconds since the Unix epoch.
+   */
+  uint64_t timestamp_ns;
+} KmbTransacted;
 
 /**
  * The result of verifying a stream's hash chain.
@@ -1231,6 +1493,11 @@ typedef struct {
 #define KMB_ERR_PRODUCER_EXPIRED 29
 
 /**
+ * The named reader has another owner, or was deleted.
+ */
+#define KMB_ERR_READER_TAKEN 30
+
+/**
  * A signed 64-bit integer.
  */
 #define KMB_PARAM_INT64 0
@@ -1364,6 +1631,23 @@ void kmb_blocks_free(KmbBlocks *blocks);
  * harmless.
  */
 KmbError kmb_cancel(uint64_t operation, KmbDetail **detail_out);
+
+/**
+ * The same client on behalf of a person, whose name and purpose are recorded with what it writes
+ * and in `_audit` with what it reads. It sends nothing and shares the connections, so it is cheap
+ * to make for each request of a service.
+ *
+ * user, purpose: UTF-8 by pointer and length, copied; purpose may be empty. client_out: receives a
+ * further handle, which the caller closes as any client. That never waits and ends nothing: calls,
+ * readers and subscriptions go on until the connected client is closed.
+ */
+KmbError kmb_client_acting_for(KmbClient *client,
+                               const char *user,
+                               size_t user_len,
+                               const char *purpose,
+                               size_t purpose_len,
+                               KmbClient **client_out,
+                               KmbDetail **detail_out);
 
 /**
  * Appends events that are given by pointers, all or none, and returns when they are durable.
@@ -1549,6 +1833,17 @@ KmbError kmb_cursor_next(KmbCursor *cursor, KmbQueryResult **result_out, KmbDeta
 KmbError kmb_cursor_schema(KmbCursor *cursor, KmbQueryResult **result_out, KmbDetail **detail_out);
 
 /**
+ * Forgets a named reader, if there is one, so that it begins anew. Its owner gets READER_TAKEN.
+ *
+ * name: UTF-8 by pointer and length, copied.
+ */
+KmbError kmb_delete_reader(KmbClient *client,
+                           const char *name,
+                           size_t name_len,
+                           const KmbCallOptions *call,
+                           KmbDetail **detail_out);
+
+/**
  * Deletes a tenant: from then on its streams cannot be reached, and its id is never used again.
  */
 KmbError kmb_delete_tenant(KmbClient *client,
@@ -1581,6 +1876,20 @@ const char *kmb_error_name(KmbError error);
  * What to do about the error. Static: always valid, never freed.
  */
 const char *kmb_error_remedy(KmbError error);
+
+/**
+ * Subscribes to all streams of the tenant that pass a filter, also to those that are created later.
+ * Events come by position, stream id and offset, which kmb_page_origins gives; the offsets in the
+ * KmbPage itself mean nothing.
+ *
+ * from: where to begin: zeros for all events, the position KMB_FROM_NOW for new ones only.
+ */
+KmbError kmb_follow(KmbClient *client,
+                    const KmbPlace *from,
+                    const KmbFilter *filter,
+                    const KmbCallOptions *call,
+                    KmbSubscription **subscription_out,
+                    KmbDetail **detail_out);
 
 /**
  * Reads one CloudEvent in JSON, or an array of them, as events with attributes. It needs no client.
@@ -1617,6 +1926,16 @@ KmbError kmb_genesis_hash(uint64_t tenant_id,
 const KmbDetail *kmb_last_error_detail(void);
 
 /**
+ * Lists the tenant's named readers, with how far each is behind.
+ *
+ * list_out: receives the list; the caller frees it with kmb_reader_list_free.
+ */
+KmbError kmb_list_readers(KmbClient *client,
+                          const KmbCallOptions *call,
+                          KmbReaderList **list_out,
+                          KmbDetail **detail_out);
+
+/**
  * Lists all of the tenant's streams, by id.
  *
  * list_out: receives the list; the caller frees it with kmb_stream_list_free.
@@ -1648,6 +1967,33 @@ KmbError kmb_log_set_callback(KmbLogCallback callback,
                               void *user_data,
                               uint32_t max_level,
                               KmbDetail **detail_out);
+
+/**
+ * Stores that a named reader has handled all events before a place, and returns when that is
+ * durable. A place before the stored one changes nothing. READER_TAKEN if the reader has another
+ * owner by now; INVALID_ARGUMENT for other subscriptions, and beyond kmb_subscription_place.
+ */
+KmbError kmb_named_reader_commit(KmbSubscription *subscription,
+                                 const KmbPlace *place,
+                                 const KmbCallOptions *call,
+                                 KmbDetail **detail_out);
+
+/**
+ * kmb_follow from the place that the database keeps under a name. A reader has one owner at a time:
+ * this waits until another has closed it or is silent for KMB_READER_LEASE_MS, and fails with
+ * READER_TAKEN at the deadline. The library renews the lease until the subscription is closed.
+ *
+ * name: UTF-8 by pointer and length, copied. from_position: where a new reader begins: 0, a
+ * position, or KMB_FROM_NOW.
+ */
+KmbError kmb_named_reader_open(KmbClient *client,
+                               const char *name,
+                               size_t name_len,
+                               uint64_t from_position,
+                               const KmbFilter *filter,
+                               const KmbCallOptions *call,
+                               KmbSubscription **subscription_out,
+                               KmbDetail **detail_out);
 
 /**
  * Opens a producer, whose appends the caller numbers itself, from 1, with kmb_append_with_key.
@@ -1728,7 +2074,8 @@ KmbError kmb_options_set_u64(KmbOptions *options,
 /**
  * Exports a page's events to Arrow, as a stream of one batch with the columns offset (uint64),
  * timestamp (nanoseconds, UTC) and data (binary). They are copied, so the page may be freed at any
- * time.
+ * time. The offsets count up from first_offset, so they are not those of a filter's or follower's
+ * page; kmb_page_origins has these, and kmb_reader_arrow exports them.
  *
  * page: a page from the library or one that the caller made; only count, first_offset, data,
  * data_len, lens and timestamps are read. INVALID_ARGUMENT if the lengths do not add up to
@@ -1750,6 +2097,13 @@ KmbError kmb_page_attributes(const KmbPage *page,
  * is harmless.
  */
 void kmb_page_free(KmbPage *page);
+
+/**
+ * Gives where the events of a page are and who wrote them, without copying that.
+ *
+ * page: the pointer that the library gave, not that of a copy. origins_out: receives them.
+ */
+KmbError kmb_page_origins(const KmbPage *page, KmbOrigins *origins_out, KmbDetail **detail_out);
 
 /**
  * Runs one SELECT statement and returns its whole result. LIMIT_EXCEEDED if that is larger than
@@ -1964,7 +2318,7 @@ KmbError kmb_queue_close(KmbQueue *queue, KmbDetail **detail_out);
  * the queue was made without one.
  *
  * fd_out: receives the descriptor, which belongs to the queue: watch it, but never read, write or
- * close it. kmb_queue_close closes it.
+ * close it. kmb_queue_close closes it. On Windows it is a SOCKET, for select or WSAPoll.
  */
 KmbError kmb_queue_fd(KmbQueue *queue, int32_t *fd_out, KmbDetail **detail_out);
 
@@ -2017,6 +2371,20 @@ KmbError kmb_read_blocks(KmbClient *client,
                          const KmbCallOptions *call,
                          KmbBlocks **blocks_out,
                          KmbDetail **detail_out);
+
+/**
+ * kmb_read_page for the events that pass a filter of types and subjects. The page is empty only if
+ * none follows; read on at its next_offset. kmb_page_origins gives the offsets and the writers.
+ */
+KmbError kmb_read_filtered(KmbClient *client,
+                           uint64_t stream_id,
+                           uint64_t from_offset,
+                           const KmbFilter *filter,
+                           uint64_t max_events,
+                           uint64_t max_bytes,
+                           const KmbCallOptions *call,
+                           KmbPage **page_out,
+                           KmbDetail **detail_out);
 
 /**
  * Reads as many whole events as fit into the caller's buffer. LIMIT_EXCEEDED if not even the first
@@ -2072,6 +2440,11 @@ KmbError kmb_reader_arrow(KmbReader *reader, ArrowArrayStream *stream_out, KmbDe
 KmbError kmb_reader_close(KmbReader *reader, KmbDetail **detail_out);
 
 /**
+ * Frees a list of named readers once; NULL is harmless.
+ */
+void kmb_reader_list_free(KmbReaderList *list);
+
+/**
  * Makes a reader of a stream. This sends no request yet, so an error about the stream or the
  * offset comes with the first page.
  *
@@ -2085,6 +2458,18 @@ KmbError kmb_reader_new(KmbClient *client,
                         const KmbCallOptions *call,
                         KmbReader **reader_out,
                         KmbDetail **detail_out);
+
+/**
+ * kmb_reader_new for the events that pass a filter, whose pages are those of kmb_read_filtered.
+ */
+KmbError kmb_reader_new_filtered(KmbClient *client,
+                                 uint64_t stream_id,
+                                 uint64_t from_offset,
+                                 const KmbFilter *filter,
+                                 uint64_t page_events,
+                                 const KmbCallOptions *call,
+                                 KmbReader **reader_out,
+                                 KmbDetail **detail_out);
 
 /**
  * The next page. From the end of the stream on it is NULL, with OK. After an error the next call
@@ -2271,6 +2656,18 @@ KmbError kmb_submit_cursor_next(KmbCursor *cursor,
                                 KmbDetail **detail_out);
 
 /**
+ * Submits kmb_delete_reader.
+ */
+KmbError kmb_submit_delete_reader(KmbClient *client,
+                                  KmbQueue *queue,
+                                  const char *name,
+                                  size_t name_len,
+                                  const KmbCallOptions *call,
+                                  uint64_t tag,
+                                  uint64_t *operation_out,
+                                  KmbDetail **detail_out);
+
+/**
  * Submits kmb_delete_tenant.
  */
 KmbError kmb_submit_delete_tenant(KmbClient *client,
@@ -2280,6 +2677,28 @@ KmbError kmb_submit_delete_tenant(KmbClient *client,
                                   uint64_t tag,
                                   uint64_t *operation_out,
                                   KmbDetail **detail_out);
+
+/**
+ * Submits kmb_follow. The completion's result: the KmbSubscription.
+ */
+KmbError kmb_submit_follow(KmbClient *client,
+                           KmbQueue *queue,
+                           const KmbPlace *from,
+                           const KmbFilter *filter,
+                           const KmbCallOptions *call,
+                           uint64_t tag,
+                           uint64_t *operation_out,
+                           KmbDetail **detail_out);
+
+/**
+ * Submits kmb_list_readers. The completion's result: the KmbReaderList.
+ */
+KmbError kmb_submit_list_readers(KmbClient *client,
+                                 KmbQueue *queue,
+                                 const KmbCallOptions *call,
+                                 uint64_t tag,
+                                 uint64_t *operation_out,
+                                 KmbDetail **detail_out);
 
 /**
  * Submits kmb_list_streams. The completion's result: the KmbStreamList.
@@ -2300,6 +2719,31 @@ KmbError kmb_submit_list_tenants(KmbClient *client,
                                  uint64_t tag,
                                  uint64_t *operation_out,
                                  KmbDetail **detail_out);
+
+/**
+ * Submits kmb_named_reader_commit.
+ */
+KmbError kmb_submit_named_reader_commit(KmbSubscription *subscription,
+                                        KmbQueue *queue,
+                                        const KmbPlace *place,
+                                        const KmbCallOptions *call,
+                                        uint64_t tag,
+                                        uint64_t *operation_out,
+                                        KmbDetail **detail_out);
+
+/**
+ * Submits kmb_named_reader_open. The completion's result: the KmbSubscription.
+ */
+KmbError kmb_submit_named_reader_open(KmbClient *client,
+                                      KmbQueue *queue,
+                                      const char *name,
+                                      size_t name_len,
+                                      uint64_t from_position,
+                                      const KmbFilter *filter,
+                                      const KmbCallOptions *call,
+                                      uint64_t tag,
+                                      uint64_t *operation_out,
+                                      KmbDetail **detail_out);
 
 /**
  * Submits kmb_open_producer. The completion's values: the producer's id.
@@ -2356,6 +2800,21 @@ KmbError kmb_submit_read_blocks(KmbClient *client,
                                 uint64_t tag,
                                 uint64_t *operation_out,
                                 KmbDetail **detail_out);
+
+/**
+ * Submits kmb_read_filtered. The completion's result: the KmbPage.
+ */
+KmbError kmb_submit_read_filtered(KmbClient *client,
+                                  KmbQueue *queue,
+                                  uint64_t stream_id,
+                                  uint64_t from_offset,
+                                  const KmbFilter *filter,
+                                  uint64_t max_events,
+                                  uint64_t max_bytes,
+                                  const KmbCallOptions *call,
+                                  uint64_t tag,
+                                  uint64_t *operation_out,
+                                  KmbDetail **detail_out);
 
 /**
  * Submits kmb_read_page. The completion's result: the KmbPage.
@@ -2416,6 +2875,19 @@ KmbError kmb_submit_subscribe(KmbClient *client,
                               KmbDetail **detail_out);
 
 /**
+ * Submits kmb_subscribe_filtered. The completion's result: the KmbSubscription.
+ */
+KmbError kmb_submit_subscribe_filtered(KmbClient *client,
+                                       KmbQueue *queue,
+                                       uint64_t stream_id,
+                                       uint64_t from_offset,
+                                       const KmbFilter *filter,
+                                       const KmbCallOptions *call,
+                                       uint64_t tag,
+                                       uint64_t *operation_out,
+                                       KmbDetail **detail_out);
+
+/**
  * Submits kmb_subscription_next. The completion's result: the KmbPage, NULL if none came in
  * time.
  */
@@ -2425,6 +2897,25 @@ KmbError kmb_submit_subscription_next(KmbSubscription *subscription,
                                       uint64_t tag,
                                       uint64_t *operation_out,
                                       KmbDetail **detail_out);
+
+/**
+ * Submits kmb_transact. The completion's result: the KmbTransacted.
+ */
+KmbError kmb_submit_transact(KmbClient *client,
+                             KmbQueue *queue,
+                             uint64_t key_producer_id,
+                             uint64_t key_sequence,
+                             const KmbStreamPart *parts,
+                             size_t append_count,
+                             size_t unchanged_count,
+                             const uint8_t *data,
+                             size_t data_len,
+                             const uint32_t *lens,
+                             uint32_t attributes,
+                             const KmbCallOptions *call,
+                             uint64_t tag,
+                             uint64_t *operation_out,
+                             KmbDetail **detail_out);
 
 /**
  * Submits kmb_verify. The completion's result: a KmbVerification, to be freed.
@@ -2463,6 +2954,18 @@ KmbError kmb_subscribe(KmbClient *client,
                        KmbDetail **detail_out);
 
 /**
+ * kmb_subscribe for the events that pass a filter of types and subjects. kmb_page_origins gives
+ * their offsets and writers.
+ */
+KmbError kmb_subscribe_filtered(KmbClient *client,
+                                uint64_t stream_id,
+                                uint64_t from_offset,
+                                const KmbFilter *filter,
+                                const KmbCallOptions *call,
+                                KmbSubscription **subscription_out,
+                                KmbDetail **detail_out);
+
+/**
  * Ends a subscription. Waiting calls get CLOSED; pages stay valid. A second close is harmless.
  */
 KmbError kmb_subscription_close(KmbSubscription *subscription, KmbDetail **detail_out);
@@ -2478,6 +2981,14 @@ KmbError kmb_subscription_next(KmbSubscription *subscription,
                                uint64_t timeout_ms,
                                KmbPage **page_out,
                                KmbDetail **detail_out);
+
+/**
+ * The place after the last page that was taken, from which kmb_follow can go on. While a call
+ * waits for a page, it moves past events that do not pass. Of one stream only the offset counts.
+ */
+KmbError kmb_subscription_place(KmbSubscription *subscription,
+                                KmbPlace *place_out,
+                                KmbDetail **detail_out);
 
 /**
  * Watches a subscription: posts a KMB_COMPLETION_SUBSCRIPTION_READY to the queue when it has pages
@@ -2515,6 +3026,34 @@ KmbError kmb_to_cloud_events(const uint8_t *data,
                              size_t source_len,
                              KmbPage **page_out,
                              KmbDetail **detail_out);
+
+/**
+ * Appends to several streams if all conditions hold, all or nothing, exactly once, at a position
+ * of its own. Otherwise OFFSET_MISMATCH names a stream, whose next offset is the detail's value.
+ *
+ * key_producer_id, key_sequence: both 0, or a key as for kmb_append_with_key. parts: append_count
+ * appends, each to another stream, then unchanged_count conditions. data, data_len, lens,
+ * attributes: the events of all appends in turn, as for one call of kmb_append_events.
+ * transacted_out: receives the result; the caller frees it with kmb_transacted_free.
+ */
+KmbError kmb_transact(KmbClient *client,
+                      uint64_t key_producer_id,
+                      uint64_t key_sequence,
+                      const KmbStreamPart *parts,
+                      size_t append_count,
+                      size_t unchanged_count,
+                      const uint8_t *data,
+                      size_t data_len,
+                      const uint32_t *lens,
+                      uint32_t attributes,
+                      const KmbCallOptions *call,
+                      KmbTransacted **transacted_out,
+                      KmbDetail **detail_out);
+
+/**
+ * Frees the result of a transaction once; NULL is harmless.
+ */
+void kmb_transacted_free(KmbTransacted *transacted);
 
 /**
  * Frees a verification that a completion gave, once; NULL is harmless. Never pass one that

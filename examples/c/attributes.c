@@ -4,6 +4,7 @@
  *     attributes [ADDRESS [TOKEN CA_FILE]]
  */
 
+#include <inttypes.h>
 #include <time.h>
 
 #include "common.h"
@@ -60,6 +61,38 @@ static void print_visits(KmbClient *client, uint64_t visits) {
 }
 /* cut-end */
 
+static void print_patient(KmbClient *client, uint64_t visits) {
+  /* cut-begin filter */
+  const char *subject = "patient/7";
+  uint32_t len = (uint32_t)strlen(subject);
+  KmbFilter filter = {.text = subject, .text_len = len, .lens = &len, .subject_count = 1};
+  KmbDetail *detail = NULL;
+  KmbPage *page = NULL;
+  KmbOrigins origins; /* The events have gaps, so it gives their offsets. */
+  check("read", kmb_read_filtered(client, visits, 0, &filter, 1000, 0, NULL, &page, &detail),
+        &detail);
+  check("origins", kmb_page_origins(page, &origins, &detail), &detail);
+  for (size_t i = 0; i < page->count; i++) {
+    printf("offset %" PRIu64 " is about %s\n", origins.offsets[i], subject);
+  }
+  kmb_page_free(page);
+  /* cut-end */
+}
+
+static void append_for_doctor(KmbClient *client, uint64_t visits) {
+  /* cut-begin acting */
+  const char *user = "dr-lee", *purpose = "treatment";
+  KmbDetail *detail = NULL;
+  KmbClient *doctor = NULL;
+  check("acting_for",
+        kmb_client_acting_for(client, user, strlen(user), purpose, strlen(purpose), &doctor,
+                              &detail),
+        &detail);
+  append_text(doctor, visits, "{\"room\": 9}");
+  kmb_client_disconnect(doctor); /* The connections stay open for `client`. */
+  /* cut-end */
+}
+
 static void exchange(KmbClient *client, uint64_t visits) {
   /* cut-begin cloudevents */
   const char *json = "{\"specversion\": \"1.0\", \"id\": \"e-1\", \"source\": \"/desk\","
@@ -105,6 +138,8 @@ int main(int argc, char **argv) {
   uint64_t visits = append_visit(client);
   print_visits(client, visits);
   exchange(client, visits);
+  print_patient(client, visits);
+  append_for_doctor(client, visits);
   kmb_client_disconnect(client);
   return 0;
 }

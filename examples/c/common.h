@@ -47,6 +47,13 @@ static inline KmbClient *connect_with(KmbOptions *options) {
   return client;
 }
 
+/* Returns the id of a stream without health information, which it creates if need be. */
+static inline uint64_t stream_named(KmbClient *client, const char *name) {
+  uint64_t stream = 0;
+  check(name, kmb_client_create_stream(client, name, KMB_DATA_CLASS_NON_PHI, &stream), NULL);
+  return stream;
+}
+
 /* Appends one event with text, and returns the result. */
 static inline KmbAppended append_text(KmbClient *client, uint64_t stream, const char *text) {
   KmbDetail *detail = NULL;

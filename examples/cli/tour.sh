@@ -19,6 +19,26 @@ kimberlite append rooms '{"room": 7}' --create phi \
 kimberlite read rooms
 # cut-end
 
+# cut-begin acting
+kimberlite append rooms '{"room": 9}' --subject patient/9 --acting-for dr-lee --purpose treatment
+# cut-end
+
+# cut-begin transact
+kimberlite append stock '{"items": 5}' --create non-phi
+kimberlite streams create orders --class non-phi
+kimberlite streams create frozen --class non-phi
+kimberlite transact --append stock '{"items": 4}' --expected-offset stock=1 \
+    --append orders '{"order": 17}' --unchanged frozen=0
+# cut-end
+
+# cut-begin transact-json
+kimberlite transact <<'END'
+{"appends": [{"stream": "stock", "expected_offset": 2, "events": [{"data": {"items": 3}}]},
+             {"stream": "orders", "events": [{"type": "order.placed", "data": {"order": 18}}]}],
+ "unchanged": [{"stream": "frozen", "offset": 0}]}
+END
+# cut-end
+
 # cut-begin files
 printf 'id;name\n007;Zoë\n9;"Müller; Jürgen"\n' >patients.csv
 kimberlite import patients patients.csv --dry-run
@@ -30,6 +50,22 @@ kimberlite query "SELECT data ->> '\$.name' AS name FROM patients WHERE data ->>
 kimberlite read visits
 kimberlite read visits --from 1 --limit 1 --format ndjson
 kimberlite tail visits -n 1
+# cut-end
+
+# cut-begin filter
+kimberlite read rooms --subject patient/7 --subject patient/9
+kimberlite tail rooms --type visit.created -n 1
+# cut-end
+
+# cut-begin follow
+kimberlite follow --prefix rooms --limit 2
+# cut-end
+
+# cut-begin reader
+kimberlite follow --reader billing --prefix orders --limit 1    # order 17
+kimberlite readers                                              # billing is 1 event behind
+kimberlite follow --reader billing --prefix orders --limit 1    # order 18
+kimberlite readers delete billing
 # cut-end
 
 # cut-begin query

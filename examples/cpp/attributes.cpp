@@ -41,11 +41,30 @@ void exchange(Client &client, StreamId visits) {
   // cut-end
 }
 
+void read_patient(Client &client, StreamId visits) {
+  // cut-begin filter
+  kimberlite::Filter filter;
+  filter.subjects = {"patient/7"};
+  for (const auto event : client.events_filtered(visits, filter)) {
+    std::cout << event.offset << " " << event.data << "\n";
+  }
+  // cut-end
+}
+
+void append_for_doctor(Client &client, StreamId visits) {
+  // cut-begin acting
+  auto doctor = client.acting_for("dr-lee", "treatment");
+  doctor.append(visits, {R"({"room": 9})"});
+  // cut-end
+}
+
 int main(int argc, char **argv) {
   return run([&] {
     auto client = Client::connect(options_of(argc, argv));
     const StreamId visits = append(client);
     read(client, visits);
     exchange(client, visits);
+    read_patient(client, visits);
+    append_for_doctor(client, visits);
   });
 }

@@ -38,6 +38,25 @@ internal static class Attributes
         // cut-end
     }
 
+    private static async Task ActingAsync(KimberliteClient client, StreamId visits)
+    {
+        // cut-begin acting
+        KimberliteClient doctor = client.ActingFor("dr-lee", purpose: "treatment");
+        await doctor.AppendAsync(visits, new NewEvent("{}", "note.added", "patient/7"));
+        // cut-end
+    }
+
+    private static async Task FilterAsync(KimberliteClient client, StreamId visits)
+    {
+        // cut-begin filter
+        EventFilter patient = EventFilter.All.WithSubjects("patient/7");
+        await foreach (Event one in client.ReadAllFilteredAsync(visits, patient))
+        {
+            Console.WriteLine($"about patient/7: {one.Offset} {one.Type}");
+        }
+        // cut-end
+    }
+
     private static async Task Main(string[] arguments)
     {
         var options = new KimberliteOptions(arguments.Length > 0 ? arguments[0] : "memory:");
@@ -50,5 +69,7 @@ internal static class Attributes
         StreamId visits = await AppendAsync(client);
         await ReadAsync(client, visits);
         await CloudEventsAsync(client, visits);
+        await ActingAsync(client, visits);
+        await FilterAsync(client, visits);
     }
 }

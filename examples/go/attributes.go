@@ -1,6 +1,6 @@
 //go:build example
 
-// Events that say what they are: attributes, and CloudEvents in JSON.
+// Events that say what they are: attributes, CloudEvents in JSON, filters, and who wrote them.
 //
 //	go run attributes.go [ADDRESS [TOKEN CA_FILE]]
 package main
@@ -62,6 +62,31 @@ func cloudEvents(ctx context.Context, client *kimberlite.Client, visits kimberli
 	return nil
 }
 
+func filter(ctx context.Context, client *kimberlite.Client, visits kimberlite.StreamID) error {
+	// cut-begin filter
+	patient := kimberlite.Filter{Subjects: []string{"patient/7"}}
+	for event, err := range client.EventsFiltered(ctx, visits, patient, kimberlite.IterOptions{}) {
+		if err != nil {
+			return err
+		}
+		fmt.Println(event.Offset, event.Type())
+	}
+	// cut-end
+	return nil
+}
+
+func acting(ctx context.Context, client *kimberlite.Client, visits kimberlite.StreamID) error {
+	// cut-begin acting
+	doctor, err := client.ActingFor("dr-lee", "treatment")
+	if err != nil {
+		return err
+	}
+	note := kimberlite.NewEvent{Data: []byte(`{}`), Type: "note.added", Subject: "patient/7"}
+	_, err = doctor.AppendEvents(ctx, visits, []kimberlite.NewEvent{note})
+	// cut-end
+	return err
+}
+
 func run(ctx context.Context, config kimberlite.Config) error {
 	client, err := kimberlite.Connect(config)
 	if err != nil {
@@ -78,7 +103,13 @@ func run(ctx context.Context, config kimberlite.Config) error {
 	if err := read(ctx, client, visits); err != nil {
 		return err
 	}
-	return cloudEvents(ctx, client, visits)
+	if err := cloudEvents(ctx, client, visits); err != nil {
+		return err
+	}
+	if err := filter(ctx, client, visits); err != nil {
+		return err
+	}
+	return acting(ctx, client, visits)
 }
 
 func main() {

@@ -1,5 +1,6 @@
 import com.kimberlite.DataClass;
 import com.kimberlite.Event;
+import com.kimberlite.EventFilter;
 import com.kimberlite.KimberliteClient;
 import com.kimberlite.NewEvent;
 import com.kimberlite.StreamId;
@@ -49,6 +50,23 @@ final class Attributes {
         // cut-end
     }
 
+    private static void filter(KimberliteClient client, StreamId visits) {
+        // cut-begin filter
+        EventFilter patient = EventFilter.ALL.withSubjects("patient/7");
+        for (Event event : client.read(visits, 0, 100, patient)) {
+            System.out.println(
+                    "about patient/7: " + event.offset() + " " + event.type().orElse("-"));
+        }
+        // cut-end
+    }
+
+    private static void acting(KimberliteClient client, StreamId visits) {
+        // cut-begin acting
+        KimberliteClient doctor = client.actingFor("dr-lee", "treatment");
+        doctor.append(visits, NewEvent.of("{}").withType("note.added").withSubject("patient/7"));
+        // cut-end
+    }
+
     public static void main(String[] arguments) {
         KimberliteClient.Builder builder =
                 KimberliteClient.builder()
@@ -60,6 +78,8 @@ final class Attributes {
             StreamId visits = append(client);
             read(client, visits);
             cloudEvents(client, visits);
+            acting(client, visits);
+            filter(client, visits);
         }
     }
 }

@@ -1,4 +1,4 @@
-"""Events that say what they are: attributes, and CloudEvents in JSON.
+"""Events that say what they are: attributes, CloudEvents in JSON, filters, and who wrote them.
 
 python attributes.py [ADDRESS [TOKEN CA_FILE]]
 """
@@ -35,6 +35,17 @@ def run(client: Client) -> None:
     client.append(visits, from_cloud_events(received))
     print(to_cloud_event(client.read(visits)[0], source="/clinic/visits"))
     # cut-end
+
+    # cut-begin filter
+    for event in client.events(visits, subjects=["patient/7"]):
+        print(event.offset, event.type)
+    # cut-end
+
+    # cut-begin acting
+    doctor = client.acting_for("dr-lee", purpose="treatment")
+    doctor.append(visits, [NewEvent(b"{}", type="note.added", subject="patient/7")])
+    # cut-end
+    assert client.read(visits, types=["note.added"])[0].acting_for == "dr-lee"
 
 
 def main(address: str, token: str | None, ca_file: str) -> None:

@@ -3,7 +3,9 @@
 //!     cargo run -p kimberlite --example attributes
 
 use kimberlite::blocking::Client;
-use kimberlite::{DataClass, Error, NewEvent, Offset, from_cloud_events, to_cloud_event};
+use kimberlite::{
+    DataClass, Error, EventFilter, NewEvent, Offset, from_cloud_events, to_cloud_event,
+};
 
 const RECEIVED: &str = r#"{"specversion": "1.0", "id": "e-2", "source": "/desk",
     "type": "visit.closed", "subject": "patient/7", "data": {"room": 7}}"#;
@@ -25,6 +27,18 @@ pub fn run() -> Result<Vec<String>, Error> {
     for (event, attributes) in client.read(visits, Offset::START, 100)?.events_with_attributes() {
         println!("{}: {:?} about {:?}", event.offset, attributes.event_type, attributes.subject);
     }
+    // cut-end
+
+    // cut-begin filter
+    let filter = EventFilter::default().subject("patient/7");
+    for event in client.read_filtered(visits, Offset::START, filter, 100)?.events() {
+        println!("{} is about patient/7", event.offset);
+    }
+    // cut-end
+
+    let notes = client.create_stream("notes", DataClass::Phi)?;
+    // cut-begin acting
+    client.acting_for("dr-lee", "treatment")?.append(notes, ["recovering"])?;
     // cut-end
 
     let mut lines = Vec::new();

@@ -1,5 +1,6 @@
 /**
- * Events that say what they are: a type, a subject and a time, also as CloudEvents.
+ * Events that say what they are: a type, a subject and a time, also as CloudEvents; filters
+ * for them, and the person for whom they are written.
  *
  *     node attributes.js [ADDRESS [TOKEN CA_FILE]]
  */
@@ -37,6 +38,19 @@ for (const event of await client.read(visits, { fromOffset })) {
 }
 // cut-end
 
+// cut-begin filter
+for await (const event of client.events(visits, { subjects: ['patient/7'] })) {
+  console.log(event.offset, event.type, event.writtenBy);
+}
+// cut-end
+
+// cut-begin acting
+const lee = client.actingFor('dr-lee', { purpose: 'treatment' });
+await lee.append(visits, [{ data: '{"room": 7}', type: 'visit.noted', subject: 'patient/7' }]);
+// cut-end
+
+const noted = (await client.read(visits, { types: ['visit.noted'] })).at(-1);
+assert.deepEqual([noted?.actingFor, noted?.purpose], ['dr-lee', 'treatment']);
 const [created, ended] = await client.read(visits, { fromOffset: fromOffset - 1 });
 assert.ok(created && ended);
 assert.equal(created.time?.toISOString(), '2026-03-01T12:00:00.000Z');

@@ -153,6 +153,12 @@ fn calls(seeds: &mut Seeds) -> Done {
             seeds.put("ffi", &format!("call-{choice}-{part}"), &[&call, &then])?;
         }
     }
+    // Calls that have a blocking and a submitted form are chosen by the highest bytes.
+    for choice in 224..=u8::MAX {
+        for part in 0..3 {
+            seeds.put("ffi", &format!("call-{choice}-{part}"), &[&[choice, 0, part]])?;
+        }
+    }
     Ok(())
 }
 

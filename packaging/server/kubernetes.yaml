@@ -1,5 +1,5 @@
 # Three members on Kubernetes. docs/guides/cluster-deployment.md says how to make the secret
-# `kimberlite`. Replace the image by one of your own that has kimberlite-server on its PATH.
+# `kimberlite`. docs/guides/installing.md says how to get the image into your registry; name it below.
 apiVersion: v1
 kind: Service
 metadata: { name: kimberlite }
@@ -35,7 +35,12 @@ spec:
       labels: { app: kimberlite }
     spec:
       terminationGracePeriodSeconds: 30
-      securityContext: { runAsNonRoot: true, runAsUser: 1000, fsGroup: 1000 }
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -44,8 +49,11 @@ spec:
                 matchLabels: { app: kimberlite }
       containers:
         - name: kimberlite
-          image: kimberlite-server
-          command: [kimberlite-server]
+          image: registry.example.com/kimberlite:VERSION
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
           args:
             - --config=/etc/kimberlite/kimberlite.toml
             - --data-dir=/var/lib/kimberlite/data

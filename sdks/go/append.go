@@ -37,6 +37,19 @@ func ExpectedOffset(offset Offset) AppendOption {
 	return AppendOption{uint64(offset)}
 }
 
+// expectedOffset returns the offset that options expect, as the library takes it.
+func expectedOffset(options []AppendOption) (uint64, error) {
+	expected := uint64(native.AnyOffset)
+	for _, option := range options {
+		expected = option.expected
+		if expected == native.AnyOffset {
+			return 0, failed(ErrInvalidArgument,
+				"the expected offset is %d, but no stream is that long", expected)
+		}
+	}
+	return expected, nil
+}
+
 // Append appends events, all or none, and returns the first offset once they are durable.
 //
 // An event can have up to [LimitEventBytes], and a batch up to [LimitBatchEvents] events and
@@ -107,21 +120,18 @@ func (c *Client) OpenProducer(ctx context.Context) (uint64, error) {
 func (c *Client) append(
 	ctx context.Context, key *AppendKey, stream StreamID, events *batch, options []AppendOption,
 ) (AppendResult, error) {
+	expected, err := expectedOffset(options)
+	if err != nil {
+		return AppendResult{}, err
+	}
 	call, err := c.begin(ctx)
 	if err != nil {
 		return AppendResult{}, err
 	}
 	defer call.Release()
-	c.appending.RLock()
-	defer c.appending.RUnlock()
-	expected := uint64(native.AnyOffset)
-	for _, option := range options {
-		expected = option.expected
-		if expected == native.AnyOffset {
-			return AppendResult{}, failed(ErrInvalidArgument,
-				"the expected offset is %d, but no stream is that long", expected)
-		}
-	}
+	appending := &c.connected().appending
+	appending.RLock()
+	defer appending.RUnlock()
 	code := submitAppend(c.handle, call, key, uint64(stream), expected, events)
 	count := events.count
 	// The batch is released before the wait, so that pending appends hold no copy of their events.

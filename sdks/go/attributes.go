@@ -85,6 +85,8 @@ type Attributes struct {
 	Time time.Time
 	// Metadata is the text of a JSON object, exactly as it was appended.
 	Metadata string
+	// Source is nil unless the event is from a [Filter] or a follower.
+	Source *Source `json:",omitempty"`
 }
 
 var noAttributes Attributes

@@ -40,10 +40,7 @@ func (b *batch) release() {
 	}
 }
 
-func (b *batch) addLength(length int) {
-	// A length above 32 bits exceeds the limit anyway, and still does after this.
-	b.lengths = append(b.lengths, uint32(min(uint64(length), math.MaxUint32)))
-}
+func (b *batch) addLength(length int) { b.lengths = append(b.lengths, length32(length)) }
 
 // packData packs events without attributes.
 func packData(events [][]byte) *batch {

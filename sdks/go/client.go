@@ -20,6 +20,8 @@ type Client struct {
 	handle uintptr
 	queue  *native.Queue
 	closed atomic.Bool
+	// parent is the connected client, if this one is from ActingFor.
+	parent *Client
 	// appending is read-locked by every append, so that closing waits until each has its outcome or
 	// its key.
 	appending sync.RWMutex
@@ -113,7 +115,8 @@ func (c *Client) finish(ctx context.Context, call *native.Call, code uint32) err
 }
 
 // Close ends every pending call with [ErrClosed], and returns when connections and databases are
-// closed, after 5 seconds at the latest. Closing it again does nothing.
+// closed, after 5 seconds at the latest. Closing it again does nothing. A client from
+// [Client.ActingFor] only refuses further calls.
 func (c *Client) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), native.CloseTimeoutMS*time.Millisecond)
 	defer cancel()
@@ -130,6 +133,10 @@ func (c *Client) CloseContext(ctx context.Context) error {
 		return nil
 	}
 	runtime.SetFinalizer(c, nil)
+	if c.parent != nil {
+		c.release()
+		return nil
+	}
 	defer c.queue.Close()
 	// If the context has ended, the client is still closed, but without waiting.
 	call := c.queue.Begin(ctx)

@@ -51,5 +51,5 @@ func pageFrom(function func(page, detail *uintptr) uint32) (Page, error) {
 		return Page{}, taken(code, detail)
 	}
 	defer native.PageFree(page)
-	return copied(page)
+	return copied(page, false)
 }

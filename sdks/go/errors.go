@@ -46,7 +46,7 @@ type Error struct {
 	Value uint64
 	// AppendKey is the key that settles an append that was sent and whose outcome is unknown;
 	// otherwise nil. Pass it to [Client.AppendWithKey] or [Client.AppendEventsWithKey] with the
-	// same events.
+	// same events, or to [Client.TransactWithKey] with the same steps.
 	AppendKey *AppendKey
 
 	cause error

@@ -113,6 +113,9 @@ const (
 	// ErrProducerExpired: The producer of this append has expired, so the outcome can no longer be
 	// determined. Read the stream to see whether the events are there.
 	ErrProducerExpired ErrorCode = 29
+	// ErrReaderTaken: The named reader has another owner, or was deleted. Open it again: that waits
+	// until the other owner has closed it or has been silent for seconds.
+	ErrReaderTaken ErrorCode = 30
 )
 
 // text gives an error's name in the contract and what it means.
@@ -176,6 +179,8 @@ func (c ErrorCode) text() (name, message string) {
 		return "CORRUPTION", "Stored data is damaged."
 	case ErrProducerExpired:
 		return "PRODUCER_EXPIRED", "The producer of this append has expired, so the outcome can no longer be determined."
+	case ErrReaderTaken:
+		return "READER_TAKEN", "The named reader has another owner, or was deleted."
 	}
 	return ErrUnknown.text()
 }
@@ -188,10 +193,17 @@ const (
 	LimitBatchEvents = 65536
 	// Bytes of data and attributes in one append.
 	LimitBatchBytes = 16777216
-	// Bytes of UTF-8 in an event's type, subject or id.
+	// Bytes of UTF-8 in an event's type, subject or id, an actor's name or purpose, and a reader's
+	// name.
 	LimitAttributeBytes = 255
 	// Bytes of JSON in an event's metadata.
 	LimitMetadataBytes = 16384
+	// Appends and conditions of one transaction. Its events together have the limits of one append.
+	LimitTransactionStreams = 256
+	// Types of one filter; the same for its subjects.
+	LimitFilterValues = 256
+	// Named readers of one tenant.
+	LimitReadersPerTenant = 1024
 	// Bytes of event data and attributes in one read result, unless its one event is larger; a read
 	// that asks for more gets this.
 	LimitReadBytes = 16777216

@@ -29,7 +29,8 @@ type ReadOptions struct {
 type Page struct {
 	// FirstOffset is the offset of the first event.
 	FirstOffset Offset
-	// NextOffset is where the next read continues.
+	// NextOffset is where the next read continues: after the last event, and any that a filter left
+	// out.
 	NextOffset Offset
 	// EndOffset is the stream's next offset at the time of the read.
 	EndOffset Offset
@@ -42,6 +43,8 @@ type Page struct {
 	timestamps []uint64
 	// attributes has an element for each event, or none if no event has attributes.
 	attributes []*Attributes
+	// offsets has an element for each event of a filter or a follower, or none.
+	offsets []Offset
 }
 
 // Len returns the number of events.
@@ -57,7 +60,11 @@ func (p *Page) Event(index int) Event {
 	if index < len(p.attributes) {
 		attributes = p.attributes[index]
 	}
-	return Event{p.FirstOffset + Offset(index), moment(p.timestamps[index]), data, attributes}
+	offset := p.FirstOffset + Offset(index)
+	if index < len(p.offsets) {
+		offset = p.offsets[index]
+	}
+	return Event{offset, moment(p.timestamps[index]), data, attributes}
 }
 
 // Events returns all events.
@@ -72,6 +79,9 @@ func (p *Page) Events() []Event {
 	}
 	for i, attributes := range p.attributes {
 		events[i].Attributes = attributes
+	}
+	for i, offset := range p.offsets {
+		events[i].Offset = offset
 	}
 	return events
 }
@@ -95,20 +105,45 @@ func (c *Client) Read(ctx context.Context, stream StreamID, options ReadOptions)
 
 // ReadPage reads like [Client.Read], and also returns the stream's end and the position.
 func (c *Client) ReadPage(ctx context.Context, stream StreamID, options ReadOptions) (Page, error) {
+	return c.read(ctx, stream, nil, options)
+}
+
+// ReadFiltered reads like [Client.ReadPage] the events that pass a filter; the page is empty only
+// if none follows. Continue at its [Page.NextOffset].
+func (c *Client) ReadFiltered(
+	ctx context.Context, stream StreamID, filter Filter, options ReadOptions,
+) (Page, error) {
+	packed, err := filter.packed("", nil)
+	if err != nil {
+		return Page{}, err
+	}
+	return c.read(ctx, stream, packed, options)
+}
+
+// read reads a page; the filter is nil for a plain read.
+func (c *Client) read(
+	ctx context.Context, stream StreamID, filter *packedFilter, options ReadOptions,
+) (Page, error) {
 	call, err := c.begin(ctx)
 	if err != nil {
 		return Page{}, err
 	}
 	defer call.Release()
 	reflects(call, options.MinPosition, options.Stale)
-	err = c.finish(ctx, call, native.SubmitReadPage(c.handle, call.Queue(), uint64(stream),
-		uint64(options.FromOffset),
-		count(options.MaxEvents, native.ReadEvents), count(options.MaxBytes, 0),
-		&call.Options, call.Tag, &call.Operation, &call.Detail))
-	if err != nil {
+	id, from := uint64(stream), uint64(options.FromOffset)
+	events, bytes := count(options.MaxEvents, native.ReadEvents), count(options.MaxBytes, 0)
+	code := filter.lend(func(filter *native.Filter) uint32 {
+		if filter == nil {
+			return native.SubmitReadPage(c.handle, call.Queue(), id, from, events, bytes,
+				&call.Options, call.Tag, &call.Operation, &call.Detail)
+		}
+		return native.SubmitReadFiltered(c.handle, call.Queue(), id, from, filter, events, bytes,
+			&call.Options, call.Tag, &call.Operation, &call.Detail)
+	})
+	if err := c.finish(ctx, call, code); err != nil {
 		return Page{}, err
 	}
-	return copied(call.Completion.Result)
+	return copied(call.Completion.Result, filter != nil)
 }
 
 // reflects sets which state of the database a call may see.
@@ -130,7 +165,7 @@ func count(number, usual int) uint64 {
 
 // viewed returns a page in the library's memory, which is valid until that is freed; it is empty if
 // the address is 0.
-func viewed(address uintptr) (Page, error) {
+func viewed(address uintptr, filtered bool) (Page, error) {
 	if address == 0 {
 		return Page{}, nil
 	}
@@ -139,7 +174,7 @@ func viewed(address uintptr) (Page, error) {
 	if err != nil {
 		return Page{}, err
 	}
-	return Page{
+	page := Page{
 		FirstOffset: Offset(from.FirstOffset),
 		NextOffset:  Offset(from.NextOffset),
 		EndOffset:   Offset(from.EndOffset),
@@ -149,12 +184,16 @@ func viewed(address uintptr) (Page, error) {
 		lengths:     native.Slice[uint32](from.Lens, from.Count),
 		timestamps:  native.Slice[uint64](from.Timestamps, from.Count),
 		attributes:  attributes,
-	}, nil
+	}
+	if filtered {
+		err = page.addOrigins(address)
+	}
+	return page, err
 }
 
 // copied returns a copy of a page in Go's memory, which outlives the library's page.
-func copied(address uintptr) (Page, error) {
-	page, err := viewed(address)
+func copied(address uintptr, filtered bool) (Page, error) {
+	page, err := viewed(address, filtered)
 	page.data = slices.Clone(page.data)
 	page.ends = slices.Clone(page.ends)
 	page.lengths = slices.Clone(page.lengths)
@@ -182,8 +221,19 @@ type IterOptions struct {
 func (c *Client) Events(
 	ctx context.Context, stream StreamID, options IterOptions,
 ) iter.Seq2[Event, error] {
+	return eventsOf(c.Pages(ctx, stream, options))
+}
+
+// EventsFiltered is like [Client.Events], for the events that pass a filter.
+func (c *Client) EventsFiltered(
+	ctx context.Context, stream StreamID, filter Filter, options IterOptions,
+) iter.Seq2[Event, error] {
+	return eventsOf(c.PagesFiltered(ctx, stream, filter, options))
+}
+
+func eventsOf(pages iter.Seq2[Page, error]) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		for page, err := range c.Pages(ctx, stream, options) {
+		for page, err := range pages {
 			if err != nil {
 				yield(Event{}, err)
 				return
@@ -201,8 +251,25 @@ func (c *Client) Events(
 func (c *Client) Pages(
 	ctx context.Context, stream StreamID, options IterOptions,
 ) iter.Seq2[Page, error] {
+	return c.pages(ctx, stream, nil, options)
+}
+
+// PagesFiltered is like [Client.Pages], for the events that pass a filter.
+func (c *Client) PagesFiltered(
+	ctx context.Context, stream StreamID, filter Filter, options IterOptions,
+) iter.Seq2[Page, error] {
+	packed, err := filter.packed("", nil)
+	if err != nil {
+		return func(yield func(Page, error) bool) { yield(Page{}, err) }
+	}
+	return c.pages(ctx, stream, packed, options)
+}
+
+func (c *Client) pages(
+	ctx context.Context, stream StreamID, filter *packedFilter, options IterOptions,
+) iter.Seq2[Page, error] {
 	return func(yield func(Page, error) bool) {
-		reader, err := c.newReader(ctx, stream, options)
+		reader, err := c.newReader(ctx, stream, filter, options)
 		if err != nil {
 			yield(Page{}, err)
 			return
@@ -214,7 +281,7 @@ func (c *Client) Pages(
 				yield(Page{}, err)
 				return
 			}
-			if page == 0 || !yieldPage(page, options.Borrow, yield) {
+			if page == 0 || !yieldPage(page, options.Borrow, filter != nil, yield) {
 				return
 			}
 		}
@@ -223,14 +290,14 @@ func (c *Client) Pages(
 
 // yieldPage passes one of the library's pages to a loop's body, and then frees it. It returns whether
 // the loop continues.
-func yieldPage(address uintptr, borrow bool, yield func(Page, error) bool) bool {
+func yieldPage(address uintptr, borrow, filtered bool, yield func(Page, error) bool) bool {
 	if borrow {
 		// Deferred, because the body may panic.
 		defer native.PageFree(address)
-		page, err := viewed(address)
+		page, err := viewed(address, filtered)
 		return yield(page, err) && err == nil
 	}
-	page, err := copied(address)
+	page, err := copied(address, filtered)
 	native.PageFree(address)
 	return yield(page, err) && err == nil
 }
@@ -239,15 +306,22 @@ func yieldPage(address uintptr, borrow bool, yield func(Page, error) bool) bool 
 // limits the whole iteration, and its deadline applies to each page; without one, the client's
 // applies.
 func (c *Client) newReader(
-	ctx context.Context, stream StreamID, options IterOptions,
+	ctx context.Context, stream StreamID, filter *packedFilter, options IterOptions,
 ) (uintptr, error) {
 	if err := c.check(ctx); err != nil {
 		return 0, err
 	}
 	var reader, detail uintptr
 	within := native.CallOptions{TimeoutMS: native.TimeoutMS(ctx)}
-	code := native.ReaderNew(c.handle, uint64(stream), uint64(options.FromOffset),
-		count(options.PageEvents, native.PageEvents), &within, &reader, &detail)
+	id, from := uint64(stream), uint64(options.FromOffset)
+	events := count(options.PageEvents, native.PageEvents)
+	code := filter.lend(func(filter *native.Filter) uint32 {
+		if filter == nil {
+			return native.ReaderNew(c.handle, id, from, events, &within, &reader, &detail)
+		}
+		return native.ReaderNewFiltered(c.handle, id, from, filter, events,
+			&within, &reader, &detail)
+	})
 	return reader, taken(code, detail)
 }
 

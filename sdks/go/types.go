@@ -30,6 +30,7 @@ type Event struct {
 	// Data is its bytes. Events that were read together share memory, so keeping one keeps the
 	// memory of all; to avoid that, copy the data with bytes.Clone.
 	Data []byte
-	// Attributes is nil if it has none. Methods such as [Event.Type] work for every event.
+	// Attributes is nil if it has none, and no [Source] either. Methods such as [Event.Type] work
+	// for every event.
 	Attributes *Attributes `json:",omitempty" kimberlite:"-"`
 }

@@ -19,25 +19,31 @@ class LibraryHook(BuildHookInterface):
 
     def initialize(self, version, build_data):
         """Adds the library to the wheel. Editable installs use KIMBERLITE_LIBRARY instead."""
+        root = Path(self.root).resolve()
+        # A source distribution has the crates and the licence inside it.
+        is_distribution = (root / "LICENSE").exists()
+        repository = root / "native" if is_distribution else root.parents[1]
         library = os.environ.get("KIMBERLITE_WHEEL_LIBRARY")
         if library:
             platform = os.environ["KIMBERLITE_WHEEL_PLATFORM"]
         elif version == "editable":
             return
         else:
-            library = built(Path(self.root).resolve().parents[1])
+            library = built(repository)
             # The library is linked against this machine's C library, so it does not work with an
             # older one.
             platform = next(
                 tag.platform for tag in sys_tags() if not tag.platform.startswith(("many", "musl"))
             )
-        folder = Path(self.root) / "build"
-        folder.mkdir(exist_ok=True)
-        copy = folder / Path(library).name
-        shutil.copy2(library, copy)
         build_data["pure_python"] = False
         build_data["tag"] = f"py3-none-{platform}"
-        build_data["force_include"][str(copy)] = f"kimberlite/_lib/{copy.name}"
+        included = build_data["force_include"]
+        included[library] = f"kimberlite/_lib/{Path(library).name}"
+        # Hatchling takes a licence by itself only from the package's own folder.
+        others = [] if is_distribution else [str(repository / "LICENSE")]
+        for path in filter(None, [*others, os.environ.get("KIMBERLITE_WHEEL_NOTICES")]):
+            folder = f"{self.metadata.name}-{self.metadata.version}.dist-info"
+            included[path] = f"{folder}/licenses/{Path(path).name}"
 
 
 def built(repository):

@@ -5,16 +5,7 @@
  */
 
 import { execFileSync } from 'node:child_process';
-import {
-  copyFileSync,
-  cpSync,
-  mkdirSync,
-  readFileSync,
-  readdirSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { copyFileSync, cpSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { buildSync } from '../typescript/node_modules/esbuild/lib/main.js';
 
 // What was removed from the sources must not stay.
@@ -37,19 +28,21 @@ const module =
   });
 mkdirSync('dist');
 copyFileSync(module.trim(), 'dist/kimberlite.wasm');
-// Pages download these files, so they have no comments or indentation, except the one with comments
-// for bundlers. Their source maps have the original text.
-for (const name of readdirSync('build/src')) {
-  const source = `build/src/${name}`;
-  buildSync({
-    entryPoints: [source],
-    outdir: 'dist',
-    format: 'esm',
-    target: 'es2022',
-    minifyWhitespace: !readFileSync(source, 'utf8').includes('webpackIgnore'),
-    sourcemap: true,
-  });
-}
+// Pages download these files, and one compresses much better than many. Their source maps have the
+// original text.
+const options = { outdir: 'dist', format: 'esm', target: 'es2022', sourcemap: true };
+buildSync({ ...options, entryPoints: ['build/src/files.ts'] });
+buildSync({
+  ...options,
+  entryPoints: ['build/src/index.ts'],
+  bundle: true,
+  external: ['./files.js'],
+  minify: true,
+  // Stack traces and consoles show the names of functions and classes.
+  keepNames: true,
+  // The package's "sideEffects" would drop the definition of Symbol.asyncDispose.
+  ignoreAnnotations: true,
+});
 // Runtimes at the edge import it compiled.
 writeFileSync(
   'dist/kimberlite.wasm.d.ts',

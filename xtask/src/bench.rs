@@ -33,8 +33,14 @@ pub enum Experiment {
     Streams,
     /// Kinds of SQL statements.
     Sql,
+    /// What a type, a subject and a time add to an event.
+    Attributes,
+    /// Finding events by type and subject among 10 million.
+    Index,
     /// What SDKs add to the Rust client; the library's size and cold start.
     Sdks,
+    /// Transactions, and following many streams.
+    Follow,
     /// Starts, memory and cold reads against the size of the log; writes 20 GB.
     Logs,
     /// Three members beside a single node and other clusters, near each other and far apart.

@@ -4,22 +4,32 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::needs::{self, Need, need};
 use crate::process::{
-    self, Arguments, cmd, command, exists, path_with, quiet, run, search_path, target, words,
+    self, Arguments, cmd, command, exists, path_with, quiet, run, search_path, target,
+    with_program, words,
 };
-use crate::python;
 use crate::targets::Target;
+use crate::{files, frameworks, python};
 
 const DEBIAN_CARGO: &str = "/usr/bin/cargo";
 /// Its packages.
-pub const DEBIAN: &str = "rustc-web cargo-web rust-web-src";
+pub const DEBIAN: &str = "rustc-web cargo-web rust-web-src rust-web-llvm";
 const DEBIAN_SOURCES: &str = "/usr/lib/rustlib/src/rust/library/std";
 
 /// The C compiler and the linker for every platform, and Cargo's way to them.
 const ZIG: [&str; 2] = ["ziglang==0.17.1", "cargo-zigbuild==0.24.0"];
 
 /// The oldest glibc that the libraries run with.
-const GLIBC: &str = "2.17";
+pub const GLIBC: &str = "2.17";
+/// The oldest macOS.
+pub const MACOS: &str = "11.0";
+
+/// The folder with the stubs of its frameworks.
+const FRAMEWORKS: &str = "frameworks";
+
+/// The platform that MinGW links for.
+pub const MINGW_TARGET: &str = "x86_64-pc-windows-gnu";
 
 /// The platform that is built for and tried on another: Linux on arm64, on x86-64.
 pub const EMULATED: &str = "aarch64-unknown-linux-gnu";
@@ -37,7 +47,11 @@ pub fn can_emulate() -> bool {
 
 /// Whether Rust can compile for a target here.
 pub fn is_ready(triple: &str) -> bool {
-    has_target(triple) || (Path::new(DEBIAN_CARGO).exists() && Path::new(DEBIAN_SOURCES).exists())
+    has_target(triple) || has_sources()
+}
+
+fn has_sources() -> bool {
+    Path::new(DEBIAN_CARGO).exists() && Path::new(DEBIAN_SOURCES).exists()
 }
 
 pub fn has_target(triple: &str) -> bool {
@@ -73,7 +87,7 @@ pub fn cargo(
         if let Some(linker) = wasm_linker() {
             debian.env("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_LINKER", linker);
         }
-        debian.env_remove("RUSTUP_TOOLCHAIN").env_remove("RUSTC").env_remove("CARGO");
+        debian.env_remove("RUSTUP_TOOLCHAIN").env_remove("RUSTC").env("CARGO", DEBIAN_CARGO);
         debian
     };
     cargo.env("PATH", path_with(&tools, &[])?).env("CARGO_TARGET_DIR", folder(root));
@@ -84,23 +98,175 @@ pub fn folder(root: &Path) -> PathBuf {
     target(root).join("cross")
 }
 
-/// Builds the C library for another Linux with glibc, without the names that only debuggers read;
-/// returns its path.
-pub fn library(root: &Path, target: &Target, profile: &str) -> Result<PathBuf, String> {
-    let triple = target.triple.as_str();
-    if !triple.ends_with("-linux-gnu") {
-        return Err(format!("{triple}: only libraries for Linux with glibc are built elsewhere"));
+/// A product of a platform's build.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Artifact {
+    /// The C library, shared and static.
+    Library,
+    /// The addon for Node.
+    Addon,
+    /// The library for Java.
+    Jni,
+    /// The command and the server.
+    Programs,
+}
+
+impl Artifact {
+    /// The crates that it is built from.
+    pub const fn crates(self) -> &'static [&'static str] {
+        match self {
+            Artifact::Library => &["kimberlite-ffi"],
+            Artifact::Addon => &["kimberlite-node"],
+            Artifact::Jni => &["kimberlite-jni"],
+            Artifact::Programs => &["kimberlite-cli", "kimberlite-server"],
+        }
     }
+
+    /// Cargo's subcommand and what it selects.
+    pub fn arguments(self) -> Vec<&'static str> {
+        let mut arguments = match self {
+            // Cargo leaves out link-time optimisation if the crate is also built as an rlib.
+            Artifact::Library => vec!["rustc", "--lib", "--crate-type", "cdylib,staticlib"],
+            Artifact::Addon | Artifact::Jni => vec!["build", "--lib"],
+            Artifact::Programs => vec!["build", "--bins"],
+        };
+        let crates = match self {
+            // Apart, each would compile what they share with other features.
+            Artifact::Addon | Artifact::Jni => &["kimberlite-node", "kimberlite-jni"],
+            _ => self.crates(),
+        };
+        arguments.extend(crates.iter().flat_map(|name| ["--package", name]));
+        arguments
+    }
+
+    /// Whatever depends on the C library's crate leaves a library of the same name that is not
+    /// optimised as a whole, and which Cargo would take for this artifact.
+    pub fn remove_lookalike(self, target: &Target, built: &Path) {
+        if self == Artifact::Library {
+            let _ = std::fs::remove_file(built.join("deps").join(&target.library));
+        }
+    }
+}
+
+/// Installs what these platforms are built with: from rustup where it can, else from Debian.
+pub fn prepare(root: &Path, targets: &[Target]) -> Result<(), String> {
+    const FROM_SOURCES: Need = need("Rust with the sources of its library", DEBIAN, has_sources);
+    const MINGW: Need =
+        need("MinGW", "gcc-mingw-w64-x86-64-posix", || exists("x86_64-w64-mingw32-gcc"));
+    let mut wanted: Vec<&'static Need> = Vec::new();
+    for Target { triple, .. } in targets {
+        wanted.extend(needs::PYTHON);
+        if !is_ready(triple) && quiet(cmd!("rustup target add {triple}").current_dir(root)).is_err()
+        {
+            wanted.push(&FROM_SOURCES);
+        }
+        if triple == MINGW_TARGET {
+            wanted.push(&MINGW);
+        }
+    }
+    needs::install(root, wanted)
+}
+
+/// The folder of a profile below a target folder.
+pub fn profile_folder(profile: &str) -> &str {
+    if profile == "dev" { "debug" } else { profile }
+}
+
+/// Builds an artifact for the oldest systems of a platform, without the names that only debuggers
+/// read; returns its folder.
+pub fn build(
+    root: &Path,
+    target: &Target,
+    profile: &str,
+    artifact: Artifact,
+) -> Result<PathBuf, String> {
+    let triple = target.triple.as_str();
     if !is_ready(triple) {
         return Err(format!(
             "Rust cannot compile for {triple} here: rustup target add {triple} (Debian: {DEBIAN})"
         ));
     }
-    println!("building the C library for {triple}, profile {profile}");
+    println!("building {} for {triple}, profile {profile}", artifact.crates().join(" and "));
     let tools = python::install(root, &ZIG)?;
-    let arguments = words!("zigbuild --locked --profile {profile} --package kimberlite-ffi --lib");
-    let mut build = cargo(root, triple, vec![tools], arguments)?;
+    let mut build = cargo(root, triple, vec![tools.clone()], artifact.arguments())?;
+    // Rust's library for this target is made for the linker of MinGW.
+    if triple != MINGW_TARGET {
+        build = with_program(&build, tools.join("cargo-zigbuild"));
+    }
+    let glibc = if target.has_glibc() { format!(".{GLIBC}") } else { String::new() };
+    build.args(words!("--locked --profile {profile} --target {triple}{glibc}"));
     build.env(format!("CARGO_PROFILE_{}_STRIP", profile.to_uppercase()), "symbols");
-    run(build.args(words!("--target {triple}.{GLIBC}")))?;
-    Ok(folder(root).join(triple).join(profile).join(&target.library))
+    build.env("CARGO_ENCODED_RUSTFLAGS", rust_flags(root, target, artifact).join("\x1f"));
+    build.env("MACOSX_DEPLOYMENT_TARGET", MACOS);
+    let linker = root.join("packaging/link-windows-arm64.sh");
+    build.env("CARGO_TARGET_AARCH64_PC_WINDOWS_GNULLVM_LINKER", linker);
+    // Linkers for Windows write the time into their output.
+    build.env("SOURCE_DATE_EPOCH", "0");
+    if !target.is_linux() {
+        build.env(format!("CFLAGS_{}", triple.replace('-', "_")), "-fvisibility=hidden");
+    }
+    if target.is_macos() {
+        frameworks::write_stubs(root, &folder(root).join(FRAMEWORKS))?;
+    }
+    let built = folder(root).join(triple).join(profile_folder(profile));
+    artifact.remove_lookalike(target, &built);
+    run(build)?;
+    Ok(built)
+}
+
+/// Zig, which has C compilers, linkers and the systems' libraries for every platform.
+fn zig(root: &Path, arguments: impl Arguments) -> Result<Command, String> {
+    python::install(root, &ZIG)?;
+    let mut zig = python::plain(root)?;
+    zig.args(["-m", "ziglang"]).args(arguments);
+    Ok(zig)
+}
+
+/// Writes the library by which any linker for Windows imports these functions from the C library.
+pub fn import_library(
+    root: &Path,
+    target: &Target,
+    exports: &[&str],
+    to: &Path,
+) -> Result<(), String> {
+    let definitions = to.with_extension("def");
+    files::write(
+        &definitions,
+        &format!("LIBRARY {}\nEXPORTS\n{}\n", target.library, exports.join("\n")),
+    )?;
+    let machine = if target.is_arm() { "arm64" } else { "i386:x86-64" };
+    quiet(zig(root, words!("dlltool -m {machine} -d {definitions} -l {to}"))?).map(drop)
+}
+
+/// A C compiler for the oldest system of a platform.
+pub fn zig_cc(root: &Path, target: &Target) -> Result<Command, String> {
+    let processor = if target.is_arm() { "aarch64" } else { "x86_64" };
+    let system = match target {
+        _ if target.has_glibc() => format!("linux-gnu.{GLIBC}"),
+        _ if target.is_musl() => "linux-musl".into(),
+        _ if target.is_macos() => format!("macos.{MACOS}"),
+        _ => "windows-gnu".into(),
+    };
+    zig(root, words!("cc -target {processor}-{system}"))
+}
+
+fn rust_flags(root: &Path, target: &Target, artifact: Artifact) -> Vec<String> {
+    // Messages of panics name source files, whose folders differ from machine to machine.
+    let home = std::env::home_dir().unwrap_or_default().join(".cargo");
+    let home = std::env::var_os("CARGO_HOME").map_or(home, PathBuf::from);
+    let sources = files::inside(&home.join("registry/src"), "").unwrap_or_default();
+    let folders = sources.into_iter().chain([folder(root)]);
+    let mut flags: Vec<String> =
+        folders.map(|folder| format!("--remap-path-prefix={}=", folder.display())).collect();
+    if target.is_musl() && artifact == Artifact::Programs {
+        // They are static, with Zig's start files: a library built from Rust's sources has none.
+        flags.push("-Clink-self-contained=no".into());
+    } else if target.is_musl() {
+        // With the default, Cargo builds no shared library and only warns.
+        flags.push("-Ctarget-feature=-crt-static".into());
+    }
+    if target.is_macos() {
+        flags.push(format!("-Lframework={}", folder(root).join(FRAMEWORKS).display()));
+    }
+    flags
 }

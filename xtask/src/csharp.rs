@@ -31,7 +31,8 @@ fn is_installed() -> bool {
 
 /// Whether .NET is there, or can be had by npm and pip.
 pub fn is_ready() -> bool {
-    is_installed() || (cfg!(target_os = "linux") && exists("npm") && exists("python3"))
+    let is_fetched_for = cfg!(all(target_os = "linux", target_arch = "x86_64"));
+    is_installed() || (is_fetched_for && exists("npm") && exists("python3"))
 }
 
 /// Sets the SDK up below target/tools, where it is not there; returns what starts it.

@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::process::{cmd, quiet};
+
 /// Puts the path before an error.
 pub fn named(path: &Path) -> impl Fn(std::io::Error) -> String + '_ {
     move |error| format!("{}: {error}", path.display())
@@ -9,6 +11,14 @@ pub fn named(path: &Path) -> impl Fn(std::io::Error) -> String + '_ {
 
 pub fn read(path: &Path) -> Result<String, String> {
     std::fs::read_to_string(path).map_err(named(path))
+}
+
+pub fn read_bytes(path: &Path) -> Result<Vec<u8>, String> {
+    std::fs::read(path).map_err(named(path))
+}
+
+pub fn size(path: &Path) -> Result<u64, String> {
+    path.metadata().map(|metadata| metadata.len()).map_err(named(path))
 }
 
 /// Writes a file, and makes its folder.
@@ -21,6 +31,17 @@ pub fn write(path: &Path, text: &str) -> Result<(), String> {
 pub fn copy(from: &Path, to: &Path) -> Result<(), String> {
     to.parent().map_or(Ok(()), create)?;
     std::fs::copy(from, to).map(|_| ()).map_err(named(from))
+}
+
+/// Copies what git knows of these paths in a folder, so that nothing that was built gets in.
+pub fn copy_tracked(from: &Path, paths: &[&str], to: &Path) -> Result<(), String> {
+    let mut list = cmd!("git ls-files -z --cached --others --exclude-standard -- {paths...}");
+    for name in quiet(list.current_dir(from))?.split('\0') {
+        if from.join(name).is_file() {
+            copy(&from.join(name), &to.join(name))?;
+        }
+    }
+    Ok(())
 }
 
 pub fn create(folder: &Path) -> Result<(), String> {

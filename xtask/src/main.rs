@@ -3,28 +3,35 @@
 mod bench;
 mod cluster;
 mod codegen;
+mod compatibility;
 mod contract;
 mod cpp;
 mod cross;
 mod csharp;
 mod files;
+mod frameworks;
 mod fuzz;
 mod go;
 mod java;
 mod native;
 mod needs;
 mod package;
+mod platforms;
 mod process;
 mod prove;
 mod python;
 mod quickstart;
+mod release;
 mod scenario;
 mod server;
+mod site;
 mod targets;
 mod test;
 mod tools;
 mod typescript;
+mod version;
 mod wasm;
+mod wine;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -60,20 +67,25 @@ enum Command {
         #[arg(long)]
         cluster: bool,
     },
-    /// Sets up what the tests need and runs them; without a part, all of them.
+    /// Sets up what the tests need and runs them; without a part, all but `platforms`.
     Test(test::Options),
     /// Builds the packages that users install, below target/packages.
-    Package {
-        /// The packages; all by default.
-        packages: Vec<package::Package>,
-        /// The build profile.
-        #[arg(long, default_value = "release")]
-        profile: String,
-        /// Another platform whose library the Go module and the NuGet package hold too, by Rust's
-        /// name.
-        #[arg(long = "target", value_parser = targets::named)]
-        others: Vec<targets::Target>,
+    Package(package::Options),
+    /// Inspects what `package --all-targets` has made, and tries it in clean rooms; needs root.
+    Platforms(platforms::Options),
+    /// Builds the documentation's site in target/site; fails on a dead link.
+    Site {
+        /// Also builds the languages' API references into it; needs Maven and Doxygen.
+        #[arg(long)]
+        references: bool,
     },
+    /// Sets the version of every package, in manifests, lock files, pages and generated files.
+    Version {
+        /// The new version, as X.Y.Z.
+        version: version::Version,
+    },
+    /// Publishes the packages of target/packages, except those that a registry already has.
+    Release(release::Options),
     /// Measures experiment by experiment; building the releases takes minutes the first time.
     Bench(bench::Options),
     /// Breaks real servers and networks under load, and checks that nothing was lost or duplicated.
@@ -113,9 +125,11 @@ fn main() -> ExitCode {
             quickstart::run_programs(&root, &languages, cluster)
         }
         Command::Test(options) => test::run(&root, &options),
-        Command::Package { packages, profile, others } => {
-            package::prepare_and_make(&root, &packages, &profile, &others)
-        }
+        Command::Package(options) => package::prepare_and_make(&root, &options),
+        Command::Platforms(options) => platforms::run(&root, &options),
+        Command::Site { references } => site::prepare_and_build(&root, references),
+        Command::Version { version } => version::set(&root, version),
+        Command::Release(options) => release::run(&root, &options),
         Command::Bench(options) => bench::run_all(&root, &options),
         Command::Prove { proof } => prove::run_proof(&root, &proof),
         Command::Fuzz(options) => fuzz::run_all(&root, &options),

@@ -78,7 +78,12 @@ fn configured(root: &Path) -> toml::Table {
 
 /// The same command once more, to be run with further arguments.
 pub fn again(first: &Command) -> Command {
-    let mut command = Command::new(first.get_program());
+    with_program(first, first.get_program())
+}
+
+/// The arguments, variables and folder of a command, for another program.
+pub fn with_program(first: &Command, program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
     command.args(first.get_args());
     for (name, value) in first.get_envs() {
         match value {

@@ -172,8 +172,13 @@ fn show(command: &mut Command) -> Result<(), String> {
 }
 
 fn setup(folder: &Path, certificate: Certificate) -> Setup {
-    let token =
-        Token { name: "quickstart", text: TOKEN.into(), role: "admin", tenants: Some(vec![1]) };
+    let token = Token {
+        name: "quickstart",
+        text: TOKEN.into(),
+        role: "admin",
+        tenants: Some(vec![1]),
+        require_actor: false,
+    };
     Setup {
         tokens: vec![token],
         tenants: vec![1],

@@ -19,6 +19,7 @@ pub struct Token {
     pub role: &'static str,
     /// None for every tenant.
     pub tenants: Option<Vec<u64>>,
+    pub require_actor: bool,
 }
 
 /// Certificate and key of a server, as PEM files.
@@ -56,7 +57,13 @@ impl Setup {
         let tokens = self.tokens.iter().map(|token| {
             let tenants = token.tenants.as_ref().map_or(json!("*"), |tenants| json!(tenants));
             let Token { name, text, role, .. } = token;
-            json!({ "name": name, "role": role, "tenants": tenants, "hash": hash(text) })
+            let mut entry =
+                json!({ "name": name, "role": role, "tenants": tenants, "hash": hash(text) });
+            // Servers of the released commit do not know the option.
+            if token.require_actor {
+                entry["require_actor"] = json!(true);
+            }
+            entry
         });
         let mut configuration = json!({
             "listen": ["127.0.0.1:0"],
@@ -99,6 +106,11 @@ pub struct Server {
 impl Server {
     /// Starts `program` in `folder`, which gets its configuration, port file and log.
     pub fn start(program: &Path, folder: &Path, setup: &Setup) -> Result<Server, String> {
+        Server::start_in(Command::new(program), folder, setup)
+    }
+
+    /// The same by a command that may see the folder under another path.
+    pub fn start_in(mut command: Command, folder: &Path, setup: &Setup) -> Result<Server, String> {
         let config = folder.join("server.toml");
         let port_file = folder.join("server.port");
         let log = folder.join("server.log");
@@ -106,8 +118,7 @@ impl Server {
         // A port of an earlier server would be taken for this one's.
         let _ = std::fs::remove_file(&port_file);
         let errors = std::fs::File::create(&log).map_err(|e| format!("{}: {e}", log.display()))?;
-        let mut command = Command::new(program);
-        command.arg("--config").arg(&config).arg("--port-file").arg(&port_file);
+        command.current_dir(folder).args(["--config", "server.toml", "--port-file", "server.port"]);
         let child = command
             .stdin(Stdio::null())
             .stdout(Stdio::null())

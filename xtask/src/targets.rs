@@ -23,21 +23,47 @@ pub struct Target {
     pub dotnet: String,
     /// The tag of Python's wheels.
     pub wheel: String,
-    pub state: State,
+}
+
+impl Target {
+    pub fn is_linux(&self) -> bool {
+        self.triple.contains("-linux-")
+    }
+
+    pub fn has_glibc(&self) -> bool {
+        self.triple.ends_with("-linux-gnu")
+    }
+
+    pub fn is_musl(&self) -> bool {
+        self.triple.ends_with("-linux-musl")
+    }
+
+    pub fn is_macos(&self) -> bool {
+        self.triple.ends_with("-darwin")
+    }
+
+    pub fn is_windows(&self) -> bool {
+        self.triple.contains("-windows-")
+    }
+
+    pub fn is_arm(&self) -> bool {
+        self.triple.starts_with("aarch64-")
+    }
+
+    /// The file of the library of `kimberlite-NAME`.
+    pub fn library_of(&self, name: &str) -> String {
+        self.library.replace("_ffi", &format!("_{name}"))
+    }
+
+    /// The file of a program.
+    pub fn program(&self, name: &str) -> String {
+        format!("{name}{}", if self.is_windows() { ".exe" } else { "" })
+    }
 }
 
 /// The npm package with the addon of the platform that Node calls so.
 pub fn addon_package(node: &str) -> String {
     format!("@kimberlite/client-{node}")
-}
-
-/// What was done with the library of a platform.
-#[derive(Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq)]
-#[serde(rename_all = "lowercase")]
-pub enum State {
-    Ran,
-    Inspected,
-    Planned,
 }
 
 #[derive(Deserialize)]

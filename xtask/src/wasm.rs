@@ -11,13 +11,24 @@ use crate::process::{cmd, command, quiet, run, search_path, target, words};
 use crate::server::{Server, Setup, Token};
 use crate::typescript::{self, script};
 
-const TARGET: &str = "wasm32-unknown-unknown";
+pub const TARGET: &str = "wasm32-unknown-unknown";
 
 /// The module's profile in Cargo.toml.
 const PROFILE: &str = "small";
 
 /// The token of the examples' servers.
 const TOKEN: &str = "wasm-token";
+
+/// The examples of `@kimberlite/client` that run with a server.
+const EXAMPLES: [&str; 7] = [
+    "crud",
+    "audit_trail",
+    "live_subscription",
+    "multi_tenant",
+    "attributes",
+    "transactions",
+    "read_models",
+];
 
 /// The package.json of a project of ES modules.
 pub const MODULE_MANIFEST: &str = "{ \"private\": true, \"type\": \"module\" }\n";
@@ -111,7 +122,7 @@ fn run_examples(root: &Path) -> Result<(), String> {
     typescript::compile(root)?;
     let examples = stand_in(root, &typescript::build_examples(root)?, ".js")?;
     let node = node(root)?;
-    for name in ["crud", "audit_trail", "live_subscription", "multi_tenant", "attributes"] {
+    for name in EXAMPLES {
         println!("--- example {name}");
         let server = start_server(root)?;
         let program = examples.join(name).with_extension("js");
@@ -121,7 +132,13 @@ fn run_examples(root: &Path) -> Result<(), String> {
 }
 
 fn start_server(root: &Path) -> Result<Server, String> {
-    let token = Token { name: "tests", text: TOKEN.into(), role: "admin", tenants: None };
+    let token = Token {
+        name: "tests",
+        text: TOKEN.into(),
+        role: "admin",
+        tenants: None,
+        require_actor: false,
+    };
     let setup = Setup { tokens: vec![token], tenants: vec![1], data_dir: None, certificate: None };
     Server::start(&build_server(root)?, &target(root).join("wasm/servers"), &setup)
 }

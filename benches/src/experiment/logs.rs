@@ -103,18 +103,19 @@ pub(super) fn grow(
     data: &Path,
     bytes: u64,
 ) -> Result<(), Failure> {
-    while log_bytes(data)? < bytes {
+    while file_bytes(data, "segment-")? < bytes {
         work::append_rate(client, streams.bulk, 16, BULK.1, 320_000)?;
         work::append_rate(client, streams.small, 64, SMALL.1, 128_000)?;
     }
     Ok(())
 }
 
-fn log_bytes(data: &Path) -> Result<u64, Failure> {
+/// The size of the folder's files whose names begin with `prefix`.
+pub(super) fn file_bytes(data: &Path, prefix: &str) -> Result<u64, Failure> {
     let mut bytes = 0;
     for entry in std::fs::read_dir(data)? {
         let entry = entry?;
-        if entry.file_name().to_string_lossy().starts_with("segment-") {
+        if entry.file_name().to_string_lossy().starts_with(prefix) {
             bytes += entry.metadata()?.len();
         }
     }
@@ -215,7 +216,7 @@ fn cold_reads(
 
 /// Drops the folder's pages from the system's cache.
 #[cfg(target_os = "linux")]
-fn drop_cache(data: &Path) -> Result<(), Failure> {
+pub(super) fn drop_cache(data: &Path) -> Result<(), Failure> {
     for entry in std::fs::read_dir(data)? {
         let file = std::fs::File::open(entry?.path())?;
         // Pages that are not on disk yet cannot be dropped.
@@ -227,6 +228,6 @@ fn drop_cache(data: &Path) -> Result<(), Failure> {
 
 /// Other systems have no such call, so the figures are those of warm caches.
 #[cfg(not(target_os = "linux"))]
-fn drop_cache(_data: &Path) -> Result<(), Failure> {
+pub(super) fn drop_cache(_data: &Path) -> Result<(), Failure> {
     Ok(())
 }

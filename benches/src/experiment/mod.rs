@@ -1,8 +1,11 @@
 //! The experiments, one per file. Each returns its report.
 
+mod attributes;
 mod base;
 mod clients;
 mod cluster;
+mod follow;
+mod index;
 mod join;
 mod load;
 mod logs;
@@ -33,8 +36,14 @@ pub enum Experiment {
     Streams,
     /// SQL statements of several kinds.
     Sql,
+    /// What a type, a subject and a time add to an event.
+    Attributes,
+    /// Finding events by type and subject among 10 million.
+    Index,
     /// The SDKs' overhead over the Rust client; the library's size and cold start.
     Sdks,
+    /// Transactions, and following many streams.
+    Follow,
     /// Startup, memory and cold reads by the size of the log.
     Logs,
     /// Three members beside a single node and other clusters, near each other and far apart.
@@ -59,7 +68,10 @@ impl Experiment {
             Experiment::Sizes => sizes::run(context),
             Experiment::Streams => streams::run(context),
             Experiment::Sql => sql::run(context),
+            Experiment::Attributes => attributes::run(context),
+            Experiment::Index => index::run(context),
             Experiment::Sdks => sdks::run(context),
+            Experiment::Follow => follow::run(context),
             Experiment::Logs => logs::run(context),
             Experiment::Cluster => cluster::run(context),
             Experiment::Join => join::run(context),

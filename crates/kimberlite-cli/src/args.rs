@@ -5,8 +5,8 @@ use std::ffi::OsString;
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    append, backup, bench, cluster, dev, export, import, pages, query, read, repair, restore,
-    streams, tail, verify,
+    append, backup, bench, cluster, dev, export, follow, import, pages, query, read, readers,
+    repair, restore, streams, tail, transact, verify,
 };
 
 /// Kimberlite, a database of immutable events.
@@ -32,7 +32,7 @@ const EXIT_CODES: &str = "Exit codes:
     5  unavailable or too slow; try again
     6  conflict: something else exists already
     7  verification failed: data is damaged
-    8  the outcome of an append is unknown
+    8  the outcome of an append or a transaction is unknown
   130  interrupted by Ctrl-C (143: SIGTERM)";
 
 /// The subcommands.
@@ -40,8 +40,11 @@ const EXIT_CODES: &str = "Exit codes:
 pub(crate) enum Command {
     Dev(dev::Args),
     Append(append::Args),
+    Transact(transact::Args),
     Read(read::Args),
     Tail(tail::Args),
+    Follow(follow::Args),
+    Readers(readers::Args),
     Query(query::Args),
     Streams(streams::Args),
     Verify(verify::Args),

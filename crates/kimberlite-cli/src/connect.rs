@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
 use kimberlite::{Client, Config, StreamInfo};
 use kimberlite_log::{FsDisk, ReadOnlyLog};
 
@@ -17,6 +18,8 @@ const DEFAULT_ADDRESS: &str = "localhost:5432";
 const ADDRESS_VARIABLE: &str = "KIMBERLITE_ADDRESS";
 const TENANT_VARIABLE: &str = "KIMBERLITE_TENANT";
 const TOKEN_VARIABLE: &str = "KIMBERLITE_TOKEN";
+const ACTING_FOR_VARIABLE: &str = "KIMBERLITE_ACTING_FOR";
+const PURPOSE_VARIABLE: &str = "KIMBERLITE_PURPOSE";
 /// The stream of each tenant's audit records.
 pub(crate) const AUDIT_STREAM: &str = "_audit";
 /// The longest timeout that the client accepts.
@@ -49,6 +52,15 @@ pub(crate) struct ConnectionOptions {
     /// --token-file [env: KIMBERLITE_TOKEN]
     #[arg(long, value_name = "TOKEN")]
     pub(crate) token: Option<String>,
+
+    /// The person on whose behalf the token is used; recorded with what is written, and in _audit
+    /// with what is read [env: KIMBERLITE_ACTING_FOR]
+    #[arg(long, value_name = "USER", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) acting_for: Option<String>,
+
+    /// Why that person does it, such as treatment [env: KIMBERLITE_PURPOSE]
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) purpose: Option<String>,
 
     /// A PEM file with CA certificates for tls:// addresses, instead of the system's
     #[arg(long, value_name = "FILE")]
@@ -90,9 +102,16 @@ impl ConnectionOptions {
         signals: &Signals,
         work: impl AsyncFnOnce(Client) -> CliResult<T>,
     ) -> CliResult<T> {
-        let config = self.config()?;
+        let (config, actor) = (self.config()?, self.actor()?);
         let client = signals.interruptible(connect(config.clone(), mode)).await?;
-        let result = work(client.clone()).await;
+        let acting = match actor {
+            Some((user, purpose)) => client.acting_for(&user, &purpose),
+            None => Ok(client.clone()),
+        };
+        let result = match acting {
+            Ok(acting) => work(acting).await,
+            Err(e) => Err(Failure::from(e).during("--acting-for and --purpose")),
+        };
         let closed = client.close().await;
         let value = result?;
         closed.map_err(|e| Failure::from(e).during("closing"))?;
@@ -146,6 +165,29 @@ impl ConnectionOptions {
         text.parse().ok().filter(|tenant| *tenant > 0).ok_or_else(|| {
             Failure::usage(format!("{TENANT_VARIABLE} is {text:?}; it must be a number from 1"))
         })
+    }
+
+    /// The person to act for, and the purpose, which may be empty.
+    fn actor(&self) -> CliResult<Option<(String, String)>> {
+        let given = |option: &Option<String>, variable| match option {
+            Some(text) => Ok(Some(text.clone())),
+            None => env_variable(variable),
+        };
+        let purpose = given(&self.purpose, PURPOSE_VARIABLE)?.unwrap_or_default();
+        match given(&self.acting_for, ACTING_FOR_VARIABLE)? {
+            // A script whose own variable is unset must not write for nobody.
+            None if std::env::var_os(ACTING_FOR_VARIABLE).is_some() => {
+                Err(Failure::usage(format!("{ACTING_FOR_VARIABLE} is empty"))
+                    .hint("name a person, or unset the variable"))
+            }
+            Some(user) => Ok(Some((user, purpose))),
+            None if purpose.is_empty() => Ok(None),
+            None => {
+                let message = format!("--purpose or {PURPOSE_VARIABLE} is given without a person");
+                Err(Failure::usage(message)
+                    .hint(format!("name one with --acting-for USER or {ACTING_FOR_VARIABLE}")))
+            }
+        }
     }
 
     fn token(&self) -> CliResult<Option<String>> {

@@ -13,17 +13,18 @@ pub(crate) mod exit {
     pub(crate) const FAILED: u8 = 1;
     /// An argument, an option, a statement or the input is invalid.
     pub(crate) const USAGE: u8 = 2;
-    /// The stream, tenant, offset or file does not exist.
+    /// The stream, tenant, offset, reader or file does not exist.
     pub(crate) const NOT_FOUND: u8 = 3;
     /// The token is unknown or does not permit the operation.
     pub(crate) const REFUSED: u8 = 4;
     /// No server responded in time; trying again may help.
     pub(crate) const UNAVAILABLE: u8 = 5;
-    /// Something else already exists: a different next offset or data class, or a file.
+    /// Something else already exists: a different next offset or data class, a file, or the owner
+    /// of a named reader.
     pub(crate) const CONFLICT: u8 = 6;
     /// Stored data does not match its hash chain or checksums.
     pub(crate) const NOT_VERIFIED: u8 = 7;
-    /// An append was interrupted, and its outcome is unknown.
+    /// An append or a transaction was interrupted, and its outcome is unknown.
     pub(crate) const UNKNOWN_OUTCOME: u8 = 8;
     /// Added to the number of the signal that ended the command.
     pub(crate) const SIGNAL: u8 = 128;
@@ -140,7 +141,7 @@ impl From<Error> for Failure {
             error.detail.clone()
         };
         let message = format!("{message} [{}]", error.code.name());
-        Failure::Error { code, message, hint: hint_of(error.code).map(str::to_string) }
+        Failure::Error { code, message, hint: hint_of(&error).map(str::to_string) }
     }
 }
 
@@ -160,19 +161,31 @@ fn code_of(code: ErrorCode) -> u8 {
         | ErrorCode::ClusterUnavailable
         | ErrorCode::Overloaded
         | ErrorCode::Timeout => exit::UNAVAILABLE,
-        ErrorCode::OffsetMismatch | ErrorCode::StreamExists => exit::CONFLICT,
+        ErrorCode::OffsetMismatch | ErrorCode::StreamExists | ErrorCode::ReaderTaken => {
+            exit::CONFLICT
+        }
         ErrorCode::Corruption => exit::NOT_VERIFIED,
         _ => exit::FAILED,
     }
 }
 
+/// Whether a call was refused only because it names no person.
+pub(crate) fn needs_actor(error: &Error) -> bool {
+    error.code == ErrorCode::PermissionDenied && error.detail.contains("require_actor")
+}
+
 /// What a user of the command can do; the general advice of the API is for programs.
-fn hint_of(code: ErrorCode) -> Option<&'static str> {
-    Some(match code {
+fn hint_of(error: &Error) -> Option<&'static str> {
+    Some(match error.code {
         ErrorCode::ConnectionFailed => {
             "check --address and that the server is running; `kimberlite dev` starts one"
         }
         ErrorCode::AuthFailed => "pass the token with --token-file FILE or KIMBERLITE_TOKEN",
+        _ if needs_actor(error) => {
+            "name the person with --acting-for USER or KIMBERLITE_ACTING_FOR"
+        }
+        // Its detail names the cure.
+        ErrorCode::PermissionDenied if error.detail.contains("open read-only") => return None,
         ErrorCode::PermissionDenied => "use a token with the required role on this tenant",
         ErrorCode::TenantNotFound => "check --tenant",
         ErrorCode::StreamNotFound => {
@@ -181,6 +194,7 @@ fn hint_of(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::Timeout => "allow more time with --timeout-ms",
         ErrorCode::ClusterUnavailable | ErrorCode::Overloaded => "try again in a moment",
         ErrorCode::StreamExists => "use another name, or the existing data class",
+        ErrorCode::ReaderTaken => "`kimberlite readers` shows which readers are active",
         ErrorCode::VersionMismatch => "install compatible versions",
         _ => return None,
     })

@@ -1,6 +1,6 @@
 //! The command `kimberlite`: a development server, a SQL shell, and every task that an event
 //! database needs from a terminal or a script.
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
 mod args;
 mod commands;
@@ -28,8 +28,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::args::{Arguments, Command};
 use crate::commands::{
-    append, backup, bench, cluster, dev, export, import, pages, query, read, repair, restore,
-    streams, tail, verify,
+    append, backup, bench, cluster, dev, export, follow, import, pages, query, read, readers,
+    repair, restore, streams, tail, transact, verify,
 };
 use crate::failure::{CliResult, Failure};
 use crate::output::print_error;
@@ -84,8 +84,11 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
     match command {
         Command::Dev(args) => runtime.block_on(dev::run(&args, signals)),
         Command::Append(args) => runtime.block_on(append::run(&args, signals)),
+        Command::Transact(args) => runtime.block_on(transact::run(&args, signals)),
         Command::Read(args) => runtime.block_on(read::run(&args, signals)),
         Command::Tail(args) => runtime.block_on(tail::run(&args, signals)),
+        Command::Follow(args) => runtime.block_on(follow::run(&args, signals)),
+        Command::Readers(args) => runtime.block_on(readers::run(&args, signals)),
         Command::Query(args) if args.is_shell() => {
             shell::run(&args.connection, args.style(), runtime, signals)
         }

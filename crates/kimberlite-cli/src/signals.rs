@@ -159,10 +159,9 @@ impl SignalSource {
         // Exceeding the file size limit should be a write error; by default the system would kill
         // the command silently. The handler stays installed after the listener is dropped.
         drop(signal(SignalKind::from_raw(FILE_TOO_LARGE)));
-        let ignored = ignored_signals();
         let listen = |kind: SignalKind| {
             // Signals that nohup or a background shell made us ignore stay ignored.
-            if ignored >> (kind.as_raw_value() - 1) & 1 == 1 {
+            if is_ignored(kind.as_raw_value()) {
                 return Ok(None);
             }
             signal(kind).map(Some)
@@ -195,27 +194,43 @@ async fn received_by(listener: &mut Listener) {
     }
 }
 
-/// The ignored signals, one bit each from signal 1; none if the system does not report them.
 #[cfg(unix)]
-fn ignored_signals() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    line.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0)
+#[allow(unsafe_code)]
+fn is_ignored(signal: i32) -> bool {
+    // SAFETY: zeroes are a valid action, and without a new action the call only reads the old one.
+    unsafe {
+        let mut action = std::mem::zeroed::<libc::sigaction>();
+        libc::sigaction(signal, std::ptr::null(), &mut action) == 0
+            && action.sa_sigaction == libc::SIG_IGN
+    }
 }
 
-#[cfg(not(unix))]
-struct SignalSource;
+#[cfg(windows)]
+struct SignalSource {
+    interrupt: tokio::signal::windows::CtrlC,
+    ctrl_break: tokio::signal::windows::CtrlBreak,
+    close: tokio::signal::windows::CtrlClose,
+    shutdown: tokio::signal::windows::CtrlShutdown,
+}
 
-#[cfg(not(unix))]
+#[cfg(windows)]
 impl SignalSource {
     fn new() -> std::io::Result<SignalSource> {
-        Ok(SignalSource)
+        use tokio::signal::windows::{ctrl_break, ctrl_c, ctrl_close, ctrl_shutdown};
+        Ok(SignalSource {
+            interrupt: ctrl_c()?,
+            ctrl_break: ctrl_break()?,
+            close: ctrl_close()?,
+            shutdown: ctrl_shutdown()?,
+        })
     }
 
     async fn next(&mut self) -> Signal {
-        if tokio::signal::ctrl_c().await.is_err() {
-            std::future::pending::<()>().await;
+        tokio::select! {
+            _ = self.interrupt.recv() => Signal::Interrupt,
+            _ = self.ctrl_break.recv() => Signal::Terminate,
+            _ = self.close.recv() => Signal::Hangup,
+            _ = self.shutdown.recv() => Signal::Terminate,
         }
-        Signal::Interrupt
     }
 }

@@ -4,7 +4,7 @@ use kimberlite::{Client, Error, ErrorCode};
 use kimberlite_backup::{Source, Store, StoreOptions};
 
 use crate::connect::{ConnectionOptions, DatabaseMode, check_exists};
-use crate::failure::{CliResult, Failure, exit};
+use crate::failure::{CliResult, Failure, exit, needs_actor};
 use crate::signals::Signals;
 
 /// How to reach a bucket, besides its provider's environment variables.
@@ -29,6 +29,7 @@ impl BucketOptions {
 pub(crate) fn failure(error: Error) -> Failure {
     let (code, detail) = (error.code, error.detail.clone());
     match code {
+        _ if needs_actor(&error) => error.into(),
         ErrorCode::AuthFailed | ErrorCode::PermissionDenied => Failure::new(exit::REFUSED, detail),
         ErrorCode::OffsetMismatch => Failure::new(exit::CONFLICT, detail),
         ErrorCode::OffsetOutOfRange => Failure::new(exit::NOT_FOUND, detail),

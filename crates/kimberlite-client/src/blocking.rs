@@ -4,14 +4,15 @@
 use std::time::Duration;
 
 use kimberlite_wire::{
-    AppendKey, ClusterChange, ClusterStatusResponse, DataClass, Error, EventBatch, StreamInfo,
-    Value, VerifyResponse,
+    AppendKey, ClusterChange, ClusterStatusResponse, DataClass, Error, EventBatch, EventFilter,
+    Place, ReaderInfo, StreamInfo, Value, VerifyResponse,
 };
 
 use crate::config::{At, CallOptions, Config, ExpectedOffset};
 use crate::query::result::QueryResult;
 use crate::read::blocks::Blocks;
 use crate::read::page::Page;
+use crate::transaction::{Transacted, Transaction};
 use crate::types::{Appended, LogEntries, StreamId};
 use crate::wait::block_on::block_on;
 
@@ -119,6 +120,84 @@ impl Client {
     ) -> Result<Subscription, Error> {
         let inner = block_on(self.inner.subscribe(stream, from_offset, options))?;
         Ok(Subscription { inner })
+    }
+
+    /// See [`crate::Client::acting_for`].
+    pub fn acting_for(&self, user: &str, purpose: &str) -> Result<Client, Error> {
+        self.inner.acting_for(user, purpose).map(Client::from)
+    }
+
+    /// See [`crate::Client::transact`].
+    pub fn transact(
+        &self,
+        transaction: Transaction,
+        options: &CallOptions,
+    ) -> Result<Transacted, Error> {
+        block_on(self.inner.transact(transaction, options))
+    }
+
+    /// See [`crate::Client::read_filtered`].
+    pub fn read_filtered(
+        &self,
+        stream: StreamId,
+        from_offset: u64,
+        filter: EventFilter,
+        max_events: u64,
+        max_bytes: u64,
+        options: &CallOptions,
+    ) -> Result<Page, Error> {
+        block_on(self.inner.read_filtered(
+            stream,
+            from_offset,
+            filter,
+            max_events,
+            max_bytes,
+            options,
+        ))
+    }
+
+    /// See [`crate::Client::subscribe_filtered`].
+    pub fn subscribe_filtered(
+        &self,
+        stream: StreamId,
+        from_offset: u64,
+        filter: EventFilter,
+        options: &CallOptions,
+    ) -> Result<Subscription, Error> {
+        block_on(self.inner.subscribe_filtered(stream, from_offset, filter, options))
+            .map(|inner| Subscription { inner })
+    }
+
+    /// See [`crate::Client::follow`].
+    pub fn follow(
+        &self,
+        from: impl Into<Place>,
+        filter: EventFilter,
+        options: &CallOptions,
+    ) -> Result<Subscription, Error> {
+        block_on(self.inner.follow(from, filter, options)).map(|inner| Subscription { inner })
+    }
+
+    /// See [`crate::Client::reader`].
+    pub fn reader(
+        &self,
+        name: &str,
+        from_position: u64,
+        filter: EventFilter,
+        options: &CallOptions,
+    ) -> Result<Subscription, Error> {
+        block_on(self.inner.reader(name, from_position, filter, options))
+            .map(|inner| Subscription { inner })
+    }
+
+    /// See [`crate::Client::list_readers`].
+    pub fn list_readers(&self, options: &CallOptions) -> Result<Vec<ReaderInfo>, Error> {
+        block_on(self.inner.list_readers(options))
+    }
+
+    /// See [`crate::Client::delete_reader`].
+    pub fn delete_reader(&self, name: &str, options: &CallOptions) -> Result<(), Error> {
+        block_on(self.inner.delete_reader(name, options))
     }
 
     /// See [`crate::Client::query`].
@@ -236,6 +315,11 @@ impl Pages {
         Pages { inner: self.inner.with_options(options) }
     }
 
+    /// See [`crate::Pages::with_filter`].
+    pub fn with_filter(self, filter: EventFilter) -> Pages {
+        Pages { inner: self.inner.with_filter(filter) }
+    }
+
     /// See [`crate::Pages::next_offset`].
     pub fn next_offset(&self) -> u64 {
         self.inner.next_offset()
@@ -279,6 +363,16 @@ impl Subscription {
     /// See [`crate::Subscription::next_offset`].
     pub fn next_offset(&self) -> u64 {
         self.inner.next_offset()
+    }
+
+    /// See [`crate::Subscription::place`].
+    pub fn place(&self) -> Place {
+        self.inner.place()
+    }
+
+    /// See [`crate::Subscription::commit`].
+    pub fn commit(&self, place: Place) -> Result<(), Error> {
+        block_on(self.inner.commit(place))
     }
 
     /// See [`crate::Subscription::close`].

@@ -4,14 +4,14 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kimberlite_wire::constant::ANY_OFFSET;
 use kimberlite_wire::{
-    AppendKey, AppendRequest, AppendResponse, ChangeClusterRequest, ClusterChange,
+    Actor, AppendKey, AppendRequest, AppendResponse, ChangeClusterRequest, ClusterChange,
     ClusterStatusRequest, ClusterStatusResponse, CreateStreamRequest, CreateTenantRequest,
-    DataClass, DeleteTenantRequest, Error, EventBatch, ListStreamsRequest, ListTenantsRequest,
-    OpenProducerRequest, QueryRequest, ReadLogRequest, ReadLogResponse, Request, Response,
-    StreamInfo, StreamInfoRequest, StreamInfoResponse, SubscribeRequest, Value, VerifyRequest,
-    VerifyResponse,
+    DataClass, DeleteReaderRequest, DeleteTenantRequest, Error, EventBatch, EventFilter,
+    ListReadersRequest, ListStreamsRequest, ListTenantsRequest, OpenProducerRequest, Place,
+    QueryRequest, ReadFilteredRequest, ReadLogRequest, ReadLogResponse, ReaderInfo, Request,
+    Response, StreamInfo, StreamInfoRequest, StreamInfoResponse, TransactResponse, Value,
+    VerifyRequest, VerifyResponse,
 };
 
 use crate::backend::Backend;
@@ -20,10 +20,14 @@ use crate::config::{At, CallOptions, Config, ExpectedOffset};
 use crate::query::cursor::RowCursor;
 use crate::query::result::QueryResult;
 use crate::read::blocks::Blocks;
+use crate::read::filtered::read_filtered;
 use crate::read::page::Page;
 use crate::read::pages::Pages;
 use crate::read::verify::{ChainWalk, genesis_of};
 use crate::subscription::Subscription;
+use crate::subscription::feed::{BlockFeed, RunFeed};
+use crate::subscription::lease::{Leases, ReaderLease};
+use crate::transaction::{Transacted, Transaction};
 use crate::types::{Appended, LogEntries, StreamId, unexpected_response};
 
 /// A client of one database and tenant. Clones share everything; it is safe from every thread and
@@ -32,6 +36,7 @@ use crate::types::{Appended, LogEntries, StreamId, unexpected_response};
 #[derive(Clone)]
 pub struct Client {
     backend: Arc<Backend>,
+    leases: Arc<Leases>,
 }
 
 impl fmt::Debug for Client {
@@ -45,7 +50,16 @@ impl Client {
     /// or option; CONNECTION_FAILED names the cause for each address; AUTH_FAILED, TENANT_NOT_FOUND
     /// and PERMISSION_DENIED come from the server, STORAGE and CORRUPTION from an embedded one.
     pub async fn connect(config: Config) -> Result<Client, Error> {
-        Ok(Client { backend: Arc::new(Backend::open(config).await?) })
+        Ok(Client { backend: Arc::new(Backend::open(config).await?), leases: Arc::default() })
+    }
+
+    /// The same client on behalf of a person, whose name and purpose are recorded with what it
+    /// writes and in `_audit` with what it reads. It sends nothing and shares the connections, so
+    /// make one for each request of a service; closing it has no effect. `purpose` may be empty.
+    pub fn acting_for(&self, user: &str, purpose: &str) -> Result<Client, Error> {
+        let actor = Actor { user: user.to_string(), purpose: purpose.to_string() };
+        let backend = Arc::new(self.backend.acting_for(actor)?);
+        Ok(Client { backend, leases: Arc::clone(&self.leases) })
     }
 
     /// The identity of the database.
@@ -118,22 +132,12 @@ impl Client {
         events: EventBatch,
         options: &CallOptions,
     ) -> Result<Appended, Error> {
-        // Producer 0 stands for a new number: it would append events that are there already again.
-        if key.is_some_and(|key| key.producer_id == 0) {
-            return Err(Error::invalid("key.producer_id is 0; a producer's id is at least 1"));
-        }
-        if key.is_some_and(|key| key.sequence == 0) {
-            return Err(Error::invalid("key.sequence is 0; a producer counts its appends from 1"));
-        }
-        if expected == ExpectedOffset::Exact(ANY_OFFSET) {
-            let detail = format!("expected_offset is {ANY_OFFSET}; no stream is that long");
-            return Err(Error::invalid(detail));
-        }
+        let AppendKey { producer_id, sequence } = checked_key(key)?;
         let request = Request::Append(AppendRequest {
             stream_id: stream.0,
-            expected_offset: expected.number(),
-            producer_id: key.map_or(0, |key| key.producer_id),
-            sequence: key.map_or(0, |key| key.sequence),
+            expected_offset: expected.checked()?,
+            producer_id,
+            sequence,
             // The backend sets it, because it knows which appends are settled.
             acked_below: 0,
             count: events.count(),
@@ -143,6 +147,37 @@ impl Client {
         {
             Response::Append(AppendResponse { first_offset, count, timestamp_ns, position }) => {
                 Ok(Appended { first_offset, count, timestamp_ns, position })
+            }
+            other => Err(unexpected_response(&other)),
+        }
+    }
+
+    /// Appends to several streams if all conditions hold, all or nothing, exactly once. Otherwise
+    /// OFFSET_MISMATCH names a stream, whose next offset is its `value`. If the outcome is unknown,
+    /// the error carries the key for [`Client::transact_until`].
+    pub async fn transact(
+        &self,
+        transaction: Transaction,
+        options: &CallOptions,
+    ) -> Result<Transacted, Error> {
+        self.transact_until(&Stop::default(), None, transaction, options).await
+    }
+
+    /// [`Client::transact`] as [`Client::append_until`] is to an append: `stop` can cancel it, and
+    /// with a key it settles the same transaction.
+    pub async fn transact_until(
+        &self,
+        stop: &Stop,
+        key: Option<AppendKey>,
+        transaction: Transaction,
+        options: &CallOptions,
+    ) -> Result<Transacted, Error> {
+        let (request, payload) = transaction.into_request()?;
+        let mut request = Request::Transact(request);
+        request.set_append_key(checked_key(key)?, 0);
+        match self.backend.call(request, payload, options, Some(stop)).await?.body {
+            Response::Transact(TransactResponse { first_offsets, timestamp_ns, position }) => {
+                Ok(Transacted { first_offsets, timestamp_ns, position })
             }
             other => Err(unexpected_response(&other)),
         }
@@ -177,6 +212,29 @@ impl Client {
         Page::read(&self.backend, stream, from_offset, max_events, max_bytes, options).await
     }
 
+    /// Reads like [`Client::read`] the events that have one of a filter's types and one of its
+    /// subjects; none only if none follows. Go on at the page's `next_offset`. The page also knows
+    /// who wrote each event.
+    pub async fn read_filtered(
+        &self,
+        stream: StreamId,
+        from_offset: u64,
+        filter: EventFilter,
+        max_events: u64,
+        max_bytes: u64,
+        options: &CallOptions,
+    ) -> Result<Page, Error> {
+        let request = ReadFilteredRequest {
+            stream_id: stream.0,
+            from_offset,
+            filter,
+            max_events,
+            max_bytes,
+            ..Default::default()
+        };
+        read_filtered(&self.backend, request, options).await
+    }
+
     /// Reads like [`Client::read`], but returns the stored blocks that contain the events, with
     /// checked checksums: the first may begin before `from_offset`, and the last may end beyond the
     /// bounds. [`crate::verify_blocks`] proves them.
@@ -205,8 +263,76 @@ impl Client {
         from_offset: u64,
         options: &CallOptions,
     ) -> Result<Subscription, Error> {
-        let request = SubscribeRequest { stream_id: stream.0, from_offset, credit_bytes: 0 };
-        Subscription::open(&self.backend, request, options).await
+        let feed = Box::new(BlockFeed::new(stream, from_offset));
+        Subscription::open(&self.backend, stream, feed, None, options).await
+    }
+
+    /// [`Client::subscribe`] for the events that pass a filter of types and subjects.
+    pub async fn subscribe_filtered(
+        &self,
+        stream: StreamId,
+        from_offset: u64,
+        filter: EventFilter,
+        options: &CallOptions,
+    ) -> Result<Subscription, Error> {
+        filter.check(true)?;
+        if stream.0 == 0 {
+            return Err(no_stream());
+        }
+        let from = Place { position: 0, stream_id: stream.0, offset: from_offset };
+        let feed = Box::new(RunFeed::new(stream.0, from, filter));
+        Subscription::open(&self.backend, stream, feed, None, options).await
+    }
+
+    /// Follows all streams of the tenant that pass a filter, also those that are created later. The
+    /// order is by position, stream id and offset. `from` is a place, or a position whose events
+    /// come first: 0 for all, [`FROM_NOW`](crate::constant::FROM_NOW) for new ones only.
+    pub async fn follow(
+        &self,
+        from: impl Into<Place>,
+        filter: EventFilter,
+        options: &CallOptions,
+    ) -> Result<Subscription, Error> {
+        filter.check(false)?;
+        let feed = Box::new(RunFeed::new(0, from.into(), filter));
+        Subscription::open(&self.backend, StreamId(0), feed, None, options).await
+    }
+
+    /// Follows from the place that the database keeps under a name, which
+    /// [`Subscription::commit`] moves; a new reader begins at `from_position`. It has one owner at
+    /// a time: this waits until another has closed it or is silent for seconds, and fails with
+    /// READER_TAKEN at the deadline.
+    pub async fn reader(
+        &self,
+        name: &str,
+        from_position: u64,
+        filter: EventFilter,
+        options: &CallOptions,
+    ) -> Result<Subscription, Error> {
+        filter.check(false)?;
+        let (lease, place) =
+            ReaderLease::claim(&self.backend, name, from_position, &filter, options).await?;
+        self.leases.add(&lease);
+        let feed = Box::new(RunFeed::new(0, place, filter));
+        Subscription::open(&self.backend, StreamId(0), feed, Some(lease), options).await
+    }
+
+    /// Lists the tenant's named readers by name, with how far each is behind.
+    pub async fn list_readers(&self, options: &CallOptions) -> Result<Vec<ReaderInfo>, Error> {
+        match self.request(Request::ListReaders(ListReadersRequest {}), options).await? {
+            Response::ListReaders(body) => Ok(body.readers),
+            other => Err(unexpected_response(&other)),
+        }
+    }
+
+    /// Forgets a named reader, if there is one, so that it begins anew. Its owner gets
+    /// READER_TAKEN.
+    pub async fn delete_reader(&self, name: &str, options: &CallOptions) -> Result<(), Error> {
+        let request = Request::DeleteReader(DeleteReaderRequest { name: name.to_string() });
+        match self.request(request, options).await? {
+            Response::DeleteReader(_) => Ok(()),
+            other => Err(unexpected_response(&other)),
+        }
     }
 
     /// Runs one read-only SQL statement and returns its whole result. LIMIT_EXCEEDED if that is
@@ -414,8 +540,14 @@ impl Client {
     /// Closes the client and every clone of it: each pending call, subscription and cursor ends
     /// with CLOSED at once. Waits up to `timeout_ms` until the sockets are closed and, for the last
     /// client of an embedded database, until the database is closed. TIMEOUT if that takes longer;
-    /// it then continues in the background. Closing twice has no effect.
+    /// it then continues in the background. Closing twice has no effect. Named readers are released
+    /// first, which takes a second at most.
     pub async fn close(&self, timeout_ms: u64) -> Result<(), Error> {
+        crate::process::check()?;
+        if self.backend.actor().is_some() {
+            return Ok(());
+        }
+        self.leases.release(timeout_ms).await;
         self.backend.close(timeout_ms).await
     }
 
@@ -435,6 +567,20 @@ fn query_request(sql: &str, params: &[Value], at: At, options: &CallOptions) -> 
         min_position: options.min_position,
         stale: options.stale,
     })
+}
+
+/// The numbers of a key; zeros for a new number.
+fn checked_key(key: Option<AppendKey>) -> Result<AppendKey, Error> {
+    match key {
+        // Producer 0 would append events again that are there already.
+        Some(AppendKey { producer_id: 0, .. }) => {
+            Err(Error::invalid("key.producer_id is 0; a producer's id is at least 1"))
+        }
+        Some(AppendKey { sequence: 0, .. }) => {
+            Err(Error::invalid("key.sequence is 0; a producer counts its appends from 1"))
+        }
+        _ => Ok(key.unwrap_or(AppendKey { producer_id: 0, sequence: 0 })),
+    }
 }
 
 fn no_stream() -> Error {

@@ -214,6 +214,15 @@ impl ExpectedOffset {
         }
     }
 
+    /// Its number; INVALID_ARGUMENT for an exact offset that would be taken for any.
+    pub(crate) fn checked(self) -> Result<u64, Error> {
+        if self == ExpectedOffset::Exact(ANY_OFFSET) {
+            let detail = format!("expected_offset is {ANY_OFFSET}; no stream is that long");
+            return Err(Error::invalid(detail));
+        }
+        Ok(self.number())
+    }
+
     /// The expectation with this number.
     pub const fn from_number(number: u64) -> ExpectedOffset {
         if number == ANY_OFFSET { ExpectedOffset::Any } else { ExpectedOffset::Exact(number) }

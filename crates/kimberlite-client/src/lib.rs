@@ -30,6 +30,7 @@ pub mod runtime;
 mod schedules;
 mod subscription;
 mod sync;
+mod transaction;
 mod types;
 mod wait;
 
@@ -42,8 +43,9 @@ pub use kimberlite_wire::block::{BlockView, Hash};
 pub use kimberlite_wire::rows::{RowBatch, ValueRef};
 pub use kimberlite_wire::{
     AppendKey, AsEvent, Attribute, Attributes, ClientOptions, ClusterChange, ClusterStatusResponse,
-    Column, DataClass, Error, ErrorCode, EventBatch, MemberStatus, NewEvent, Role, StreamInfo,
-    Value, ValueType, VerifyResponse, constant, limit,
+    Column, DataClass, Error, ErrorCode, EventBatch, EventFilter, MemberStatus, NewEvent, Place,
+    ReaderInfo, Role, StreamAppend, StreamInfo, StreamOffset, Value, ValueType, VerifyResponse,
+    constant, limit,
 };
 pub use log_subscriber::LogSubscriber;
 pub use query::cursor::RowCursor;
@@ -54,9 +56,11 @@ pub use query::row::Row;
 pub use read::blocks::Blocks;
 pub use read::page::{Event, Page, trim_page_pool};
 pub use read::page_attributes::AttributeColumns;
+pub use read::page_origins::{EventSource, OriginColumns};
 pub use read::pages::Pages;
 pub use read::verify::{VerifiedHead, genesis_of, verify_blocks};
 pub use subscription::Subscription;
+pub use transaction::{Transacted, Transaction};
 pub use types::{Appended, LogEntries, StreamId};
 #[cfg(not(target_family = "wasm"))]
 pub use wait::block_on::block_on;

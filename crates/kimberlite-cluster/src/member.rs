@@ -170,7 +170,11 @@ impl Member {
         let (node, caller) = (&self.node, caller.clone());
         let is_direct = match &request {
             // The committer confirms the state on which it decides.
-            Request::Append(_) | Request::CreateStream(_) | Request::OpenProducer(_) => true,
+            Request::Append(_) | Request::Transact(_) => true,
+            Request::CreateStream(_) | Request::OpenProducer(_) => true,
+            Request::ClaimReader(_) | Request::CommitReader(_) => true,
+            Request::ListReaders(_) | Request::DeleteReader(_) => true,
+            Request::ReadFiltered(read) => read.stale,
             Request::Read(read) => read.stale,
             Request::Query(query) => query.stale,
             _ => false,

@@ -1,6 +1,11 @@
 //! Who calls the engine.
 
-use kimberlite_wire::{Role, constant};
+use std::sync::Arc;
+
+use kimberlite_wire::{Actor, Error, Origin, Role, constant};
+
+/// The principal of whoever opens an embedded database.
+pub const LOCAL_PRINCIPAL: &str = "local";
 
 /// An authenticated caller: a principal, the tenant that it works for, and its role there.
 ///
@@ -13,6 +18,9 @@ pub struct Caller {
     role: Role,
     admin_of_all: bool,
     knows_attributes: bool,
+    requires_actor: bool,
+    /// The person of one request, and the caller of the connection on which it came.
+    acting: Option<(Arc<Actor>, Arc<Caller>)>,
 }
 
 impl Caller {
@@ -23,6 +31,8 @@ impl Caller {
             role,
             admin_of_all,
             knows_attributes: true,
+            requires_actor: false,
+            acting: None,
         }
     }
 
@@ -31,6 +41,38 @@ impl Caller {
     pub fn speaking(&self, protocol_version: u16) -> Caller {
         let knows_attributes = protocol_version >= constant::ATTRIBUTES_PROTOCOL_VERSION.into();
         Caller { knows_attributes, ..self.clone() }
+    }
+
+    /// The same caller, who may then read and write events only on behalf of a person.
+    pub fn requiring_actor(&self, requires_actor: bool) -> Caller {
+        Caller { requires_actor, ..self.clone() }
+    }
+
+    /// Whether it must act for a person to read or write events.
+    pub fn requires_actor(&self) -> bool {
+        self.requires_actor
+    }
+
+    /// The same caller on behalf of a person. Fails as [`Actor::check`] does.
+    pub fn acting_for(self: &Arc<Caller>, actor: Arc<Actor>) -> Result<Arc<Caller>, Error> {
+        actor.check()?;
+        let acting = Some((actor, self.connection().clone()));
+        Ok(Arc::new(Caller { acting, ..Caller::clone(self) }))
+    }
+
+    /// The person for whom it claims to act.
+    pub fn actor(&self) -> Option<&Arc<Actor>> {
+        self.acting.as_ref().map(|(actor, _)| actor)
+    }
+
+    /// The caller that all requests of its connection share.
+    pub(crate) fn connection(self: &Arc<Caller>) -> &Arc<Caller> {
+        self.acting.as_ref().map_or(self, |(_, connection)| connection)
+    }
+
+    /// What is recorded with its events.
+    pub(crate) fn origin(&self) -> Origin<'_> {
+        Origin::new(&self.principal, self.actor().map(|actor| &**actor))
     }
 
     pub(crate) fn knows_attributes(&self) -> bool {

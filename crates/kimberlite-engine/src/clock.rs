@@ -33,7 +33,7 @@ impl Clock for SystemClock {
     fn monotonic_ns(&self) -> u64 {
         use rustix::time::{ClockId, clock_gettime};
         // On Linux the plain monotonic clock stops while the machine sleeps, so that waking up
-        // would look like a jump of the wall clock.
+        // would look like a jump of the wall clock. That of macOS goes on.
         #[cfg(any(target_os = "linux", target_os = "android"))]
         let id = ClockId::Boottime;
         #[cfg(not(any(target_os = "linux", target_os = "android")))]
@@ -42,7 +42,8 @@ impl Clock for SystemClock {
         (now.tv_sec as u64).saturating_mul(1_000_000_000).saturating_add(now.tv_nsec as u64)
     }
 
-    #[cfg(not(unix))]
+    /// `Instant` is the performance counter of Windows, which goes on while the machine sleeps.
+    #[cfg(windows)]
     fn monotonic_ns(&self) -> u64 {
         use std::sync::OnceLock;
         use std::time::Instant;
@@ -70,6 +71,15 @@ struct ClockReading {
     monotonic_ns: u64,
 }
 
+impl ClockReading {
+    /// By how many seconds the wall clock has jumped ahead since, if that is too far.
+    fn jump_s(&self, wall_ns: u64, monotonic_ns: u64) -> Option<u64> {
+        let passed_ns = monotonic_ns.saturating_sub(self.monotonic_ns);
+        let ahead_ns = wall_ns.saturating_sub(self.wall_ns.saturating_add(passed_ns));
+        (ahead_ns > MAX_JUMP_NS).then_some(ahead_ns / 1_000_000_000)
+    }
+}
+
 impl CommitClock {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> CommitClock {
         let last = ClockReading { wall_ns: clock.wall_ns(), monotonic_ns: clock.monotonic_ns() };
@@ -81,10 +91,7 @@ impl CommitClock {
     pub(crate) fn commit_ns(&self, last_ns: u64) -> Result<u64, Error> {
         let (wall_ns, monotonic_ns) = (self.clock.wall_ns(), self.clock.monotonic_ns());
         let mut last = lock(&self.last);
-        let passed_ns = monotonic_ns.saturating_sub(last.monotonic_ns);
-        let ahead_ns = wall_ns.saturating_sub(last.wall_ns.saturating_add(passed_ns));
-        if ahead_ns > MAX_JUMP_NS {
-            let ahead_s = ahead_ns / 1_000_000_000;
+        if let Some(ahead_s) = last.jump_s(wall_ns, monotonic_ns) {
             let detail = format!(
                 "the system clock jumped {ahead_s} s ahead while the database was open; nothing is \
                  written until the clock is set right or an operator confirms it"
@@ -100,10 +107,11 @@ impl CommitClock {
         self.clock.wall_ns().max(last_ns)
     }
 
-    /// Accepts the wall clock as it is.
-    pub(crate) fn confirm(&self) {
+    /// Accepts the wall clock as it is. Returns the seconds of the jump that needed this, if any.
+    pub(crate) fn confirm(&self) -> Option<u64> {
         let (wall_ns, monotonic_ns) = (self.clock.wall_ns(), self.clock.monotonic_ns());
-        *lock(&self.last) = ClockReading { wall_ns, monotonic_ns };
+        let now = ClockReading { wall_ns, monotonic_ns };
+        std::mem::replace(&mut *lock(&self.last), now).jump_s(wall_ns, monotonic_ns)
     }
 }
 

@@ -8,17 +8,19 @@ use bytes::Bytes;
 use kimberlite_log::{
     Database, Disk, FsDisk, LogOptions, LogReader, LogWriter, MemoryDisk, StateMachine,
 };
-use kimberlite_wire::{Error, ErrorCode, Operation, Request, Role};
+use kimberlite_wire::{Error, ErrorCode, Operation, Origin, Request, Role, SentTwice};
 
-use crate::caller::Caller;
+use crate::audit::{AdminAct, Attempt};
+use crate::caller::{Caller, LOCAL_PRINCIPAL};
 use crate::clock::CommitClock;
 use crate::commit::{Committer, Decider, WritePath, checks};
 use crate::may_block::may_block;
 use crate::options::{EngineOptions, Storage};
 use crate::panics::log_panic;
+use crate::permissions;
 use crate::pool::QueryPool;
 use crate::query::{self, QueryPath};
-use crate::queue::{Deadline, WriteOperation};
+use crate::queue::{Deadline, ReaderChange, WriteOperation};
 use crate::read::{self, BackupProgress, BlockLoader, Damage, LogReads, ReadPath};
 use crate::response::{BoxFuture, EngineResponse, ready};
 use crate::state::{AppliedState, EngineStateMachine};
@@ -29,6 +31,9 @@ use crate::wait::block_on;
 
 /// The bounds of a segment's size: a block's position in it is stored in 32 bits.
 const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 1 << 16..=2 << 30;
+
+/// How long a refusal waits for its audit record at most.
+const REFUSAL_PATIENCE: Duration = Duration::from_secs(1);
 
 /// An open database. Clones are the same engine; dropping the last one closes it. The payload of a
 /// response does not keep it open.
@@ -42,6 +47,8 @@ pub struct Engine {
 struct EngineInner {
     log_id: [u8; 16],
     is_new: bool,
+    is_read_only: bool,
+    allows_deletions: bool,
     writes: Arc<WritePath>,
     reads: Arc<ReadPath>,
     log_reads: Arc<LogReads>,
@@ -108,6 +115,8 @@ impl Engine {
         let inner = EngineInner {
             log_id,
             is_new,
+            is_read_only: options.read_only,
+            allows_deletions: options.allow_delete_tenant,
             writes,
             reads,
             log_reads,
@@ -220,9 +229,45 @@ impl Engine {
 
     /// Accepts the wall clock as it is. Because timestamps never go back, commits fail with
     /// INTERNAL after the clock has jumped more than an hour ahead while the engine was open; this
-    /// is how an operator confirms that the new time is right.
+    /// is how an operator confirms that the new time is right. Every tenant's audit trail records
+    /// the jump.
     pub fn confirm_clock(&self) {
-        self.inner.clock.confirm();
+        let Some(ahead_s) = self.inner.clock.confirm() else { return };
+        for tenant_id in self.tenant_ids() {
+            drop(self.record_act(tenant_id, None, "", &AdminAct::ClockConfirmed(ahead_s)));
+        }
+    }
+
+    /// The tenants that exist, in order.
+    pub fn tenant_ids(&self) -> Vec<u64> {
+        self.inner.reads.applied.catalogue().tenant_ids()
+    }
+
+    /// Adds an act of a caller, or else of the operator, to a tenant's audit trail. `server` names
+    /// the member of a cluster where it happened, or is empty. The record is queued before this
+    /// returns, and durable when the future ends. TENANT_NOT_FOUND unless the tenant exists.
+    pub fn record_act(
+        &self,
+        tenant_id: u64,
+        by: Option<&Caller>,
+        server: &str,
+        act: &AdminAct,
+    ) -> BoxFuture<'static, Result<(), Error>> {
+        let by = by.map_or(Origin::new(LOCAL_PRINCIPAL, None), Caller::origin);
+        self.inner.reads.audit.write(tenant_id, act.record(by, server), false)
+    }
+
+    /// Records that a caller was not let into its tenant, as [`Engine::handle`] records refused
+    /// requests, and returns the error. Other errors than PERMISSION_DENIED get no record.
+    pub fn refuse_hello(
+        &self,
+        caller: &Arc<Caller>,
+        error: Error,
+        timeout: Option<Duration>,
+    ) -> BoxFuture<'static, Error> {
+        let refused =
+            self.recording_refusal(caller, Attempt::HELLO, ready(Err(error.clone())), timeout);
+        Box::pin(async move { refused.await.err().unwrap_or(error) })
     }
 
     /// Runs the operation that the request asks for; `payload` holds the events of an append.
@@ -257,14 +302,72 @@ impl Engine {
         timeout: Option<Duration>,
         may_block: bool,
     ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
-        let EngineInner { writes, reads, queries, .. } = &*self.inner;
+        let attempt = Attempt::of(&request);
+        let response = self.dispatch(caller, request, payload, timeout, may_block);
+        // A read-only database refuses every write, whoever asks for it.
+        let is_futile =
+            self.inner.is_read_only && attempt.operation.sent_twice() != SentTwice::Read;
+        if is_futile || (attempt.operation.has_events() && permissions::may_append(caller)) {
+            return response;
+        }
+        self.recording_refusal(caller, attempt, response, timeout)
+    }
+
+    /// The same response, which is recorded first if it is PERMISSION_DENIED. If that fails or
+    /// takes long, the caller is refused all the same.
+    fn recording_refusal(
+        &self,
+        caller: &Arc<Caller>,
+        attempt: Attempt,
+        response: BoxFuture<'static, Result<EngineResponse, Error>>,
+        timeout: Option<Duration>,
+    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
+        let (caller, audit) = (caller.clone(), self.inner.reads.audit.clone());
+        let patience = timeout.map_or(REFUSAL_PATIENCE, |left| REFUSAL_PATIENCE.min(left / 2));
+        Box::pin(async move {
+            let error = match response.await {
+                Err(error) if error.code == ErrorCode::PermissionDenied => error,
+                other => return other,
+            };
+            audit.refusal(&caller, attempt, &error, patience).await;
+            Err(error)
+        })
+    }
+
+    fn dispatch(
+        &self,
+        caller: &Arc<Caller>,
+        request: Request,
+        payload: Bytes,
+        timeout: Option<Duration>,
+        may_block: bool,
+    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
+        let EngineInner { writes, reads, queries, allows_deletions, .. } = &*self.inner;
         let applied = &reads.applied;
         let deadline = Deadline::after(timeout, &writes.queue);
         let write = |checked| match checked {
             Ok(operation) => writes.submit(operation, deadline.at(), may_block),
             Err(error) => ready(Err(error)),
         };
+        if let Err(error) = permissions::check_actor(caller, request.operation()) {
+            return ready(Err(error));
+        }
+        let change_reader = |change| write(checks::change_reader(applied, caller, change));
         match request {
+            Request::Transact(request) => {
+                let done = write(checks::transact(applied, caller, &request, payload));
+                Box::pin(read::with_first_offsets(reads.clone(), caller.clone(), request, done))
+            }
+            Request::ClaimReader(request) => change_reader(ReaderChange::Claim(request)),
+            Request::CommitReader(request) => change_reader(ReaderChange::Commit(request)),
+            Request::DeleteReader(request) => {
+                change_reader(ReaderChange::Delete { name: request.name })
+            }
+            Request::ListReaders(_) => self.list_readers(caller.clone(), deadline),
+            Request::ReadFiltered(request) => {
+                Box::pin(read::read_filtered(reads.clone(), caller.clone(), request, deadline))
+            }
+            Request::Follow(request) => ready(read::follow(reads.clone(), caller.clone(), request)),
             Request::Append(request) => write(checks::append(applied, caller, &request, payload)),
             Request::CreateStream(request) => {
                 write(checks::create_stream(applied, caller, request))
@@ -274,7 +377,7 @@ impl Engine {
                 write(checks::create_tenant(applied, caller, request.tenant_id))
             }
             Request::DeleteTenant(request) => {
-                write(checks::delete_tenant(applied, caller, request.tenant_id))
+                write(checks::delete_tenant(applied, caller, request.tenant_id, *allows_deletions))
             }
             Request::Read(request) => {
                 Box::pin(read::read_events(reads.clone(), caller.clone(), request, deadline))
@@ -306,6 +409,32 @@ impl Engine {
                 ready(Err(Error::protocol("hello opens a connection; it is not an operation here")))
             }
         }
+    }
+
+    /// Only a leader knows the leases, so on a member the request passes the committer first.
+    fn list_readers(
+        &self,
+        caller: Arc<Caller>,
+        deadline: Deadline,
+    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
+        let EngineInner { writes, reads, clock, .. } = &*self.inner;
+        let (writes, reads, clock) = (writes.clone(), reads.clone(), clock.clone());
+        Box::pin(async move {
+            let look = checks::change_reader(&reads.applied, &caller, ReaderChange::Look)?;
+            if reads.applied.may_lag {
+                writes.run_on_commit_thread(look, deadline.at()).await??;
+            }
+            let now_ns = clock.now_ns(reads.applied.last_timestamp_ns());
+            read::list_readers(reads, caller, now_ns, deadline).await
+        })
+    }
+
+    /// The tenants that have named readers, in order.
+    pub fn tenants_with_readers(&self) -> Vec<u64> {
+        let catalogue = self.inner.reads.applied.catalogue();
+        let mut tenant_ids: Vec<u64> = catalogue.readers().map(|(id, ..)| id).collect();
+        tenant_ids.dedup();
+        tenant_ids
     }
 
     /// Finishes the writes that were accepted and stops. Later calls get CLOSED, as do queries and
@@ -416,6 +545,12 @@ pub(crate) fn recover(
         false => kimberlite_log::open_database(disk, log_options, &mut machine, database)?,
     };
     machine.streams_per_tenant = options.streams_per_tenant;
+    // The owners in an embedded database have ended with the process that had it open.
+    for (.., reader) in machine.applied.catalogue().readers() {
+        if reader.record.principal == LOCAL_PRINCIPAL {
+            reader.end_lease();
+        }
+    }
     machine.publish(writer.next_index().saturating_sub(1));
     Ok((machine, writer, log))
 }

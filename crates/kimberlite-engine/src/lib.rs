@@ -39,7 +39,8 @@ mod sync;
 mod wait;
 mod waiters;
 
-pub use caller::Caller;
+pub use audit::{AdminAct, AuditedToken};
+pub use caller::{Caller, LOCAL_PRINCIPAL};
 pub use clock::{Clock, SystemClock};
 pub use engine::{Engine, check_folder, database_for_indexer, make_folder};
 pub use heap::release_free_memory;

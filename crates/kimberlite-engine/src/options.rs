@@ -30,6 +30,8 @@ pub struct EngineOptions {
     /// another process has open. The database stays as it was when it was opened. Writes fail with
     /// PERMISSION_DENIED, audit records go to the process's log, and queries sort in memory.
     pub read_only: bool,
+    /// Whether admins may delete tenants. If not, that fails with PERMISSION_DENIED.
+    pub allow_delete_tenant: bool,
     /// The size of a segment of the log, in bytes.
     pub segment_bytes: u64,
     /// How long one query may take, in milliseconds. A caller's deadline can only shorten that.
@@ -59,8 +61,8 @@ pub struct EngineOptions {
     /// For how long, in milliseconds, one audit record covers what a principal repeats: reads of
     /// one stream, or runs of one statement.
     pub audit_window_ms: u64,
-    /// How much memory the recently used parts of the index may take, in bytes. The newest segments
-    /// are indexed in memory besides that.
+    /// How much memory the recently used parts of the index may take, in bytes. The locations of
+    /// the blocks in the newest segments are in memory besides that.
     pub index_cache_bytes: u64,
     /// How many streams a tenant may have besides its audit stream. Each takes about 1 KB of memory
     /// for as long as the tenant exists.
@@ -75,6 +77,7 @@ impl Default for EngineOptions {
             storage: Storage::Memory,
             create: true,
             read_only: false,
+            allow_delete_tenant: true,
             segment_bytes: 64 << 20,
             query_timeout_ms: 30_000,
             query_memory_bytes: 256 << 20,

@@ -23,12 +23,49 @@ pub(crate) fn check(
     check_role(caller, operation, caller.role(), tenant_id)
 }
 
+/// Whether the caller names a person, if its token demands one for this operation.
+pub(crate) fn check_actor(caller: &Caller, operation: Operation) -> Result<(), Error> {
+    use Operation::{Append, ClaimReader, Follow, Query, Read, ReadFiltered, ReadLog, Subscribe};
+    let concerns_events = operation == Operation::Transact
+        || matches!(operation, Append | Read | ReadFiltered | Subscribe | Follow)
+        || matches!(operation, Query | ReadLog | ClaimReader);
+    if !concerns_events || !caller.requires_actor() || caller.actor().is_some() {
+        return Ok(());
+    }
+    let detail = format!(
+        "{} needs a person, because the token of {:?} has require_actor; name one with acting_for",
+        operation.name(),
+        caller.principal()
+    );
+    Err(Error::new(ErrorCode::PermissionDenied, detail))
+}
+
+/// Whether the caller may use or delete a named reader of this principal. Whoever moves its place
+/// decides which events its program never sees.
+pub(crate) fn check_reader(
+    caller: &Caller,
+    operation: Operation,
+    name: &str,
+    principal: &str,
+) -> Result<(), Error> {
+    let is_admins_deletion = operation == Operation::DeleteReader && caller.role() == Role::Admin;
+    if principal == caller.principal() || is_admins_deletion {
+        return Ok(());
+    }
+    let detail = format!(
+        "reader {name:?} belongs to {principal:?}, not to {:?}; use another name, or have an admin \
+         delete it",
+        caller.principal()
+    );
+    Err(Error::new(ErrorCode::PermissionDenied, detail))
+}
+
 /// Whether a role may read its tenant's audit stream.
 pub(crate) fn may_read_audit(role: Role) -> bool {
     matches!(role, Role::Admin | Role::Auditor)
 }
 
-/// Whether a role may read its tenant's other streams.
+/// Whether a role may read the events of its tenant's other streams.
 pub(crate) fn check_streams(
     catalogue: &Catalogue,
     tenant_id: u64,
@@ -36,7 +73,9 @@ pub(crate) fn check_streams(
 ) -> Result<(), Error> {
     catalogue.live(tenant_id)?;
     if role == Role::Auditor {
-        let detail = format!("the role Auditor on tenant {tenant_id} reads _audit and no streams");
+        let detail = format!(
+            "the role Auditor on tenant {tenant_id} queries _audit and _streams, but no events"
+        );
         return Err(Error::new(ErrorCode::PermissionDenied, detail));
     }
     Ok(())
@@ -83,6 +122,24 @@ pub(crate) fn check_delete(
         Some(TenantState::Deleted { .. }) if may.is_ok() => Ok(()),
         _ => Err(tenant_not_found(tenant_id)),
     }
+}
+
+/// Whether the database lets anybody delete this tenant.
+pub(crate) fn check_deletions(are_allowed: bool, tenant_id: u64) -> Result<(), Error> {
+    if are_allowed {
+        return Ok(());
+    }
+    let detail = format!(
+        "tenant {tenant_id} was not deleted, because the server's configuration has \
+         allow_delete_tenant = false; its operator can change that and restart it"
+    );
+    Err(Error::new(ErrorCode::PermissionDenied, detail))
+}
+
+/// Whether nothing here refuses the caller an append or a transaction.
+pub(crate) fn may_append(caller: &Caller) -> bool {
+    let has_actor = !caller.requires_actor() || caller.actor().is_some();
+    has_actor && matches!(caller.role(), Role::Writer | Role::Admin)
 }
 
 /// Whether the caller may learn about its tenant's audit stream: its events, chain and end.
@@ -142,9 +199,12 @@ pub(crate) fn check_role(
 ) -> Result<(), Error> {
     let least = operation.role();
     // Each role covers what the one before it does, except for the auditor, who must not be able to
-    // change anything.
+    // change anything or to read events.
     let is_covered = match role {
-        Role::Auditor => can_concern_audit(operation) || least == Role::None,
+        Role::Auditor => {
+            let lists = matches!(operation, Operation::ListStreams | Operation::ListReaders);
+            lists || can_concern_audit(operation) || least == Role::None
+        }
         role => role >= least,
     };
     if is_covered {
@@ -185,8 +245,11 @@ mod tests {
         let catalogue = catalogue();
         let auditor = Caller::new("eve", 1, Role::Auditor, false);
         for operation in Operation::ALL {
-            use Operation::{Hello, Query, StreamInfo, Verify};
-            let may = matches!(operation, Hello | Query | StreamInfo | Verify);
+            use Operation::{Hello, ListReaders, ListStreams, Query, StreamInfo, Verify};
+            let may = matches!(
+                operation,
+                Hello | Query | StreamInfo | Verify | ListStreams | ListReaders
+            );
             let expected = if may { ErrorCode::Ok } else { ErrorCode::PermissionDenied };
             assert_eq!(code(check(&catalogue, &auditor, operation)), expected, "{operation:?}");
         }

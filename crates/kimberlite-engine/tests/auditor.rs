@@ -8,7 +8,8 @@ use support::*;
 
 const TRAIL: &str = "SELECT text FROM _audit ORDER BY id";
 
-/// An auditor may query, look up and verify `_audit`. Everything else is PERMISSION_DENIED.
+/// An auditor queries `_audit`, and lists, describes and verifies every stream. No way leads to an
+/// event, not even a statement that another caller has left compiled.
 #[test]
 fn an_auditor_reads_only_the_trail() {
     let engine = memory();
@@ -24,11 +25,35 @@ fn an_auditor_reads_only_the_trail() {
         panic!("another response")
     };
     assert!(auditor.verify(found.stream.stream_id).unwrap().valid);
-    for sql in ["SELECT * FROM visits", "SELECT * FROM missing", "SELECT name FROM _streams"] {
+    assert_eq!(auditor.list(0, 0).unwrap().streams, [auditor.info(visits).unwrap()]);
+    assert_eq!(auditor.count("SELECT next_offset FROM _streams WHERE name = 'visits'"), 1);
+    assert!(auditor.verify(visits).unwrap().valid);
+    auditor.call(Request::ListReaders(ListReadersRequest {})).unwrap();
+    for name in ["subject", "type", "written_by"] {
+        let error = auditor.query(&format!("SELECT 1 FROM _audit WHERE {name} = 'x'")).unwrap_err();
+        assert!(error.detail.contains(&format!("no such column: {name}")), "{error}");
+    }
+    let joined = "SELECT (SELECT subject FROM visits) FROM _audit, _streams";
+    for sql in
+        ["SELECT * FROM visits", "SELECT count(*) FROM visits", joined, "SELECT * FROM missing"]
+    {
+        let _ = root(&engine).query(sql);
         assert_eq!(code(auditor.query(sql)), ErrorCode::PermissionDenied, "{sql}");
     }
-    assert_eq!(code(auditor.info(visits)), ErrorCode::PermissionDenied);
-    assert_eq!(code(auditor.verify(visits)), ErrorCode::PermissionDenied);
+    let (stream_id, name) = (visits, "own".to_string());
+    for request in [
+        Request::Subscribe(SubscribeRequest { stream_id, ..Default::default() }),
+        Request::ReadFiltered(ReadFilteredRequest {
+            stream_id,
+            max_events: 1,
+            ..Default::default()
+        }),
+        Request::Follow(FollowRequest::default()),
+        Request::ClaimReader(ClaimReaderRequest { name, owner: 1, ..Default::default() }),
+        Request::ReadLog(ReadLogRequest { from_index: 1, ..Default::default() }),
+    ] {
+        assert_eq!(code(auditor.call(request.clone())), ErrorCode::PermissionDenied, "{request:?}");
+    }
     assert_eq!(code(auditor.read_all(visits, 0)), ErrorCode::PermissionDenied);
     assert_eq!(code(auditor.append(visits, &[b"forged"])), ErrorCode::PermissionDenied);
     assert_eq!(code(auditor.delete_tenant(1)), ErrorCode::PermissionDenied);

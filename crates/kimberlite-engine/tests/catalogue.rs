@@ -186,8 +186,11 @@ fn roles_are_enforced() {
             let payload = payload_of(&request);
             let result = block_on(client.start(request, payload));
             let may = match role {
-                // It may read `_audit` alone, which none of these requests does; `SELECT 1` works.
-                Role::Auditor => operation == Operation::Query,
+                // It gets no events, and `SELECT 1` reads none.
+                Role::Auditor => {
+                    use Operation::{ListStreams, Query, StreamInfo, Verify};
+                    matches!(operation, Query | Verify | ListStreams | StreamInfo)
+                }
                 role => role >= operation.role(),
             };
             if may {

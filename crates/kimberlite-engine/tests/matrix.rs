@@ -29,7 +29,7 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 12] = [
+const OPERATIONS: [(Operation, Role); 19] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
@@ -39,6 +39,13 @@ const OPERATIONS: [(Operation, Role); 12] = [
     (Operation::ListStreams, Role::Reader),
     (Operation::StreamInfo, Role::Reader),
     (Operation::OpenProducer, Role::Writer),
+    (Operation::Transact, Role::Writer),
+    (Operation::ReadFiltered, Role::Reader),
+    (Operation::Follow, Role::Reader),
+    (Operation::ClaimReader, Role::Reader),
+    (Operation::CommitReader, Role::Reader),
+    (Operation::ListReaders, Role::Reader),
+    (Operation::DeleteReader, Role::Reader),
     (Operation::ListTenants, Role::Admin),
     (Operation::CreateTenant, Role::Admin),
     (Operation::DeleteTenant, Role::Admin),
@@ -136,6 +143,26 @@ fn request(operation: Operation, target: Target, (stream_id, name): (u64, String
             let action = ClusterChange::Transfer.number();
             Request::ChangeCluster(ChangeClusterRequest { action, member: String::new() })
         }
+        Operation::Transact => Request::Transact(TransactRequest {
+            appends: vec![StreamAppend { stream_id, expected_offset: ANY, count: 1 }],
+            count: 1,
+            payload_crc: events(["x"]).crc(),
+            ..Default::default()
+        }),
+        Operation::ReadFiltered => Request::ReadFiltered(ReadFilteredRequest {
+            stream_id,
+            max_events: 1,
+            ..Default::default()
+        }),
+        Operation::Follow => Request::Follow(FollowRequest { stream_id, ..Default::default() }),
+        Operation::ClaimReader => {
+            Request::ClaimReader(ClaimReaderRequest { name, owner: 1, ..Default::default() })
+        }
+        Operation::CommitReader => {
+            Request::CommitReader(CommitReaderRequest { name, owner: 1, ..Default::default() })
+        }
+        Operation::ListReaders => Request::ListReaders(ListReadersRequest {}),
+        Operation::DeleteReader => Request::DeleteReader(DeleteReaderRequest { name }),
         Operation::Hello => unreachable!("the server handles it"),
     }
 }
@@ -147,6 +174,7 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
     let missing = matches!(target, Target::Missing | Target::Deleted);
     let role = match (role, operation, target) {
         (Role::Auditor, Query | Verify | StreamInfo, Target::Audit) => return Ok,
+        (Role::Auditor, Verify | StreamInfo | ListStreams | ListReaders, _) => Role::Reader,
         // Beyond that, an auditor may do nothing.
         (Role::Auditor, ..) => Role::None,
         _ => role,
@@ -170,6 +198,9 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         Verify | StreamInfo if target == Target::Audit && role == Role::Admin => Ok,
         Verify | StreamInfo if target == Target::Audit => PermissionDenied,
         Append | Read | Subscribe | Verify | StreamInfo if target != Target::Own => StreamNotFound,
+        Transact | ReadFiltered | Follow if target != Target::Own => StreamNotFound,
+        // Nobody has claimed it.
+        CommitReader => ReaderTaken,
         Query if target == Target::Others => QuerySyntax,
         Query if target == Target::Audit && role < Role::Admin => PermissionDenied,
         _ => Ok,
@@ -179,12 +210,16 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
 /// Runs a request to its end and returns its error code, or OK.
 fn outcome(client: &Client, request: Request) -> ErrorCode {
     let payload = match request {
-        Request::Append(_) => events(["x"]).payload().clone(),
+        Request::Append(_) | Request::Transact(_) => events(["x"]).payload().clone(),
         _ => Bytes::new(),
     };
     let streams = matches!(request, Request::Subscribe(_));
+    let follows = matches!(request, Request::Follow(_));
     match block_on(client.start(request, payload)) {
         Err(error) => error.code,
+        Ok(EngineResponse { payload: Some(mut payload), .. }) if follows => {
+            next_chunk(&mut *payload, 1 << 18).unwrap().map_or_else(|e| e.code, |_| ErrorCode::Ok)
+        }
         Ok(EngineResponse { payload: Some(payload), .. }) if !streams => {
             drain(payload, 1 << 18).map_or_else(|error| error.code, |_| ErrorCode::Ok)
         }
@@ -218,7 +253,7 @@ fn every_combination_has_the_expected_result() {
             }
         }
     }
-    assert_eq!(checked, 12 * 5 * 5 * 3);
+    assert_eq!(checked, 19 * 5 * 5 * 3);
     let known =
         Operation::ALL.iter().filter(|o| **o != Operation::Hello && !FOR_OPERATORS.contains(o));
     assert!(
@@ -306,14 +341,19 @@ fn exactly_the_access_to_health_data_is_recorded() {
                     let before = auditor.audited().len();
                     let caller = client(&database.engine, "someone", 1, role);
                     let request = request(operation, target, stream_of(&database, target, at));
-                    let succeeded = outcome(&caller, request) == ErrorCode::Ok;
+                    let code = outcome(&caller, request);
+                    let (succeeded, is_refused) =
+                        (code == ErrorCode::Ok, code == ErrorCode::PermissionDenied);
                     if succeeded && operation == DeleteTenant {
                         continue; // A deletion adds a record of its own.
                     }
                     let added = auditor.audited().split_off(before);
-                    let reads = matches!(operation, Read | Subscribe | Query | Verify);
+                    let reads = matches!(
+                        operation,
+                        Read | ReadFiltered | Subscribe | Follow | Query | Verify
+                    );
                     let health = target == Target::Own && class == DataClass::Phi;
-                    let wanted = usize::from(succeeded && reads && health);
+                    let wanted = usize::from((succeeded && reads && health) || is_refused);
                     let case = format!("{operation:?} {target:?} {role:?} {class:?}");
                     assert_eq!(added.len(), wanted, "{case}: {added:?}");
                     for record in added {

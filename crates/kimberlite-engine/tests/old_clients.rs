@@ -42,24 +42,47 @@ fn an_old_client_is_told_to_upgrade() {
     }
 }
 
-/// A release that embeds the database refuses the checkpoint of a log with attributes, and then the
-/// log. Until the first such event it can use the checkpoints.
+/// It gets blocks without the number of their writer, which it would take for damage.
 #[test]
-fn checkpoints_tell_of_attributes_for_good() {
-    let folder = tempfile::tempdir().unwrap();
-    let (plain, typed) = (NewEvent::new("a"), NewEvent::new("b").event_type("t"));
-    let checkpoint_after = |event: &NewEvent| {
-        let engine =
-            open(EngineOptions { segment_bytes: 1 << 20, ..EngineOptions::folder(folder.path()) });
-        let (writer, batch) = (writer(&engine), EventBatch::from_events([event]).unwrap());
-        let appended = writer.append_with(writer.stream("s"), ANY, &batch, NO_KEY).unwrap();
-        engine.close();
-        std::fs::read(folder.path().join(format!("state-{:020}", appended.position))).ok()
-    };
-    for (event, version) in [(&plain, 1), (&typed, 2), (&plain, 2)] {
-        // A close on a stalled machine goes without a checkpoint.
-        let bytes = (0..20).find_map(|_| checkpoint_after(event)).expect("a checkpoint");
-        let body = u32::from_le_bytes(bytes[12..16].try_into().unwrap()) as usize;
-        assert_eq!(bytes[body..body + 2], [version, 0]);
+fn plain_blocks_leave_as_they_were_released() {
+    let engine = memory();
+    let writer = writer(&engine);
+    let stream_id = writer.stream("s");
+    writer.append(stream_id, &[b"a"]).unwrap();
+    for chunk_bytes in [1, 61, 1 << 18] {
+        let request = ReadRequest { stream_id, max_events: 1, ..Default::default() };
+        let payload = writer.call(Request::Read(request)).unwrap().payload.unwrap();
+        let block = drain(payload, chunk_bytes).unwrap();
+        assert_eq!((block.len(), &block[56..64], parse(&block).len()), (136, &[0; 8][..], 1));
+    }
+    let written_by = writer.query("SELECT written_by FROM s").unwrap();
+    assert_eq!(written_by, [[Value::String("writer".into())]]);
+}
+
+/// A release that embeds the database refuses the checkpoint of a log with writers or attributes,
+/// and then the log. Until the first event of this version it can use the checkpoints.
+#[test]
+fn checkpoints_tell_of_later_blocks_for_good() {
+    for event in [NewEvent::new("a"), NewEvent::new("b").event_type("t")] {
+        let (folder, mut streams) = (tempfile::tempdir().unwrap(), 0..);
+        let mut checkpoint_after = |appends: bool| {
+            let engine = open(EngineOptions {
+                segment_bytes: 1 << 20,
+                ..EngineOptions::folder(folder.path())
+            });
+            let (writer, batch) = (writer(&engine), EventBatch::from_events([&event]).unwrap());
+            let stream_id = writer.stream(&format!("s{:?}", streams.next()));
+            if appends {
+                writer.append_with(stream_id, ANY, &batch, NO_KEY).unwrap();
+            }
+            engine.close();
+            std::fs::read(folder.path().join(format!("state-{:020}", engine.position()))).ok()
+        };
+        for (appends, version) in [(false, 1), (true, 2), (false, 2)] {
+            // A close on a stalled machine goes without a checkpoint.
+            let bytes = (0..20).find_map(|_| checkpoint_after(appends)).expect("a checkpoint");
+            let body = u32::from_le_bytes(bytes[12..16].try_into().unwrap()) as usize;
+            assert_eq!(bytes[body..body + 2], [version, 0]);
+        }
     }
 }

@@ -5,10 +5,9 @@
 mod released;
 mod support;
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 
-use flate2::read::GzDecoder;
 use kimberlite_wire::*;
 use released::{describe, open_released};
 use support::*;
@@ -20,15 +19,6 @@ fn versions() -> Vec<PathBuf> {
         fs::read_dir(data).unwrap().map(|version| version.unwrap().path()).collect();
     assert!(!found.is_empty());
     found
-}
-
-fn unpack(from: &Path, to: &Path) {
-    for file in fs::read_dir(from).unwrap() {
-        let file = file.unwrap().path();
-        let mut packed = GzDecoder::new(File::open(&file).unwrap());
-        let mut unpacked = File::create(to.join(file.file_stem().unwrap())).unwrap();
-        std::io::copy(&mut packed, &mut unpacked).unwrap();
-    }
 }
 
 /// Opens each folder with the checkpoints and footers of its version and with the segments

@@ -217,7 +217,12 @@ fn names_of_a_statement_come_first() {
         ("SELECT id AS event_id FROM visits ORDER BY -event_id LIMIT 1", "4"),
         ("SELECT count(*) AS metadata FROM visits GROUP BY id / 3 HAVING metadata = 2", "2"),
         ("SELECT DISTINCT type FROM visits, json_each(text)", "text"),
-        ("SELECT (SELECT type FROM visits WHERE id = 1) FROM (SELECT 'outer' AS type)", "outer"),
+        ("SELECT (SELECT type || count(*) FROM visits) FROM (SELECT 'all' AS type)", "all5"),
+        (
+            "WITH t(type) AS (VALUES ('a'), (NULL)) \
+             SELECT (SELECT count(*) FROM visits WHERE type IS NULL OR data ->> 'type' = type) FROM t",
+            "2; 5",
+        ),
         ("WITH t(time) AS (VALUES (5)) SELECT (SELECT max(time + id) FROM visits) FROM t", "9"),
         ("WITH t(subject) AS (VALUES ('own')) SELECT DISTINCT subject FROM visits, t", "own"),
         ("SELECT count(*) FROM visits NATURAL JOIN (SELECT 'none' AS type)", "5"),
@@ -274,6 +279,53 @@ fn a_needed_attribute_is_an_ordinary_column() {
             "a 1; b 1",
         ),
     ]);
+}
+
+/// Each of these would be valid without attributes, but senseless. The answers are those of plain
+/// columns.
+#[test]
+fn a_subquery_means_the_attribute_of_its_own_stream() {
+    let with = |rest: &str| format!("WITH c(subject) AS (VALUES ('p/7'), ('p/8')) SELECT {rest}");
+    for (rest, expected) in [
+        ("(SELECT count(*) FROM visits WHERE subject = c.subject) FROM c", "2; 0"),
+        ("(SELECT max(id) FROM visits WHERE c.subject = subject AND id < 9) FROM c", "2; -"),
+        ("* FROM c WHERE NOT EXISTS (SELECT 1 FROM visits WHERE subject = c.subject)", "p/8"),
+        ("* FROM c WHERE subject IN (SELECT subject FROM visits WHERE id > 0)", "p/7"),
+        ("(SELECT count(*) FROM visits WHERE subject LIKE 'Z%') FROM c", "1; 1"),
+        ("(SELECT count(DISTINCT subject) FROM visits WHERE id > 0) FROM c", "2; 2"),
+        // It needs another attribute, so it knows of all.
+        ("(SELECT min(id || subject) FROM visits WHERE type = 'closed') FROM c", "2p/7; 2p/7"),
+    ] {
+        check(&[(&with(rest), expected)]);
+    }
+    check(&[
+        (
+            "SELECT value FROM json_each('[\"closed\", \"x\"]') WHERE value IN (SELECT type FROM visits)",
+            "closed",
+        ),
+        (
+            "SELECT 'visit' AS type, id FROM visits WHERE type = 'closed' AND subject = 'p/7'",
+            "visit 2",
+        ),
+        (
+            "WITH f AS (SELECT subject, min(time) AS time FROM visits WHERE id = 2 GROUP BY 1) \
+             SELECT (SELECT count(*) FROM visits v WHERE v.subject = f.subject AND time > f.time) FROM f",
+            "1",
+        ),
+        (
+            "SELECT id FROM visits WHERE subject = 'Zoë' \
+             AND EXISTS (SELECT 1 FROM json_each(text) WHERE type = 'text')",
+            "3",
+        ),
+    ]);
+    for (sql, name) in [
+        (with("id FROM c JOIN visits ON subject = c.subject").as_str(), "subject"),
+        ("SELECT 1 FROM visits JOIN json_each('[1]') ON subject = value WHERE type = 'a'", "type"),
+    ] {
+        let error = query(&snapshot(), sql, &[]).unwrap_err();
+        assert!(error.detail.contains(&format!("ambiguous column name: {name}")), "{error}");
+        assert!(sql[error.value as usize..].starts_with(name), "{error}");
+    }
 }
 
 #[test]

@@ -105,8 +105,9 @@ fn sorting_ends_in_time() {
     let space = TemporarySpace::new(folder.path(), 1 << 30);
     let limits = QueryLimits { timeout_ms: 100, ..limits(16, Some(&space)) };
     let sql = "SELECT a.id, a.data FROM log a, log b ORDER BY a.data, b.id";
+    let snapshot = snapshot();
     let started = Instant::now();
-    let error = query_within(&snapshot(), sql, &[], &limits).unwrap_err();
+    let error = query_within(&snapshot, sql, &[], &limits).unwrap_err();
     assert_eq!(error.code, ErrorCode::Timeout, "{error}");
     assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
     assert_eq!((files_in(folder.path()), space.used()), (0, 0));

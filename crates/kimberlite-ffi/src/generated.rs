@@ -97,6 +97,9 @@ pub const KMB_ERR_CORRUPTION: KmbError = 28;
 /// The producer of this append has expired, so the outcome can no longer be determined.
 pub const KMB_ERR_PRODUCER_EXPIRED: KmbError = 29;
 
+/// The named reader has another owner, or was deleted.
+pub const KMB_ERR_READER_TAKEN: KmbError = 30;
+
 /// Protected health information: every read and query is audited.
 pub const KMB_DATA_CLASS_PHI: u8 = 0;
 
@@ -173,10 +176,11 @@ pub const KMB_COMPLETION_CREATE_STREAM: u32 = 2;
 /// kmb_submit_append and kmb_submit_append_with_key; values: first offset, position, timestamp_ns.
 pub const KMB_COMPLETION_APPEND: u32 = 3;
 
-/// kmb_submit_read_page; result: KmbPage.
+/// kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage.
 pub const KMB_COMPLETION_READ_PAGE: u32 = 4;
 
-/// kmb_submit_subscribe; result: KmbSubscription.
+/// kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and
+/// kmb_submit_named_reader_open; result: KmbSubscription.
 pub const KMB_COMPLETION_SUBSCRIBE: u32 = 5;
 
 /// kmb_submit_query; result: KmbQueryResult.
@@ -202,6 +206,18 @@ pub const KMB_COMPLETION_DELETE_TENANT: u32 = 12;
 
 /// kmb_submit_list_tenants; result: KmbTenantList.
 pub const KMB_COMPLETION_LIST_TENANTS: u32 = 13;
+
+/// kmb_submit_transact; result: KmbTransacted.
+pub const KMB_COMPLETION_TRANSACT: u32 = 17;
+
+/// kmb_submit_named_reader_commit.
+pub const KMB_COMPLETION_COMMIT_READER: u32 = 21;
+
+/// kmb_submit_list_readers; result: KmbReaderList.
+pub const KMB_COMPLETION_LIST_READERS: u32 = 22;
+
+/// kmb_submit_delete_reader.
+pub const KMB_COMPLETION_DELETE_READER: u32 = 23;
 
 /// kmb_submit_read_blocks; result: KmbBlocks.
 pub const KMB_COMPLETION_READ_BLOCKS: u32 = 64;
@@ -232,6 +248,12 @@ pub const KMB_NO_OFFSET: u64 = u64::MAX;
 
 /// The timeout_ms of a wait without end, for kmb_queue_poll and the next page of a subscription.
 pub const KMB_FOREVER: u64 = u64::MAX;
+
+/// The position from which to follow only what is committed from now on.
+pub const KMB_FROM_NOW: u64 = u64::MAX;
+
+/// How long the owner of a named reader may be silent before another can take over.
+pub const KMB_READER_LEASE_MS: u64 = 4000;
 
 /// Bytes of a hash.
 pub const KMB_HASH_BYTES: usize = 32;
@@ -287,11 +309,21 @@ pub const KMB_LIMIT_BATCH_EVENTS: u64 = 65536;
 /// Bytes of data and attributes in one append.
 pub const KMB_LIMIT_BATCH_BYTES: u64 = 16777216;
 
-/// Bytes of UTF-8 in an event's type, subject or id.
+/// Bytes of UTF-8 in an event's type, subject or id, an actor's name or purpose, and a reader's
+/// name.
 pub const KMB_LIMIT_ATTRIBUTE_BYTES: u64 = 255;
 
 /// Bytes of JSON in an event's metadata.
 pub const KMB_LIMIT_METADATA_BYTES: u64 = 16384;
+
+/// Appends and conditions of one transaction. Its events together have the limits of one append.
+pub const KMB_LIMIT_TRANSACTION_STREAMS: u64 = 256;
+
+/// Types of one filter; the same for its subjects.
+pub const KMB_LIMIT_FILTER_VALUES: u64 = 256;
+
+/// Named readers of one tenant.
+pub const KMB_LIMIT_READERS_PER_TENANT: u64 = 1024;
 
 /// Bytes of event data and attributes in one read result, unless its one event is larger; a read
 /// that asks for more gets this.

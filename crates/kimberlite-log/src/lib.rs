@@ -51,6 +51,7 @@ mod format;
 mod index;
 mod member;
 mod options;
+pub mod os;
 mod read_only;
 mod reader;
 mod recovery;
@@ -86,7 +87,9 @@ pub use format::entry::{
 pub use format::log_entry::LogEntry;
 pub use format::sequencer::SequencerPosition;
 pub use format::vote::Vote;
+pub use index::attribute_filter::{AttributeFilter, Candidates};
 pub use index::state_machine::{Database, StateMachine};
+pub use index::window_list::WindowMatches;
 pub use index::{BlockPage, LogIndex};
 pub use member::log::{FolderKind, MemberLog};
 pub use member::placement::LogEnd;

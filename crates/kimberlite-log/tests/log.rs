@@ -96,7 +96,6 @@ fn two_openings_of_a_folder_conflict() -> Result<(), Error> {
 
 /// The error names the folder and the process that has locked it. Removing the file `lock` does not
 /// help, because the segments are locked, too.
-#[cfg(unix)]
 #[test]
 fn a_locked_folder_names_its_owner() -> Result<(), Error> {
     let folder = tempfile::tempdir().expect("a folder for the test");
@@ -129,11 +128,14 @@ fn only_a_folder_of_its_own_becomes_a_database() -> Result<(), Error> {
     assert!(!path("missing").exists());
 
     std::fs::create_dir(path("taken")).expect("a folder");
-    for name in ["b.csv", "a.csv", ".hidden", "d.csv", "c\n.csv"] {
+    // Windows allows no line feed in a name.
+    let (odd, escaped) =
+        if cfg!(windows) { ("c\u{85}.csv", r"c\u{85}.csv") } else { ("c\n.csv", r"c\n.csv") };
+    for name in ["b.csv", "a.csv", ".hidden", "d.csv", odd] {
         std::fs::write(path("taken").join(name), "x").expect("a file");
     }
     let Err(e) = open("taken", SMALL) else { panic!("a database was made") };
-    let words = r#"other files ("a.csv", "b.csv", "c\n.csv" and 1 more)"#;
+    let words = &format!(r#"other files ("a.csv", "b.csv", "{escaped}" and 1 more)"#);
     assert!(e.code == ErrorCode::Storage && e.detail.contains(words), "{e}");
     assert_eq!(files("taken"), 5);
 

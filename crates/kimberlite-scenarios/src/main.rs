@@ -2,6 +2,8 @@
 //!
 //! The file's format and the duties of a runner are described in test-fixtures/README.md.
 
+mod arguments;
+mod events;
 mod runner;
 mod steps;
 mod values;

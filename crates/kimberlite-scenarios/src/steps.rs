@@ -5,13 +5,15 @@ use std::time::{Duration, Instant};
 
 use kimberlite_client::blocking::{Client, Subscription};
 use kimberlite_client::{
-    AppendKey, Appended, At, CallOptions, ClientOptions, Config, DataClass, Error, ErrorCode,
-    EventBatch, ExpectedOffset, NewEvent, Page, StreamId, StreamInfo, Value, from_cloud_events,
-    to_cloud_event,
+    AppendKey, Appended, At, ClientOptions, Config, DataClass, Error, ErrorCode, EventBatch,
+    ExpectedOffset, Page, Place, ReaderInfo, Stop, StreamId, StreamInfo, Transaction, Value,
+    block_on, from_cloud_events, to_cloud_event,
 };
 use serde_json::{Map, Value as Json, json};
 
-use crate::values::{as_integer, bytes, cell, hex, integer, parameter};
+use crate::arguments::{Arguments, Failure, Result, data_class, new_events};
+use crate::events::Events;
+use crate::values::{cell, hex, integer, parameter};
 
 /// The time limit for closing a client.
 const CLOSE_TIMEOUT_MS: u64 = 5000;
@@ -23,29 +25,9 @@ pub struct ScenarioState {
     clients: HashMap<String, Client>,
     subscriptions: HashMap<String, Subscription>,
     streams: HashMap<String, u64>,
+    /// By subscription: the places after the events of its last `next`.
+    places: HashMap<String, Vec<Place>>,
 }
-
-/// Why a step could not be carried out.
-enum Failure {
-    /// An error from Kimberlite, which a scenario may expect.
-    Kimberlite(Error),
-    /// A mistake in the scenario.
-    Scenario(String),
-}
-
-impl From<Error> for Failure {
-    fn from(error: Error) -> Failure {
-        Failure::Kimberlite(error)
-    }
-}
-
-impl From<String> for Failure {
-    fn from(mistake: String) -> Failure {
-        Failure::Scenario(mistake)
-    }
-}
-
-type Result<T> = std::result::Result<T, Failure>;
 
 impl ScenarioState {
     /// Runs one operation and returns the fields of its result, or those of Kimberlite's error.
@@ -84,13 +66,7 @@ impl ScenarioState {
             "close" => self.close_one(a),
             "create_stream" => self.create_stream(a),
             "append" => self.append(a, None),
-            "append_with_key" => {
-                let key = AppendKey {
-                    producer_id: a.u64("producer_id", 0)?,
-                    sequence: a.u64("sequence", 0)?,
-                };
-                self.append(a, Some(key))
-            }
+            "append_with_key" => self.append(a, Some(a.key()?)),
             "open_producer" => {
                 let producer_id = self.client(a)?.open_producer(&a.options()?)?;
                 Ok(json!({ "producer_id": integer(producer_id) }))
@@ -127,6 +103,41 @@ impl ScenarioState {
                 let tenants: Vec<Json> = tenants.into_iter().map(integer).collect();
                 Ok(json!({ "tenants": tenants }))
             }
+            "acting_for" => {
+                let acting =
+                    self.client(a)?.acting_for(a.text("user", ""), a.text("purpose", ""))?;
+                self.clients.insert(a.text("as", "").to_string(), acting);
+                Ok(json!({}))
+            }
+            "transact" => self.transact(a),
+            "read_filtered" => self.read_filtered(a),
+            "follow" | "reader" => self.follow(a, operation == "reader"),
+            "place" => {
+                let Place { position, stream_id, offset } = self.subscription(a)?.place();
+                let [position, stream_id, offset] = [position, stream_id, offset].map(integer);
+                Ok(json!({ "position": position, "stream_id": stream_id, "next_offset": offset }))
+            }
+            "commit" => {
+                let (places, event) =
+                    (self.places.get(a.text("subscription", "sub")), a.u64("event", 0)?);
+                let place = places.and_then(|places| places.get(event as usize));
+                self.subscription(a)?
+                    .commit(*place.ok_or(format!("there is no event {event}"))?)?;
+                Ok(json!({}))
+            }
+            "list_readers" => {
+                let readers = self.client(a)?.list_readers(&a.options()?)?;
+                let column = |of: fn(&ReaderInfo) -> Json| readers.iter().map(of).collect::<Json>();
+                Ok(json!({
+                    "names": column(|reader| reader.name.clone().into()),
+                    "active": column(|reader| reader.is_active.into()),
+                    "lag_events": column(|reader| integer(reader.lag_events)),
+                }))
+            }
+            "delete_reader" => {
+                self.client(a)?.delete_reader(a.text("name", ""), &a.options()?)?;
+                Ok(json!({}))
+            }
             other => Err(format!("unknown operation {other}").into()),
         }
     }
@@ -137,14 +148,19 @@ impl ScenarioState {
     }
 
     fn stream(&self, a: &Arguments<'_>) -> Result<StreamId> {
-        match a.0["stream"].as_str() {
+        self.stream_of(a, a.0.get("stream"))
+    }
+
+    /// A stream by its name or id; 0 for none.
+    fn stream_of(&self, a: &Arguments<'_>, stream: Option<&Json>) -> Result<StreamId> {
+        match stream.and_then(Json::as_str) {
             Some(name) => {
                 let id = self.streams.get(name);
                 id.copied()
                     .map(StreamId)
                     .ok_or_else(|| format!("no stream is called {name}").into())
             }
-            None => Ok(StreamId(a.u64("stream", 0)?)),
+            None => Ok(StreamId(stream.map_or(Ok(0), |id| a.number(id))?)),
         }
     }
 
@@ -179,10 +195,7 @@ impl ScenarioState {
     fn create_stream(&mut self, a: &Arguments<'_>) -> Result<Json> {
         let name = a.text("name", "");
         let class = match a.0["data_class"].as_str() {
-            Some(name) => DataClass::ALL
-                .into_iter()
-                .find(|class| class.name() == name)
-                .ok_or_else(|| format!("unknown data class {name}"))?,
+            Some(name) => data_class(name)?,
             None => {
                 // `DataClass` cannot hold an unknown number, so the error is built here.
                 let number = a.u64("data_class", 0)?;
@@ -213,6 +226,57 @@ impl ScenarioState {
         }))
     }
 
+    fn transact(&self, a: &Arguments<'_>) -> Result<Json> {
+        let (mut transaction, mut events) = (Transaction::new(), new_events(a)?.into_iter());
+        for (index, (stream, count)) in a.list("streams").iter().zip(a.list("counts")).enumerate() {
+            let stream = self.stream_of(a, Some(stream))?;
+            let events = events.by_ref().take(a.number(count)? as usize);
+            transaction = match a.list("offsets").get(index).filter(|offset| !offset.is_null()) {
+                Some(offset) => transaction.append_at(stream, a.number(offset)?, events),
+                None => transaction.append(stream, events),
+            };
+        }
+        for (stream, offset) in a.list("unchanged_streams").iter().zip(a.list("unchanged_offsets"))
+        {
+            transaction =
+                transaction.unchanged(self.stream_of(a, Some(stream))?, a.number(offset)?);
+        }
+        let key = Some(a.key()?).filter(|key| key.producer_id != 0);
+        let (client, never, options) = (self.client(a)?.to_async(), Stop::default(), a.options()?);
+        let done = block_on(client.transact_until(&never, key, transaction, &options))?;
+        Ok(json!({
+            "first_offsets": done.first_offsets.into_iter().map(integer).collect::<Json>(),
+            "timestamp_ns": integer(done.timestamp_ns),
+            "position": integer(done.position),
+        }))
+    }
+
+    fn read_filtered(&self, a: &Arguments<'_>) -> Result<Json> {
+        let (from, max_events) = (a.u64("from_offset", 0)?, a.u64("max_events", 1000)?);
+        let (stream, filter) = (self.stream(a)?, a.filter()?.unwrap_or_default());
+        let page =
+            self.client(a)?.read_filtered(stream, from, filter, max_events, 0, &a.options()?)?;
+        let mut events = Events::default();
+        events.add(&page);
+        let mut result = events.json();
+        result["next_offset"] = integer(page.next_offset());
+        Ok(result)
+    }
+
+    fn follow(&mut self, a: &Arguments<'_>, is_named: bool) -> Result<Json> {
+        let (client, filter) = (self.client(a)?, a.filter()?.unwrap_or_default());
+        let (position, options) = (a.start_position()?, a.options()?);
+        let subscription = if is_named {
+            client.reader(a.text("name", ""), position, filter, &options)?
+        } else {
+            let StreamId(stream_id) = self.stream_of(a, a.0.get("from_stream"))?;
+            let offset = a.u64("from_offset", 0)?;
+            client.follow(Place { position, stream_id, offset }, filter, &options)?
+        };
+        self.subscriptions.insert(a.text("subscription", "sub").to_string(), subscription);
+        Ok(json!({}))
+    }
+
     fn read(&self, a: &Arguments<'_>) -> Result<Json> {
         let (from, max_events) = (a.u64("from_offset", 0)?, a.u64("max_events", 1000)?);
         let max_bytes = a.u64("max_bytes", 0)?;
@@ -228,7 +292,10 @@ impl ScenarioState {
 
     fn read_all(&self, a: &Arguments<'_>) -> Result<Json> {
         let (from, page_events) = (a.u64("from_offset", 0)?, a.u64("page_events", 1000)?);
-        let pages = self.client(a)?.pages(self.stream(a)?, from, page_events);
+        let mut pages = self.client(a)?.pages(self.stream(a)?, from, page_events);
+        if let Some(filter) = a.filter()? {
+            pages = pages.with_filter(filter);
+        }
         let mut events = Events::default();
         for page in pages.with_options(a.options()?) {
             events.add(&page?);
@@ -252,12 +319,16 @@ impl ScenarioState {
 
     fn subscribe(&mut self, a: &Arguments<'_>) -> Result<Json> {
         let from = a.u64("from_offset", 0)?;
-        let subscription = self.client(a)?.subscribe(self.stream(a)?, from, &a.options()?)?;
+        let (client, stream, options) = (self.client(a)?, self.stream(a)?, a.options()?);
+        let subscription = match a.filter()? {
+            Some(filter) => client.subscribe_filtered(stream, from, filter, &options)?,
+            None => client.subscribe(stream, from, &options)?,
+        };
         self.subscriptions.insert(a.text("subscription", "sub").to_string(), subscription);
         Ok(json!({}))
     }
 
-    fn next(&self, a: &Arguments<'_>) -> Result<Json> {
+    fn next(&mut self, a: &Arguments<'_>) -> Result<Json> {
         let subscription = self.subscription(a)?;
         let wanted = a.u64("wanted", 1)?;
         let end = Instant::now() + Duration::from_millis(a.u64("timeout_ms", 10_000)?);
@@ -270,6 +341,7 @@ impl ScenarioState {
                 None => {}
             }
         }
+        self.places.insert(a.text("subscription", "sub").to_string(), events.places.clone());
         Ok(events.json())
     }
 
@@ -328,154 +400,10 @@ impl ScenarioState {
     }
 }
 
-/// A step's arguments.
-struct Arguments<'a>(&'a Json);
-
-/// The operations and their own arguments.
-const OPERATIONS: &[(&str, &[&str])] = &[
-    ("connect", &["tenant", "token", "addresses", "options"]),
-    ("close", &["subscription"]),
-    ("create_stream", &["name", "data_class"]),
-    (
-        "append",
-        &[
-            "stream",
-            "events",
-            "types",
-            "subjects",
-            "event_ids",
-            "times",
-            "metadata",
-            "expected_offset",
-        ],
-    ),
-    ("open_producer", &[]),
-    (
-        "append_with_key",
-        &[
-            "stream",
-            "events",
-            "types",
-            "subjects",
-            "event_ids",
-            "times",
-            "metadata",
-            "expected_offset",
-            "producer_id",
-            "sequence",
-        ],
-    ),
-    ("read", &["stream", "from_offset", "max_events", "max_bytes", "min_position"]),
-    ("read_all", &["stream", "from_offset", "page_events"]),
-    ("subscribe", &["stream", "from_offset", "subscription"]),
-    ("next", &["subscription", "wanted"]),
-    ("query", &["sql", "params", "times", "at_position", "at_timestamp_ns", "min_position"]),
-    ("verify", &["stream"]),
-    ("list_streams", &[]),
-    ("stream_info", &["stream", "name"]),
-    ("create_tenant", &["tenant"]),
-    ("delete_tenant", &["tenant"]),
-    ("list_tenants", &[]),
-    ("from_cloud_events", &["json"]),
-    ("to_cloud_events", &["stream", "source"]),
-];
-
-/// The arguments that every operation takes.
-const COMMON: [&str; 2] = ["client", "timeout_ms"];
-
-impl<'a> Arguments<'a> {
-    /// Fails on unknown operations and arguments. Keys of expectations and of values to save are
-    /// checked against the result later.
-    fn check(&self, operation: &str) -> Result<()> {
-        let (_, known) = OPERATIONS
-            .iter()
-            .find(|(name, _)| *name == operation)
-            .ok_or_else(|| format!("unknown operation {operation}"))?;
-        let keys =
-            self.0.as_object().ok_or_else(|| "the arguments are not an object".to_string())?;
-        let unknown = keys.keys().map(String::as_str).find(|key| {
-            let expected = key.starts_with("expected_") && *key != "expected_offset";
-            !(expected || key.starts_with("save_") || known.contains(key) || COMMON.contains(key))
-        });
-        match unknown {
-            Some(key) => Err(format!("{operation} has no argument {key}").into()),
-            None => Ok(()),
-        }
-    }
-
-    fn text(&self, key: &str, default: &'a str) -> &'a str {
-        self.0.get(key).and_then(Json::as_str).unwrap_or(default)
-    }
-
-    fn list(&self, key: &str) -> &'a [Json] {
-        self.0.get(key).and_then(Json::as_array).map_or(&[], Vec::as_slice)
-    }
-
-    fn u64(&self, key: &str, default: u64) -> Result<u64> {
-        self.0.get(key).map_or(Ok(default), |value| self.number(value))
-    }
-
-    fn number(&self, value: &Json) -> Result<u64> {
-        let number = as_integer(value).and_then(|n| u64::try_from(n).ok());
-        number.ok_or_else(|| format!("{value} is not a non-negative integer").into())
-    }
-
-    fn options(&self) -> Result<CallOptions> {
-        let timeout_ms = self.0.get("timeout_ms").map(|value| self.number(value)).transpose()?;
-        Ok(CallOptions { timeout_ms, min_position: self.u64("min_position", 0)?, stale: false })
-    }
-}
-
-fn new_events(a: &Arguments<'_>) -> Result<Vec<NewEvent>> {
-    let mut events = Vec::new();
-    for (index, data) in a.list("events").iter().enumerate() {
-        let text = |key| a.list(key).get(index).and_then(Json::as_str).map(String::from);
-        let mut event = NewEvent::new(bytes(data)?);
-        (event.event_type, event.subject) = (text("types"), text("subjects"));
-        (event.event_id, event.metadata) = (text("event_ids"), text("metadata"));
-        event.time_ns = a.list("times").get(index).and_then(as_integer).map(|ns| ns as i64);
-        events.push(event);
-    }
-    Ok(events)
-}
-
 fn from_json(a: &Arguments<'_>) -> Result<Json> {
     let parsed = from_cloud_events(a.text("json", ""))?;
     let batch = (!parsed.is_empty()).then(|| EventBatch::from_events(parsed)).transpose()?;
     let mut events = Events::default();
     events.add(&Page::of_batch(batch.as_ref())?);
     Ok(events.json())
-}
-
-/// Collects events in the form that results have.
-#[derive(Default)]
-struct Events {
-    offsets: Vec<Json>,
-    events: Vec<Json>,
-    /// In the order of `ATTRIBUTES`.
-    attributes: [Vec<Json>; 5],
-}
-
-const ATTRIBUTES: [&str; 5] = ["types", "subjects", "event_ids", "times", "metadata"];
-
-impl Events {
-    fn add(&mut self, page: &Page) {
-        self.offsets.extend((page.first_offset()..).take(page.count()).map(integer));
-        self.events.extend(page.iter().map(hex));
-        for (_, found) in page.events_with_attributes() {
-            let (texts, time) = ([found.event_type, found.subject, found.event_id], found.time_ns);
-            let rest = [time.map(integer).into(), found.metadata.into()];
-            let values = texts.map(Json::from).into_iter().chain(rest);
-            self.attributes.iter_mut().zip(values).for_each(|(list, value)| list.push(value));
-        }
-    }
-
-    fn json(self) -> Json {
-        let mut result =
-            json!({ "count": self.events.len(), "offsets": self.offsets, "events": self.events });
-        for (name, values) in ATTRIBUTES.into_iter().zip(self.attributes) {
-            result[name] = values.into();
-        }
-        result
-    }
 }

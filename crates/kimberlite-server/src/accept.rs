@@ -190,7 +190,7 @@ async fn serve_authenticated(
         version = client_version,
         "connection open"
     );
-    let caller = shared.engine.caller(&grant.principal, tenant_id, grant.role, grant.admin_of_all);
+    let caller = grant.caller(&shared.engine, tenant_id);
     let caller = Arc::new(caller.speaking(protocol_version));
     let mut open =
         Connection::new(shared.clone(), transport, decoder, caller, grant.clone(), thread);

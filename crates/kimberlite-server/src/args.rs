@@ -104,6 +104,16 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FORMAT", value_parser = log_format)]
     pub(crate) log_format: Option<LogFormat>,
 
+    /// Runs as a service of Windows, which starts the server with this flag. Paths must be absolute.
+    #[cfg(windows)]
+    #[arg(long, requires_all = ["config", "log_file"])]
+    pub(crate) service: bool,
+
+    /// The file that a service appends its log to, because it has no standard error.
+    #[cfg(windows)]
+    #[arg(long, value_name = "FILE", requires = "service")]
+    pub(crate) log_file: Option<PathBuf>,
+
     /// Prints a configuration file that explains every option, and exits.
     #[arg(long)]
     pub(crate) print_config: bool,
@@ -136,6 +146,11 @@ pub(crate) struct TokenArgs {
     /// Tenant numbers separated by commas, or * for every tenant.
     #[arg(long)]
     pub(crate) tenants: String,
+
+    /// The token reads and writes events only on behalf of a person, whom the client names with
+    /// acting_for.
+    #[arg(long)]
+    pub(crate) require_actor: bool,
 
     /// Reads the token from standard input instead of generating one.
     #[arg(long)]

@@ -6,10 +6,13 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kimberlite_cluster::{LinkTls, Member, MemberOptions, MemberThread, Role, check_address};
-use kimberlite_engine::EngineOptions;
+use bytes::Bytes;
+use kimberlite_cluster::{
+    LinkTls, Member, MemberOptions, MemberThread, Role, WriteRelay, check_address,
+};
+use kimberlite_engine::{AdminAct, BoxFuture, Caller, EngineOptions, EngineResponse};
 use kimberlite_wire::block::content_hash;
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{Error, ErrorCode, Request};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -30,6 +33,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 pub(crate) struct Cluster {
     pub(crate) member: Arc<Member>,
     pub(crate) is_behind_balancer: bool,
+    /// Where other members reach this one, which is its name in audit records.
+    pub(crate) address: String,
+    allows_deletions: bool,
     election_timeout: Duration,
     listed_members: usize,
     /// The tenants of the configuration.
@@ -63,6 +69,8 @@ impl Cluster {
         let cluster = Cluster {
             member,
             is_behind_balancer: cluster.behind_balancer,
+            address: cluster.address.clone(),
+            allows_deletions: config.allow_delete_tenant,
             election_timeout,
             listed_members,
             tenants: watch::Sender::default(),
@@ -75,12 +83,57 @@ impl Cluster {
     pub(crate) fn configure(&self, config: &ServerConfig) {
         let tenants = config.tenants_from_start();
         // Without the hashes, whose salts may differ for the same token.
-        let describe =
-            |token: &TokenConfig| format!("{:?}", (&token.name, token.role, &token.tenants));
+        // Options at their defaults add nothing, so that members of earlier releases agree.
+        let describe = |token: &TokenConfig| {
+            let actor = if token.require_actor { " require_actor" } else { "" };
+            format!("{:?}{actor}", (&token.name, token.role, &token.tenants))
+        };
         let tokens: BTreeSet<String> = config.tokens.iter().map(describe).collect();
-        let hash = content_hash(format!("{tenants:?} {tokens:?}").as_bytes());
+        let deletions = if self.allows_deletions { "" } else { " no deletions" };
+        let hash = content_hash(format!("{tenants:?} {tokens:?}{deletions}").as_bytes());
         self.member.set_config_digest(u64::from_le_bytes(std::array::from_fn(|at| hash[at])));
         self.tenants.send_replace(tenants);
+    }
+
+    /// Whether a request goes to the leader over its connection's relay. A deletion that this
+    /// member forbids stays here to be refused, because the leader may allow it.
+    pub(crate) fn relays(&self, request: &Request) -> bool {
+        let is_forbidden = matches!(request, Request::DeleteTenant(_)) && !self.allows_deletions;
+        self.is_behind_balancer && WriteRelay::takes(request) && !is_forbidden
+    }
+
+    /// [`Member::handle`], with audit records of what the member answers without its engine.
+    pub(crate) fn handle(
+        &self,
+        caller: &Arc<Caller>,
+        request: Request,
+        payload: Bytes,
+        bound: Duration,
+    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
+        let engine = self.member.engine();
+        let change = match &request {
+            // The engine refuses these callers just as the member would, and records that.
+            Request::ClusterStatus(_) | Request::ChangeCluster(_) if !caller.is_admin_of_all() => {
+                return engine.handle(caller, request, payload, Some(bound));
+            }
+            Request::ChangeCluster(change) => AdminAct::ClusterChange(change.clone()),
+            _ => return self.member.handle(caller, request, payload, Some(bound)),
+        };
+        // Recorded first, because a member that removes itself cannot write afterwards.
+        let record = |tenant_id| engine.record_act(tenant_id, Some(caller), &self.address, &change);
+        let records: Vec<_> = engine.tenant_ids().into_iter().map(record).collect();
+        let changed = self.member.handle(caller, request, payload, Some(bound));
+        let patience = self.election_timeout.min(bound / 2);
+        Box::pin(async move {
+            // A cluster that cannot write may need just this change.
+            let recorded = async {
+                for record in records {
+                    let _ = record.await;
+                }
+            };
+            let _ = timeout(patience, recorded).await;
+            changed.await
+        })
     }
 
     /// Has the leader create the configured tenants, now and after every reload.

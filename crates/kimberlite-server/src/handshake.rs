@@ -230,13 +230,20 @@ async fn admit(
     let permit = shared.connection_permit().ok_or_else(full)?;
     // Without a valid token, a client learns nothing about tenants and members.
     let grant = authenticate(shared, hello, peer)?;
+    let timeout_ms = Some(header.timeout_ms).filter(|ms| *ms != 0).map_or(u64::MAX, u64::from);
+    let bound = Duration::from_millis(timeout_ms.min(shared.limits.handshake_timeout_ms));
     if let Some(cluster) = &shared.cluster {
-        let timeout_ms = Some(header.timeout_ms).filter(|ms| *ms != 0).map_or(u64::MAX, u64::from);
-        let bound = Duration::from_millis(timeout_ms.min(shared.limits.handshake_timeout_ms));
         // The rest of the time is for the answer to arrive.
         cluster.hold_hello(hello.tenant_id, bound * 3 / 4).await?;
     }
-    Ok((check_tenant(shared, hello.tenant_id, grant)?, permit))
+    match check_tenant(shared, hello.tenant_id, &grant) {
+        Ok(()) => Ok((grant, permit)),
+        Err(error) => {
+            drop(permit);
+            let caller = grant.caller(&shared.engine, hello.tenant_id);
+            Err(shared.engine.refuse_hello(&caller, error, Some(bound / 4)).await)
+        }
+    }
 }
 
 /// Checks version and token.
@@ -266,15 +273,11 @@ fn authenticate(
     check_token(shared, hello, peer)?.ok_or_else(|| Error::new(ErrorCode::AuthFailed, detail))
 }
 
-fn check_tenant(
-    shared: &SharedState,
-    tenant_id: u64,
-    grant: TokenGrant,
-) -> Result<TokenGrant, Error> {
+fn check_tenant(shared: &SharedState, tenant_id: u64, grant: &TokenGrant) -> Result<(), Error> {
     if !shared.engine.tenant_exists(tenant_id) {
         let was_deleted = shared.engine.tenant_was_deleted(tenant_id);
         let detail = match grant.role {
-            Role::Auditor if was_deleted => return Ok(grant),
+            Role::Auditor if was_deleted => return Ok(()),
             Role::Admin if was_deleted => format!(
                 "tenant {tenant_id} was deleted; an auditor's token can still read its _audit"
             ),
@@ -287,7 +290,7 @@ fn check_tenant(
         let detail = format!("the token of {name:?} grants no role on tenant {tenant_id}");
         return Err(Error::new(ErrorCode::PermissionDenied, detail));
     }
-    Ok(grant)
+    Ok(())
 }
 
 /// What the token grants; `None` if the client sent no token.

@@ -27,7 +27,8 @@ extern crate self as kimberlite_server;
 //    threads, the other members.
 // 4. `state`: those and the engine, shared by all connections.
 // 5. `handshake`, `connection`: a client before and after its hello.
-// 6. `accept`, `admin`: the port for clients and the port for operators.
+// 6. `accept`, `admin`, `config_audit`: the port for clients, the port for operators, and the
+//    records of what operators change.
 // 7. `server`: starts, reloads and stops it all.
 //
 // The binary, `args` and `command`, uses only what this library exports.
@@ -40,6 +41,7 @@ mod auth;
 mod budget;
 mod cluster;
 mod config;
+mod config_audit;
 mod connection;
 mod handshake;
 mod log_output;

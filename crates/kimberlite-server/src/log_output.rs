@@ -49,6 +49,11 @@ impl LogOutput {
         LogOutput::over(io::stderr())
     }
 
+    /// Starts the thread that writes to a file instead. INTERNAL if it cannot be started.
+    pub fn file(file: std::fs::File) -> Result<LogOutput, Error> {
+        LogOutput::over(file)
+    }
+
     fn over(out: impl Write + Send + 'static) -> Result<LogOutput, Error> {
         let queue = Arc::new(LineQueue::default());
         let taken = queue.clone();

@@ -16,6 +16,7 @@ use crate::admin::health::HealthChecks;
 use crate::admin::http;
 use crate::cluster::Cluster;
 use crate::config::{ClusterConfig, Problems, ServerConfig, addresses};
+use crate::config_audit::ConfigAudit;
 use crate::net::listen;
 use crate::net::threads::IoRuntimes;
 use crate::state::{Credentials, ServerStage, SharedState};
@@ -33,6 +34,7 @@ pub struct Server {
     pub(crate) shared: Arc<SharedState>,
     /// The configuration at startup, to find changes that a reload does not apply.
     started_with: ServerConfig,
+    config_audit: ConfigAudit,
     addresses: Vec<SocketAddr>,
     admin_addresses: Vec<SocketAddr>,
     /// The tasks that accept connections; they end with the server.
@@ -76,6 +78,7 @@ impl Server {
         };
         let shared = SharedState::new(&config, engine, cluster, credentials, runtimes.threads());
         runtimes.first().spawn(shared.clone().serve_cluster());
+        let config_audit = ConfigAudit::start(&shared, &config, runtimes.first());
         let listeners = listen::listen(sockets)?;
         let addresses = listeners.iter().map(|(_, address)| *address).collect();
         let mut listening = Vec::new();
@@ -94,6 +97,7 @@ impl Server {
         Ok(Server {
             shared,
             started_with,
+            config_audit,
             addresses,
             admin_addresses,
             listening,
@@ -218,11 +222,14 @@ impl Server {
         if let (Some(thread), Some(tls)) = (&self.member_thread, tls) {
             thread.set_tls(tls);
         }
+        let mut created = Ok(());
         match &self.shared.cluster {
             Some(cluster) => cluster.configure(config),
-            None => ensure_tenants(&self.shared.engine, config)?,
+            None => created = ensure_tenants(&self.shared.engine, config),
         }
-        Ok(())
+        // The tokens are in force even if a tenant could not be created.
+        self.config_audit.reloaded(config);
+        created
     }
 
     /// The options of this configuration that have changed since startup but that a reload does not
@@ -326,6 +333,7 @@ fn engine_options(config: &ServerConfig) -> EngineOptions {
         },
         create: config.create,
         read_only: config.read_only,
+        allow_delete_tenant: config.allow_delete_tenant,
         segment_bytes: config.storage.segment_bytes,
         query_timeout_ms: config.query.timeout_ms,
         query_memory_bytes: config.query.memory_bytes,

@@ -12,6 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use subtle::ConstantTimeEq;
 
 const SALT_BYTES: usize = 16;
+const FINGERPRINT_BYTES: usize = 8;
 const TOKEN_RANDOM_BYTES: usize = 32;
 /// The prefix of a stored hash, which leaves room for other algorithms.
 const SCHEME: &str = "sha256:";
@@ -30,10 +31,18 @@ fn fill_random(out: &mut [u8]) -> Result<(), Error> {
 }
 
 /// The salted hash of a token, stored in the configuration as text.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Eq)]
 pub struct TokenHash {
     salt: [u8; SALT_BYTES],
     digest: [u8; 32],
+    /// Whether it was parsed, and so is the same after a restart.
+    is_stored: bool,
+}
+
+impl PartialEq for TokenHash {
+    fn eq(&self, other: &TokenHash) -> bool {
+        (self.salt, self.digest) == (other.salt, other.digest)
+    }
 }
 
 impl TokenHash {
@@ -49,7 +58,7 @@ impl TokenHash {
         }
         let mut salt = [0; SALT_BYTES];
         fill_random(&mut salt)?;
-        Ok(TokenHash { salt, digest: digest(&salt, token) })
+        Ok(TokenHash { salt, digest: digest(&salt, token), is_stored: false })
     }
 
     /// Whether this is the hash of `token`. The time does not depend on where they differ.
@@ -57,11 +66,18 @@ impl TokenHash {
         digest(&self.salt, token).ct_eq(&self.digest).into()
     }
 
+    /// Tells this hash from others, and is useless for guessing without its salt. Empty if the hash
+    /// was made in this process, because the next one salts the same token differently.
+    pub(crate) fn fingerprint(&self) -> String {
+        let hash = || hex(&digest(&self.salt, &hex(&self.digest))[..FINGERPRINT_BYTES]);
+        if self.is_stored { hash() } else { String::new() }
+    }
+
     /// Parses the text form. INVALID_ARGUMENT describes the expected format.
     pub fn parse(text: &str) -> Result<TokenHash, Error> {
         let parsed = text.strip_prefix(SCHEME).and_then(|rest| {
             let (salt, digest) = rest.split_once(':')?;
-            Some(TokenHash { salt: unhex(salt)?, digest: unhex(digest)? })
+            Some(TokenHash { salt: unhex(salt)?, digest: unhex(digest)?, is_stored: true })
         });
         // The text is not repeated: it may be the token itself.
         parsed.ok_or_else(|| {

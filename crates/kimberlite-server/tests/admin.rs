@@ -4,14 +4,15 @@
 mod common;
 mod process;
 
+use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use common::{RawClient, assert_error};
 use kimberlite_wire::{
-    CreateStreamRequest, DataClass, ErrorCode, QueryRequest, ReadRequest, Request, Response,
-    SubscribeRequest,
+    ClaimReaderRequest, CommitReaderRequest, CreateStreamRequest, DataClass, ErrorCode,
+    QueryRequest, ReadRequest, Request, Response, SubscribeRequest,
 };
 use process::{ServerProcess, TIMEOUT, TOKEN, http};
 
@@ -51,6 +52,34 @@ fn metrics_are_in_the_format() {
         }
     }
     assert!(!page.contains("a-private-name") && !page.contains(TOKEN));
+}
+
+/// Each named reader has its lag and says whether it is open, under a name that may need escaping.
+#[test]
+fn readers_have_metrics() {
+    let server = ServerProcess::start("tenants = [1, 2]\n");
+    let mut raw = RawClient::open(server.address, 2, TOKEN);
+    let stream_id = raw.create_stream("visits");
+    raw.append(stream_id, &[b"one", b"two", b"three"]).unwrap();
+    let name = r#"a\"b"#.to_string();
+    let claim = ClaimReaderRequest { name: name.clone(), owner: 1, ..Default::default() };
+    let metrics = || {
+        // A page that had to leave the reader out says so.
+        let is_whole =
+            |now: &BTreeMap<String, f64>| now["kimberlite_reader_unlisted_tenants"] == 0.0;
+        let now = (0..30).map(|_| server.metrics()).find(is_whole).expect("a page has the reader");
+        let of = |name| now[&format!(r#"kimberlite_reader_{name}{{tenant="2",reader="a\\\"b"}}"#)];
+        (of("lag_events"), of("lag_seconds") > 0.0, of("active"))
+    };
+    // The lease may end before a slow machine has made the page.
+    let claimed =
+        (0..30).map(|_| raw.call(&Request::ClaimReader(claim.clone())).map(|_| metrics()));
+    assert!(claimed.flatten().any(|found| found == (3.0, true, 1.0)), "{:?}", metrics());
+    let position = raw.append(stream_id, &[b"four"]).unwrap().position;
+    let place = kimberlite_wire::Place { position, stream_id, offset: 4 };
+    let commit = CommitReaderRequest { name, owner: 1, place, release: true };
+    raw.call(&Request::CommitReader(commit)).unwrap();
+    assert_eq!(metrics(), (0.0, false, 0.0));
 }
 
 /// Every metric and label in the alert rules exists. The only certificate is that for members.

@@ -523,7 +523,7 @@ fn tokens_are_created_added_and_reloaded() {
 
     let mut adding = binary()
         .args(["token", "--name", "bob", "--role", "reader", "--tenants", "*", "--token-stdin"])
-        .args(["--add", "--config"])
+        .args(["--require-actor", "--add", "--config"])
         .arg(&file)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -541,6 +541,9 @@ fn tokens_are_created_added_and_reloaded() {
         assert!(Instant::now() < end, "{}", process.errors());
         thread::sleep(Duration::from_millis(50));
     }
+    let refused =
+        RawClient::open(process.address, 1, "bobs own token").call(&common::read(1, 0, 1));
+    assert_error(refused, ErrorCode::PermissionDenied, "require_actor");
 }
 
 /// After SIGHUP the log names changed options that need a restart.

@@ -96,7 +96,7 @@ fn every_operation_round_trips() {
     assert_error(seventh.call(&read(stream_id, 0, 1)), ErrorCode::TenantNotFound, "7");
 }
 
-/// An auditor can read the audit log, even of a deleted tenant, and nothing else; for others a
+/// An auditor can read the audit log, even of a deleted tenant, and no events; for others a
 /// deleted tenant does not exist.
 #[test]
 fn auditors_outlive_tenants() {
@@ -108,7 +108,9 @@ fn auditors_outlive_tenants() {
     let mut admin = RawClient::open(server.local_addr(), 1, TOKEN);
     let stream_id = RawClient::open(server.local_addr(), 7, TOKEN).create_stream("visits");
     let trail = |eve: &mut RawClient<_>| {
-        let (_, payload) = eve.call(&query("SELECT text FROM _audit", vec![])).unwrap();
+        let (_, payload) = eve
+            .call(&query("SELECT 1 FROM _audit WHERE event = 'tenant_deleted'", vec![]))
+            .unwrap();
         RowBatch::parse(&payload).unwrap().map_or(0, |(batch, _)| batch.row_count())
     };
     let mut eve = RawClient::open(server.local_addr(), 7, "eve");

@@ -18,6 +18,9 @@ pub const BLOCK_BODY_BYTES: usize = 256 << 10;
 /// The largest body: one event of the largest size, its end, and its attributes.
 pub const MAX_BLOCK_BODY_BYTES: usize = limit::EVENT_BYTES as usize + 4 + MAX_SECTION_BYTES_OF_ONE;
 
+/// Where a stored header has [`BlockView::writer_number`].
+const WRITER_NUMBER_AT: usize = 60;
+
 /// Every chain hash begins with this, so that it cannot be confused with another digest.
 const CHAIN_DOMAIN: &[u8] = b"kmb-chain-1";
 
@@ -120,6 +123,10 @@ pub struct BlockHeader {
 impl BlockHeader {
     /// Its bytes.
     pub fn encode(&self) -> [u8; BLOCK_HEADER_BYTES] {
+        self.encode_with(0)
+    }
+
+    fn encode_with(&self, writer_number: u32) -> [u8; BLOCK_HEADER_BYTES] {
         let mut out = [0; BLOCK_HEADER_BYTES];
         out[0..4].copy_from_slice(&BLOCK_MAGIC);
         out[8] = BLOCK_VERSION;
@@ -133,6 +140,7 @@ impl BlockHeader {
         out[40..48].copy_from_slice(&self.first_offset.to_le_bytes());
         out[48..56].copy_from_slice(&self.timestamp_ns.to_le_bytes());
         out[56..60].copy_from_slice(&self.key_id.to_le_bytes());
+        out[WRITER_NUMBER_AT..64].copy_from_slice(&writer_number.to_le_bytes());
         out[64..96].copy_from_slice(&self.content);
         out[96..128].copy_from_slice(&self.chain);
         let crc = crc32c::crc32c(&out[8..]);
@@ -168,8 +176,7 @@ impl BlockHeader {
         let is_known = bytes[8] == BLOCK_VERSION
             && header_len as usize == BLOCK_HEADER_BYTES
             && header.flags & !BLOCK_FLAG_ATTRIBUTES == 0
-            && header.key_id == 0
-            && u32_at(bytes, 60) == 0;
+            && header.key_id == 0;
         if !is_known {
             return Err(BlockError::too_new(header.first_offset));
         }
@@ -254,10 +261,54 @@ pub struct BlockDraft {
 /// Appends a block to `out` and returns the chain's hash after it. The body contains `count` packed
 /// events and has at most [`MAX_BLOCK_BODY_BYTES`]; readers refuse any other.
 pub fn write_block(out: &mut Vec<u8>, previous: &Hash, draft: &BlockDraft, body: &[u8]) -> Hash {
-    let (_, attributes) = PackedEvents::split_body(body, draft.count);
+    write_block_by(out, previous, draft, body, &BlockWriter::Number(0))
+}
+
+/// How a stored block says who wrote it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BlockWriter {
+    /// See [`BlockView::writer_number`].
+    Number(u32),
+    /// From [`crate::Origin::field`]. It ends the body, so the hash covers it.
+    Field(Vec<u8>),
+}
+
+impl BlockWriter {
+    fn field(&self) -> &[u8] {
+        match self {
+            BlockWriter::Number(_) => &[],
+            BlockWriter::Field(field) => field,
+        }
+    }
+
+    /// How many bytes it adds to a body.
+    pub fn body_bytes(&self) -> usize {
+        self.field().len()
+    }
+
+    /// The SHA-256 and CRC-32C of a body with these events, whose own CRC-32C is given.
+    pub fn digests(&self, events: &[u8], events_crc: u32) -> (Hash, u32) {
+        let mut hash = Sha256::new();
+        hash.update(events);
+        hash.update(self.field());
+        (hash.finish(), crc32c::crc32c_append(events_crc, self.field()))
+    }
+}
+
+/// [`write_block`] with its writer, whose [`BlockWriter::digests`] the draft has.
+pub fn write_block_by(
+    out: &mut Vec<u8>,
+    previous: &Hash,
+    draft: &BlockDraft,
+    events: &[u8],
+    writer: &BlockWriter,
+) -> Hash {
+    let (_, attributes) = PackedEvents::split_body(events, draft.count);
+    let is_plain = attributes.is_empty() && writer.field().is_empty();
+    let body_len = events.len() + writer.body_bytes();
     let mut header = BlockHeader {
-        flags: if attributes.is_empty() { 0 } else { BLOCK_FLAG_ATTRIBUTES },
-        body_len: body.len() as u32,
+        flags: if is_plain { 0 } else { BLOCK_FLAG_ATTRIBUTES },
+        body_len: body_len as u32,
         body_crc: draft.body_crc,
         count: draft.count,
         tenant_id: draft.tenant_id,
@@ -270,10 +321,23 @@ pub fn write_block(out: &mut Vec<u8>, previous: &Hash, draft: &BlockDraft, body:
     };
     header.chain = header.chain_after(previous);
     out.reserve(header.block_len());
-    out.extend_from_slice(&header.encode());
-    out.extend_from_slice(body);
-    out.resize(out.len() + (body.len().next_multiple_of(8) - body.len()), 0);
+    let number = if let BlockWriter::Number(number) = writer { *number } else { 0 };
+    out.extend_from_slice(&header.encode_with(number));
+    out.extend_from_slice(events);
+    out.extend_from_slice(writer.field());
+    out.resize(out.len() + (body_len.next_multiple_of(8) - body_len), 0);
     header.chain
+}
+
+/// Makes the header at the start of `block` that of [`BlockView::writer_number`] 0. A damaged one
+/// stays as it is.
+pub fn hide_writer_number(block: &mut [u8]) {
+    let Some(header) = block.first_chunk_mut::<BLOCK_HEADER_BYTES>() else { return };
+    if u32_at(header, WRITER_NUMBER_AT) != 0 && u32_at(header, 4) == crc32c::crc32c(&header[8..]) {
+        header[WRITER_NUMBER_AT..64].fill(0);
+        let crc = crc32c::crc32c(&header[8..]);
+        header[4..8].copy_from_slice(&crc.to_le_bytes());
+    }
 }
 
 /// A block, read in place.
@@ -284,6 +348,7 @@ pub struct BlockView<'a> {
     body: &'a [u8],
     events: PackedEvents<'a>,
     attributes: AttributeSection<'a>,
+    writer_number: u32,
 }
 
 impl<'a> BlockView<'a> {
@@ -318,11 +383,19 @@ impl<'a> BlockView<'a> {
         };
         match AttributeSection::parse(section, header.count) {
             Ok(attributes) => {
-                Ok(Some((BlockView { header, body, events, attributes }, block.len())))
+                let writer_number = block.first_chunk().map_or(0, |h| u32_at(h, WRITER_NUMBER_AT));
+                let view = BlockView { header, body, events, attributes, writer_number };
+                Ok(Some((view, block.len())))
             }
             Err(SectionError::Malformed) => fail("its attributes do not fit its body"),
             Err(SectionError::UnknownField(_)) => Err(BlockError::too_new(header.first_offset)),
         }
+    }
+
+    /// In a log, the number of the principal who wrote a block without attributes; 0 if unknown.
+    /// Readers get 0, and the chain does not cover it, so that those of version 1 can verify it.
+    pub const fn writer_number(&self) -> u32 {
+        self.writer_number
     }
 
     /// The events' attributes.

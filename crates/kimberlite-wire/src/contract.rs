@@ -17,6 +17,10 @@ pub mod constant {
     pub const NO_OFFSET: u64 = u64::MAX;
     /// The timeout_ms of a wait without end, for kmb_queue_poll and the next page of a subscription.
     pub const FOREVER: u64 = u64::MAX;
+    /// The position from which to follow only what is committed from now on.
+    pub const FROM_NOW: u64 = u64::MAX;
+    /// How long the owner of a named reader may be silent before another can take over.
+    pub const READER_LEASE_MS: u64 = 4000;
     /// Bytes of a hash.
     pub const HASH_BYTES: usize = 32;
     /// A flag of KmbCallOptions: a read or query may be answered by a member that lags behind.
@@ -51,6 +55,12 @@ pub mod constant {
     pub const FRAME_MORE: u8 = 2;
     /// A frame's flag ERROR: the body is an ErrorBody.
     pub const FRAME_ERROR: u8 = 4;
+    /// A request's flag ACTOR: its body begins with an Actor.
+    pub const FRAME_ACTOR: u8 = 8;
+    /// The field of attributes in which a server says who wrote a block.
+    pub const ORIGIN_FIELD: u8 = 127;
+    /// Bytes of the header of a run of events.
+    pub const RUN_HEADER_BYTES: usize = 56;
     /// Bytes of a block's header.
     pub const BLOCK_HEADER_BYTES: usize = 128;
     /// The version of a block's layout.
@@ -59,7 +69,7 @@ pub mod constant {
     pub const BLOCK_FLAG_ATTRIBUTES: u8 = 1;
     /// A reader skips an unknown field of attributes with a lower number, and refuses the block for any other.
     pub const FIRST_REQUIRED_FIELD: u8 = 128;
-    /// The first version of the protocol in which events have attributes.
+    /// The first version of the protocol with attributes, actors, transactions, filters and named readers.
     pub const ATTRIBUTES_PROTOCOL_VERSION: u8 = 2;
     /// Bytes of the header of a batch of rows.
     pub const ROW_BATCH_HEADER_BYTES: usize = 16;
@@ -73,10 +83,16 @@ pub mod limit {
     pub const BATCH_EVENTS: u64 = 65536;
     /// Bytes of data and attributes in one append.
     pub const BATCH_BYTES: u64 = 16777216;
-    /// Bytes of UTF-8 in an event's type, subject or id.
+    /// Bytes of UTF-8 in an event's type, subject or id, an actor's name or purpose, and a reader's name.
     pub const ATTRIBUTE_BYTES: u64 = 255;
     /// Bytes of JSON in an event's metadata.
     pub const METADATA_BYTES: u64 = 16384;
+    /// Appends and conditions of one transaction. Its events together have the limits of one append.
+    pub const TRANSACTION_STREAMS: u64 = 256;
+    /// Types of one filter; the same for its subjects.
+    pub const FILTER_VALUES: u64 = 256;
+    /// Named readers of one tenant.
+    pub const READERS_PER_TENANT: u64 = 1024;
     /// Bytes of event data and attributes in one read result, unless its one event is larger; a read that asks for more gets this.
     pub const READ_BYTES: u64 = 16777216;
     /// Body and payload of one request frame.
@@ -166,7 +182,7 @@ pub enum Role {
     Writer = 2,
     /// Also create and delete tenants and query `_audit`.
     Admin = 3,
-    /// Query and verify `_audit`, of a deleted tenant too, and nothing else.
+    /// Query `_audit`, of a deleted tenant too; verify and list, but get no events.
     Auditor = 4,
 }
 
@@ -521,9 +537,9 @@ pub enum CompletionKind {
     CreateStream = 2,
     /// kmb_submit_append and kmb_submit_append_with_key; values: first offset, position, timestamp_ns.
     Append = 3,
-    /// kmb_submit_read_page; result: KmbPage.
+    /// kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage.
     ReadPage = 4,
-    /// kmb_submit_subscribe; result: KmbSubscription.
+    /// kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and kmb_submit_named_reader_open; result: KmbSubscription.
     Subscribe = 5,
     /// kmb_submit_query; result: KmbQueryResult.
     Query = 6,
@@ -541,6 +557,14 @@ pub enum CompletionKind {
     DeleteTenant = 12,
     /// kmb_submit_list_tenants; result: KmbTenantList.
     ListTenants = 13,
+    /// kmb_submit_transact; result: KmbTransacted.
+    Transact = 17,
+    /// kmb_submit_named_reader_commit.
+    CommitReader = 21,
+    /// kmb_submit_list_readers; result: KmbReaderList.
+    ListReaders = 22,
+    /// kmb_submit_delete_reader.
+    DeleteReader = 23,
     /// kmb_submit_read_blocks; result: KmbBlocks.
     ReadBlocks = 64,
     /// kmb_submit_query_cursor; result: KmbCursor.
@@ -559,7 +583,7 @@ pub enum CompletionKind {
 
 impl CompletionKind {
     /// Every value, by number.
-    pub const ALL: [CompletionKind; 20] = [
+    pub const ALL: [CompletionKind; 24] = [
         CompletionKind::Connect,
         CompletionKind::CreateStream,
         CompletionKind::Append,
@@ -573,6 +597,10 @@ impl CompletionKind {
         CompletionKind::CreateTenant,
         CompletionKind::DeleteTenant,
         CompletionKind::ListTenants,
+        CompletionKind::Transact,
+        CompletionKind::CommitReader,
+        CompletionKind::ListReaders,
+        CompletionKind::DeleteReader,
         CompletionKind::ReadBlocks,
         CompletionKind::QueryCursor,
         CompletionKind::CursorNext,
@@ -598,6 +626,10 @@ impl CompletionKind {
             11 => Some(CompletionKind::CreateTenant),
             12 => Some(CompletionKind::DeleteTenant),
             13 => Some(CompletionKind::ListTenants),
+            17 => Some(CompletionKind::Transact),
+            21 => Some(CompletionKind::CommitReader),
+            22 => Some(CompletionKind::ListReaders),
+            23 => Some(CompletionKind::DeleteReader),
             64 => Some(CompletionKind::ReadBlocks),
             65 => Some(CompletionKind::QueryCursor),
             66 => Some(CompletionKind::CursorNext),
@@ -630,6 +662,10 @@ impl CompletionKind {
             CompletionKind::CreateTenant => "CreateTenant",
             CompletionKind::DeleteTenant => "DeleteTenant",
             CompletionKind::ListTenants => "ListTenants",
+            CompletionKind::Transact => "Transact",
+            CompletionKind::CommitReader => "CommitReader",
+            CompletionKind::ListReaders => "ListReaders",
+            CompletionKind::DeleteReader => "DeleteReader",
             CompletionKind::ReadBlocks => "ReadBlocks",
             CompletionKind::QueryCursor => "QueryCursor",
             CompletionKind::CursorNext => "CursorNext",
@@ -707,11 +743,13 @@ pub enum ErrorCode {
     Corruption = 28,
     /// The producer of this append has expired, so the outcome can no longer be determined. Read the stream to see whether the events are there.
     ProducerExpired = 29,
+    /// The named reader has another owner, or was deleted. Open it again: that waits until the other owner has closed it or has been silent for seconds.
+    ReaderTaken = 30,
 }
 
 impl ErrorCode {
     /// Every error, in the contract's order.
-    pub const ALL: [ErrorCode; 30] = [
+    pub const ALL: [ErrorCode; 31] = [
         ErrorCode::Ok,
         ErrorCode::NullPointer,
         ErrorCode::InvalidUtf8,
@@ -742,6 +780,7 @@ impl ErrorCode {
         ErrorCode::VersionMismatch,
         ErrorCode::Corruption,
         ErrorCode::ProducerExpired,
+        ErrorCode::ReaderTaken,
     ];
 
     /// The error with this number, if this version knows it.
@@ -777,6 +816,7 @@ impl ErrorCode {
             27 => Some(ErrorCode::VersionMismatch),
             28 => Some(ErrorCode::Corruption),
             29 => Some(ErrorCode::ProducerExpired),
+            30 => Some(ErrorCode::ReaderTaken),
             _ => None,
         }
     }
@@ -819,6 +859,7 @@ impl ErrorCode {
             ErrorCode::VersionMismatch => "VERSION_MISMATCH",
             ErrorCode::Corruption => "CORRUPTION",
             ErrorCode::ProducerExpired => "PRODUCER_EXPIRED",
+            ErrorCode::ReaderTaken => "READER_TAKEN",
         }
     }
 
@@ -859,6 +900,7 @@ impl ErrorCode {
             ErrorCode::ProducerExpired => {
                 "The producer of this append has expired, so the outcome can no longer be determined."
             }
+            ErrorCode::ReaderTaken => "The named reader has another owner, or was deleted.",
         }
     }
 
@@ -919,6 +961,9 @@ impl ErrorCode {
             ErrorCode::VersionMismatch => "Install matching versions; the detail names both.",
             ErrorCode::Corruption => "Restore the part that the detail names from a backup.",
             ErrorCode::ProducerExpired => "Read the stream to see whether the events are there.",
+            ErrorCode::ReaderTaken => {
+                "Open it again: that waits until the other owner has closed it or has been silent for seconds."
+            }
         }
     }
 
@@ -955,6 +1000,7 @@ impl ErrorCode {
             ErrorCode::VersionMismatch => false,
             ErrorCode::Corruption => false,
             ErrorCode::ProducerExpired => false,
+            ErrorCode::ReaderTaken => false,
         }
     }
 }
@@ -995,6 +1041,20 @@ pub enum Operation {
     ClusterStatus = 15,
     /// Adds a member, removes one, or hands the lead to another. Needs an admin of all tenants.
     ChangeCluster = 16,
+    /// Appends to several streams under conditions on others, all or nothing, at a position of its own.
+    Transact = 17,
+    /// Reads the events of a stream that pass a filter; none only if none follows.
+    ReadFiltered = 18,
+    /// Sends the events that pass a filter from a place on, then each as it is committed, paced by credit, until cancelled.
+    Follow = 19,
+    /// Makes the caller the owner of a named reader, which is created if it is new. READER_TAKEN while another owner's lease lasts.
+    ClaimReader = 20,
+    /// Renews the lease of a named reader's owner, and moves its place forward.
+    CommitReader = 21,
+    /// Lists the tenant's named readers. Only a leader answers, because only it knows the leases.
+    ListReaders = 22,
+    /// Forgets a named reader, if there is one. That of another principal needs the role Admin.
+    DeleteReader = 23,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1012,7 +1072,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 16] = [
+    pub const ALL: [Operation; 23] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1029,6 +1089,13 @@ impl Operation {
         Operation::ReadLog,
         Operation::ClusterStatus,
         Operation::ChangeCluster,
+        Operation::Transact,
+        Operation::ReadFiltered,
+        Operation::Follow,
+        Operation::ClaimReader,
+        Operation::CommitReader,
+        Operation::ListReaders,
+        Operation::DeleteReader,
     ];
 
     /// The operation with this number, if there is one.
@@ -1050,6 +1117,13 @@ impl Operation {
             14 => Some(Operation::ReadLog),
             15 => Some(Operation::ClusterStatus),
             16 => Some(Operation::ChangeCluster),
+            17 => Some(Operation::Transact),
+            18 => Some(Operation::ReadFiltered),
+            19 => Some(Operation::Follow),
+            20 => Some(Operation::ClaimReader),
+            21 => Some(Operation::CommitReader),
+            22 => Some(Operation::ListReaders),
+            23 => Some(Operation::DeleteReader),
             _ => None,
         }
     }
@@ -1078,6 +1152,13 @@ impl Operation {
             Operation::ReadLog => "read_log",
             Operation::ClusterStatus => "cluster_status",
             Operation::ChangeCluster => "change_cluster",
+            Operation::Transact => "transact",
+            Operation::ReadFiltered => "read_filtered",
+            Operation::Follow => "follow",
+            Operation::ClaimReader => "claim_reader",
+            Operation::CommitReader => "commit_reader",
+            Operation::ListReaders => "list_readers",
+            Operation::DeleteReader => "delete_reader",
         }
     }
 
@@ -1100,6 +1181,13 @@ impl Operation {
             Operation::ReadLog => Role::Admin,
             Operation::ClusterStatus => Role::Admin,
             Operation::ChangeCluster => Role::Admin,
+            Operation::Transact => Role::Writer,
+            Operation::ReadFiltered => Role::Reader,
+            Operation::Follow => Role::Reader,
+            Operation::ClaimReader => Role::Reader,
+            Operation::CommitReader => Role::Reader,
+            Operation::ListReaders => Role::Reader,
+            Operation::DeleteReader => Role::Reader,
         }
     }
 
@@ -1122,6 +1210,13 @@ impl Operation {
             Operation::ReadLog => SentTwice::Read,
             Operation::ClusterStatus => SentTwice::Read,
             Operation::ChangeCluster => SentTwice::Same,
+            Operation::Transact => SentTwice::Producer,
+            Operation::ReadFiltered => SentTwice::Read,
+            Operation::Follow => SentTwice::Read,
+            Operation::ClaimReader => SentTwice::Same,
+            Operation::CommitReader => SentTwice::Same,
+            Operation::ListReaders => SentTwice::Same,
+            Operation::DeleteReader => SentTwice::Same,
         }
     }
 }

@@ -12,7 +12,7 @@ pub const FRAME_MAGIC: [u8; 4] = *b"KMB\x01";
 /// The bits of a frame's `flags`.
 pub mod flag {
     pub use crate::contract::constant::{
-        FRAME_END as END, FRAME_ERROR as ERROR, FRAME_MORE as MORE,
+        FRAME_ACTOR as ACTOR, FRAME_END as END, FRAME_ERROR as ERROR, FRAME_MORE as MORE,
     };
 }
 

@@ -10,18 +10,24 @@ pub mod codec;
 mod contract;
 mod error;
 pub mod events;
+mod filter;
 pub mod frame;
 mod messages;
+mod operations;
 mod options;
 #[cfg(not(target_family = "wasm"))]
 pub mod pem;
+mod place;
 pub mod producer;
 pub mod rows;
+pub mod runs;
 pub mod session;
 pub mod sha256;
+mod transaction;
 mod value;
 
 pub use attributes::event::{AsEvent, Attributes, NewEvent};
+pub use attributes::origin::Origin;
 pub use contract::*;
 pub use error::{AppendKey, Error};
 pub use events::batch::EventBatch;

@@ -102,6 +102,257 @@ impl Field for StreamInfo {
     }
 }
 
+/// The person for whom a service makes a request, as the service claims.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Actor {
+    /// UTF-8 of 1 to `attribute_bytes` bytes without control characters.
+    pub user: String,
+    /// Why, such as `treatment`: the same, or empty.
+    pub purpose: String,
+}
+
+impl Actor {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.user.put(out);
+        self.purpose.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<Actor, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(Actor { user: reader.required("user")?, purpose: reader.required("purpose")? })
+    }
+}
+
+impl Field for Actor {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<Actor, DecodeError> {
+        Actor::decode(reader.take_bytes()?)
+    }
+}
+
+/// One append of a transaction.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct StreamAppend {
+    /// The stream.
+    pub stream_id: u64,
+    /// The offset that its first event must get, or 2^64 - 1 for any.
+    pub expected_offset: u64,
+    /// How many events it has; at least 1.
+    pub count: u32,
+}
+
+impl StreamAppend {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.expected_offset.put(out);
+        self.count.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<StreamAppend, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(StreamAppend {
+            stream_id: reader.required("stream_id")?,
+            expected_offset: reader.required("expected_offset")?,
+            count: reader.required("count")?,
+        })
+    }
+}
+
+impl Field for StreamAppend {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<StreamAppend, DecodeError> {
+        StreamAppend::decode(reader.take_bytes()?)
+    }
+}
+
+/// A condition of a transaction.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct StreamOffset {
+    /// The stream.
+    pub stream_id: u64,
+    /// The next offset that it must have.
+    pub offset: u64,
+}
+
+impl StreamOffset {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.offset.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<StreamOffset, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(StreamOffset {
+            stream_id: reader.required("stream_id")?,
+            offset: reader.required("offset")?,
+        })
+    }
+}
+
+impl Field for StreamOffset {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<StreamOffset, DecodeError> {
+        StreamOffset::decode(reader.take_bytes()?)
+    }
+}
+
+/// Which events are wanted: those that pass all four tests. An empty one lets all pass.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct EventFilter {
+    /// How the stream's name begins, whatever the case of ASCII letters.
+    pub stream_prefix: String,
+    /// The stream's class is one of these, each as the bit 1 << its number.
+    pub data_classes: u32,
+    /// The event's type is one of these.
+    pub types: Vec<String>,
+    /// The event's subject is one of these.
+    pub subjects: Vec<String>,
+}
+
+impl EventFilter {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.stream_prefix.put(out);
+        self.data_classes.put(out);
+        self.types.put(out);
+        self.subjects.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<EventFilter, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(EventFilter {
+            stream_prefix: reader.required("stream_prefix")?,
+            data_classes: reader.required("data_classes")?,
+            types: reader.required("types")?,
+            subjects: reader.required("subjects")?,
+        })
+    }
+}
+
+impl Field for EventFilter {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<EventFilter, DecodeError> {
+        EventFilter::decode(reader.take_bytes()?)
+    }
+}
+
+/// A point in the order of a tenant's events, which is by position, stream id and offset. The events from it on come next.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Place {
+    /// A position.
+    pub position: u64,
+    /// A stream within that position; 0 is before all.
+    pub stream_id: u64,
+    /// An offset of that stream.
+    pub offset: u64,
+}
+
+impl Place {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.position.put(out);
+        self.stream_id.put(out);
+        self.offset.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<Place, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(Place {
+            position: reader.required("position")?,
+            stream_id: reader.required("stream_id")?,
+            offset: reader.required("offset")?,
+        })
+    }
+}
+
+impl Field for Place {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<Place, DecodeError> {
+        Place::decode(reader.take_bytes()?)
+    }
+}
+
+/// What is known about a named reader.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ReaderInfo {
+    /// Its name.
+    pub name: String,
+    /// Whose it is.
+    pub principal: String,
+    /// Where it goes on.
+    pub place: Place,
+    /// Whether an owner's lease lasts.
+    pub is_active: bool,
+    /// Events from its place on in the streams that it follows, of any type and subject. A list counts in at most 262,144 streams, which the readers share; beyond that, lags are lower bounds.
+    pub lag_events: u64,
+    /// How long ago the first of them was committed; 0 without any.
+    pub lag_ms: u64,
+}
+
+impl ReaderInfo {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.name.put(out);
+        self.principal.put(out);
+        self.place.put(out);
+        self.is_active.put(out);
+        self.lag_events.put(out);
+        self.lag_ms.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ReaderInfo, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ReaderInfo {
+            name: reader.required("name")?,
+            principal: reader.required("principal")?,
+            place: reader.required("place")?,
+            is_active: reader.required("is_active")?,
+            lag_events: reader.required("lag_events")?,
+            lag_ms: reader.required("lag_ms")?,
+        })
+    }
+}
+
+impl Field for ReaderInfo {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<ReaderInfo, DecodeError> {
+        ReaderInfo::decode(reader.take_bytes()?)
+    }
+}
+
 /// What is known about a member of a cluster.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct MemberStatus {
@@ -1227,6 +1478,423 @@ impl ChangeClusterResponse {
     }
 }
 
+/// Appends to several streams under conditions on others, all or nothing, at a position of its own.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct TransactRequest {
+    /// At least one, each to another stream. They take the payload's events in turn.
+    pub appends: Vec<StreamAppend>,
+    /// Streams that must still have these next offsets.
+    pub unchanged: Vec<StreamOffset>,
+    /// As in append.
+    pub producer_id: u64,
+    /// As in append.
+    pub sequence: u64,
+    /// As in append.
+    pub acked_below: u64,
+    /// How many events the payload holds.
+    pub count: u32,
+    /// CRC-32C of the payload.
+    pub payload_crc: u32,
+}
+
+impl TransactRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.appends.put(out);
+        self.unchanged.put(out);
+        self.producer_id.put(out);
+        self.sequence.put(out);
+        self.acked_below.put(out);
+        self.count.put(out);
+        self.payload_crc.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<TransactRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(TransactRequest {
+            appends: reader.field("appends")?,
+            unchanged: reader.field("unchanged")?,
+            producer_id: reader.field("producer_id")?,
+            sequence: reader.field("sequence")?,
+            acked_below: reader.field("acked_below")?,
+            count: reader.field("count")?,
+            payload_crc: reader.field("payload_crc")?,
+        })
+    }
+}
+
+/// The answer to [`TransactRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct TransactResponse {
+    /// For each append, the offset of its first event.
+    pub first_offsets: Vec<u64>,
+    /// The commit time, in nanoseconds since the Unix epoch.
+    pub timestamp_ns: u64,
+    /// The position of the transaction.
+    pub position: u64,
+}
+
+impl TransactResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.first_offsets.put(out);
+        self.timestamp_ns.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<TransactResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(TransactResponse {
+            first_offsets: reader.required("first_offsets")?,
+            timestamp_ns: reader.required("timestamp_ns")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Reads the events of a stream that pass a filter; none only if none follows.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ReadFilteredRequest {
+    /// The stream.
+    pub stream_id: u64,
+    /// Where to begin; at most the stream's next offset.
+    pub from_offset: u64,
+    /// Types and subjects.
+    pub filter: EventFilter,
+    /// At most this many events; at least 1.
+    pub max_events: u64,
+    /// At most about this many bytes, at least one event; 0 for the limit.
+    pub max_bytes: u64,
+    /// The answer reflects at least this position.
+    pub min_position: u64,
+    /// Allows an answer that may lag behind, from any member.
+    pub stale: bool,
+}
+
+impl ReadFilteredRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.from_offset.put(out);
+        self.filter.put(out);
+        self.max_events.put(out);
+        self.max_bytes.put(out);
+        self.min_position.put(out);
+        self.stale.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ReadFilteredRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ReadFilteredRequest {
+            stream_id: reader.field("stream_id")?,
+            from_offset: reader.field("from_offset")?,
+            filter: reader.field("filter")?,
+            max_events: reader.field("max_events")?,
+            max_bytes: reader.field("max_bytes")?,
+            min_position: reader.field("min_position")?,
+            stale: reader.field("stale")?,
+        })
+    }
+}
+
+/// The answer to [`ReadFilteredRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ReadFilteredResponse {
+    /// The stream's next offset when it was read.
+    pub next_offset: u64,
+    /// The position that the answer reflects.
+    pub position: u64,
+}
+
+impl ReadFilteredResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.next_offset.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ReadFilteredResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ReadFilteredResponse {
+            next_offset: reader.required("next_offset")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Sends the events that pass a filter from a place on, then each as it is committed, paced by credit, until cancelled.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct FollowRequest {
+    /// One stream, or 0 for all of the tenant.
+    pub stream_id: u64,
+    /// Where to begin. For one stream only its offset counts; otherwise the position 2^64 - 1 means from now on.
+    pub from: Place,
+    /// Which streams and events.
+    pub filter: EventFilter,
+    /// As in subscribe.
+    pub credit_bytes: u32,
+}
+
+impl FollowRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.from.put(out);
+        self.filter.put(out);
+        self.credit_bytes.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<FollowRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(FollowRequest {
+            stream_id: reader.field("stream_id")?,
+            from: reader.field("from")?,
+            filter: reader.field("filter")?,
+            credit_bytes: reader.field("credit_bytes")?,
+        })
+    }
+}
+
+/// The answer to [`FollowRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct FollowResponse {
+    /// For one stream, its next offset at the start; else 0.
+    pub next_offset: u64,
+    /// The position at the start.
+    pub position: u64,
+}
+
+impl FollowResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.next_offset.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<FollowResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(FollowResponse {
+            next_offset: reader.required("next_offset")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Makes the caller the owner of a named reader, which is created if it is new. READER_TAKEN while another owner's lease lasts.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ClaimReaderRequest {
+    /// UTF-8 of 1 to `attribute_bytes` bytes without control characters.
+    pub name: String,
+    /// A random number of the caller's; not 0.
+    pub owner: u64,
+    /// Where a new reader begins; 2^64 - 1 for now.
+    pub from_position: u64,
+    /// What it follows. Its lag counts the streams that pass.
+    pub filter: EventFilter,
+}
+
+impl ClaimReaderRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.name.put(out);
+        self.owner.put(out);
+        self.from_position.put(out);
+        self.filter.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ClaimReaderRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ClaimReaderRequest {
+            name: reader.field("name")?,
+            owner: reader.field("owner")?,
+            from_position: reader.field("from_position")?,
+            filter: reader.field("filter")?,
+        })
+    }
+}
+
+/// The answer to [`ClaimReaderRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ClaimReaderResponse {
+    /// Where it goes on.
+    pub place: Place,
+    /// A position at which the caller is its owner.
+    pub position: u64,
+}
+
+impl ClaimReaderResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.place.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ClaimReaderResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ClaimReaderResponse {
+            place: reader.required("place")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Renews the lease of a named reader's owner, and moves its place forward.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CommitReaderRequest {
+    /// The reader.
+    pub name: String,
+    /// The number from claim_reader.
+    pub owner: u64,
+    /// Where it goes on; an earlier place than its own changes nothing.
+    pub place: Place,
+    /// Ends the lease, so that another owner need not wait.
+    pub release: bool,
+}
+
+impl CommitReaderRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.name.put(out);
+        self.owner.put(out);
+        self.place.put(out);
+        self.release.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<CommitReaderRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(CommitReaderRequest {
+            name: reader.field("name")?,
+            owner: reader.field("owner")?,
+            place: reader.field("place")?,
+            release: reader.field("release")?,
+        })
+    }
+}
+
+/// The answer to [`CommitReaderRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CommitReaderResponse {
+    /// A position at which that has happened.
+    pub position: u64,
+}
+
+impl CommitReaderResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<CommitReaderResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(CommitReaderResponse { position: reader.required("position")? })
+    }
+}
+
+/// Lists the tenant's named readers. Only a leader answers, because only it knows the leases.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ListReadersRequest {}
+
+impl ListReadersRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, _out: &mut Vec<u8>) {}
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ListReadersRequest, DecodeError> {
+        let _reader = &mut Reader::new(body);
+        Ok(ListReadersRequest {})
+    }
+}
+
+/// The answer to [`ListReadersRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ListReadersResponse {
+    /// The readers, by name.
+    pub readers: Vec<ReaderInfo>,
+    /// The position that the answer reflects.
+    pub position: u64,
+}
+
+impl ListReadersResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.readers.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ListReadersResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ListReadersResponse {
+            readers: reader.required("readers")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Forgets a named reader, if there is one. That of another principal needs the role Admin.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct DeleteReaderRequest {
+    /// The reader.
+    pub name: String,
+}
+
+impl DeleteReaderRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.name.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<DeleteReaderRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(DeleteReaderRequest { name: reader.field("name")? })
+    }
+}
+
+/// The answer to [`DeleteReaderRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct DeleteReaderResponse {
+    /// A position at which it is gone.
+    pub position: u64,
+}
+
+impl DeleteReaderResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<DeleteReaderResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(DeleteReaderResponse { position: reader.required("position")? })
+    }
+}
+
 /// A request's body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -1262,6 +1930,20 @@ pub enum Request {
     ClusterStatus(ClusterStatusRequest),
     /// Adds a member, removes one, or hands the lead to another. Needs an admin of all tenants.
     ChangeCluster(ChangeClusterRequest),
+    /// Appends to several streams under conditions on others, all or nothing, at a position of its own.
+    Transact(TransactRequest),
+    /// Reads the events of a stream that pass a filter; none only if none follows.
+    ReadFiltered(ReadFilteredRequest),
+    /// Sends the events that pass a filter from a place on, then each as it is committed, paced by credit, until cancelled.
+    Follow(FollowRequest),
+    /// Makes the caller the owner of a named reader, which is created if it is new. READER_TAKEN while another owner's lease lasts.
+    ClaimReader(ClaimReaderRequest),
+    /// Renews the lease of a named reader's owner, and moves its place forward.
+    CommitReader(CommitReaderRequest),
+    /// Lists the tenant's named readers. Only a leader answers, because only it knows the leases.
+    ListReaders(ListReadersRequest),
+    /// Forgets a named reader, if there is one. That of another principal needs the role Admin.
+    DeleteReader(DeleteReaderRequest),
 }
 
 impl Request {
@@ -1284,6 +1966,13 @@ impl Request {
             Request::ReadLog(_) => Operation::ReadLog,
             Request::ClusterStatus(_) => Operation::ClusterStatus,
             Request::ChangeCluster(_) => Operation::ChangeCluster,
+            Request::Transact(_) => Operation::Transact,
+            Request::ReadFiltered(_) => Operation::ReadFiltered,
+            Request::Follow(_) => Operation::Follow,
+            Request::ClaimReader(_) => Operation::ClaimReader,
+            Request::CommitReader(_) => Operation::CommitReader,
+            Request::ListReaders(_) => Operation::ListReaders,
+            Request::DeleteReader(_) => Operation::DeleteReader,
         }
     }
 
@@ -1306,6 +1995,13 @@ impl Request {
             Request::ReadLog(body) => body.encode(out),
             Request::ClusterStatus(body) => body.encode(out),
             Request::ChangeCluster(body) => body.encode(out),
+            Request::Transact(body) => body.encode(out),
+            Request::ReadFiltered(body) => body.encode(out),
+            Request::Follow(body) => body.encode(out),
+            Request::ClaimReader(body) => body.encode(out),
+            Request::CommitReader(body) => body.encode(out),
+            Request::ListReaders(body) => body.encode(out),
+            Request::DeleteReader(body) => body.encode(out),
         }
     }
 
@@ -1328,6 +2024,13 @@ impl Request {
             Operation::ReadLog => Request::ReadLog(ReadLogRequest::decode(body)?),
             Operation::ClusterStatus => Request::ClusterStatus(ClusterStatusRequest::decode(body)?),
             Operation::ChangeCluster => Request::ChangeCluster(ChangeClusterRequest::decode(body)?),
+            Operation::Transact => Request::Transact(TransactRequest::decode(body)?),
+            Operation::ReadFiltered => Request::ReadFiltered(ReadFilteredRequest::decode(body)?),
+            Operation::Follow => Request::Follow(FollowRequest::decode(body)?),
+            Operation::ClaimReader => Request::ClaimReader(ClaimReaderRequest::decode(body)?),
+            Operation::CommitReader => Request::CommitReader(CommitReaderRequest::decode(body)?),
+            Operation::ListReaders => Request::ListReaders(ListReadersRequest::decode(body)?),
+            Operation::DeleteReader => Request::DeleteReader(DeleteReaderRequest::decode(body)?),
         })
     }
 }
@@ -1367,6 +2070,20 @@ pub enum Response {
     ClusterStatus(ClusterStatusResponse),
     /// Adds a member, removes one, or hands the lead to another. Needs an admin of all tenants.
     ChangeCluster(ChangeClusterResponse),
+    /// Appends to several streams under conditions on others, all or nothing, at a position of its own.
+    Transact(TransactResponse),
+    /// Reads the events of a stream that pass a filter; none only if none follows.
+    ReadFiltered(ReadFilteredResponse),
+    /// Sends the events that pass a filter from a place on, then each as it is committed, paced by credit, until cancelled.
+    Follow(FollowResponse),
+    /// Makes the caller the owner of a named reader, which is created if it is new. READER_TAKEN while another owner's lease lasts.
+    ClaimReader(ClaimReaderResponse),
+    /// Renews the lease of a named reader's owner, and moves its place forward.
+    CommitReader(CommitReaderResponse),
+    /// Lists the tenant's named readers. Only a leader answers, because only it knows the leases.
+    ListReaders(ListReadersResponse),
+    /// Forgets a named reader, if there is one. That of another principal needs the role Admin.
+    DeleteReader(DeleteReaderResponse),
 }
 
 impl Response {
@@ -1389,6 +2106,13 @@ impl Response {
             Response::ReadLog(_) => Operation::ReadLog,
             Response::ClusterStatus(_) => Operation::ClusterStatus,
             Response::ChangeCluster(_) => Operation::ChangeCluster,
+            Response::Transact(_) => Operation::Transact,
+            Response::ReadFiltered(_) => Operation::ReadFiltered,
+            Response::Follow(_) => Operation::Follow,
+            Response::ClaimReader(_) => Operation::ClaimReader,
+            Response::CommitReader(_) => Operation::CommitReader,
+            Response::ListReaders(_) => Operation::ListReaders,
+            Response::DeleteReader(_) => Operation::DeleteReader,
         }
     }
 
@@ -1411,6 +2135,13 @@ impl Response {
             Response::ReadLog(body) => body.encode(out),
             Response::ClusterStatus(body) => body.encode(out),
             Response::ChangeCluster(body) => body.encode(out),
+            Response::Transact(body) => body.encode(out),
+            Response::ReadFiltered(body) => body.encode(out),
+            Response::Follow(body) => body.encode(out),
+            Response::ClaimReader(body) => body.encode(out),
+            Response::CommitReader(body) => body.encode(out),
+            Response::ListReaders(body) => body.encode(out),
+            Response::DeleteReader(body) => body.encode(out),
         }
     }
 
@@ -1437,6 +2168,13 @@ impl Response {
             Operation::ChangeCluster => {
                 Response::ChangeCluster(ChangeClusterResponse::decode(body)?)
             }
+            Operation::Transact => Response::Transact(TransactResponse::decode(body)?),
+            Operation::ReadFiltered => Response::ReadFiltered(ReadFilteredResponse::decode(body)?),
+            Operation::Follow => Response::Follow(FollowResponse::decode(body)?),
+            Operation::ClaimReader => Response::ClaimReader(ClaimReaderResponse::decode(body)?),
+            Operation::CommitReader => Response::CommitReader(CommitReaderResponse::decode(body)?),
+            Operation::ListReaders => Response::ListReaders(ListReadersResponse::decode(body)?),
+            Operation::DeleteReader => Response::DeleteReader(DeleteReaderResponse::decode(body)?),
         })
     }
 }

@@ -5,10 +5,33 @@ use std::collections::VecDeque;
 
 use crate::contract::limit;
 use crate::error::AppendKey;
+use crate::messages::Request;
 
 /// An unknown outcome keeps those of all later numbers in the server's memory. After this many
 /// numbers, a new producer costs less than that.
 const MAX_SPAN_OVER_UNRESOLVED: usize = 64;
+
+impl Request {
+    /// The key of an append or a transaction; `None` without a producer, and for other requests.
+    pub const fn append_key(&self) -> Option<AppendKey> {
+        let (producer_id, sequence) = match self {
+            Request::Append(append) => (append.producer_id, append.sequence),
+            Request::Transact(transact) => (transact.producer_id, transact.sequence),
+            _ => return None,
+        };
+        if producer_id == 0 { None } else { Some(AppendKey { producer_id, sequence }) }
+    }
+
+    /// Numbers an append or a transaction. Other requests have no numbers.
+    pub const fn set_append_key(&mut self, key: AppendKey, acked_below: u64) {
+        let numbers = (key.producer_id, key.sequence, acked_below);
+        match self {
+            Request::Append(r) => (r.producer_id, r.sequence, r.acked_below) = numbers,
+            Request::Transact(r) => (r.producer_id, r.sequence, r.acked_below) = numbers,
+            _ => {}
+        }
+    }
+}
 
 /// The state of a number that was taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

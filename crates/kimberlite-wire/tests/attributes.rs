@@ -143,7 +143,7 @@ fn usual_attributes_are_small() {
 #[test]
 fn unknown_fields() {
     let known = [Attribute::Type.number(), 2, 0, 0, 0, 2, b't'];
-    for (number, is_skipped) in [(6, true), (127, true), (128, false), (255, false)] {
+    for (number, is_skipped) in [(6, true), (126, true), (128, false), (255, false)] {
         let body = with_section(&[&known[..], &[number, 3, 0, 0, 0, 0xff, 0xff, 0xff]].concat());
         match BlockView::parse(&block_of(&body, 1)) {
             Ok(Some((block, _))) if is_skipped => {
@@ -158,6 +158,13 @@ fn unknown_fields() {
         }
         assert_eq!(received(&body, 1).unwrap_err().code, ErrorCode::VersionMismatch);
     }
+}
+
+/// No client can say who wrote its events.
+#[test]
+fn an_origin_cannot_be_appended() {
+    let body = with_section(&kimberlite_wire::Origin::new("admin", None).field());
+    assert_eq!(received(&body, 1).unwrap_err().code, ErrorCode::Protocol);
 }
 
 /// An append's attributes are checked as if no client had.

@@ -3,7 +3,8 @@
 
 use kimberlite_client::{
     AppendKey, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse, Config, DataClass,
-    Error, FromRow, LogEntries, Page, QueryResult, StreamId, StreamInfo, VerifyResponse, block_on,
+    Error, EventFilter, FromRow, LogEntries, Page, Place, QueryResult, ReaderInfo, StreamId,
+    StreamInfo, Transacted, Transaction, VerifyResponse, block_on,
 };
 
 use crate::params::Params;
@@ -33,6 +34,11 @@ impl Client {
     /// See [`crate::Client::with_options`].
     pub fn with_options(&self, options: CallOptions) -> Client {
         Client { inner: self.inner.with_options(options), options }
+    }
+
+    /// See [`crate::Client::acting_for`].
+    pub fn acting_for(&self, user: &str, purpose: &str) -> Result<Client, Error> {
+        Ok(Client { inner: self.inner.acting_for(user, purpose)?, options: self.options })
     }
 
     /// The asynchronous client that this one wraps.
@@ -105,6 +111,65 @@ impl Client {
     /// See [`crate::Client::subscribe`].
     pub fn subscribe(&self, stream: StreamId, from: Offset) -> Result<Subscription, Error> {
         self.to_core().subscribe(stream, from.0, &self.options)
+    }
+
+    /// See [`crate::Client::transact`].
+    pub fn transact(&self, transaction: Transaction) -> Result<Transacted, Error> {
+        block_on(self.inner.transact(transaction))
+    }
+
+    /// See [`crate::Client::transact_with_key`].
+    pub fn transact_with_key(
+        &self,
+        key: AppendKey,
+        transaction: Transaction,
+    ) -> Result<Transacted, Error> {
+        block_on(self.inner.transact_with_key(key, transaction))
+    }
+
+    /// See [`crate::Client::read_filtered`].
+    pub fn read_filtered(
+        &self,
+        stream: StreamId,
+        from: Offset,
+        filter: EventFilter,
+        max_events: u64,
+    ) -> Result<Page, Error> {
+        block_on(self.inner.read_filtered(stream, from, filter, max_events))
+    }
+
+    /// See [`crate::Client::subscribe_filtered`].
+    pub fn subscribe_filtered(
+        &self,
+        stream: StreamId,
+        from: Offset,
+        filter: EventFilter,
+    ) -> Result<Subscription, Error> {
+        self.to_core().subscribe_filtered(stream, from.0, filter, &self.options)
+    }
+
+    /// See [`crate::Client::follow`].
+    pub fn follow(
+        &self,
+        from: impl Into<Place>,
+        filter: EventFilter,
+    ) -> Result<Subscription, Error> {
+        self.to_core().follow(from, filter, &self.options)
+    }
+
+    /// See [`crate::Client::reader`].
+    pub fn reader(&self, name: &str, filter: EventFilter) -> Result<Subscription, Error> {
+        self.to_core().reader(name, 0, filter, &self.options)
+    }
+
+    /// See [`crate::Client::list_readers`].
+    pub fn list_readers(&self) -> Result<Vec<ReaderInfo>, Error> {
+        block_on(self.inner.list_readers())
+    }
+
+    /// See [`crate::Client::delete_reader`].
+    pub fn delete_reader(&self, name: &str) -> Result<(), Error> {
+        block_on(self.inner.delete_reader(name))
     }
 
     /// See [`crate::Client::query`].

@@ -3,8 +3,9 @@
 use kimberlite_client::constant::CLOSE_TIMEOUT_MS;
 use kimberlite_client::{
     AppendKey, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse, Config, DataClass,
-    Error, EventBatch, ExpectedOffset, FromRow, LogEntries, Page, Pages, QueryResult, RowCursor,
-    StreamId, StreamInfo, Subscription, VerifyResponse,
+    Error, EventBatch, EventFilter, ExpectedOffset, FromRow, LogEntries, Page, Pages, Place,
+    QueryResult, ReaderInfo, RowCursor, Stop, StreamId, StreamInfo, Subscription, Transacted,
+    Transaction, VerifyResponse,
 };
 
 use crate::params::Params;
@@ -40,6 +41,12 @@ impl Client {
     /// reads.
     pub fn with_options(&self, options: CallOptions) -> Client {
         Client { core: self.core.clone(), options }
+    }
+
+    /// The same client on behalf of a person, who is recorded with what it writes and reads. It is
+    /// cheap to make for each request; closing it has no effect. `purpose` may be empty.
+    pub fn acting_for(&self, user: &str, purpose: &str) -> Result<Client, Error> {
+        Ok(Client { core: self.core.acting_for(user, purpose)?, options: self.options })
     }
 
     /// The full client, which takes options with every call and has a few more calls.
@@ -134,6 +141,70 @@ impl Client {
     /// lost connections without skipping or repeating an event.
     pub async fn subscribe(&self, stream: StreamId, from: Offset) -> Result<Subscription, Error> {
         self.core.subscribe(stream, from.0, &self.options).await
+    }
+
+    /// Appends to several streams if all conditions hold, all or nothing. Otherwise it fails with
+    /// OFFSET_MISMATCH, which names a stream.
+    pub async fn transact(&self, transaction: Transaction) -> Result<Transacted, Error> {
+        self.core.transact(transaction, &self.options).await
+    }
+
+    /// Resolves a transaction whose outcome is unknown, as [`Client::append_with_key`] an append.
+    pub async fn transact_with_key(
+        &self,
+        key: AppendKey,
+        transaction: Transaction,
+    ) -> Result<Transacted, Error> {
+        self.core.transact_until(&Stop::default(), Some(key), transaction, &self.options).await
+    }
+
+    /// Reads the events that have one of a filter's types and one of its subjects; none only if none
+    /// follows. Go on at the page's `next_offset`.
+    pub async fn read_filtered(
+        &self,
+        stream: StreamId,
+        from: Offset,
+        filter: EventFilter,
+        max_events: u64,
+    ) -> Result<Page, Error> {
+        self.core.read_filtered(stream, from.0, filter, max_events, 0, &self.options).await
+    }
+
+    /// [`Client::subscribe`] for the events that pass a filter of types and subjects.
+    pub async fn subscribe_filtered(
+        &self,
+        stream: StreamId,
+        from: Offset,
+        filter: EventFilter,
+    ) -> Result<Subscription, Error> {
+        self.core.subscribe_filtered(stream, from.0, filter, &self.options).await
+    }
+
+    /// Delivers the events of all streams that pass a filter, in one order, from a place or a
+    /// position on: 0 for all, [`FROM_NOW`](crate::FROM_NOW) for new ones only.
+    pub async fn follow(
+        &self,
+        from: impl Into<Place>,
+        filter: EventFilter,
+    ) -> Result<Subscription, Error> {
+        self.core.follow(from, filter, &self.options).await
+    }
+
+    /// Follows from the place that the database keeps under a name, and that
+    /// [`Subscription::commit`] moves. It waits while the reader has another owner, and fails with
+    /// READER_TAKEN at the deadline.
+    pub async fn reader(&self, name: &str, filter: EventFilter) -> Result<Subscription, Error> {
+        self.core.reader(name, 0, filter, &self.options).await
+    }
+
+    /// Lists the tenant's named readers, with how far each is behind.
+    pub async fn list_readers(&self) -> Result<Vec<ReaderInfo>, Error> {
+        self.core.list_readers(&self.options).await
+    }
+
+    /// Forgets a named reader, so that it begins anew.
+    pub async fn delete_reader(&self, name: &str) -> Result<(), Error> {
+        self.core.delete_reader(name, &self.options).await
     }
 
     /// Runs one read-only SQL statement. Every stream is a table with `id`, `timestamp`, `data`,

@@ -18,6 +18,10 @@ mod live_subscription;
 mod multi_tenant;
 #[path = "../../../examples/rust/quickstart.rs"]
 mod quickstart;
+#[path = "../../../examples/rust/read_models.rs"]
+mod read_models;
+#[path = "../../../examples/rust/transactions.rs"]
+mod transactions;
 #[path = "../../../examples/rust/troubleshooting.rs"]
 mod troubleshooting;
 
@@ -92,4 +96,18 @@ fn compliance_patterns_hold() -> Result<(), Error> {
 fn troubleshooting_resolves_appends() -> Result<(), Error> {
     assert!(troubleshooting::run(Config::new(["memory:"]).tenant(1))? <= 1);
     Ok(())
+}
+
+/// An address can be claimed once.
+#[test]
+fn a_second_claim_is_refused() -> Result<(), Error> {
+    assert_eq!(transactions::run()?, Some(kimberlite::ErrorCode::OffsetMismatch));
+    Ok(())
+}
+
+/// The event that was applied but not committed counts once.
+#[test]
+fn balances_survive_a_crash() {
+    let balances: Vec<_> = read_models::run().unwrap().into_values().collect();
+    assert_eq!(balances, [(70, 2), (50, 1)]);
 }

@@ -10,7 +10,7 @@ use crate::input::Input;
 /// What an untouched output is filled with.
 const UNTOUCHED: u8 = 0xa5;
 /// Lengths that no memory and no request has; the ABI refuses them before it looks.
-const ABSURD: [usize; 3] = [usize::MAX, usize::MAX / 2 + 1, 1 << 40];
+pub(super) const ABSURD: [usize; 3] = [usize::MAX, usize::MAX / 2 + 1, 1 << 40];
 
 /// Memory that a call may read, in allocations of their exact length.
 #[derive(Default)]
@@ -31,6 +31,11 @@ impl Arena {
     pub(super) fn keep(&mut self, bytes: &[u8]) -> *const u8 {
         self.bytes.push(bytes.into());
         self.bytes.last().map_or(std::ptr::null(), |bytes| bytes.as_ptr())
+    }
+
+    pub(super) fn keep_words(&mut self, words: Vec<u32>) -> *const u32 {
+        self.words.push(words.into());
+        self.words.last().map_or(std::ptr::null(), |words| words.as_ptr())
     }
 
     /// Bytes and their length, or something that is neither.
@@ -82,8 +87,7 @@ impl Arena {
                 left -= *len;
             }
         }
-        self.words.push(lens.into());
-        let pointer = self.words.last().map_or(std::ptr::null(), |lens| lens.as_ptr());
+        let pointer = self.keep_words(lens);
         match shape {
             250..=251 => (std::ptr::null(), count),
             252..=255 => (pointer, ABSURD[count % ABSURD.len()]),

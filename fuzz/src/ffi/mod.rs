@@ -10,6 +10,8 @@
 mod arguments;
 mod arrow;
 mod asking;
+mod events;
+mod following;
 mod live;
 mod results;
 mod writing;
@@ -17,7 +19,7 @@ mod writing;
 use kimberlite_ffi::*;
 
 use crate::input::Input;
-use arguments::Arena;
+use arguments::{Arena, Slot};
 
 /// The input: calls until the bytes end.
 pub fn run(input: &[u8]) {
@@ -31,7 +33,9 @@ pub fn run(input: &[u8]) {
         if input.is_empty() {
             break;
         }
-        match input.below(40) {
+        let byte = input.u8();
+        match usize::from(byte % 40) {
+            _ if byte >= FIRST_PAIR => world.paired(byte - FIRST_PAIR, &mut input),
             choice @ 0..=5 => world.connecting(choice, &mut input),
             choice @ 6..=13 => world.writing(choice - 6, &mut input),
             choice @ 14..=24 => world.asking(choice - 14, &mut input),
@@ -43,6 +47,9 @@ pub fn run(input: &[u8]) {
     }
     world.end();
 }
+
+/// From this byte on, each two choose a call: in its blocking form, then in its submitted one.
+const FIRST_PAIR: u8 = 224;
 
 /// The stream that is there from the start: a tenant's first one is its audit record.
 const STREAM: u64 = 2;
@@ -91,9 +98,44 @@ impl World {
         assert_eq!(made, KMB_OK);
     }
 
+    fn paired(&mut self, choice: u8, input: &mut Input<'_>) {
+        let second = choice & 1 == 1;
+        match choice / 2 {
+            0 | 1 => self.append_events(second, input),
+            2 | 3 => self.transact(second, input),
+            4 | 5 => self.read_filtered(second, input),
+            6..=8 => self.follow(second, input),
+            9 | 10 => self.commit(second, input),
+            11 => self.list_readers(second, input),
+            12 => self.delete_reader(second, input),
+            13 | 14 => self.cloud_events(second, input),
+            _ => self.acting_for(input),
+        }
+    }
+
+    /// Calls the blocking form of a function and returns its output, or calls the submitted form.
+    fn either<T>(
+        &mut self,
+        submit: bool,
+        input: &mut Input<'_>,
+        blocking: impl FnOnce(*mut T, *mut *mut KmbDetail) -> KmbError,
+        submitted: impl FnOnce(*mut KmbQueue, *mut u64, *mut *mut KmbDetail) -> KmbError,
+    ) -> Option<T> {
+        if submit {
+            let (queue, mut slot) = (self.handle(&self.queues, input), Slot::new(input));
+            let error = self.called(|detail| submitted(queue, slot.pointer(), detail));
+            self.operations.extend(slot.take(error));
+            return None;
+        }
+        let mut slot = Slot::new(input);
+        let error = self.called(|detail| blocking(slot.pointer(), detail));
+        slot.take(error)
+    }
+
     /// Frees everything, as a careful program does.
     fn end(&mut self) {
-        for page in self.pages.drain(..) {
+        for page in std::mem::take(&mut self.pages) {
+            self.check_columns(page);
             unsafe { kmb_page_free(page) };
         }
         for result in self.results.drain(..) {

@@ -33,6 +33,18 @@ pub(super) unsafe fn check_text(text: *const c_char, len: usize) {
     assert!(std::str::from_utf8(&bytes[..len]).is_ok(), "a text is not UTF-8");
 }
 
+/// Values one after the other, by where each ends.
+///
+/// # Safety
+/// As of [`check_bytes`].
+unsafe fn check_values(data: *const u8, len: usize, ends: *const u32, count: usize) {
+    assert!(!data.is_null() && !ends.is_null());
+    let ends = unsafe { std::slice::from_raw_parts(ends, count) };
+    assert!(ends.is_sorted(), "a value ends before it begins");
+    assert_eq!(ends.last().map_or(0, |end| *end as usize), len, "the ends are not the data's");
+    unsafe { check_bytes(data, len) };
+}
+
 /// Looks at a list of streams and frees it.
 ///
 /// # Safety
@@ -76,10 +88,40 @@ impl World {
         }
     }
 
+    /// Looks at a page's attributes and origins; returns whether it has origins.
+    pub(super) fn check_columns(&mut self, page: *mut KmbPage) -> bool {
+        let mut found: KmbAttributes = unsafe { std::mem::zeroed() };
+        let mut origins: KmbOrigins = unsafe { std::mem::zeroed() };
+        let errors = [
+            self.called(|detail| unsafe { kmb_page_attributes(page, &raw mut found, detail) }),
+            self.called(|detail| unsafe { kmb_page_origins(page, &raw mut origins, detail) }),
+        ];
+        let Some(count) = (unsafe { page.as_ref() }).map(|page| page.count) else {
+            assert_eq!(errors, [KMB_ERR_NULL_POINTER; 2]);
+            return false;
+        };
+        assert_eq!(errors, [KMB_OK; 2]);
+        assert!(origins.count == 0 || origins.count == count, "origins of only some events");
+        unsafe {
+            check_values(found.data, found.data_len, found.ends, found.columns as usize * count);
+            let texts = 4 * origins.source_count;
+            check_values(origins.text, origins.text_len, origins.text_ends, texts);
+            let places = (0..origins.count).map(|index| {
+                let source = *origins.sources.add(index) as usize;
+                assert!(source < origins.source_count, "an event without a source");
+                let stream_id = *origins.stream_ids.add(source);
+                (*origins.positions.add(index), stream_id, *origins.offsets.add(index))
+            });
+            assert!(places.is_sorted_by(|a, b| a < b), "events out of order");
+        }
+        origins.count > 0
+    }
+
     pub(super) fn free_page(&mut self, page: *mut KmbPage) {
         if page.is_null() {
             return;
         }
+        let has_origins = self.check_columns(page);
         let count = unsafe {
             let page = &*page;
             check_bytes(page.data, page.data_len);
@@ -88,7 +130,10 @@ impl World {
             check_bytes(page.timestamps.cast(), page.count * 8);
             let lens: usize = (0..page.count).map(|index| *page.lens.add(index) as usize).sum();
             assert_eq!(lens, page.data_len, "the lengths are not the data's");
-            assert_eq!(page.next_offset, page.first_offset + page.count as u64);
+            // A filter leaves gaps, and may leave no event at all.
+            if !has_origins && page.count > 0 {
+                assert_eq!(page.next_offset, page.first_offset + page.count as u64);
+            }
             page.count
         };
         unsafe { kmb_page_free(page) };

@@ -21,7 +21,8 @@ include_directories(${includes})
 link_libraries("${library}" Threads::Threads)
 add_compile_options(-Wall -Wextra -Wpedantic -Wconversion -Wshadow -Werror)
 
-add_executable(tests async_test.cpp attributes_test.cpp client_test.cpp values_test.cpp)
+add_executable(tests async_test.cpp attributes_test.cpp client_test.cpp following_test.cpp
+  values_test.cpp)
 target_link_libraries(tests PRIVATE GTest::gmock GTest::gtest_main)
 # A sanitized program starts slowly on a busy machine.
 gtest_discover_tests(tests DISCOVERY_TIMEOUT 60)
@@ -44,6 +45,8 @@ example(audit_trail "heads equal=true")
 example(live_subscription "followed up to offset 300")
 example(multi_tenant "tenant 1 sees neither")
 example(attributes "visit.created patient/7")
+example(transactions "the address is taken")
+example(read_models "balances: 70 and 50")
 example(connection_pooling "100 appends from 100 threads")
 example(compliance_patterns "every pattern held")
 example(troubleshooting "every error was understood")

@@ -10,6 +10,7 @@
 #include <optional>
 #include <stdexcept>
 #include <string>
+#include <variant>
 #include <vector>
 
 #include <kimberlite/kimberlite.hpp>
@@ -63,10 +64,19 @@ class Arguments {
     return events;
   }
 
- private:
-  /// A list of attributes may be shorter than that of the events.
+  bool has_filter() const { return has("with_types") || has("with_subjects"); }
+
+  kimberlite::Filter filter() const { return {texts("with_types"), texts("with_subjects")}; }
+
+  /// A list may be shorter than that to which it belongs.
   Json element(const char *key, std::size_t index) const {
     return index < (*this)[key].size() ? (*this)[key].at(index) : Json();
+  }
+
+ private:
+  kimberlite::OneOf<std::string> texts(const char *key) const {
+    if (!has(key)) return kimberlite::OneOf<std::string>::any();
+    return (*this)[key].get<std::vector<std::string>>();
   }
 
   std::optional<std::string> text_at(const char *key, std::size_t index) const {
@@ -96,9 +106,24 @@ const std::map<std::string, std::vector<std::string>> operations = {
      {"stream", "events", "types", "subjects", "event_ids", "times", "metadata", "expected_offset",
       "producer_id", "sequence"}},
     {"read", {"stream", "from_offset", "max_events", "max_bytes", "min_position"}},
-    {"read_all", {"stream", "from_offset", "page_events"}},
-    {"subscribe", {"stream", "from_offset", "subscription"}},
+    {"read_all", {"stream", "from_offset", "page_events", "with_types", "with_subjects"}},
+    {"subscribe", {"stream", "from_offset", "subscription", "with_types", "with_subjects"}},
     {"next", {"subscription", "wanted"}},
+    {"acting_for", {"user", "purpose", "as"}},
+    {"transact",
+     {"streams", "counts", "offsets", "events", "types", "subjects", "unchanged_streams",
+      "unchanged_offsets", "producer_id", "sequence"}},
+    {"read_filtered", {"stream", "from_offset", "max_events", "with_types", "with_subjects"}},
+    {"follow",
+     {"subscription", "prefix", "data_classes", "with_types", "with_subjects", "from_position",
+      "from_now", "from_stream", "from_offset"}},
+    {"place", {"subscription"}},
+    {"reader",
+     {"name", "subscription", "prefix", "data_classes", "with_types", "with_subjects",
+      "from_position", "from_now"}},
+    {"commit", {"subscription", "event"}},
+    {"list_readers", {}},
+    {"delete_reader", {"name"}},
     {"from_cloud_events", {"json"}},
     {"to_cloud_events", {"stream", "source"}},
     {"query", {"sql", "params", "times", "at_position", "at_timestamp_ns", "min_position"}},
@@ -128,6 +153,8 @@ class World {
   Json operate(const std::string &operation, const Arguments &a) {
     if (operation == "connect") return connect(a);
     if (operation == "next") return next(a);
+    if (operation == "place") return place(a);
+    if (operation == "commit") return commit(a);
     if (operation == "from_cloud_events") return from_cloud_events(a);
     if (operation == "close" && a.has("subscription")) {
       subscription(a).close();
@@ -141,12 +168,17 @@ class World {
     if (operation == "open_producer") {
       return {{"producer_id", scenario::integer(client.open_producer(options))}};
     }
-    if (operation == "read") return read(client, a);
+    if (operation == "acting_for") return acting_for(client, a);
+    if (operation == "transact") return transact(client, a);
+    if (operation == "read" || operation == "read_filtered") return read(client, a, operation);
     if (operation == "read_all") return read_all(client, a);
     if (operation == "to_cloud_events") return to_cloud_events(client, a);
-    if (operation == "subscribe") {
-      auto made = client.subscribe(stream(a), a.number("from_offset", 0), options);
-      subscriptions_.insert_or_assign(a.text("subscription", "sub"), std::move(made));
+    if (operation == "subscribe") return subscribe(client, a);
+    if (operation == "follow") return keep(a, client.follow(follow_options(a)));
+    if (operation == "reader") return keep(a, client.reader(a.text("name", ""), follow_options(a)));
+    if (operation == "list_readers") return list_readers(client, a);
+    if (operation == "delete_reader") {
+      client.delete_reader(a.text("name", ""), options);
       return Json::object();
     }
     if (operation == "query") return query(client, a);
@@ -182,13 +214,40 @@ class World {
     return entry->second;
   }
 
-  kimberlite::Subscription &subscription(const Arguments &a) {
+  /// A subscription or a named reader, and the pages of its last `next`.
+  struct Live {
+    std::variant<kimberlite::Subscription, kimberlite::NamedReader> source;
+    std::vector<kimberlite::Page> pages{};
+  };
+
+  Live &live(const Arguments &a) {
     return found(subscriptions_, a.text("subscription", "sub"), "subscription");
   }
 
-  kimberlite::StreamId stream(const Arguments &a) {
-    if (!a["stream"].is_string()) return kimberlite::StreamId{a.number("stream", 0)};
-    return found(streams_, a.text("stream", ""), "stream");
+  kimberlite::Subscription &subscription(const Arguments &a) {
+    return std::visit([](auto &one) -> kimberlite::Subscription & { return one; }, live(a).source);
+  }
+
+  Json keep(const Arguments &a, decltype(Live::source) source) {
+    subscriptions_.insert_or_assign(a.text("subscription", "sub"), Live{std::move(source)});
+    return Json::object();
+  }
+
+  kimberlite::StreamId stream(const Arguments &a) { return stream_of(a["stream"]); }
+
+  /// A stream by its name or id; 0 for none.
+  kimberlite::StreamId stream_of(const Json &value) {
+    if (value.is_string()) return found(streams_, value.get<std::string>(), "stream");
+    return {value.is_null() ? 0 : scenario::unsigned_of(value)};
+  }
+
+  static kimberlite::DataClass class_of(const Json &value) {
+    using kimberlite::DataClass;
+    if (value.is_number()) return DataClass{value.get<std::uint8_t>()};
+    for (const DataClass one : {DataClass::PHI, DataClass::NonPHI, DataClass::Deidentified}) {
+      if (value == kimberlite::name(one)) return one;
+    }
+    throw Mistake("there is no data class " + value.dump());
   }
 
   Json connect(const Arguments &a) {
@@ -219,16 +278,7 @@ class World {
 
   Json create_stream(Client &client, const Arguments &a) {
     const std::string name = a.text("name", "");
-    auto data_class = kimberlite::DataClass::PHI;
-    if (a["data_class"].is_string()) {
-      const std::string wanted = a.text("data_class", "");
-      for (std::uint8_t number = 0; kimberlite::name(data_class) != wanted; ++number) {
-        if (number > 2) throw Mistake("there is no data class " + wanted);
-        data_class = kimberlite::DataClass{number};
-      }
-    } else {
-      data_class = kimberlite::DataClass{static_cast<std::uint8_t>(a.number("data_class", 255))};
-    }
+    const kimberlite::DataClass data_class = class_of(a["data_class"]);
     const kimberlite::StreamId id = client.create_stream(name, data_class, {a.timeout()});
     streams_[name] = id;
     return {{"stream_id", scenario::integer(id.value)}};
@@ -248,6 +298,91 @@ class World {
             {"position", scenario::integer(done.position)}};
   }
 
+  Json acting_for(const Client &client, const Arguments &a) {
+    Client acting = client.acting_for(a.text("user", ""), a.text("purpose", ""));
+    clients_.insert_or_assign(a.text("as", ""), std::move(acting));
+    return Json::object();
+  }
+
+  Json transact(Client &client, const Arguments &a) {
+    const std::vector<kimberlite::NewEvent> events = a.events();
+    std::vector<kimberlite::StreamAppend> appends;
+    std::size_t used = 0;
+    for (const Json &name : a["streams"]) {
+      const Json offset = a.element("offsets", appends.size());
+      const std::size_t end = used + scenario::unsigned_of(a.element("counts", appends.size()));
+      appends.push_back({stream_of(name), {}});
+      while (used < end) appends.back().events.add(events.at(used++));
+      if (!offset.is_null()) appends.back().expected_offset = scenario::unsigned_of(offset);
+    }
+    std::vector<kimberlite::Unchanged> unchanged;
+    for (const Json &name : a["unchanged_streams"]) {
+      const Json offset = a.element("unchanged_offsets", unchanged.size());
+      unchanged.push_back({stream_of(name), scenario::unsigned_of(offset)});
+    }
+    const kimberlite::AppendKey key{a.number("producer_id", 0), a.number("sequence", 0)};
+    const kimberlite::TransactResult done =
+        a.has("sequence") ? client.transact_with_key(key, appends, unchanged, {a.timeout()})
+                          : client.transact(appends, unchanged, {a.timeout()});
+    return {{"first_offsets", done.first_offsets},
+            {"timestamp_ns", nanoseconds(done.timestamp)},
+            {"position", scenario::integer(done.position)}};
+  }
+
+  Json subscribe(Client &client, const Arguments &a) {
+    const kimberlite::Offset from = a.number("from_offset", 0);
+    return keep(a, a.has_filter()
+                       ? client.subscribe_filtered(stream(a), a.filter(), from, {a.timeout()})
+                       : client.subscribe(stream(a), from, {a.timeout()}));
+  }
+
+  kimberlite::FollowOptions follow_options(const Arguments &a) {
+    kimberlite::FollowOptions options;
+    options.from = {a.number("from_position", 0), stream_of(a["from_stream"]),
+                    a.number("from_offset", 0)};
+    if (a.has("from_now") && a["from_now"].get<bool>()) options.from = kimberlite::Place::now();
+    options.prefix = a.text("prefix", "");
+    std::vector<kimberlite::DataClass> classes;
+    for (const Json &name : a["data_classes"]) classes.push_back(class_of(name));
+    if (a.has("data_classes")) options.data_classes = classes;
+    options.types = a.filter().types;
+    options.subjects = a.filter().subjects;
+    options.timeout = a.timeout();
+    return options;
+  }
+
+  Json place(const Arguments &a) {
+    const kimberlite::Place place = subscription(a).place();
+    return {{"position", scenario::integer(place.position)},
+            {"stream_id", scenario::integer(place.stream_id.value)},
+            {"next_offset", scenario::integer(place.offset)}};
+  }
+
+  Json commit(const Arguments &a) {
+    std::vector<kimberlite::Event> events;
+    for (const kimberlite::Page &page : live(a).pages) {
+      events.insert(events.end(), page.begin(), page.end());
+    }
+    auto &reader = std::get<kimberlite::NamedReader>(live(a).source);
+    reader.commit(events.at(a.number("event", 0)), {a.timeout()});
+    return Json::object();
+  }
+
+  static Json list_readers(Client &client, const Arguments &a) {
+    Json result = {
+        {"names", Json::array()}, {"active", Json::array()}, {"lag_events", Json::array()}};
+    for (const kimberlite::ReaderInfo &info : client.readers({a.timeout()})) {
+      result["names"].push_back(info.name);
+      result["active"].push_back(info.is_active);
+      result["lag_events"].push_back(scenario::integer(info.lag_events));
+    }
+    return result;
+  }
+
+  static Json text(std::optional<std::string_view> value) {
+    return value ? Json(std::string(*value)) : Json();
+  }
+
   static Json nanoseconds(kimberlite::Timestamp time) {
     return scenario::integer(time.time_since_epoch().count());
   }
@@ -256,6 +391,13 @@ class World {
     add(result, event.offset, event.data, event.time(),
         {event.type(), event.subject(), event.event_id(), event.metadata()});
     result["timestamps"].push_back(nanoseconds(event.timestamp));
+    if (const std::optional<kimberlite::Position> position = event.position()) {
+      result["positions"].push_back(scenario::integer(*position));
+      result["streams"].push_back(text(event.stream()));
+      result["written_by"].push_back(text(event.written_by()));
+      result["acting_for"].push_back(text(event.acting_for()));
+      result["purposes"].push_back(text(event.purpose()));
+    }
   }
 
   struct Texts {
@@ -264,9 +406,6 @@ class World {
 
   static void add(Json &result, kimberlite::Offset offset, kimberlite::ByteView data,
                   std::optional<kimberlite::Timestamp> time, const Texts &texts) {
-    const auto text = [](std::optional<std::string_view> value) {
-      return value ? Json(std::string(*value)) : Json();
-    };
     result["offsets"].push_back(scenario::integer(offset));
     result["events"].push_back(scenario::hex(data));
     result["types"].push_back(text(texts.type));
@@ -279,8 +418,9 @@ class World {
 
   static Json no_events() {
     Json result = {{"count", 0}};
-    for (const char *list : {"offsets", "events", "timestamps", "types", "subjects", "event_ids",
-                             "times", "metadata"}) {
+    for (const char *list :
+         {"offsets", "events", "timestamps", "types", "subjects", "event_ids", "times", "metadata",
+          "positions", "streams", "written_by", "acting_for", "purposes"}) {
       result[list] = Json::array();
     }
     return result;
@@ -306,7 +446,7 @@ class World {
     return {{"lines", lines}};
   }
 
-  Json read(Client &client, const Arguments &a) {
+  Json read(Client &client, const Arguments &a, const std::string &operation) {
     kimberlite::ReadOptions options;
     options.from_offset = a.number("from_offset", 0);
     options.max_events = a.number("max_events", 1000);
@@ -314,7 +454,11 @@ class World {
     options.min_position = a.number("min_position", 0);
     options.timeout = a.timeout();
     Json result = no_events();
-    for (const kimberlite::Event event : client.read(stream(a), options)) add(result, event);
+    const kimberlite::Page page = operation == "read"
+                                      ? client.read(stream(a), options)
+                                      : client.read_filtered(stream(a), a.filter(), options);
+    for (const kimberlite::Event event : page) add(result, event);
+    result["next_offset"] = scenario::integer(page.next_offset());
     return result;
   }
 
@@ -322,7 +466,10 @@ class World {
     const kimberlite::IterationOptions options{a.number("from_offset", 0),
                                                a.number("page_events", 1000), a.timeout()};
     Json result = no_events();
-    for (const kimberlite::Event event : client.events(stream(a), options)) add(result, event);
+    kimberlite::Events events = a.has_filter()
+                                    ? client.events_filtered(stream(a), a.filter(), options)
+                                    : client.events(stream(a), options);
+    for (const kimberlite::Event event : events) add(result, event);
     return result;
   }
 
@@ -331,12 +478,14 @@ class World {
     const std::uint64_t wanted = a.number("wanted", 1);
     const auto end = Clock::now() + std::chrono::milliseconds(a.number("timeout_ms", 10'000));
     Json result = no_events();
+    live(a).pages.clear();
     while (result["count"] < wanted) {
       const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(end - Clock::now());
-      const std::optional<kimberlite::Page> page = subscription(a).next(left);
+      std::optional<kimberlite::Page> page = subscription(a).next(left);
       if (!page && left.count() <= 0) break;
-      for (std::size_t index = 0; page && index < page->size(); ++index)
-        add(result, (*page)[index]);
+      if (!page) continue;
+      for (const kimberlite::Event event : *page) add(result, event);
+      live(a).pages.push_back(*std::move(page));
     }
     return result;
   }
@@ -394,7 +543,7 @@ class World {
   }
 
   std::map<std::string, Client> clients_;
-  std::map<std::string, kimberlite::Subscription> subscriptions_;
+  std::map<std::string, Live> subscriptions_;
   std::map<std::string, kimberlite::StreamId> streams_;
 };
 

@@ -9,12 +9,41 @@ namespace Kimberlite.Client
     internal sealed unsafe class Connection
     {
         private readonly Handle handle;
+
+        /// <summary>For a client that acts for a person, the connected one, which it keeps
+        /// open.</summary>
+        private readonly Connection? connected;
         private Task closing = Task.CompletedTask;
 
         internal Connection(IntPtr client) =>
             handle = new Handle(nameof(KimberliteClient), client, CloseInBackground);
 
+        private Connection(IntPtr acting, Connection connected)
+        {
+            // No warning: users need not close it. Closing it never waits.
+            handle = new Handle(null, acting, value => Native.kmb_client_close(value, 0, null));
+            this.connected = connected;
+        }
+
         internal IntPtr Value => handle.Value;
+
+        /// <summary>The same client on behalf of a person.</summary>
+        internal Connection ActingFor(string user, string? purpose)
+        {
+            byte[] name = Text.Utf8(user, nameof(user));
+            byte[] why = Text.Utf8(purpose ?? "", nameof(purpose));
+            IntPtr acting;
+            KmbDetail* detail = null;
+            fixed (byte* nameStart = name, whyStart = why)
+            {
+                uint error = Native.kmb_client_acting_for(
+                    Value, nameStart, (UIntPtr)name.Length, whyStart, (UIntPtr)why.Length,
+                    &acting, &detail);
+                Failure.Check(error, detail);
+            }
+            GC.KeepAlive(this);
+            return new Connection(acting, connected ?? this);
+        }
 
         private static void CloseInBackground(IntPtr client)
         {

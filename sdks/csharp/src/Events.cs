@@ -116,6 +116,28 @@ namespace Kimberlite.Client
             }
         }
 
+        /// <summary>The events one by one, to pack them together with others.</summary>
+        internal NewEvent[] ToNewEvents()
+        {
+            switch (source)
+            {
+                case NewEvent single:
+                    return new[] { single };
+                case IReadOnlyList<NewEvent> several:
+                    return several.ToArray();
+            }
+            using Packed packed = Pack();
+            ReadOnlyMemory<byte> rest = packed.Data.ToArray();
+            var events = new NewEvent[packed.Count];
+            for (int i = 0; i < events.Length; i++)
+            {
+                int length = (int)packed.Lengths[i];
+                events[i] = new NewEvent(rest.Slice(0, length));
+                rest = rest.Slice(length);
+            }
+            return events;
+        }
+
         private static byte[][] Encoded(IReadOnlyList<string> texts)
         {
             var datas = new byte[texts.Count][];

@@ -151,25 +151,30 @@ namespace Kimberlite.Client
                 completion => Page.Copy((KmbPage*)completion->Result),
                 cancellationToken);
 
+        /// <summary>A function of the library that creates a reader.</summary>
+        private unsafe delegate uint NewReader(
+            IntPtr client, KmbCallOptions* call, IntPtr* reader, KmbDetail** detail);
+
         /// <summary>Creates a reader, without sending a request yet.</summary>
-        private unsafe PageSource Reader(StreamId stream, long fromOffset, long pageEvents)
+        private unsafe PageSource Reader(NewReader create)
         {
             KmbCallOptions call = options;
             IntPtr reader;
             KmbDetail* detail;
-            Failure.Check(
-                Native.kmb_reader_new(
-                    connection.Value,
-                    (ulong)stream.Value,
-                    Times.Count(fromOffset, nameof(fromOffset)),
-                    Times.Count(pageEvents, nameof(pageEvents)),
-                    &call,
-                    &reader,
-                    &detail),
-                detail);
+            Failure.Check(create(connection.Value, &call, &reader, &detail), detail);
             GC.KeepAlive(connection);
             return PageSource.Reader(connection, reader);
         }
+
+        private unsafe PageSource Reader(StreamId stream, long fromOffset, long pageEvents) =>
+            Reader((client, call, reader, detail) => Native.kmb_reader_new(
+                client,
+                (ulong)stream.Value,
+                Times.Count(fromOffset, nameof(fromOffset)),
+                Times.Count(pageEvents, nameof(pageEvents)),
+                call,
+                reader,
+                detail));
 
         /// <summary>Iterates over the events from an offset to the current end of the stream, page
         /// by page.</summary>
@@ -177,13 +182,16 @@ namespace Kimberlite.Client
         /// <param name="fromOffset">The offset of the first event.</param>
         /// <param name="cancellationToken">Cancels the reading.</param>
         /// <returns>The events.</returns>
-        public async IAsyncEnumerable<Event> ReadAllAsync(
-            StreamId stream,
-            long fromOffset = 0,
-            [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        public IAsyncEnumerable<Event> ReadAllAsync(
+            StreamId stream, long fromOffset = 0, CancellationToken cancellationToken = default) =>
+            EventsAsync(ReadPagesAsync(stream, fromOffset), cancellationToken);
+
+        private static async IAsyncEnumerable<Event> EventsAsync(
+            IAsyncEnumerable<Page> pages,
+            [EnumeratorCancellation] CancellationToken cancellationToken)
         {
-            var pages = ReadPagesAsync(stream, fromOffset, (long)Abi.PageEvents, cancellationToken);
-            await foreach (Page page in pages.ConfigureAwait(false))
+            await foreach (
+                Page page in pages.WithCancellation(cancellationToken).ConfigureAwait(false))
             {
                 for (int i = 0; i < page.Count; i++)
                 {
@@ -200,13 +208,17 @@ namespace Kimberlite.Client
         /// <param name="pageEvents">The maximum number of events per page.</param>
         /// <param name="cancellationToken">Cancels the reading.</param>
         /// <returns>The pages.</returns>
-        public async IAsyncEnumerable<Page> ReadPagesAsync(
+        public IAsyncEnumerable<Page> ReadPagesAsync(
             StreamId stream,
             long fromOffset = 0,
             long pageEvents = (long)Abi.PageEvents,
-            [EnumeratorCancellation] CancellationToken cancellationToken = default)
+            CancellationToken cancellationToken = default) =>
+            PagesAsync(() => Reader(stream, fromOffset, pageEvents), cancellationToken);
+
+        private static async IAsyncEnumerable<Page> PagesAsync(
+            Func<PageSource> open, [EnumeratorCancellation] CancellationToken cancellationToken)
         {
-            PageSource source = Reader(stream, fromOffset, pageEvents);
+            PageSource source = open();
             try
             {
                 while (
@@ -232,12 +244,16 @@ namespace Kimberlite.Client
         /// <param name="pageEvents">The maximum number of events per page.</param>
         /// <param name="cancellationToken">Cancels the reading.</param>
         /// <returns>A task that completes after the last page.</returns>
-        public async Task ForEachPageAsync(
+        public Task ForEachPageAsync(
             StreamId stream,
             Action<Page> body,
             long fromOffset = 0,
             long pageEvents = (long)Abi.PageEvents,
-            CancellationToken cancellationToken = default)
+            CancellationToken cancellationToken = default) =>
+            LendAsync(() => Reader(stream, fromOffset, pageEvents), body, cancellationToken);
+
+        private static async Task LendAsync(
+            Func<PageSource> open, Action<Page> body, CancellationToken cancellationToken)
         {
             if (body == null)
             {
@@ -248,7 +264,7 @@ namespace Kimberlite.Client
                 throw new InvalidArgumentException(
                     "body is async, but a page is only valid until it returns; use ReadPagesAsync");
             }
-            PageSource source = Reader(stream, fromOffset, pageEvents);
+            PageSource source = open();
             try
             {
                 while (await source.LendAsync(cancellationToken).ConfigureAwait(
@@ -270,27 +286,22 @@ namespace Kimberlite.Client
         /// <param name="cancellationToken">Cancels the call, but not the subscription.</param>
         /// <returns>The subscription, which must be disposed.</returns>
         public unsafe Task<Subscription> SubscribeAsync(
-            StreamId stream, long fromOffset = 0, CancellationToken cancellationToken = default)
-        {
-            KmbCallOptions call = options;
-            return Call<Subscription>.Adopting(
-                connection,
-                (queue, tag, operation, detail) =>
-                {
-                    KmbCallOptions used = call;
-                    return Native.kmb_submit_subscribe(
-                        connection.Value,
-                        queue,
-                        (ulong)stream.Value,
-                        Times.Count(fromOffset, nameof(fromOffset)),
-                        &used,
-                        tag,
-                        operation,
-                        detail);
-                },
-                completion => new Subscription(
-                    PageSource.Subscription(connection, completion->Result)),
+            StreamId stream, long fromOffset = 0, CancellationToken cancellationToken = default) =>
+            Live(
+                (client, queue, call, tag, operation, detail) => Native.kmb_submit_subscribe(
+                    client, queue, (ulong)stream.Value, Times.Count(fromOffset, nameof(fromOffset)),
+                    call, tag, operation, detail),
+                source => new Subscription(source),
                 cancellationToken);
-        }
+
+        /// <summary>Starts an operation whose result is a subscription of the library.</summary>
+        private unsafe Task<T> Live<T>(
+            Request request, Func<LiveSource, T> made, CancellationToken cancellationToken) =>
+            Call<T>.Adopting(
+                connection,
+                Submit(request),
+                completion =>
+                    made(new LiveSource(connection, options, typeof(T).Name, completion->Result)),
+                cancellationToken);
     }
 }

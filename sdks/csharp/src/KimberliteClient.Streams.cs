@@ -61,19 +61,14 @@ namespace Kimberlite.Client
             KmbDetail** detail);
 
         private Task<T> Ask<T>(
-            Request request, Decoder<T> decoder, CancellationToken cancellationToken)
+            Request request, Decoder<T> decoder, CancellationToken cancellationToken) =>
+            Call<T>.Copying(connection, Submit(request), decoder, cancellationToken);
+
+        private Submission Submit(Request request) => (queue, tag, operation, detail) =>
         {
-            KmbCallOptions call = options;
-            return Call<T>.Copying(
-                connection,
-                (queue, tag, operation, detail) =>
-                {
-                    KmbCallOptions used = call;
-                    return request(connection.Value, queue, &used, tag, operation, detail);
-                },
-                decoder,
-                cancellationToken);
-        }
+            KmbCallOptions used = options;
+            return request(connection.Value, queue, &used, tag, operation, detail);
+        };
 
         /// <summary>Lists the tenant's streams.</summary>
         /// <param name="cancellationToken">Cancels the call.</param>

@@ -37,6 +37,8 @@ namespace Kimberlite.Client
             this.options = options;
         }
 
+        internal Connection Connection => connection;
+
         /// <summary>The version of the native library, such as <c>0.1.0</c>.</summary>
         public static unsafe string LibraryVersion
         {
@@ -118,6 +120,16 @@ namespace Kimberlite.Client
             changed.Flags |= Abi.CallStale;
             return new KimberliteClient(connection, changed);
         }
+
+        /// <summary>Returns this client on behalf of a person, who is recorded with what it writes,
+        /// and in <c>_audit</c> with what it reads. It sends nothing, so it is cheap to create for
+        /// each request.</summary>
+        /// <param name="user">The person's name or id.</param>
+        /// <param name="purpose">Why, such as <c>treatment</c>; null for no purpose.</param>
+        /// <returns>A client that shares this one's connection. It need not be disposed, and
+        /// disposing it ends nothing else.</returns>
+        public KimberliteClient ActingFor(string user, string? purpose = null) =>
+            new KimberliteClient(connection.ActingFor(user, purpose), options);
 
         /// <summary>Ends every pending call with <see cref="ClosedException"/> and closes the
         /// client; throws an exception if that fails. An embedded database is closed with its last

@@ -14,7 +14,9 @@ namespace Kimberlite.Client
     /// <summary>An event of a stream.</summary>
     /// <remarks>It refers to memory shared with other events, up to 80 KB. To keep an event for a
     /// long time, keep a copy of its data, <c>Data.ToArray()</c>, or <see cref="ToNewEvent"/>. Its
-    /// attributes are decoded on each access.</remarks>
+    /// attributes are decoded on each access. Only the events of filters, followers and named
+    /// readers have an origin, which says where they are and who wrote them; JSON leaves it
+    /// out.</remarks>
     [Serializable]
     public readonly struct Event : ISerializable
     {
@@ -28,7 +30,7 @@ namespace Kimberlite.Client
         }
 
         /// <summary>Its offset in the stream, counted from 0.</summary>
-        public long Offset => part.FirstOffset + index;
+        public long Offset => part.Offset(index);
 
         /// <summary>When it was committed, in nanoseconds since the Unix epoch.</summary>
         public long TimestampNs => part.TimestampNs(index);
@@ -76,6 +78,56 @@ namespace Kimberlite.Client
         /// <summary>The text of a JSON object, exactly as it was given; null if it has no
         /// metadata.</summary>
         public string? Metadata => TextOf(Abi.AttributeMetadata);
+
+        /// <summary>The id of its stream; null without an origin.</summary>
+#if NETCOREAPP
+        [JsonIgnore]
+#endif
+        public StreamId? StreamId => Source?.StreamId;
+
+        /// <summary>The name of its stream; null without an origin.</summary>
+#if NETCOREAPP
+        [JsonIgnore]
+#endif
+        public string? Stream => Source?.Stream;
+
+        /// <summary>The position of its append or transaction; null without an origin.</summary>
+#if NETCOREAPP
+        [JsonIgnore]
+#endif
+        public long? Position => part.Origins?.Position(index);
+
+        /// <summary>The place right after it, to commit or to follow from; null without an
+        /// origin.</summary>
+#if NETCOREAPP
+        [JsonIgnore]
+#endif
+        public Place? NextPlace => Position is long position
+            ? new Place(position, Source!.StreamId, Offset + 1)
+            : (Place?)null;
+
+        /// <summary>The principal of the token with which it was written; null without an origin,
+        /// or if that was not recorded.</summary>
+#if NETCOREAPP
+        [JsonIgnore]
+#endif
+        public string? WrittenBy => Source?.WrittenBy;
+
+        /// <summary>The person for whom it was written, as its writer claims; null without an
+        /// origin, or if none was named.</summary>
+#if NETCOREAPP
+        [JsonIgnore]
+#endif
+        public string? ActingFor => Source?.ActingFor;
+
+        /// <summary>Why it was written, as its writer claims; null without an origin, or if no
+        /// purpose was named.</summary>
+#if NETCOREAPP
+        [JsonIgnore]
+#endif
+        public string? Purpose => Source?.Purpose;
+
+        private Source? Source => part.Origins?.Source(index);
 
         private string? TextOf(uint attribute)
         {
@@ -134,11 +186,15 @@ namespace Kimberlite.Client
     {
         private readonly PagePart[] parts;
 
-        internal unsafe Page(KmbPage* page, PagePart[] parts, int from = 0)
+        /// <summary>The index of the first event in the library's page; those before it were
+        /// already taken.</summary>
+        private readonly int first;
+
+        internal unsafe Page(KmbPage* page, PagePart[] parts)
         {
             this.parts = parts;
-            Count = (int)page->Count - from;
-            FirstOffset = (long)page->FirstOffset + from;
+            Count = (int)page->Count;
+            FirstOffset = (long)page->FirstOffset;
             NextOffset = (long)page->NextOffset;
             EndOffset = (long)page->EndOffset;
             Position = (long)page->Position;
@@ -149,7 +205,8 @@ namespace Kimberlite.Client
         {
             parts = page.parts;
             Count = page.Count - taken;
-            FirstOffset = page.FirstOffset + taken;
+            first = page.first + taken;
+            FirstOffset = page[taken].Offset;
             NextOffset = page.NextOffset;
             EndOffset = page.EndOffset;
             Position = page.Position;
@@ -162,10 +219,13 @@ namespace Kimberlite.Client
         /// <summary>The number of events; 0 at the end of the stream.</summary>
         public int Count { get; }
 
-        /// <summary>The offset of the first event; the others follow without gaps.</summary>
+        /// <summary>The offset of the first event. Without a filter, the others follow without
+        /// gaps.</summary>
         public long FirstOffset { get; }
 
-        /// <summary>The offset after the last event, where the next read continues.</summary>
+        /// <summary>The offset where the next read continues: after the last event, and after those
+        /// behind it that a filter left out. A follower has a <see cref="Subscription.Place"/>
+        /// instead.</summary>
         public long NextOffset { get; }
 
         /// <summary>The stream's next offset at the time of the read.</summary>
@@ -190,20 +250,21 @@ namespace Kimberlite.Client
                         nameof(index),
                         $"index {index} is out of range: the page has {Count} events");
                 }
-                long offset = FirstOffset + index;
+                int at = first + index;
                 int i = parts.Length - 1;
-                while (parts[i].FirstOffset > offset)
+                while (parts[i].FirstIndex > at)
                 {
                     i--;
                 }
-                return new Event(parts[i], (int)(offset - parts[i].FirstOffset));
+                return new Event(parts[i], at - parts[i].FirstIndex);
             }
         }
 
         /// <summary>Copies a page of the library, which its owner still has to free.</summary>
         internal static unsafe Page Copy(KmbPage* page) => new Page(page, CopiedPart.All(page));
 
-        /// <summary>Returns the rest of a page after its first events.</summary>
+        /// <summary>Returns the rest of a page after its first events, which must not be
+        /// all.</summary>
         internal Page Without(int taken) => taken == 0 ? this : new Page(this, taken);
 
         /// <summary>The events in order.</summary>
@@ -224,13 +285,13 @@ namespace Kimberlite.Client
         {
             private readonly Page page;
             private int part;
-            private long next;
+            private int next;
 
             internal Enumerator(Page page)
             {
                 this.page = page;
                 part = 0;
-                next = page.FirstOffset;
+                next = page.first;
                 Current = default;
             }
 
@@ -242,16 +303,16 @@ namespace Kimberlite.Client
             /// <inheritdoc/>
             public bool MoveNext()
             {
-                if (next >= page.FirstOffset + page.Count)
+                if (next >= page.first + page.Count)
                 {
                     return false;
                 }
                 PagePart[] all = page.parts;
-                while (part + 1 < all.Length && all[part + 1].FirstOffset <= next)
+                while (part + 1 < all.Length && all[part + 1].FirstIndex <= next)
                 {
                     part++;
                 }
-                Current = new Event(all[part], (int)(next - all[part].FirstOffset));
+                Current = new Event(all[part], next - all[part].FirstIndex);
                 next++;
                 return true;
             }

@@ -7,9 +7,23 @@ namespace Kimberlite.Client
     /// <summary>A part of a page, with the places of its events.</summary>
     internal abstract class PagePart
     {
-        protected PagePart(long firstOffset) => FirstOffset = firstOffset;
+        private readonly long firstOffset;
 
-        internal long FirstOffset { get; }
+        protected PagePart(long pageOffset, int firstIndex, Origins? origins)
+        {
+            firstOffset = pageOffset + firstIndex;
+            FirstIndex = firstIndex;
+            Origins = origins;
+        }
+
+        /// <summary>The index of its first event in the library's page.</summary>
+        internal int FirstIndex { get; }
+
+        /// <summary>Null for a read or subscription without a filter.</summary>
+        internal Origins? Origins { get; }
+
+        internal long Offset(int index) =>
+            Origins == null ? firstOffset + index : Origins.Offset(index);
 
         internal abstract long TimestampNs(int index);
 
@@ -36,8 +50,13 @@ namespace Kimberlite.Client
         private readonly long[] timestamps;
         private readonly CopiedAttributes? attributes;
 
-        private CopiedPart(KmbPage* page, in AttributeColumns columns, int from, int count)
-            : base((long)page->FirstOffset + from)
+        private CopiedPart(
+            KmbPage* page,
+            in AttributeColumns columns,
+            in OriginColumns origins,
+            int from,
+            int count)
+            : base((long)page->FirstOffset, from, origins.Copy(from, count))
         {
             uint start = page->Ends[from] - page->Lens[from];
             uint size = page->Ends[from + count - 1] - start;
@@ -59,6 +78,7 @@ namespace Kimberlite.Client
                 return Array.Empty<PagePart>();
             }
             var columns = new AttributeColumns(page);
+            var origins = new OriginColumns(page);
             int most = columns.Count == 0
                 ? MostEvents
                 : Math.Min(MostEvents, MostBytes / sizeof(int) / columns.Count);
@@ -66,13 +86,13 @@ namespace Kimberlite.Client
                 && (ulong)page->DataLen <= MostBytes
                 && columns.Bytes(0, count) <= MostBytes)
             {
-                return new PagePart[] { new CopiedPart(page, columns, 0, count) };
+                return new PagePart[] { new CopiedPart(page, columns, origins, 0, count) };
             }
             var all = new List<PagePart>();
             for (int from = 0; from < count;)
             {
                 int fits = Fitting(page, columns, from, Math.Min(count - from, most));
-                all.Add(new CopiedPart(page, columns, from, fits));
+                all.Add(new CopiedPart(page, columns, origins, from, fits));
                 from += fits;
             }
             return all.ToArray();
@@ -122,7 +142,7 @@ namespace Kimberlite.Client
         private readonly AttributeColumns columns;
 
         internal LentPart(KmbPage* page)
-            : base((long)page->FirstOffset)
+            : base((long)page->FirstOffset, 0, new OriginColumns(page).Copy(0, (int)page->Count))
         {
             this.page = page;
             columns = new AttributeColumns(page);

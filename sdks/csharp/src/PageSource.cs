@@ -6,7 +6,7 @@ namespace Kimberlite.Client
 {
     /// <summary>A source of pages: a reader that goes to the current end of a stream, or a
     /// subscription.</summary>
-    internal sealed unsafe class PageSource
+    internal unsafe class PageSource
     {
         /// <summary>Submits the wait for the next page.</summary>
         internal delegate uint Next(
@@ -31,6 +31,8 @@ namespace Kimberlite.Client
 
         internal bool Closed => handle.Closed;
 
+        protected IntPtr Value => handle.Value;
+
         internal static PageSource Reader(Connection connection, IntPtr reader) => new PageSource(
             connection,
             // No warning: leaving the loop closes it, and it is rarely abandoned in another way.
@@ -38,15 +40,6 @@ namespace Kimberlite.Client
             // The deadline that the reader was created with applies to its pages.
             (source, queue, timeoutMs, tag, operation, detail) =>
                 Native.kmb_submit_reader_next(source, queue, tag, operation, detail));
-
-        internal static PageSource Subscription(Connection connection, IntPtr subscription) =>
-            new PageSource(
-                connection,
-                new Handle(
-                    "Subscription",
-                    subscription,
-                    value => Native.kmb_subscription_close(value, null)),
-                Native.kmb_submit_subscription_next);
 
         /// <summary>Returns a copy of the next page; null at the end, or if none arrives in
         /// time.</summary>
@@ -56,8 +49,11 @@ namespace Kimberlite.Client
                 Submit(timeoutMs),
                 completion => completion->Result == IntPtr.Zero
                     ? null
-                    : Page.Copy((KmbPage*)completion->Result),
+                    : Received(Page.Copy((KmbPage*)completion->Result)),
                 cancellationToken);
+
+        /// <summary>Sees each copied page before its caller does.</summary>
+        protected virtual Page Received(Page page) => page;
 
         /// <summary>Returns the next page in the library's memory; null at the end.</summary>
         internal Task<LentPage?> LendAsync(CancellationToken cancellationToken) =>

@@ -5,23 +5,33 @@ using System.Threading.Tasks;
 
 namespace Kimberlite.Client
 {
-    /// <summary>The events of a stream from an offset on, then each new event as it is
-    /// committed.</summary>
+    /// <summary>The events of a stream from an offset on, or of all followed streams from a place
+    /// on, then each new event as it is committed.</summary>
     /// <remarks>Iterate over it with <c>await foreach</c>, or read pages with
     /// <see cref="NextPageAsync"/>. It survives reconnects, and neither skips nor repeats an event:
     /// after a loop that was left early, or a call that was cancelled, the next one continues at
     /// the same point. Only one caller at a time may read events; any thread may dispose it, which
     /// ends a loop.</remarks>
-    public sealed class Subscription : IAsyncEnumerable<Event>, IAsyncDisposable, IDisposable
+    public class Subscription : IAsyncEnumerable<Event>, IAsyncDisposable, IDisposable
     {
-        private readonly PageSource source;
+        private readonly LiveSource source;
 
         /// <summary>The page that a loop is reading, and the number of its events that were
         /// taken.</summary>
         private Page? page;
         private int taken;
 
-        internal Subscription(PageSource source) => this.source = source;
+        internal Subscription(LiveSource source) => this.source = source;
+
+        /// <summary>The place after the events that were returned, from which a later
+        /// <see cref="KimberliteClient.FollowAsync"/> can continue. It also moves past events that
+        /// a filter leaves out. Of one stream, only the offset counts.</summary>
+        /// <remarks>Read it between the calls that take events, or after the last; also after
+        /// disposing.</remarks>
+        public Place Place =>
+            page == null || taken >= page.Count ? source.CurrentPlace()
+                : taken == 0 ? source.PlaceOf(page[0], 0)
+                : source.PlaceOf(page[taken - 1], 1);
 
         /// <summary>Returns the next events as soon as there are any.</summary>
         /// <param name="timeout">The maximum time to wait; zero does not wait,

@@ -38,7 +38,9 @@ namespace Kimberlite.Client.Tests
             {
                 ["Quickstart"] = "verify: valid=True, 3 events",
                 ["Crud"] = "history: 5 events",
-                ["Attributes"] = "visit.created patient/7",
+                ["Attributes"] = "about patient/7: 0 visit.created",
+                ["Transactions"] = "the address is taken",
+                ["ReadModels"] = "balances: 70 and 30",
                 ["AuditTrail"] = "heads equal=True",
                 ["LiveSubscription"] = "10 readings, none missed",
                 ["MultiTenant"] = "south: STREAM_NOT_FOUND",

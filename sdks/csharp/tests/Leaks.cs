@@ -57,7 +57,7 @@ namespace Kimberlite.Client.Tests
             }
         }
 
-        /// <summary>Makes ten calls.</summary>
+        /// <summary>Makes one call of each kind.</summary>
         private static async Task MixedAsync(KimberliteClient client, StreamId stream)
         {
             await client.AppendAsync(stream, new byte[100]);
@@ -80,6 +80,10 @@ namespace Kimberlite.Client.Tests
             {
                 await subscription.NextPageAsync(TimeSpan.FromSeconds(1));
             }
+            KimberliteClient acting = client.ActingFor("ann");
+            await acting.TransactAsync(new[] { new StreamAppend(stream, new byte[100]) });
+            await acting.ReadFilteredAsync(stream, EventFilter.All, 0, 10);
+            await acting.ListReadersAsync();
             await client.VerifyAsync(stream);
             await client.ListStreamsAsync();
             await Check.ThrowsAsync<StreamNotFoundException>(() => client.GetStreamAsync("none"));

@@ -18,7 +18,7 @@ namespace Kimberlite.Client.Tests
                 long id = visit.Id;
             }
             long offset = (await client.AppendAsync(stream, ""text"")).FirstOffset;
-            string text = (await client.ReadAsync(stream))[0].Text;
+            string text = (await client.ReadAsync(stream, default))[0].Text;
             await foreach (Event one in await client.SubscribeAsync(stream)) { text = one.Text; }
             (long, string) row = (await client.QueryAsync<(long, string)>(""""))[0];";
 

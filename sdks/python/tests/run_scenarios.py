@@ -16,13 +16,13 @@ from collections import Counter
 from typing import Any, Callable
 
 from kimberlite import AsyncClient, Client, KimberliteError
-from scenario_operations import Operations
+from scenario_following import FollowingOperations
 from scenario_values import Json, Named, ScenarioError, number, only, plain, same
 
 _ARGUMENT_NAMED_LIKE_AN_EXPECTATION = ("append", "append_with_key")
 
 
-class Runner(Operations):
+class Runner(FollowingOperations):
     """Executes the steps of one scenario."""
 
     def __init__(self, client_class: Any, counts: Counter[str]) -> None:
@@ -93,6 +93,8 @@ class Runner(Operations):
         method: Callable[..., Any] | None = getattr(self, f"op_{operation}", None)
         if method is None:
             raise ScenarioError(f"unknown operation {operation}")
+        # One key is a keyword of Python.
+        arguments = {"as_" if key == "as" else key: value for key, value in arguments.items()}
         known = inspect.signature(method).parameters
         # An operation that ignored an argument would pass without testing it.
         unknown = [key for key in arguments if key not in (*known, "client", "timeout_ms")]

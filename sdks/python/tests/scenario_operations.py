@@ -41,7 +41,24 @@ def page_result(events: Any) -> dict[str, Json]:
         **contents(events),
         "offsets": [number(event.offset) for event in events],
         "timestamps": [number(event.timestamp_ns) for event in events],
+        "streams": [event.stream for event in events],
+        "positions": [cell(event.position) for event in events],
+        "written_by": [event.written_by for event in events],
+        "acting_for": [event.acting_for for event in events],
+        "purposes": [event.purpose for event in events],
     }
+
+
+def filter_of(types: list[Json] | None, subjects: list[Json] | None) -> dict[str, Any]:
+    """Returns the arguments for a step's filter."""
+    lists = {"types": types, "subjects": subjects}
+    return {name: list(map(plain, texts)) for name, texts in lists.items() if texts is not None}
+
+
+def class_of(value: Json) -> Any:
+    if isinstance(value, str) and value not in _CLASSES:
+        raise ScenarioError(f"there is no data class {value}")
+    return _CLASSES[value] if isinstance(value, str) else plain(value)
 
 
 def new_events(events: list[Json], *columns: list[Json] | None) -> list[Any]:
@@ -61,6 +78,7 @@ class Operations:
         self.clients = Named("there is no client")
         self.subscriptions = Named("there is no subscription")
         self.streams = Named("there is no stream")
+        self.last_events = Named("there was no next of")
 
     def stream(self, value: Json) -> Any:
         """Returns a stream's id, given its name in this scenario or its number."""
@@ -104,9 +122,7 @@ class Operations:
         client: str = "main",
         timeout_ms: int | None = None,
     ) -> dict[str, Json]:
-        if isinstance(data_class, str) and data_class not in _CLASSES:
-            raise ScenarioError(f"there is no data class {data_class}")
-        kind = _CLASSES[data_class] if isinstance(data_class, str) else plain(data_class)
+        kind = class_of(data_class)
         stream_id = await self.of(
             self.clients[client].create_stream(plain(name), kind, timeout_ms=timeout_ms)
         )
@@ -204,12 +220,15 @@ class Operations:
         stream: Json,
         from_offset: Json = 0,
         page_events: Json = 1000,
+        with_types: list[Json] | None = None,
+        with_subjects: list[Json] | None = None,
         client: str = "main",
         timeout_ms: int | None = None,
     ) -> dict[str, Json]:
         events = self.clients[client].events(
             self.stream(stream),
             plain(from_offset),
+            **filter_of(with_types, with_subjects),
             page_events=plain(page_events),
             timeout_ms=timeout_ms,
         )
@@ -219,13 +238,18 @@ class Operations:
         self,
         stream: Json,
         from_offset: Json = 0,
+        with_types: list[Json] | None = None,
+        with_subjects: list[Json] | None = None,
         subscription: str = "sub",
         client: str = "main",
         timeout_ms: int | None = None,
     ) -> dict[str, Json]:
         self.subscriptions[subscription] = await self.of(
             self.clients[client].subscribe(
-                self.stream(stream), plain(from_offset), timeout_ms=timeout_ms
+                self.stream(stream),
+                plain(from_offset),
+                **filter_of(with_types, with_subjects),
+                timeout_ms=timeout_ms,
             )
         )
         return {}
@@ -243,6 +267,7 @@ class Operations:
             if page is None:
                 break
             events.extend(page)
+        self.last_events[subscription] = events
         return page_result(events)
 
     async def op_from_cloud_events(self, json: str) -> dict[str, Json]:

@@ -13,10 +13,14 @@ from kimberlite import (
     AsyncClient,
     AsyncCursor,
     AsyncEventTable,
+    AsyncFollower,
+    AsyncNamedReader,
     AsyncSubscription,
     Client,
     Cursor,
     EventTable,
+    Follower,
+    NamedReader,
     Subscription,
 )
 
@@ -37,6 +41,8 @@ INNER |= {"__firstlineno__"}
 PAIRS = [
     (Client, AsyncClient),
     (Subscription, AsyncSubscription),
+    (Follower, AsyncFollower),
+    (NamedReader, AsyncNamedReader),
     (Cursor, AsyncCursor),
     (EventTable, AsyncEventTable),
 ]

@@ -25,6 +25,7 @@ import {
   ProtocolError,
   QueryExecutionError,
   QuerySyntaxError,
+  ReaderTakenError,
   StorageError,
   StreamExistsError,
   StreamNotFoundError,
@@ -45,6 +46,12 @@ export const NO_OFFSET = 18446744073709551615n;
 
 /** The timeout_ms of a wait without end, for kmb_queue_poll and the next page of a subscription. */
 export const FOREVER = 18446744073709551615n;
+
+/** The position from which to follow only what is committed from now on. */
+export const FROM_NOW = 18446744073709551615n;
+
+/** How long the owner of a named reader may be silent before another can take over. */
+export const READER_LEASE_MS = 4000;
 
 /** Bytes of a hash. */
 export const HASH_BYTES = 32;
@@ -123,9 +130,9 @@ export const CompletionKind = {
   CreateStream: 2,
   /** kmb_submit_append and kmb_submit_append_with_key; values: first offset, position, timestamp_ns. */
   Append: 3,
-  /** kmb_submit_read_page; result: KmbPage. */
+  /** kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage. */
   ReadPage: 4,
-  /** kmb_submit_subscribe; result: KmbSubscription. */
+  /** kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and kmb_submit_named_reader_open; result: KmbSubscription. */
   Subscribe: 5,
   /** kmb_submit_query; result: KmbQueryResult. */
   Query: 6,
@@ -143,6 +150,14 @@ export const CompletionKind = {
   DeleteTenant: 12,
   /** kmb_submit_list_tenants; result: KmbTenantList. */
   ListTenants: 13,
+  /** kmb_submit_transact; result: KmbTransacted. */
+  Transact: 17,
+  /** kmb_submit_named_reader_commit. */
+  CommitReader: 21,
+  /** kmb_submit_list_readers; result: KmbReaderList. */
+  ListReaders: 22,
+  /** kmb_submit_delete_reader. */
+  DeleteReader: 23,
   /** kmb_submit_read_blocks; result: KmbBlocks. */
   ReadBlocks: 64,
   /** kmb_submit_query_cursor; result: KmbCursor. */
@@ -195,6 +210,7 @@ export const ERROR_CLASSES: ReadonlyMap<number, ErrorClass> = new Map<number, Er
   [27, VersionMismatchError],
   [28, CorruptionError],
   [29, ProducerExpiredError],
+  [30, ReaderTakenError],
 ]);
 
 /** Each option's name in the contract. */

@@ -3,8 +3,15 @@
  * @internal
  */
 
-import { InvalidArgumentError, InvalidUtf8Error } from './generated.js';
-import type { NativeParam, U64 } from './native.js';
+import { ANY_OFFSET } from './abi.js';
+import type { AppendKey } from './error-base.js';
+import {
+  type DataClass,
+  InvalidArgumentError,
+  InvalidDataClassError,
+  InvalidUtf8Error,
+} from './generated.js';
+import type { NativeKey, NativeParam, U64 } from './native.js';
 import type { Param } from './types.js';
 
 const U64_END = 2n ** 64n;
@@ -35,6 +42,35 @@ function kindOf(value: unknown): string {
 /** Returns the error for an argument of the wrong type. @internal */
 export function wrongType(name: string, wanted: string, value: unknown): TypeError {
   return new TypeError(`${name} must be ${wanted}, not ${kindOf(value)}`);
+}
+
+/** Refuses an object with other properties than these, which would be ignored. @internal */
+export function checkKnown(value: object, name: string, known: readonly string[]): void {
+  if (typeof value !== 'object' || (value as unknown) === null || Array.isArray(value)) {
+    throw wrongType(name, `an object with ${known.join(', ')}`, value);
+  }
+  const unknown = Object.keys(value).find((key) => !known.includes(key));
+  if (unknown !== undefined) {
+    throw new TypeError(`${name} has the property ${unknown}, but takes only ${known.join(', ')}`);
+  }
+}
+
+/**
+ * Refuses an attribute or a person among the options of a call. Other unknown options are ignored,
+ * because released programs may pass them.
+ * @internal
+ */
+export function checkMisplaced(options: object): void {
+  const { type, subject, actingFor } = options as Record<string, unknown>;
+  if (actingFor !== undefined) {
+    throw new TypeError('actingFor is not an option; call client.actingFor(user) first');
+  }
+  if (type !== undefined || subject !== undefined) {
+    throw new TypeError(
+      'type and subject are not options; append { data, type, subject }, and filter with ' +
+        '{ types: […], subjects: […] }',
+    );
+  }
 }
 
 /** Checks an unsigned 64-bit number. @internal */
@@ -76,6 +112,51 @@ export function text(value: string, name: string): string {
     throw new InvalidUtf8Error(`${name} contains half of a surrogate pair, which is not valid`);
   }
   return value;
+}
+
+/** Checks that a data class is a number below `end`. @internal */
+export function dataClassOf(value: DataClass, name: string, end: number): DataClass {
+  if (!Number.isInteger(value)) {
+    throw wrongType(name, 'a DataClass', value);
+  }
+  if (value < 0 || value >= end) {
+    throw new InvalidDataClassError(`${name} is ${String(value)}; use a DataClass`);
+  }
+  return value;
+}
+
+/** Checks the expected offset of an append, which may have none. @internal */
+export function expectedOffsetOf(value: U64 | undefined, name: string): U64 {
+  if (value === ANY_OFFSET) {
+    throw new InvalidArgumentError(`${name} is 2^64 - 1, but no stream is that long`);
+  }
+  return value === undefined ? ANY_OFFSET : u64(value, name);
+}
+
+/** Checks a key. Without one the call would be a new append, which might happen twice. @internal */
+export function keyOf(key: AppendKey): NativeKey {
+  if (typeof key !== 'object' || (key as unknown) === null) {
+    throw wrongType('key', 'the appendKey of an error', key);
+  }
+  const pair = [u64(key.producerId, 'producerId'), u64(key.sequence, 'sequence')] as const;
+  // The library takes two zeros for no key.
+  if (pair.every((part) => Number(part) === 0)) {
+    throw new InvalidArgumentError("key.producer_id is 0; a producer's id is at least 1");
+  }
+  return pair;
+}
+
+/** Checks that a value is an array, and converts each element, also those it lacks. @internal */
+export function list<T, U>(
+  values: readonly T[],
+  name: string,
+  convert: (value: T, name: string) => U,
+): U[] {
+  const unchecked: unknown = values;
+  if (!Array.isArray(unchecked)) {
+    throw wrongType(name, 'an array', unchecked);
+  }
+  return Array.from(values, (value, index) => convert(value, `${name}[${index}]`));
 }
 
 /** Converts the parameters of a statement to types that the library supports. @internal */

@@ -1,33 +1,56 @@
 import './dispose.js';
 import { listOf, pack } from './append.js';
-import { deadline, parameters, text, u64, wrongType } from './arguments.js';
+import {
+  checkKnown,
+  checkMisplaced,
+  dataClassOf,
+  deadline,
+  expectedOffsetOf,
+  keyOf,
+  parameters,
+  text,
+  u64,
+  wrongType,
+} from './arguments.js';
 import type { AppendKey } from './error-base.js';
 import {
-  ANY_OFFSET,
   AtKind,
   CLOSE_TIMEOUT_MS,
   NO_OFFSET,
   OPTION_NAMES,
+  PAGE_EVENTS,
   READ_EVENTS,
 } from './abi.js';
+import { checked } from './failures.js';
+import {
+  eventFilterOf,
+  placeOf,
+  startPlaceOf,
+  startPositionOf,
+  streamFilterOf,
+} from './filters.js';
 import {
   type ClientOptions,
   type DataClass,
+  ClosedError,
   InvalidArgumentError,
-  InvalidDataClassError,
 } from './generated.js';
 import { withJson } from './json.js';
-import type { Connection, Started, StreamRecord, U64 } from './native.js';
-import { type Offset, type Page, type StreamEvent, pageOf } from './page.js';
+import type { Connection, NativeKey, ReaderRecord, Started, StreamRecord, U64 } from './native.js';
+import { type FollowedEvent, type Offset, type Page, type StreamEvent, pageOf } from './page.js';
 import type { Buffer } from './platform.js';
 import { type Answer, counted, queue, run } from './queue.js';
 import { type QueryResult, resultOf } from './rows.js';
-import { Cursor, Subscription, eventsOf, pagesOf } from './sources.js';
+import { Cursor, eventsOf, pagesOf } from './sources.js';
+import { NamedReader, Subscription } from './subscriptions.js';
+import { packTransaction, transactedOf } from './transactions.js';
 import type {
+  ActingOptions,
   AppendOptions,
   AppendResult,
   CallOptions,
   Data,
+  FollowOptions,
   IterationOptions,
   Moment,
   NewEvent,
@@ -35,10 +58,15 @@ import type {
   Param,
   QueryOptions,
   ReadOptions,
+  ReaderInfo,
+  ReaderOptions,
   Row,
+  StreamAppend,
   StreamId,
   StreamInfo,
   SubscribeOptions,
+  TransactOptions,
+  TransactResult,
   Verification,
 } from './types.js';
 
@@ -60,12 +88,21 @@ export interface ConnectOptions extends ClientOptions {
 
 const DATA_CLASSES = 256;
 
+/** The person for whom a client acts. */
+interface Actor {
+  /** The client that was connected, which would be closed if it were collected. */
+  readonly connected: Client;
+  readonly user: string;
+  readonly purpose: string;
+}
+
 /** Closes clients in the background that were collected without being closed. */
 const forgotten = new FinalizationRegistry((handle: U64) => {
   queue.discard(handle);
 });
 
 const nothing = (): void => undefined;
+const handleOf = (answer: Answer): U64 => answer.exact(0);
 
 function connection(options: ConnectOptions): Connection {
   const { addresses, tenantId, authToken, signal: _signal, ...more } = options;
@@ -102,6 +139,15 @@ function infoOf(record: StreamRecord): StreamInfo {
     dataBytes: counted(record.dataBytes),
     head: record.head,
   });
+}
+
+function readerInfoOf(record: ReaderRecord): ReaderInfo {
+  return {
+    ...record,
+    place: placeOf(record.place),
+    lagEvents: counted(record.lagEvents),
+    lagMs: counted(record.lagMs),
+  };
 }
 
 function verificationOf(answer: Answer): Verification {
@@ -146,16 +192,21 @@ function momentOf(moment: Moment): [number, U64] {
 export class Client implements AsyncDisposable {
   /** The tenant whose data this client accesses. */
   readonly tenantId: number | bigint;
+  /** That of the connected client; only `#withHandle` gives one that acts for the person. */
   readonly #handle: U64;
+  readonly #actor: Actor | undefined;
   #closing: Promise<void> | undefined;
 
-  private constructor(handle: U64, tenantId: number | bigint) {
+  private constructor(handle: U64, tenantId: number | bigint, actor?: Actor) {
     if (typeof handle !== 'number' && typeof handle !== 'bigint') {
       throw new TypeError('create a client with: await Client.connect(options)');
     }
     this.#handle = handle;
     this.tenantId = tenantId;
-    forgotten.register(this, handle, this);
+    this.#actor = actor;
+    if (actor === undefined) {
+      forgotten.register(this, handle, this);
+    }
   }
 
   /**
@@ -166,8 +217,55 @@ export class Client implements AsyncDisposable {
    */
   static async connect(options: ConnectOptions): Promise<Client> {
     const start = (tag: number): Started => queue.connect(connection(options), tag);
-    const handle = await run(undefined, start, (answer) => answer.exact(0), options.signal);
+    const handle = await run(undefined, start, handleOf, options.signal);
     return new Client(handle, options.tenantId);
+  }
+
+  /**
+   * Returns this client on behalf of a person, whose name and purpose are recorded with what it
+   * writes, and in `_audit` with what it reads:
+   *
+   * ```ts
+   * await client.actingFor('dr-lee', { purpose: 'treatment' }).read(visits);
+   * ```
+   *
+   * It sends nothing and shares the connections, so make one for each request of a service. It need
+   * not be disconnected; that only refuses further calls through it.
+   */
+  actingFor(user: string, options: ActingOptions = {}): Client {
+    checkKnown(options, 'options', ['purpose']);
+    this.#checkActing();
+    const acting = new Client(this.#handle, this.tenantId, {
+      connected: this.#actor?.connected ?? this,
+      user: text(user, 'user'),
+      purpose: text(options.purpose ?? '', 'purpose'),
+    });
+    // The library checks the person now, and not only at the first call.
+    acting.#withHandle(nothing);
+    return acting;
+  }
+
+  #checkActing(): void {
+    if (this.#actor !== undefined && this.#closing !== undefined) {
+      throw new ClosedError('the client that acts for this person is closed');
+    }
+  }
+
+  /**
+   * Starts something with the client's handle. A person's handle lasts only for that: finalizers
+   * run late or never, and a service makes such a client for each request.
+   */
+  #withHandle<T>(start: (client: U64) => T): T {
+    if (this.#actor === undefined) {
+      return start(this.#handle);
+    }
+    this.#checkActing();
+    const acting = checked(queue.actingFor(this.#handle, this.#actor.user, this.#actor.purpose));
+    try {
+      return start(acting);
+    } finally {
+      queue.actingClose(acting);
+    }
   }
 
   #run<T>(
@@ -177,7 +275,10 @@ export class Client implements AsyncDisposable {
   ): Promise<T> {
     return run(
       this,
-      (tag) => start(this.#handle, deadline(options.timeoutMs), tag),
+      (tag) => {
+        checkMisplaced(options);
+        return this.#withHandle((client) => start(client, deadline(options.timeoutMs), tag));
+      },
       decode,
       options.signal,
     );
@@ -196,13 +297,8 @@ export class Client implements AsyncDisposable {
   ): Promise<StreamId> {
     return await this.#run(
       (client, timeoutMs, tag) => {
-        if (!Number.isInteger(dataClass)) {
-          throw wrongType('dataClass', 'a DataClass', dataClass);
-        }
-        if (dataClass < 0 || dataClass >= DATA_CLASSES) {
-          throw new InvalidDataClassError(`dataClass is ${String(dataClass)}; use a DataClass`);
-        }
-        return queue.createStream(client, text(name, 'name'), dataClass, timeoutMs, tag);
+        const kind = dataClassOf(dataClass, 'dataClass', DATA_CLASSES);
+        return queue.createStream(client, text(name, 'name'), kind, timeoutMs, tag);
       },
       (answer) => answer.number(0) as StreamId,
       options,
@@ -302,16 +398,12 @@ export class Client implements AsyncDisposable {
     events: Iterable<Data | NewEvent> & object,
     options: AppendOptions = {},
   ): Promise<AppendResult> {
-    // Without a key this would be a normal append, which might happen twice.
-    if (typeof (key as AppendKey | undefined) !== 'object') {
-      throw wrongType('key', 'the appendKey of an error', key);
-    }
-    const list = listOf(events);
-    return await this.#append(key, streamId, list, options, appendedOf(list.length));
+    const [pair, list] = [keyOf(key), listOf(events)];
+    return await this.#append(pair, streamId, list, options, appendedOf(list.length));
   }
 
   #append<T>(
-    key: AppendKey | undefined,
+    key: NativeKey | undefined,
     streamId: StreamId,
     events: Iterable<Data | NewEvent>,
     options: AppendOptions,
@@ -319,24 +411,64 @@ export class Client implements AsyncDisposable {
   ): Promise<T> {
     return this.#run(
       (client, timeoutMs, tag) => {
-        const { expectedOffset } = options;
         const stream = u64(streamId, 'streamId');
-        const expected =
-          expectedOffset === undefined ? ANY_OFFSET : u64(expectedOffset, 'expectedOffset');
-        if (expectedOffset === ANY_OFFSET) {
-          throw new InvalidArgumentError('expectedOffset is 2^64 - 1, but no stream is that long');
-        }
+        const expected = expectedOffsetOf(options.expectedOffset, 'expectedOffset');
         // The call must follow the packing directly, because the next batch reuses the same buffer.
         const { data, lengths, attributes } = pack(events);
         if (key === undefined) {
           return queue.append(client, stream, expected, data, lengths, attributes, timeoutMs, tag);
         }
-        const { producerId, sequence } = key;
-        const pair = [u64(producerId, 'producerId'), u64(sequence, 'sequence')] as const;
         const batch = [data, lengths, attributes] as const;
-        return queue.appendWithKey(client, pair, stream, expected, ...batch, timeoutMs, tag);
+        return queue.appendWithKey(client, key, stream, expected, ...batch, timeoutMs, tag);
       },
       decode,
+      options,
+    );
+  }
+
+  /**
+   * Appends to several streams, all or nothing, at one position:
+   *
+   * ```ts
+   * await client.transact([
+   *   { streamId: stock, events: ['reserved'], expectedOffset: 4 },
+   *   { streamId: orders, events: ['placed'] },
+   * ]);
+   * ```
+   *
+   * Throws {@link OffsetMismatchError} if a stream, also one of `unchanged`, does not have its
+   * expected offset. All events together have the limits of one append, and errors count them
+   * through. If the outcome is unknown, the error has an `appendKey` for
+   * {@link Client.transactWithKey}.
+   */
+  async transact(
+    appends: readonly StreamAppend[],
+    options: TransactOptions = {},
+  ): Promise<TransactResult> {
+    return await this.#transact([0, 0], appends, options);
+  }
+
+  /** Settles a transaction whose outcome is unknown, as {@link Client.appendWithKey} an append. */
+  async transactWithKey(
+    key: AppendKey,
+    appends: readonly StreamAppend[],
+    options: TransactOptions = {},
+  ): Promise<TransactResult> {
+    return await this.#transact(keyOf(key), appends, options);
+  }
+
+  #transact(
+    key: NativeKey,
+    appends: readonly StreamAppend[],
+    options: TransactOptions,
+  ): Promise<TransactResult> {
+    return this.#run(
+      (client, timeoutMs, tag) => {
+        const { parts, appendCount, ...packed } = packTransaction(appends, options);
+        const batch = [packed.data, packed.lengths, packed.attributes] as const;
+        return queue.transact(client, key, parts, appendCount, ...batch, timeoutMs, tag);
+      },
+      transactedOf,
       options,
     );
   }
@@ -360,7 +492,8 @@ export class Client implements AsyncDisposable {
    * Returns at most `maxEvents` (1,000) events and about `maxBytes` bytes, but at least one event.
    * To read more, use {@link Client.events}; for columns instead of objects, use
    * {@link Client.readPage}. Throws {@link OffsetOutOfRangeError} if `fromOffset` is beyond the
-   * end. A read sees every append that was acknowledged before it began.
+   * end. A read sees every append that was acknowledged before it began. With `types` or `subjects`
+   * it returns only the events that have them, and none only if none follows.
    */
   async read(streamId: StreamId, options: ReadOptions = {}): Promise<StreamEvent[]> {
     return (await this.readPage(streamId, options)).toArray();
@@ -374,6 +507,7 @@ export class Client implements AsyncDisposable {
           client,
           u64(streamId, 'streamId'),
           u64(options.fromOffset ?? 0, 'fromOffset'),
+          eventFilterOf(options),
           u64(options.maxEvents ?? READ_EVENTS, 'maxEvents'),
           u64(options.maxBytes ?? 0, 'maxBytes'),
           u64(options.minPosition ?? 0, 'minPosition'),
@@ -403,7 +537,18 @@ export class Client implements AsyncDisposable {
 
   /** Iterates over the pages from an offset to the end of the stream. */
   pages(streamId: StreamId, options: PageOptions = {}): AsyncGenerator<Page, undefined> {
-    return pagesOf(this.#handle, this, streamId, options);
+    const open = (client: U64): U64 =>
+      checked(
+        queue.reader(
+          client,
+          u64(streamId, 'streamId'),
+          u64(options.fromOffset ?? 0, 'fromOffset'),
+          eventFilterOf(options),
+          u64(options.pageEvents ?? PAGE_EVENTS, 'pageEvents'),
+          deadline(options.timeoutMs),
+        ),
+      );
+    return pagesOf(() => this.#withHandle(open), this, options);
   }
 
   /**
@@ -420,12 +565,75 @@ export class Client implements AsyncDisposable {
     const handle = await this.#run(
       (client, timeoutMs, tag) => {
         const from = u64(options.fromOffset ?? 0, 'fromOffset');
-        return queue.subscribe(client, u64(streamId, 'streamId'), from, timeoutMs, tag);
+        const stream = u64(streamId, 'streamId');
+        return queue.subscribe(client, stream, from, eventFilterOf(options), timeoutMs, tag);
       },
-      (answer) => answer.exact(0),
+      handleOf,
       options,
     );
     return new Subscription(handle, this, options.signal);
+  }
+
+  /**
+   * Delivers the events of all the tenant's streams that pass a filter, also of those that are
+   * created later. Their order is the same live and replayed: by position, stream id and offset.
+   *
+   * ```ts
+   * await using accounts = await client.follow({ prefix: 'account-' });
+   * for await (const event of accounts) console.log(event.stream, event.offset, event.type);
+   * ```
+   *
+   * A `signal` also ends loops over it.
+   */
+  async follow(options: FollowOptions = {}): Promise<Subscription<FollowedEvent>> {
+    const handle = await this.#run(
+      (client, timeoutMs, tag) =>
+        queue.follow(client, startPlaceOf(options.from), streamFilterOf(options), timeoutMs, tag),
+      handleOf,
+      options,
+    );
+    return new Subscription(handle, this, options.signal);
+  }
+
+  /**
+   * Follows from the place that the database keeps under a name, and that
+   * {@link NamedReader.commit} moves.
+   *
+   * A reader has one owner at a time. This waits until another has closed it or is silent for
+   * seconds, and throws {@link ReaderTakenError} at the deadline. A `signal` also ends loops over
+   * it.
+   */
+  async reader(name: string, options: ReaderOptions = {}): Promise<NamedReader> {
+    const handle = await this.#run(
+      (client, timeoutMs, tag) => {
+        const [from, filter] = [startPositionOf(options.from), streamFilterOf(options)];
+        return queue.namedReader(client, text(name, 'name'), from, filter, timeoutMs, tag);
+      },
+      handleOf,
+      options,
+    );
+    return new NamedReader(handle, this, options.signal);
+  }
+
+  /** Lists the tenant's named readers by name, with how far each is behind. */
+  async readers(options: CallOptions = {}): Promise<ReaderInfo[]> {
+    return await this.#run(
+      (client, timeoutMs, tag) => queue.listReaders(client, timeoutMs, tag),
+      (answer) => (answer.payload as ReaderRecord[]).map(readerInfoOf),
+      options,
+    );
+  }
+
+  /**
+   * Forgets a named reader, if there is one, so that it begins anew. Its owner gets
+   * {@link ReaderTakenError}.
+   */
+  async deleteReader(name: string, options: CallOptions = {}): Promise<void> {
+    await this.#run(
+      (client, timeoutMs, tag) => queue.deleteReader(client, text(name, 'name'), timeoutMs, tag),
+      nothing,
+      options,
+    );
   }
 
   /**
@@ -506,7 +714,7 @@ export class Client implements AsyncDisposable {
     options: QueryOptions = {},
   ): Promise<Cursor<R>> {
     const start = this.#statement(true, sql, params, [AtKind.Now, 0], options);
-    const handle = await this.#run(start, (answer) => answer.exact(0), options);
+    const handle = await this.#run(start, handleOf, options);
     return new Cursor<R>(handle, this, options.readBigInts ?? false, options.signal);
   }
 
@@ -537,7 +745,7 @@ export class Client implements AsyncDisposable {
   /**
    * Ends every pending call with {@link ClosedError} and closes the client; a second call waits for
    * the first. Throws {@link TimeoutError} if the database needs longer than `timeoutMs` (5 s); it
-   * then finishes in the background.
+   * then finishes in the background. For a client from {@link Client.actingFor} it ends nothing.
    */
   async disconnect(options: Pick<CallOptions, 'timeoutMs'> = {}): Promise<void> {
     this.#closing ??= this.#close(options.timeoutMs ?? CLOSE_TIMEOUT_MS);
@@ -546,6 +754,9 @@ export class Client implements AsyncDisposable {
 
   #close(timeoutMs: number): Promise<void> {
     const limit = u64(timeoutMs, 'timeoutMs');
+    if (this.#actor !== undefined) {
+      return Promise.resolve();
+    }
     forgotten.unregister(this);
     return run(this, (tag) => queue.close(this.#handle, limit, tag), nothing);
   }

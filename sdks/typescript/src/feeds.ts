@@ -3,11 +3,18 @@ export class Feed<T> {
   #items: readonly T[] = [];
   #next = 0;
   #filling: Promise<boolean> | undefined;
+  /** The last item that was delivered. */
+  last: T | undefined;
   readonly #fetch: () => Promise<readonly T[] | undefined>;
 
   /** `fetch` returns the next batch, or undefined after the last. */
   constructor(fetch: () => Promise<readonly T[] | undefined>) {
     this.#fetch = fetch;
+  }
+
+  /** Whether it has delivered all that it has fetched, and fetches nothing. */
+  get isIdle(): boolean {
+    return this.#filling === undefined && this.#next >= this.#items.length;
   }
 
   /** Returns the items that were fetched but not delivered yet. */
@@ -28,6 +35,7 @@ export class Feed<T> {
   #take(): IteratorResult<T, undefined> {
     const value = this.#items[this.#next] as T;
     this.#next += 1;
+    this.last = value;
     return { done: false, value };
   }
 

@@ -31,7 +31,7 @@ export const Role = {
   Writer: 2,
   /** Also create and delete tenants and query `_audit`. */
   Admin: 3,
-  /** Query and verify `_audit`, of a deleted tenant too, and nothing else. */
+  /** Query `_audit`, of a deleted tenant too; verify and list, but get no events. */
   Auditor: 4,
 } as const;
 
@@ -567,6 +567,23 @@ export class ProducerExpiredError extends KimberliteError {
   }
 }
 
+/** The named reader has another owner, or was deleted. Open it again: that waits until the other owner has closed it or has been silent for seconds. */
+export class ReaderTakenError extends KimberliteError {
+  declare readonly code: 'READER_TAKEN';
+
+  /** Made by the library, and by tests. */
+  constructor(detail = '', facts: ErrorFacts = {}) {
+    const kind = {
+      name: 'ReaderTakenError',
+      code: 'READER_TAKEN',
+      number: 30,
+      meaning: "The named reader has another owner, or was deleted.",
+      retryable: false,
+    };
+    super(kind, detail, facts);
+  }
+}
+
 /** The name of an error in the contract. */
 export type ErrorCode =
   | 'NULL_POINTER'
@@ -597,7 +614,8 @@ export type ErrorCode =
   | 'PANIC'
   | 'VERSION_MISMATCH'
   | 'CORRUPTION'
-  | 'PRODUCER_EXPIRED';
+  | 'PRODUCER_EXPIRED'
+  | 'READER_TAKEN';
 
 /** The limits of the contract. */
 export const Limit = {
@@ -607,10 +625,16 @@ export const Limit = {
   BATCH_EVENTS: 65536,
   /** Bytes of data and attributes in one append. */
   BATCH_BYTES: 16777216,
-  /** Bytes of UTF-8 in an event's type, subject or id. */
+  /** Bytes of UTF-8 in an event's type, subject or id, an actor's name or purpose, and a reader's name. */
   ATTRIBUTE_BYTES: 255,
   /** Bytes of JSON in an event's metadata. */
   METADATA_BYTES: 16384,
+  /** Appends and conditions of one transaction. Its events together have the limits of one append. */
+  TRANSACTION_STREAMS: 256,
+  /** Types of one filter; the same for its subjects. */
+  FILTER_VALUES: 256,
+  /** Named readers of one tenant. */
+  READERS_PER_TENANT: 1024,
   /** Bytes of event data and attributes in one read result, unless its one event is larger; a read that asks for more gets this. */
   READ_BYTES: 16777216,
   /** Body and payload of one request frame. */

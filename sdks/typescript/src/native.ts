@@ -35,6 +35,38 @@ export interface StreamRecord {
 }
 
 /** @internal */
+export interface NativePlace {
+  readonly position: U64;
+  readonly streamId: U64;
+  readonly offset: U64;
+}
+
+/** What is empty or 0 lets all events pass. @internal */
+export interface NativeFilter {
+  readonly prefix: string;
+  /** As bits. */
+  readonly dataClasses: number;
+  readonly types: readonly string[];
+  readonly subjects: readonly string[];
+}
+
+/** @internal */
+export type NativeKey = readonly [producerId: U64, sequence: U64];
+
+/** An append of a transaction, or without events a condition. @internal */
+export type NativePart = readonly [streamId: U64, offset: U64, events: number];
+
+/** @internal */
+export interface ReaderRecord {
+  readonly name: string;
+  readonly principal: string;
+  readonly place: NativePlace;
+  readonly isActive: boolean;
+  readonly lagEvents: U64;
+  readonly lagMs: U64;
+}
+
+/** @internal */
 export interface Connection {
   readonly addresses: readonly string[];
   readonly tenantId: U64;
@@ -67,6 +99,8 @@ export interface NativeQueue {
   connect(connection: Connection, tag: number): Started;
   close(client: U64, timeoutMs: U64, tag: number): Started;
   discard(client: U64): void;
+  actingFor(client: U64, user: string, purpose: string): U64 | Failure;
+  actingClose(acting: U64): void;
   cancel(operation: number): void;
   createStream(client: U64, name: string, dataClass: number, timeoutMs: U64, tag: number): Started;
   append(
@@ -81,9 +115,20 @@ export interface NativeQueue {
   ): Started;
   appendWithKey(
     client: U64,
-    key: readonly [U64, U64],
+    key: NativeKey,
     streamId: U64,
     expectedOffset: U64,
+    data: Uint8Array,
+    lengths: Uint32Array,
+    attributes: number,
+    timeoutMs: U64,
+    tag: number,
+  ): Started;
+  transact(
+    client: U64,
+    key: NativeKey,
+    parts: readonly NativePart[],
+    appendCount: number,
     data: Uint8Array,
     lengths: Uint32Array,
     attributes: number,
@@ -95,6 +140,7 @@ export interface NativeQueue {
     client: U64,
     streamId: U64,
     fromOffset: U64,
+    filter: NativeFilter | undefined,
     maxEvents: U64,
     maxBytes: U64,
     minPosition: U64,
@@ -127,12 +173,39 @@ export interface NativeQueue {
     client: U64,
     streamId: U64,
     fromOffset: U64,
+    filter: NativeFilter | undefined,
     pageEvents: U64,
     timeoutMs: U64,
   ): U64 | Failure;
   readerNext(reader: U64, tag: number, memory: ArrayBuffer | undefined): Started;
   readerClose(reader: U64): void;
-  subscribe(client: U64, streamId: U64, fromOffset: U64, timeoutMs: U64, tag: number): Started;
+  subscribe(
+    client: U64,
+    streamId: U64,
+    fromOffset: U64,
+    filter: NativeFilter | undefined,
+    timeoutMs: U64,
+    tag: number,
+  ): Started;
+  follow(
+    client: U64,
+    from: NativePlace,
+    filter: NativeFilter,
+    timeoutMs: U64,
+    tag: number,
+  ): Started;
+  namedReader(
+    client: U64,
+    name: string,
+    fromPosition: U64,
+    filter: NativeFilter,
+    timeoutMs: U64,
+    tag: number,
+  ): Started;
+  commit(reader: U64, place: NativePlace, timeoutMs: U64, tag: number): Started;
+  listReaders(client: U64, timeoutMs: U64, tag: number): Started;
+  deleteReader(client: U64, name: string, timeoutMs: U64, tag: number): Started;
+  subscriptionPlace(subscription: U64): NativePlace | Failure;
   subscriptionNext(subscription: U64, timeoutMs: U64, tag: number): Started;
   subscriptionClose(subscription: U64): void;
 }

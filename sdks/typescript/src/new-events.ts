@@ -4,6 +4,7 @@ import { Attribute } from './abi.js';
 import { hasUtf8, text, wrongType } from './arguments.js';
 import { hasUnparsedMetadata } from './attributes.js';
 import { InvalidArgumentError } from './generated.js';
+import type { StreamEvent } from './page.js';
 import { isBytes } from './platform.js';
 import { NS_IN_MS, millisecondsOf } from './times.js';
 import type { Data, NewEvent } from './types.js';
@@ -31,7 +32,18 @@ const PROPERTIES: ReadonlySet<string> = new Set<keyof NewEvent>([
 ]);
 
 /** What the database has added to an event that was read, and assigns anew to its copy. */
-const ASSIGNED: ReadonlySet<string> = new Set(['offset', 'timestamp', 'timestampNs']);
+const ASSIGNED: ReadonlySet<string> = new Set<keyof StreamEvent>([
+  'offset',
+  'timestamp',
+  'timestampNs',
+  'streamId',
+  'stream',
+  'position',
+  'writtenBy',
+  'actingFor',
+  'purpose',
+  'nextPlace',
+]);
 
 const tagOf = (value: unknown): string => Object.prototype.toString.call(value);
 

@@ -1,9 +1,10 @@
 import { AttributeColumns, columnCount } from './attributes.js';
 import type { PackedPage } from './native.js';
+import { type OriginColumns, SOURCE_TEXTS, addOrigins } from './origins.js';
 import { type Buffer, view } from './platform.js';
 import type { Answer } from './queue.js';
 import { NS_IN_MS, formatTime } from './times.js';
-import type { EventAttributes } from './types.js';
+import type { EventAttributes, Place, StreamId } from './types.js';
 
 /**
  * An event's number within its stream, counted from 0 without gaps. It is a `number`, which is
@@ -45,9 +46,34 @@ export interface EventJson {
   time?: string;
   /** The text of its metadata. */
   metadata?: string;
+  /** Its stream's name. Only a {@link FollowedEvent} has this and the following members. */
+  stream?: string;
+  /** The position of its append. */
+  position?: Position;
+  /** The principal who wrote it. */
+  written_by?: string;
+  /** The person for whom it was written. */
+  acting_for?: string;
+  /** Why it was written. */
+  purpose?: string;
 }
 
-/** One event of a stream. It has a property only for those attributes that it was given. */
+/** An event of a filter, a follower or a named reader, which knows where it is. */
+export interface FollowedEvent extends StreamEvent {
+  /** Its stream. */
+  readonly streamId: StreamId;
+  /** Its stream's name. */
+  readonly stream: string;
+  /** The position of its append. */
+  readonly position: Position;
+  /** The place right after it, from which {@link Client.follow} can continue. */
+  readonly nextPlace: Place;
+}
+
+/**
+ * One event of a stream. It has a property only for those attributes that it was given, and for its
+ * stream, position and writer only if it is a {@link FollowedEvent}.
+ */
 export class StreamEvent implements EventAttributes {
   /** What has happened, such as `visit.created`. */
   declare readonly type?: string | undefined;
@@ -63,6 +89,20 @@ export class StreamEvent implements EventAttributes {
   declare readonly metadata?: Readonly<Record<string, unknown>> | undefined;
   /** The text of its metadata, exactly as it is stored. */
   declare readonly metadataJson?: string | undefined;
+  /** Its stream. */
+  declare readonly streamId?: StreamId | undefined;
+  /** Its stream's name. */
+  declare readonly stream?: string | undefined;
+  /** The position of its append. */
+  declare readonly position?: Position | undefined;
+  /** The place right after it. */
+  declare readonly nextPlace?: Place | undefined;
+  /** The principal of the token that wrote it, if the database has recorded that. */
+  declare readonly writtenBy?: string | undefined;
+  /** The person for whom it was written, as the writer claims; see {@link Client.actingFor}. */
+  declare readonly actingFor?: string | undefined;
+  /** Why it was written, as the writer claims. */
+  declare readonly purpose?: string | undefined;
 
   /** Created by the library. */
   constructor(
@@ -103,7 +143,13 @@ export class StreamEvent implements EventAttributes {
     if (metadataJson !== undefined) {
       json.metadata = metadataJson;
     }
-    return json;
+    if (this.stream === undefined) {
+      return json;
+    }
+    const { stream, position, writtenBy, actingFor, purpose } = this;
+    const origin = { stream, position, written_by: writtenBy, acting_for: actingFor, purpose };
+    const known = Object.entries(origin).filter(([, value]) => value !== undefined);
+    return { ...json, ...Object.fromEntries(known) };
   }
 }
 
@@ -114,6 +160,8 @@ export class StreamEvent implements EventAttributes {
 export class Page implements Iterable<StreamEvent> {
   #events: StreamEvent[] | undefined;
   #attributes: AttributeColumns | undefined;
+  #origins: OriginColumns | undefined;
+  #nextOffset: Offset | undefined;
 
   /** Created by the library. */
   constructor(
@@ -131,9 +179,11 @@ export class Page implements Iterable<StreamEvent> {
     readonly timestampsNs: BigUint64Array,
   ) {}
 
-  /** Gives a new page the attributes of its events. @internal */
-  static withAttributes(page: Page, attributes: AttributeColumns | undefined): Page {
-    page.#attributes = attributes;
+  /** Gives a new page what its constructor does not take. @internal */
+  static completed(page: Page, parts: PageParts, nextOffset: Offset): Page {
+    page.#attributes = parts.attributes;
+    page.#origins = parts.origins;
+    page.#nextOffset = nextOffset;
     return page;
   }
 
@@ -142,9 +192,20 @@ export class Page implements Iterable<StreamEvent> {
     return this.lengths.length;
   }
 
-  /** The offset after the last event, where the next read continues. */
+  /**
+   * Where the next read continues: after the last event, and after those behind it that a filter
+   * has left out.
+   */
   get nextOffset(): Offset {
-    return this.firstOffset + this.length;
+    return this.#nextOffset ?? this.firstOffset + this.length;
+  }
+
+  /**
+   * The offset of each event that has passed a filter. Without a filter it is undefined, and the
+   * events follow the first without gaps.
+   */
+  get offsets(): BigUint64Array | undefined {
+    return this.#origins?.offsets;
   }
 
   /** The events. */
@@ -156,6 +217,10 @@ export class Page implements Iterable<StreamEvent> {
   /** The events, in a new array. */
   toArray(): StreamEvent[] {
     const { data, firstOffset, lengths, timestampsNs } = this;
+    // The memory of a borrowed page cannot even be viewed after its loop's body.
+    if (lengths.length === 0) {
+      return [];
+    }
     const halves = new Uint32Array(
       timestampsNs.buffer,
       timestampsNs.byteOffset,
@@ -175,6 +240,9 @@ export class Page implements Iterable<StreamEvent> {
       start = end;
     }
     this.#attributes?.addTo(events);
+    if (this.#origins !== undefined) {
+      addOrigins(events, this.#origins);
+    }
     return events;
   }
 
@@ -195,34 +263,52 @@ interface PageParts {
   readonly lengths: Uint32Array;
   readonly data: Buffer;
   readonly attributes: AttributeColumns | undefined;
+  readonly origins: OriginColumns | undefined;
 }
 
-/** Returns views of a page's parts. @internal */
-export function partsOf({ count, attributes, dataBytes, bytes }: PackedPage): PageParts {
-  const { buffer, byteOffset, byteLength } = bytes as Uint8Array<ArrayBuffer>;
-  const timestamps = new BigUint64Array(buffer, byteOffset, count);
-  const lengths = new Uint32Array(buffer, byteOffset + timestamps.byteLength, count);
-  const endsStart = byteOffset + timestamps.byteLength + lengths.byteLength;
-  if (attributes === 0) {
-    return { timestamps, lengths, data: view(buffer, endsStart, dataBytes), attributes: undefined };
+/** Returns views of a page's parts; `sources` is the number of its events' sources. @internal */
+export function partsOf(page: PackedPage, sources = 0): PageParts {
+  const { count, attributes, dataBytes } = page;
+  const { buffer, byteOffset, byteLength } = page.bytes as Uint8Array<ArrayBuffer>;
+  let at = byteOffset;
+  const taken = <T extends ArrayBufferView>(part: T): T => {
+    at += part.byteLength;
+    return part;
+  };
+  const wide = (length: number): BigUint64Array => taken(new BigUint64Array(buffer, at, length));
+  const narrow = (length: number): Uint32Array => taken(new Uint32Array(buffer, at, length));
+  const bytes = (length: number): Buffer => taken(view(buffer, at, length));
+
+  const timestamps = wide(count);
+  const places =
+    sources === 0
+      ? undefined
+      : { offsets: wide(count), positions: wide(count), streamIds: wide(sources) };
+  const lengths = narrow(count);
+  const ends = attributes === 0 ? undefined : narrow(count * columnCount(attributes));
+  let origins: OriginColumns | undefined;
+  if (places !== undefined) {
+    const numbers = { sources: narrow(count), textEnds: narrow(SOURCE_TEXTS * sources) };
+    origins = { ...places, ...numbers, text: bytes(numbers.textEnds.at(-1) ?? 0) };
   }
-  const ends = new Uint32Array(buffer, endsStart, count * columnCount(attributes));
-  const data = view(buffer, endsStart + ends.byteLength, dataBytes);
-  const valuesStart = endsStart + ends.byteLength + dataBytes;
-  const values = view(buffer, valuesStart, byteOffset + byteLength - valuesStart);
-  return { timestamps, lengths, data, attributes: new AttributeColumns(attributes, ends, values) };
+  const data = bytes(dataBytes);
+  const rest = byteOffset + byteLength - at;
+  const columns = ends && new AttributeColumns(attributes, ends, bytes(rest));
+  return { timestamps, lengths, data, attributes: columns, origins };
 }
 
 /** Creates a page from a response. @internal */
 export function pageOf(answer: Answer): Page {
-  const { timestamps, lengths, data, attributes } = partsOf({
+  const packed = {
     count: answer.number(0),
     attributes: answer.number(4),
     dataBytes: answer.number(5),
     bytes: answer.payload as Uint8Array,
-  });
+  };
+  const parts = partsOf(packed, answer.number(7));
   const [first, end, position] = [answer.number(1), answer.number(2), answer.number(3)];
-  return Page.withAttributes(new Page(first, end, position, data, lengths, timestamps), attributes);
+  const page = new Page(first, end, position, parts.data, parts.lengths, parts.timestamps);
+  return Page.completed(page, parts, answer.number(6));
 }
 
 /** Creates a page, or returns undefined if the response has none. @internal */

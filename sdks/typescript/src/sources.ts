@@ -1,13 +1,11 @@
 import './dispose.js';
 import { type Answer, queue, run } from './queue.js';
-import { deadline, u64 } from './arguments.js';
 import { Feed } from './feeds.js';
-import { FOREVER, PAGE_EVENTS } from './abi.js';
 import { type Page, type Position, type StreamEvent, memoryOf, somePageOf } from './page.js';
 import { Cells, columnsOf } from './rows.js';
 import { checked } from './failures.js';
 import type { Buffer } from './platform.js';
-import type { CallOptions, Column, PageOptions, StreamId } from './types.js';
+import type { CallOptions, Column, PageOptions } from './types.js';
 import type { Started, U64 } from './native.js';
 
 /**
@@ -15,80 +13,12 @@ import type { Started, U64 } from './native.js';
  * them until the process ends. They only hold handles: a function created in a constructor would
  * keep its `this` alive, which would then never be collected.
  */
-const forgottenSubscriptions = new FinalizationRegistry((handle: U64) => {
-  queue.subscriptionClose(handle);
-});
 const forgottenCursors = new FinalizationRegistry((handle: U64) => {
   queue.cursorClose(handle);
 });
 const forgottenReaders = new FinalizationRegistry((handle: U64) => {
   queue.readerClose(handle);
 });
-
-/** How long to wait for events, and how to cancel the wait. */
-export interface NextOptions {
-  /** How long to wait, in milliseconds; by default without a limit. */
-  timeoutMs?: number | undefined;
-  /** Cancels the call, without losing an event. */
-  signal?: AbortSignal | undefined;
-}
-
-/**
- * The events of a stream from an offset on, then each new event as it is committed. Created by
- * {@link Client.subscribe}.
- *
- * It survives reconnects, and neither skips nor repeats an event: after a loop that was left early,
- * the next one continues at the same point. Waiting for events keeps the process alive.
- */
-export class Subscription implements AsyncIterable<StreamEvent>, AsyncDisposable {
-  readonly #handle: U64;
-  readonly #owner: object;
-  readonly #feed: Feed<StreamEvent>;
-
-  /** @internal */
-  constructor(handle: U64, owner: object, signal: AbortSignal | undefined) {
-    this.#handle = handle;
-    this.#owner = owner;
-    this.#feed = new Feed(async () => (await this.#page(FOREVER, signal))?.events);
-    forgottenSubscriptions.register(this, handle, this);
-  }
-
-  #page(timeoutMs: U64, signal: AbortSignal | undefined): Promise<Page | undefined> {
-    const start = (tag: number) => queue.subscriptionNext(this.#handle, timeoutMs, tag);
-    return run([this, this.#owner], start, somePageOf, signal);
-  }
-
-  /** Returns the next events as soon as there are any, or an empty array if none arrive in time. */
-  async nextEvents(options: NextOptions = {}): Promise<readonly StreamEvent[]> {
-    const rest = this.#feed.rest();
-    if (rest.length > 0) {
-      return rest;
-    }
-    const { timeoutMs, signal } = options;
-    const wait = timeoutMs === undefined ? FOREVER : u64(timeoutMs, 'timeoutMs');
-    return (await this.#page(wait, signal))?.events ?? [];
-  }
-
-  /** Iterates over the events as they arrive. */
-  [Symbol.asyncIterator](): AsyncIterator<StreamEvent, undefined> {
-    return { next: () => this.#feed.next() };
-  }
-
-  /**
-   * Ends the subscription; a waiting call fails with {@link ClosedError}. Closing it again does
-   * nothing.
-   */
-  close(): void {
-    forgottenSubscriptions.unregister(this);
-    queue.subscriptionClose(this.#handle);
-  }
-
-  /** Closes it at the end of an `await using`. */
-  [Symbol.asyncDispose](): Promise<void> {
-    this.close();
-    return Promise.resolve();
-  }
-}
 
 /** The rows of a query, read in batches. Created by {@link Client.queryCursor}. */
 export class Cursor<R> implements AsyncIterable<R>, AsyncDisposable {
@@ -166,20 +96,11 @@ export class Cursor<R> implements AsyncIterable<R>, AsyncDisposable {
  * loop. @internal
  */
 export async function* pagesOf(
-  client: U64,
+  open: () => U64,
   owner: object,
-  streamId: StreamId,
   options: PageOptions,
 ): AsyncGenerator<Page, undefined> {
-  const reader = checked(
-    queue.reader(
-      client,
-      u64(streamId, 'streamId'),
-      u64(options.fromOffset ?? 0, 'fromOffset'),
-      u64(options.pageEvents ?? PAGE_EVENTS, 'pageEvents'),
-      deadline(options.timeoutMs),
-    ),
-  );
+  const reader = open();
   // It lives as long as this generator, which may be abandoned without being closed.
   const alive = {};
   forgottenReaders.register(alive, reader, alive);

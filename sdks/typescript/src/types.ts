@@ -104,8 +104,85 @@ export interface AppendOptions extends CallOptions {
   expectedOffset?: Offset | bigint | undefined;
 }
 
+/** One append of {@link Client.transact}. */
+export interface StreamAppend {
+  /** The stream; each has at most one append. */
+  readonly streamId: StreamId;
+  /** At least one event. */
+  readonly events: Iterable<Data | NewEvent> & object;
+  /** The next offset that the stream must have; by default any. */
+  readonly expectedOffset?: Offset | bigint | undefined;
+}
+
+/** A stream that must not have changed for {@link Client.transact} to append. */
+export interface StreamCondition {
+  /** The stream. */
+  readonly streamId: StreamId;
+  /** The next offset that it must have. */
+  readonly expectedOffset: Offset | bigint;
+}
+
+/** The options of {@link Client.transact}. */
+export interface TransactOptions extends CallOptions {
+  /** Conditions on streams to which the transaction does not append. */
+  unchanged?: readonly StreamCondition[] | undefined;
+}
+
+/** The options of {@link Client.actingFor}. */
+export interface ActingOptions {
+  /** Why the person accesses the data, such as `treatment`. */
+  purpose?: string | undefined;
+}
+
+/**
+ * Selects events; they must pass each test that is given. An empty list is refused. The events that
+ * pass have gaps between their offsets, and each is a {@link FollowedEvent}.
+ */
+export interface EventFilter {
+  /** Only events with one of these types. */
+  types?: readonly string[] | undefined;
+  /** Only events about one of these subjects. */
+  subjects?: readonly string[] | undefined;
+}
+
+/** Selects streams, and events in them. */
+export interface StreamFilter extends EventFilter {
+  /** Only streams whose names begin so, whatever the case of ASCII letters. */
+  prefix?: string | undefined;
+  /** Only streams of one of these classes. */
+  dataClasses?: readonly DataClass[] | undefined;
+}
+
+/**
+ * A point in the order of a tenant's events, which is by position, stream id and offset. The events
+ * from it on come next. It can be stored as JSON.
+ */
+export interface Place {
+  /** A position. */
+  readonly position: Position;
+  /** A stream within that position; 0 comes before all. */
+  readonly streamId: StreamId;
+  /** An offset of that stream. */
+  readonly offset: Offset;
+}
+
+/** The options of {@link Client.follow}. */
+export interface FollowOptions extends StreamFilter, CallOptions {
+  /**
+   * A position whose events come first, a place, or `'now'` for new events only; by default the
+   * start.
+   */
+  from?: Position | bigint | Place | 'now' | undefined;
+}
+
+/** The options of {@link Client.reader}. */
+export interface ReaderOptions extends StreamFilter, CallOptions {
+  /** Where a reader begins that has no place yet: a position, or `'now'`; by default the start. */
+  from?: Position | bigint | 'now' | undefined;
+}
+
 /** The options of {@link Client.read}. */
-export interface ReadOptions extends ConsistencyOptions {
+export interface ReadOptions extends ConsistencyOptions, EventFilter {
   /** The offset of the first event; 0 by default. */
   fromOffset?: Offset | bigint | undefined;
   /** The maximum number of events; 1,000 by default. */
@@ -118,7 +195,7 @@ export interface ReadOptions extends ConsistencyOptions {
 }
 
 /** The options of {@link Client.events}. */
-export interface IterationOptions extends CallOptions {
+export interface IterationOptions extends CallOptions, EventFilter {
   /** The offset of the first event; 0 by default. */
   fromOffset?: Offset | bigint | undefined;
   /** The number of events to read at a time; 10,000 by default. */
@@ -136,7 +213,7 @@ export interface PageOptions extends IterationOptions {
 }
 
 /** The options of {@link Client.subscribe}. */
-export interface SubscribeOptions extends CallOptions {
+export interface SubscribeOptions extends CallOptions, EventFilter {
   /** The offset of the first event; 0 by default. */
   fromOffset?: Offset | bigint | undefined;
 }
@@ -193,6 +270,32 @@ export interface AppendResult {
   readonly timestampNs: bigint;
   /** The position of the append. */
   readonly position: Position;
+}
+
+/** The result of a transaction. */
+export interface TransactResult {
+  /** For each append, the offset of its first event. */
+  readonly firstOffsets: readonly Offset[];
+  /** When it was committed, in nanoseconds since the Unix epoch. */
+  readonly timestampNs: bigint;
+  /** Its position, which no other events have. */
+  readonly position: Position;
+}
+
+/** Information about a named reader. */
+export interface ReaderInfo {
+  /** Its name. */
+  readonly name: string;
+  /** The principal to whom it belongs. */
+  readonly principal: string;
+  /** Where it continues. */
+  readonly place: Place;
+  /** Whether it has an owner whose lease lasts. */
+  readonly isActive: boolean;
+  /** The events from its place on in the streams that it follows, of any type and subject. */
+  readonly lagEvents: number;
+  /** How long ago the first of them was committed, in milliseconds; 0 if there is none. */
+  readonly lagMs: number;
 }
 
 /** Information about a stream. */

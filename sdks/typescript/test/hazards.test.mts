@@ -223,6 +223,19 @@ test('calls do not leak', async () => {
   assert.ok(grown < LEAK_BYTES, `${CALLS} calls leaked ${grown} bytes`);
 });
 
+test('clients that act for a person do not leak, even before any finalizer can run', async () => {
+  await using client = await testClient();
+  const user = 'u'.repeat(255);
+  // Handles that were kept would hold 100 MB of names.
+  const grown = await grows(() => {
+    for (let made = 0; made < 200_000; made += 1) {
+      client.actingFor(user, { purpose: user });
+    }
+    return Promise.resolve();
+  });
+  assert.ok(grown < 2 * LEAK_BYTES, `they leaked ${grown} bytes`);
+});
+
 test('clients do not leak memory or threads', async () => {
   const threads = (): number =>
     process.platform === 'linux' ? readdirSync('/proc/self/task').length : 0;

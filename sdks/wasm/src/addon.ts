@@ -10,14 +10,25 @@ import {
   LogLevel,
   PanicError,
   VERSION,
-  ValueType,
 } from './generated.js';
 import { Converter } from './converter.js';
+import {
+  bytesOf,
+  failureOf,
+  filterNumbers,
+  filterPieces,
+  packedPageOf,
+  pageOf,
+  parameter,
+  placeNumbers,
+  readersOf,
+  streamsOf,
+} from './encoding.js';
 import { Instance, log } from './instance.js';
 import {
   type Answer,
   type Conversion,
-  type Message,
+  type Immediate,
   type Module,
   type ModuleSource,
   type Piece,
@@ -27,93 +38,27 @@ import type {
   Addon,
   Connection,
   Failure,
+  NativeFilter,
+  NativeKey,
   NativeParam,
+  NativePart,
+  NativePlace,
   NativeQueue,
-  PackedPage,
   Schema,
   Started,
-  StreamRecord,
   U64,
 } from './native.js';
 
 /** The maximum number of completions delivered at once, and the number of words in each record. */
 const BATCH = 64;
-const RECORD_WORDS = 8;
+const RECORD_WORDS = 10;
 
 type Deliver = (count: number, payloads: readonly unknown[], more: boolean) => void;
 type Decode = (answer: Answer) => unknown;
 
 const nothing = (): undefined => undefined;
-
-function pageOf({ payload }: Answer, memory?: ArrayBuffer): unknown {
-  return payload.exists ? payload.whole(memory) : undefined;
-}
-
-function streamsOf({ payload }: Answer): StreamRecord[] {
-  const [numbers, pieces] = [payload.numbers(), payload.pieces()];
-  const records: StreamRecord[] = [];
-  for (let index = 0; 2 * index < pieces.length; index += 1) {
-    const [
-      streamId = 0,
-      dataClass,
-      nextOffset = 0,
-      createdNs = 0,
-      lastTimestampNs = 0,
-      dataBytes = 0,
-    ] = numbers.slice(6 * index);
-    const [name, head] = pieces.slice(2 * index);
-    if (name !== undefined && head !== undefined) {
-      records.push({
-        streamId,
-        name: name.toString(),
-        dataClass: Number(dataClass),
-        nextOffset,
-        createdNs,
-        lastTimestampNs,
-        dataBytes,
-        head,
-      });
-    }
-  }
-  return records;
-}
-
-function failureOf(message: Message): Failure {
-  const [number, retryable, retryAfterMs, value = 0, hasKey, producerId = 0, sequence = 0] =
-    message.numbers();
-  const [detail = ''] = message.texts();
-  return {
-    number: Number(number),
-    detail,
-    retryable: retryable === 1,
-    retryAfterMs: Number(retryAfterMs),
-    value,
-    ...(hasKey === 1 ? { producerId, sequence } : {}),
-  };
-}
-
-const bits = new DataView(new ArrayBuffer(8));
-
-/** Returns a parameter's type and number; text and bytes follow as a separate piece. */
-function parameter(value: NativeParam): [type: number, number: U64] {
-  switch (typeof value) {
-    case 'boolean':
-      return [ValueType.Bool, value ? 1 : 0];
-    case 'bigint':
-      return [ValueType.Int64, value];
-    case 'string':
-      return [ValueType.String, 0];
-    case 'number':
-      // JavaScript does not distinguish 1 from 1.0; -0 only exists as a floating-point number.
-      if (Number.isSafeInteger(value) && !Object.is(value, -0)) {
-        return [ValueType.Int64, value];
-      }
-      bits.setFloat64(0, value);
-      return [ValueType.Float64, bits.getBigUint64(0)];
-    default:
-      return [value === null ? ValueType.Null : ValueType.Bytes, 0];
-  }
-}
+const numbersOf: Decode = ({ payload }) => payload.numbers();
+const handleOf = ({ record }: Answer): number => Number(record[2]);
 
 /** The module, loaded by `loadModule` or else by the first client. */
 let compiled: Promise<WebAssembly.Module> | undefined;
@@ -247,6 +192,25 @@ class Queue implements NativeQueue {
     return tag;
   }
 
+  /** Runs a function that answers at once; its first number identifies its client or object. */
+  #ask<T>(
+    name: Immediate,
+    numbers: readonly U64[],
+    pieces: readonly Piece[],
+    decode: (answer: Answer) => T,
+  ): T | Failure {
+    const instance = this.#instances.get(numbers[0] ?? 0);
+    // An error in here is about the arguments; one within `enter` would end the client.
+    const message = instance?.module?.write(numbers, pieces);
+    const result =
+      message &&
+      instance?.enter((module) => {
+        const answer = module.ask(name, message);
+        return answer.record[1] === 0n ? decode(answer) : failureOf(answer.payload);
+      });
+    return result ?? closed();
+  }
+
   #newInstance(): Instance {
     const instance = new Instance({
       nextNumber: () => {
@@ -321,6 +285,14 @@ class Queue implements NativeQueue {
     this.#letGo(client);
   }
 
+  actingFor(client: U64, user: string, purpose: string): U64 | Failure {
+    return this.#ask('acting_for', [client], [user, purpose], handleOf);
+  }
+
+  actingClose(acting: U64): void {
+    this.#letGo(acting);
+  }
+
   cancel(operation: number): void {
     const call = this.#calls.get(operation);
     if (call?.instance !== undefined) {
@@ -361,7 +333,7 @@ class Queue implements NativeQueue {
 
   appendWithKey(
     client: U64,
-    key: readonly [U64, U64],
+    key: NativeKey,
     streamId: U64,
     expectedOffset: U64,
     data: Uint8Array,
@@ -374,6 +346,23 @@ class Queue implements NativeQueue {
     return this.#call(CompletionKind.Append, tag, numbers, [bytesOf(lengths), data]);
   }
 
+  transact(
+    client: U64,
+    key: NativeKey,
+    parts: readonly NativePart[],
+    appendCount: number,
+    data: Uint8Array,
+    lengths: Uint32Array,
+    attributes: number,
+    timeoutMs: U64,
+    tag: number,
+  ): Started {
+    const keyed = key.some(Boolean) ? [1, ...key] : [0];
+    const transaction = [parts.length, appendCount, ...parts.flat(), attributes];
+    const numbers = [client, timeoutMs, 0, 0, ...keyed, ...transaction];
+    return this.#call(CompletionKind.Transact, tag, numbers, [bytesOf(lengths), data], numbersOf);
+  }
+
   openProducer(client: U64, timeoutMs: U64, tag: number): Started {
     return this.#call(CompletionKind.OpenProducer, tag, [client, timeoutMs, 0, 0]);
   }
@@ -382,6 +371,7 @@ class Queue implements NativeQueue {
     client: U64,
     streamId: U64,
     fromOffset: U64,
+    filter: NativeFilter | undefined,
     maxEvents: U64,
     maxBytes: U64,
     minPosition: U64,
@@ -390,8 +380,15 @@ class Queue implements NativeQueue {
     tag: number,
   ): Started {
     const options = [client, timeoutMs, minPosition, Number(stale)];
-    const numbers = [...options, streamId, fromOffset, maxEvents, maxBytes];
-    return this.#call(CompletionKind.ReadPage, tag, numbers, [], pageOf);
+    const numbers = [
+      ...options,
+      streamId,
+      fromOffset,
+      maxEvents,
+      maxBytes,
+      ...filterNumbers(filter),
+    ];
+    return this.#call(CompletionKind.ReadPage, tag, numbers, filterPieces(filter), pageOf);
   }
 
   verify(client: U64, streamId: U64, locally: boolean, timeoutMs: U64, tag: number): Started {
@@ -419,8 +416,7 @@ class Queue implements NativeQueue {
   }
 
   listTenants(client: U64, timeoutMs: U64, tag: number): Started {
-    const decode: Decode = ({ payload }) => payload.numbers();
-    return this.#call(CompletionKind.ListTenants, tag, [client, timeoutMs, 0, 0], [], decode);
+    return this.#call(CompletionKind.ListTenants, tag, [client, timeoutMs, 0, 0], [], numbersOf);
   }
 
   query(
@@ -469,15 +465,17 @@ class Queue implements NativeQueue {
     client: U64,
     streamId: U64,
     fromOffset: U64,
+    filter: NativeFilter | undefined,
     pageEvents: U64,
     timeoutMs: U64,
   ): U64 | Failure {
-    const made = this.#instances.get(client)?.enter((module) => {
-      const message = module.write([client, timeoutMs, 0, 0, streamId, fromOffset, pageEvents]);
-      const { record, payload } = module.reader(message);
-      return record[1] === 0n ? Number(record[2]) : failureOf(payload);
-    });
-    return made ?? closed();
+    const numbers = [client, timeoutMs, 0, 0, streamId, fromOffset, pageEvents];
+    return this.#ask(
+      'reader',
+      [...numbers, ...filterNumbers(filter)],
+      filterPieces(filter),
+      handleOf,
+    );
   }
 
   readerNext(reader: U64, tag: number, memory: ArrayBuffer | undefined): Started {
@@ -489,9 +487,68 @@ class Queue implements NativeQueue {
     this.#letGo(reader);
   }
 
-  subscribe(client: U64, streamId: U64, fromOffset: U64, timeoutMs: U64, tag: number): Started {
-    const numbers = [client, timeoutMs, 0, 0, streamId, fromOffset];
-    return this.#call(CompletionKind.Subscribe, tag, numbers);
+  subscribe(
+    client: U64,
+    streamId: U64,
+    fromOffset: U64,
+    filter: NativeFilter | undefined,
+    timeoutMs: U64,
+    tag: number,
+  ): Started {
+    const numbers = [client, timeoutMs, 0, 0, 0, 0, 0, streamId, fromOffset];
+    return this.#subscribe(tag, numbers, filter);
+  }
+
+  follow(
+    client: U64,
+    from: NativePlace,
+    filter: NativeFilter,
+    timeoutMs: U64,
+    tag: number,
+  ): Started {
+    return this.#subscribe(tag, [client, timeoutMs, 0, 0, 1, 0, ...placeNumbers(from)], filter);
+  }
+
+  namedReader(
+    client: U64,
+    name: string,
+    fromPosition: U64,
+    filter: NativeFilter,
+    timeoutMs: U64,
+    tag: number,
+  ): Started {
+    return this.#subscribe(tag, [client, timeoutMs, 0, 0, 1, 1, fromPosition, 0, 0], filter, name);
+  }
+
+  /** After the options, the numbers say whether it is of many streams and named, and its place. */
+  #subscribe(tag: number, numbers: U64[], filter: NativeFilter | undefined, name = ''): Started {
+    const pieces = [...filterPieces(filter), name];
+    return this.#call(
+      CompletionKind.Subscribe,
+      tag,
+      [...numbers, ...filterNumbers(filter)],
+      pieces,
+    );
+  }
+
+  commit(reader: U64, place: NativePlace, timeoutMs: U64, tag: number): Started {
+    const numbers = [reader, timeoutMs, 0, 0, ...placeNumbers(place)];
+    return this.#call(CompletionKind.CommitReader, tag, numbers);
+  }
+
+  listReaders(client: U64, timeoutMs: U64, tag: number): Started {
+    return this.#call(CompletionKind.ListReaders, tag, [client, timeoutMs, 0, 0], [], readersOf);
+  }
+
+  deleteReader(client: U64, name: string, timeoutMs: U64, tag: number): Started {
+    return this.#call(CompletionKind.DeleteReader, tag, [client, timeoutMs, 0, 0], [name]);
+  }
+
+  subscriptionPlace(subscription: U64): NativePlace | Failure {
+    return this.#ask('place', [subscription], [], ({ record }) => {
+      const [, , position = 0, streamId = 0, offset = 0] = record;
+      return { position, streamId, offset };
+    });
   }
 
   subscriptionNext(subscription: U64, timeoutMs: U64, tag: number): Started {
@@ -506,10 +563,6 @@ class Queue implements NativeQueue {
 
 function closed(): Failure {
   return new ClosedError('the client is closed; connect again');
-}
-
-function bytesOf(lengths: Uint32Array): Uint8Array {
-  return new Uint8Array(lengths.buffer, lengths.byteOffset, lengths.byteLength);
 }
 
 /** Runs a function of the module that needs no client. */
@@ -527,11 +580,6 @@ function convert<T>(
   }
   const answer = converter.run(name, numbers, pieces);
   return answer.record[1] === 0n ? decode(answer) : failureOf(answer.payload);
-}
-
-function packedPageOf({ record, payload }: Answer): PackedPage {
-  const [, , count = 0, , , , attributes = 0, dataBytes = 0] = Array.from(record, Number);
-  return { count, attributes, dataBytes, bytes: payload.whole() };
 }
 
 /** The interface of the native addon, implemented with the module. @internal */

@@ -24,7 +24,7 @@ export class Converter {
     const message = module.write(numbers, pieces);
     let answer: Answer;
     try {
-      answer = module.convert(name, message);
+      answer = module.ask(name, message);
     } catch (error) {
       throw new PanicError(`the module has failed to convert CloudEvents: ${String(error)}`);
     }

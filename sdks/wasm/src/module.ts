@@ -1,5 +1,6 @@
 /** The WebAssembly module: loads it, and encodes and decodes its messages. @internal */
 
+import { readFile } from './files.js';
 import { LimitExceededError } from './generated.js';
 import type { U64 } from './native.js';
 import { Bytes } from './platform.js';
@@ -12,6 +13,8 @@ interface Exports {
   allocate(bytes: number): number;
   start(operation: number, tag: number, address: number, bytes: number): void;
   reader(address: number, bytes: number): number;
+  acting_for(address: number, bytes: number): number;
+  place(address: number, bytes: number): number;
   from_cloud_events(address: number, bytes: number): number;
   to_cloud_event(address: number, bytes: number): number;
   next_done(): number;
@@ -31,6 +34,9 @@ export type ModuleSource = WebAssembly.Module | BufferSource | Response | URL;
 /** The module's functions that need no client. @internal */
 export type Conversion = 'from_cloud_events' | 'to_cloud_event';
 
+/** The module's functions that answer at once. @internal */
+export type Immediate = Conversion | 'reader' | 'acting_for' | 'place';
+
 /** Receives a log message. @internal */
 export type Sink = (level: number, target: string, message: string) => void;
 
@@ -38,7 +44,7 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** The size of the record, the numbers at the beginning of a response, in bytes. */
-const RECORD_BYTES = 64;
+const RECORD_BYTES = 80;
 const WORD = 8;
 const HALF = 4;
 
@@ -101,7 +107,7 @@ export class Message {
 
 /** The response to an operation, readable until the module runs again. @internal */
 export interface Answer {
-  /** Its numbers: the tag, the error, and six more that depend on the kind. */
+  /** Its numbers: the tag, the error, and eight more that depend on the kind. */
   readonly record: BigUint64Array;
   readonly payload: Message;
   readonly more: Message;
@@ -219,11 +225,7 @@ export class Module {
     this.#exports.start(operation, tag, ...message);
   }
 
-  reader(message: Passed): Answer {
-    return this.#answer(this.#exports.reader(...message));
-  }
-
-  convert(name: Conversion, message: Passed): Answer {
+  ask(name: Immediate, message: Passed): Answer {
     return this.#answer(this.#exports[name](...message));
   }
 
@@ -282,16 +284,8 @@ export class Module {
   }
 }
 
-async function read(url: URL): Promise<BufferSource | Response> {
-  if (url.protocol !== 'file:') {
-    return fetch(url);
-  }
-  // Node cannot fetch files. The name is in a variable so that bundlers do not try to include it.
-  const files = 'node:fs/promises';
-  const { readFile } = (await import(/* @vite-ignore */ /* webpackIgnore: true */ files)) as {
-    readFile: (path: URL) => Promise<BufferSource>;
-  };
-  return readFile(url);
+function read(url: URL): Promise<BufferSource | Response> {
+  return url.protocol === 'file:' ? readFile(url) : fetch(url);
 }
 
 /** Compiles a module, by default the package's own. @internal */

@@ -154,6 +154,36 @@ withClient('a subscription and its client outlive a restart', async (client, ser
   assert.deepEqual(seen, ['0 before', '1 after']);
 });
 
+withClient('a reader renews its lease while JavaScript makes no call', async (client, server) => {
+  const stream = await client.createStream('skipped', DataClass.NonPHI);
+  await using reader = await client.reader('idle', { types: ['wanted'] });
+  await using other = await Client.connect(server.options);
+  const lag = async (): Promise<unknown> => (await other.readers())[0]?.lagEvents;
+  const { position } = await client.appendResult(stream, ['without a type']);
+  while (reader.place.position <= position) {
+    await reader.nextEvents({ timeoutMs: 10 });
+  }
+  // Only a renewal can store that place, and the other client has an instance of its own.
+  const deadline = performance.now() + 60_000;
+  while ((await lag()) !== 0) {
+    assert.ok(performance.now() < deadline, 'the lease is not renewed');
+  }
+});
+
+withClient('a cancelled transaction is settled with its key', async (client) => {
+  const streamId = await client.createStream('settled', DataClass.NonPHI);
+  const appends = [{ streamId, events: ['once'] }];
+  // With a producer and a connection, the next transaction is sent at once.
+  await client.transact(appends);
+  const aborted = new AbortController();
+  const sent = client.actingFor('ann').transact(appends, { signal: aborted.signal });
+  aborted.abort();
+  const error: unknown = await sent.catch((thrown: unknown) => thrown);
+  assert.ok(error instanceof CancelledError && error.appendKey !== undefined);
+  const { firstOffsets } = await client.actingFor('ann').transactWithKey(error.appendKey, appends);
+  assert.deepEqual([firstOffsets, (await client.streamInfo(streamId)).nextOffset], [[1], 2]);
+});
+
 withClient('waiting ends with its signal', async (client) => {
   const stream = await client.createStream('silent', DataClass.NonPHI);
   await using subscription = await client.subscribe(stream);

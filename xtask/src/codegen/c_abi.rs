@@ -125,8 +125,8 @@ impl Abi {
             ["kmb_last_error_detail", "kmb_read_into", "kmb_read_result_free", "kmb_shutdown"];
         let name = function.name.as_str();
         let submitting = name.replacen("kmb_", "kmb_submit_", 1);
-        let is_for_c =
-            FOR_C.contains(&name) || name.starts_with("kmb_client_") && name != "kmb_client_close";
+        let is_for_all = ["kmb_client_close", "kmb_client_acting_for"].contains(&name);
+        let is_for_c = FOR_C.contains(&name) || name.starts_with("kmb_client_") && !is_for_all;
         !is_for_c
             && !function.declaration.contains("Arrow")
             && !self.functions.iter().any(|f| f.name == submitting)

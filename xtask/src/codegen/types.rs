@@ -77,8 +77,17 @@ pub fn go_type(kind: &CType) -> Result<&'static str, String> {
 
 /// Memory of the library is an address; memory of the caller is a pointer, which keeps it in place.
 fn go_pointer(abi: &Abi, target: &str) -> Result<String, String> {
-    const OF_THE_CALLER: [&str; 5] =
-        ["KmbCallOptions", "KmbQueryParam", "KmbCompletion", "KmbCells", "KmbAttributes"];
+    const OF_THE_CALLER: [&str; 9] = [
+        "KmbCallOptions",
+        "KmbQueryParam",
+        "KmbCompletion",
+        "KmbCells",
+        "KmbAttributes",
+        "KmbOrigins",
+        "KmbFilter",
+        "KmbPlace",
+        "KmbStreamPart",
+    ];
     Ok(match (target, abi.value(target)) {
         ("char" | "uint8_t", _) => "*byte".into(),
         _ if target.ends_with('*') => "*uintptr".into(),

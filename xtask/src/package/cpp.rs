@@ -6,16 +6,22 @@ use std::process::Command;
 
 use super::contents::readme;
 use crate::files::{self, copy};
-use crate::process::{cmd, path_with, quiet, run, target, words};
+use crate::needs::{Toolchain, need};
+use crate::process::{cmd, exists, path_with, quiet, run, target, words};
 use crate::targets::Target;
 use crate::{cross, native};
+
+pub const CMAKE: Toolchain =
+    &[need("CMake and make", "cmake make", || exists("cmake") && exists("make"))];
 
 /// Adds the C++ part to a C package's tree.
 pub fn add(root: &Path, staging: &Path) -> Result<(), String> {
     let build = staging.join("build");
     let _ = std::fs::remove_dir_all(&build);
     let prefixes = words!("-DCMAKE_PREFIX_PATH={staging} -DCMAKE_INSTALL_PREFIX={staging}");
-    quiet(cmd!("cmake -S {root}/sdks/cpp -B {build} {prefixes...}"))?;
+    // Nothing is compiled, and the tree may have the library of another system than this one.
+    let headers = words!("-DKIMBERLITE_HEADERS_ONLY=ON -DCMAKE_INSTALL_LIBDIR=lib");
+    quiet(cmd!("cmake -S {root}/sdks/cpp -B {build} {prefixes...} {headers...}"))?;
     quiet(cmd!("cmake --install {build}"))?;
     let _ = std::fs::remove_dir_all(&build);
     readme(&root.join("packaging/cpp"), staging)?;
@@ -51,8 +57,7 @@ fn test_sources(root: &Path, project: &Path) -> Result<(), String> {
 
 /// A device's program for Linux on arm64, run by an emulator.
 fn test_device(root: &Path, unpacked: &Path, target: &Target) -> Result<(), String> {
-    let library = cross::library(root, target, native::PROFILE)?;
-    let library = library.parent().unwrap_or(&library);
+    let library = cross::build(root, target, native::PROFILE, cross::Artifact::Library)?;
     let program = unpacked.join("infusion_pump");
     let mut compiler = cmd!("aarch64-linux-gnu-g++ -std=c++17 -O1 -fno-exceptions -fno-rtti");
     compiler.args(words!("{root}/examples/cpp/infusion_pump.cpp -I{unpacked}/include"));

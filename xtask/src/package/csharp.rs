@@ -1,29 +1,55 @@
 //! The NuGet package.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use super::contents::{copy_stripped, readme};
+use super::builds::Builds;
+use super::contents::{NOTICES, notices_of, readme};
+use super::{PackageFile, VERSION, zip_entries};
+use crate::cross::Artifact;
 use crate::csharp::dotnet;
 use crate::files::{copy, fresh, write};
 use crate::process::{run, target, words};
-use crate::targets::Target;
 
-/// Makes the package with the library of each of these platforms.
-pub fn pack(root: &Path, libraries: &[(Target, PathBuf)], to: &Path) -> Result<PathBuf, String> {
+/// Makes the package with the library of each platform.
+pub fn pack(builds: &Builds<'_>, to: &Path) -> Result<PackageFile, String> {
+    let root = builds.root;
     let native = fresh(target(root).join("csharp/native"))?;
-    for (platform, library) in libraries {
-        let place = native.join("runtimes").join(&platform.dotnet).join("native");
-        copy_stripped(library, &place.join(&platform.library))?;
+    for platform in &builds.targets {
+        let place = native.join("runtimes").join(&platform.dotnet);
+        let library = place.join("native").join(&platform.library);
+        builds.copy_library(platform, Artifact::Library, &library)?;
+        write(&place.join(NOTICES), &notices_of(root, Artifact::Library, platform)?)?;
     }
     readme(&root.join("sdks/csharp"), &native)?;
     copy(&root.join("LICENSE"), &native.join("LICENSE"))?;
     run(dotnet(root, words!("pack src --nologo --verbosity quiet --output {to}"))?)?;
-    let package = to.join(format!("Kimberlite.Client.{}.nupkg", env!("CARGO_PKG_VERSION")));
-    if package.exists() {
-        Ok(package)
-    } else {
-        Err(format!("{} was not made; does the project have this version?", package.display()))
+    let package = to.join(format!("Kimberlite.Client.{VERSION}.nupkg"));
+    normalize(&package).map_err(|e| format!("{e}; does the project have this version?"))?;
+    Ok(PackageFile::new(package, &builds.targets))
+}
+
+/// Removes what differs each time that NuGet packs: times, the order of files, and the random name
+/// of the file of properties with the id of its relationship.
+fn normalize(package: &Path) -> Result<(), String> {
+    const PROPERTIES: &str = "package/services/metadata/core-properties/";
+    const RELATIONSHIP: &str = "http://schemas.openxmlformats.org/package/2006/relationships";
+    let mut entries = zip_entries::read(package)?;
+    let relationships = format!(
+        r#"<?xml version="1.0" encoding="utf-8"?>
+<Relationships xmlns="{RELATIONSHIP}">
+  <Relationship Type="http://schemas.microsoft.com/packaging/2010/07/manifest" Target="/Kimberlite.Client.nuspec" Id="R1" />
+  <Relationship Type="{RELATIONSHIP}/metadata/core-properties" Target="/{PROPERTIES}core.psmdcp" Id="R2" />
+</Relationships>"#
+    );
+    for (name, bytes) in &mut entries {
+        if name.starts_with(PROPERTIES) {
+            *name = format!("{PROPERTIES}core.psmdcp");
+        } else if name == "_rels/.rels" {
+            *bytes = relationships.clone().into_bytes();
+        }
     }
+    entries.sort();
+    zip_entries::write(package, &entries)
 }
 
 /// A project that knows nothing of our sources.

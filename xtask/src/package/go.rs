@@ -1,31 +1,40 @@
 //! The Go module as users get it: the sources, with the native libraries inside.
 
+use std::fs::File;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use super::contents::{copy_stripped, readme};
-use crate::cross;
-use crate::files::{copy, fresh, write};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+
+use super::PackageFile;
+use super::builds::Builds;
+use super::contents::{NOTICES, notices_of, readme};
+use crate::cross::{self, Artifact};
+use crate::files::{copy, copy_tracked, fresh, named, read_bytes, write};
 use crate::go::plain;
-use crate::process::{cmd, command, quiet, run, target, words};
+use crate::process::{command, quiet, run, target, words};
 use crate::targets::{self, Target};
 
-const MODULE: &str = "github.com/kimberlitedb/kimberlite-go";
+pub const MODULE: &str = "github.com/kimberlitedb/kimberlite-go";
 
 /// The folder of a module proxy's files, which GOPROXY=file://… takes.
-fn proxy(root: &Path) -> PathBuf {
+pub fn proxy(root: &Path) -> PathBuf {
     target(root).join("packages/go")
 }
 
-/// Puts the module together with the libraries of these platforms, and returns its archive, in the
+/// Puts the module together with the libraries that Go can load, and returns its archive, in the
 /// place where a module proxy has it.
-pub fn make(root: &Path, libraries: &[(Target, PathBuf)]) -> Result<PathBuf, String> {
+pub fn pack(builds: &Builds<'_>) -> Result<PackageFile, String> {
+    let root = builds.root;
     let version = concat!("v", env!("CARGO_PKG_VERSION"));
     let module = fresh(proxy(root))?.join("module");
-    copy_sources(root, &module)?;
+    copy_tracked(&root.join("sdks/go"), &["."], &module)?;
     copy(&root.join("LICENSE"), &module.join("LICENSE"))?;
     readme(&root.join("sdks/go"), &module)?;
-    for (target, library) in libraries {
-        embed(&module, target, library)?;
+    let platforms = || builds.targets.iter().filter(|target| target.go.is_some());
+    for target in platforms() {
+        embed(builds, &module, target)?;
     }
     let folder = proxy(root).join(MODULE).join("@v");
     // The archive's program does not make its folder.
@@ -35,29 +44,21 @@ pub fn make(root: &Path, libraries: &[(Target, PathBuf)]) -> Result<PathBuf, Str
     run(plain(&root.join("packaging/go"), zip))?;
     copy(&module.join("go.mod"), &folder.join(format!("{version}.mod")))?;
     write(&folder.join(format!("{version}.info")), &format!("{{\"Version\":\"{version}\"}}\n"))?;
-    Ok(archive)
+    Ok(PackageFile::new(archive, platforms()))
 }
 
-/// What git knows of the SDK's folder, so that nothing else gets in.
-fn copy_sources(root: &Path, module: &Path) -> Result<(), String> {
-    let package = root.join("sdks/go");
-    let mut list = cmd!("git ls-files --cached --others --exclude-standard");
-    for name in quiet(list.current_dir(&package))?.lines() {
-        if package.join(name).exists() {
-            copy(&package.join(name), &module.join(name))?;
-        }
-    }
-    Ok(())
-}
-
-/// Adds a platform's library, without the names that only debuggers read, and the file that embeds
-/// it there.
-fn embed(module: &Path, target: &Target, library: &Path) -> Result<(), String> {
+/// Adds a platform's library, compressed, and the file that embeds it only in programs for there.
+fn embed(builds: &Builds<'_>, module: &Path, target: &Target) -> Result<(), String> {
     let platform = target.go.as_deref().ok_or("Go programs cannot load this library")?;
     let platform = platform.replace('/', "_");
     let folder = module.join("internal/native");
-    let path = format!("libraries/{platform}/{}", target.library);
-    copy_stripped(library, &folder.join(&path))?;
+    let path = format!("libraries/{platform}/{}.gz", target.library);
+    let file = folder.join(&path);
+    builds.copy_library(target, Artifact::Library, &file)?;
+    let library = read_bytes(&file)?;
+    let mut gzip = GzEncoder::new(File::create(&file).map_err(named(&file))?, Compression::best());
+    gzip.write_all(&library).and_then(|()| gzip.try_finish()).map_err(named(&file))?;
+    write(&file.with_file_name(NOTICES), &notices_of(builds.root, Artifact::Library, target)?)?;
     let text = format!(
         "// Written by `cargo xtask package go`.\n\npackage native\n\nimport _ \"embed\"\n\n\
          //go:embed {path}\nvar library []byte\n\n\
@@ -67,39 +68,53 @@ fn embed(module: &Path, target: &Target, library: &Path) -> Result<(), String> {
     write(&folder.join(format!("embedded_{platform}.go")), &text)
 }
 
-/// Uses the module from a new one, through a proxy of files, and runs the quickstart there; the
-/// same for `others`, whose programs an emulator runs.
-pub fn test(root: &Path, folder: &Path, others: &[Target]) -> Result<(), String> {
-    let project = folder.join("go");
-    let source = root.join("examples/go/quickstart.go");
-    copy(&source, &project.join("quickstart.go"))?;
-    let usual = quiet(plain(&project, ["env", "GOPROXY"]))?;
-    let go = |arguments: &[&str], target: &Target| {
+/// A new module with the quickstart, which gets ours through the proxy of files.
+pub struct Project {
+    folder: PathBuf,
+    proxies: String,
+}
+
+impl Project {
+    pub fn new(root: &Path, folder: PathBuf) -> Result<Project, String> {
+        copy(&root.join("examples/go/quickstart.go"), &folder.join("quickstart.go"))?;
+        let usual = quiet(plain(&folder, ["env", "GOPROXY"]))?;
+        let proxies = format!("file://{},{}", proxy(root).display(), usual.trim());
+        let (project, own) = (Project { folder, proxies }, targets::here()?);
+        project.go(&["mod", "init", "clinic"], &own)?;
+        project.go(&["get", &format!("{MODULE}@v{}", env!("CARGO_PKG_VERSION"))], &own)?;
+        Ok(project)
+    }
+
+    /// Runs Go in it, for a platform.
+    pub fn go(&self, arguments: &[&str], target: &Target) -> Result<(), String> {
         let platform = target.go.as_deref().and_then(|platform| platform.split_once('/'));
         let (system, architecture) = platform.ok_or("Go programs cannot load this library")?;
-        run(plain(&project, arguments)
+        run(plain(&self.folder, arguments)
             .env("GOOS", system)
             .env("GOARCH", architecture)
-            .env("GOPROXY", format!("file://{},{}", proxy(root).display(), usual.trim()))
+            .env("GOPROXY", &self.proxies)
             .env("GONOSUMDB", MODULE)
             // Its own cache: a module of the same version may be in the usual one, from an earlier
             // build.
-            .env("GOMODCACHE", project.join("modules"))
+            .env("GOMODCACHE", self.folder.join("modules"))
             // Go remembers what files a version of a module has, and this one was just made again.
             .env("GODEBUG", "goindex=0")
             .env("GOFLAGS", "-modcacherw"))
-    };
+    }
+}
+
+/// Runs the quickstart in a new module; the same for `others`, whose programs an emulator runs.
+pub fn test(root: &Path, folder: &Path, others: &[Target]) -> Result<(), String> {
+    let project = Project::new(root, folder.join("go"))?;
     let own = targets::here()?;
-    go(&["mod", "init", "clinic"], &own)?;
-    go(&["get", &format!("{MODULE}@v{}", env!("CARGO_PKG_VERSION"))], &own)?;
-    let program = project.join("quickstart").display().to_string();
+    let program = folder.join("go/quickstart").display().to_string();
     for target in std::iter::once(&own).chain(others) {
         println!("--- {}", target.triple);
         let emulator = if target.triple == own.triple { &[][..] } else { &cross::EMULATOR };
-        go(&["build", "-o", &program, "quickstart.go"], target)?;
+        project.go(&["build", "-o", &program, "quickstart.go"], target)?;
         // The module's own tests of loading take the embedded library.
         let tests = format!("{MODULE}/internal/native");
-        go(&["test", "-exec", &emulator.join(" "), &tests], target)?;
+        project.go(&["test", "-exec", &emulator.join(" "), &tests], target)?;
         let words = [emulator, &[&program, "memory:"]].concat();
         run(command(words[0], &words[1..]).env_remove("KIMBERLITE_LIBRARY"))?;
     }

@@ -1,28 +1,56 @@
 //! The jars.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use super::contents::copy_stripped;
-use crate::files::{copy, write};
-use crate::java::{java, maven, package};
-use crate::native;
+use super::builds::Builds;
+use super::contents::{NOTICES, notices_of};
+use super::zip_entries::{self, Entries};
+use super::{PackageFile, VERSION};
+use crate::cross::Artifact;
+use crate::files::{copy, read_bytes, write};
+use crate::java::{java, package};
 use crate::process::{cmd, command, run, target, words};
+use crate::targets::Target;
 
-/// Makes the jars: classes with the native library, sources and reference; returns the first.
-pub fn pack(root: &Path, profile: &str, folder: &Path) -> Result<PathBuf, String> {
-    let mut maven = maven(root, profile)?;
-    let native = target(root).join("java");
-    let library = native::library_name().replace("kimberlite_ffi", "kimberlite_jni");
-    copy_stripped(&target(root).join(profile).join(&library), &native.join(&library))?;
-    run(maven.args(words!("-Dnative.folder={native} --quiet package -DskipTests")))?;
-    let name = format!("kimberlite-client-{}", env!("CARGO_PKG_VERSION"));
-    for suffix in ["-javadoc.jar", "-sources.jar", ".jar"] {
-        let jar = format!("{name}{suffix}");
-        let built = package(root).join("target").join(&jar);
-        copy(&built, &folder.join(&jar))
-            .map_err(|e| format!("{e}; does pom.xml have the workspace's version?"))?;
+/// Makes the jars: the classes with the libraries of all platforms, the same with each one alone
+/// under its classifier, sources and reference.
+pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, String> {
+    let (root, here) = (builds.root, builds.here());
+    let native = builds.folder(here, Artifact::Jni)?;
+    let mut maven = cmd!("mvn --batch-mode --no-transfer-progress -Dnative.folder={native}");
+    run(maven.current_dir(package(root)).args(words!("--quiet package -DskipTests")))?;
+    let name = |suffix: &str| format!("kimberlite-client-{VERSION}{suffix}.jar");
+    let built = package(root).join("target");
+    let mut classes = zip_entries::read(&built.join(name("")))
+        .map_err(|e| format!("{e}; does pom.xml have the workspace's version?"))?;
+    classes.retain(|(name, _)| !name.starts_with("native/"));
+
+    let mut made = vec![PackageFile::new(folder.join(name("")), &builds.targets)];
+    let mut all = classes.clone();
+    for platform in &builds.targets {
+        let own = native_entries(builds, platform)?;
+        let jar = folder.join(name(&format!("-{}", platform.java)));
+        zip_entries::write(&jar, classes.iter().chain(&own))?;
+        made.push(PackageFile::new(jar, [platform]));
+        all.extend(own);
     }
-    Ok(folder.join(name + ".jar"))
+    zip_entries::write(&made[0].path, &all)?;
+    for jar in ["-sources", "-javadoc"].map(name) {
+        copy(&built.join(&jar), &folder.join(&jar))?;
+        made.push(PackageFile::new(folder.join(jar), []));
+    }
+    Ok(made)
+}
+
+fn native_entries(builds: &Builds<'_>, platform: &Target) -> Result<Entries, String> {
+    let (name, folder) = (platform.library_of("jni"), format!("native/{}", platform.java));
+    let library = target(builds.root).join("java").join(&folder).join(&name);
+    builds.copy_library(platform, Artifact::Jni, &library)?;
+    let notices = notices_of(builds.root, Artifact::Jni, platform)?;
+    Ok(vec![
+        (format!("{folder}/{name}"), read_bytes(&library)?),
+        (format!("{folder}/{NOTICES}"), notices.into_bytes()),
+    ])
 }
 
 /// A project that knows nothing of our sources.

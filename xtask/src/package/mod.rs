@@ -1,41 +1,73 @@
-//! `cargo xtask package`: what users install, made from this machine's build.
+//! `cargo xtask package`: what users install, for this machine's platform or for all.
 //!
 //! Each language's file packs its package and tries it in a project that knows nothing of our
-//! sources; the archives for C and the command are made here. Others call only the functions of
-//! this file.
+//! sources.
 
+pub mod archive;
+mod builds;
+pub mod checksums;
 mod contents;
 mod cpp;
 mod csharp;
-mod go;
+pub mod go;
+pub mod image;
 mod java;
+mod linked;
+mod notices;
 mod npm;
 mod python;
+mod sbom;
+pub mod system;
+pub mod trees;
+pub mod zip_entries;
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use clap::ValueEnum;
 
+use self::builds::Builds;
+use crate::cross::{self, Artifact};
 use crate::needs::{self, C, DOTNET, GO, JAVA, NODE, Need, PYTHON, Toolchain, WASM};
-use crate::process::{cmd, or_all, quiet, run, target, words};
+use crate::process::{or_all, target};
 use crate::targets::{self, Target};
-use crate::{cross, files, native};
+use crate::{files, native};
 
-/// A package that can be made here.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// What a stripped library may come to, whichever optimised profile it was built with.
+const MAX_LIBRARY_BYTES: u64 = 10_000_000;
+
+/// What the command line asks for.
+#[derive(clap::Args)]
+pub struct Options {
+    /// The packages; all by default.
+    pub packages: Vec<Package>,
+    /// The build profile.
+    #[arg(long, default_value = "release")]
+    pub profile: String,
+    /// A platform beside this machine's, by Rust's name. It is built for its oldest systems, and so
+    /// is this machine's if it is named.
+    #[arg(long = "target", value_parser = targets::named)]
+    pub targets: Vec<Target>,
+    /// Every platform of packaging/targets.toml.
+    #[arg(long, conflicts_with = "targets")]
+    pub all_targets: bool,
+}
+
+/// A kind of package.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Package {
     /// The header and the libraries, as an archive.
     C,
-    /// A wheel with the library inside.
+    /// Wheels with the library inside, and the sources.
     Python,
-    /// The Go module with the library inside, in the files of a module proxy.
+    /// The Go module with the libraries inside, in the files of a module proxy.
     Go,
-    /// The npm package and the one with the addon of this platform.
+    /// The npm package, and one with the addon of each platform.
     Typescript,
     /// The C archive's tree with the headers for C++.
     Cpp,
-    /// The jars: classes with the library inside, sources, reference.
+    /// The jars: one for all platforms and one for each, sources, reference.
     Java,
     /// The NuGet package with the libraries inside.
     Csharp,
@@ -43,13 +75,20 @@ pub enum Package {
     Wasm,
     /// The command and the server, as an archive.
     Cli,
+    /// The same as .deb and .rpm, for the platforms with glibc.
+    System,
+    /// The same as a container image, for the platforms with musl.
+    Image,
 }
 
 impl Package {
     /// The tools that it is made with.
     fn needs(&self) -> impl Iterator<Item = &'static Need> {
         let own: &[Toolchain] = match self {
-            Package::C | Package::Cli | Package::Cpp => &[],
+            Package::C | Package::Cli => &[],
+            Package::System | Package::Image if cfg!(target_os = "linux") => &[system::NEEDS],
+            Package::System | Package::Image => &[],
+            Package::Cpp => &[needs::CPP, cpp::CMAKE],
             Package::Python => &[PYTHON],
             Package::Go => &[GO],
             Package::Typescript => &[NODE],
@@ -59,28 +98,53 @@ impl Package {
         };
         C.iter().chain(own.iter().copied().flatten())
     }
+
+    /// The crates whose code it holds.
+    const fn crates(self) -> &'static [&'static str] {
+        match self {
+            Package::Typescript => Artifact::Addon.crates(),
+            Package::Java => Artifact::Jni.crates(),
+            Package::Cli | Package::System | Package::Image => Artifact::Programs.crates(),
+            Package::Wasm => &[npm::WASM_CRATE],
+            _ => Artifact::Library.crates(),
+        }
+    }
 }
 
-/// What the library may come to in a package, with the names of its functions in it.
-const MAX_LIBRARY_BYTES: u64 = 10_000_000;
+/// A file that was made, and the platforms whose native code it holds.
+pub struct PackageFile {
+    path: PathBuf,
+    triples: Vec<String>,
+}
+
+impl PackageFile {
+    fn new<'a>(path: PathBuf, targets: impl IntoIterator<Item = &'a Target>) -> PackageFile {
+        PackageFile { path, triples: targets.into_iter().map(|t| t.triple.clone()).collect() }
+    }
+}
+
+/// The folder of all packages.
+pub fn folder(root: &Path) -> PathBuf {
+    target(root).join("packages")
+}
+
+/// The file that names the profile which a package was built with.
+pub fn profile_note(root: &Path, package: &Path) -> Result<PathBuf, String> {
+    Ok(folder(root).join("profiles").join(archive::file_name(package)?))
+}
 
 /// Installs what the packages are made with, makes them, all where none is named, and ends with
 /// those for which something is missing.
-pub fn prepare_and_make(
-    root: &Path,
-    packages: &[Package],
-    profile: &str,
-    others: &[Target],
-) -> Result<(), String> {
-    let wanted = or_all(packages);
+pub fn prepare_and_make(root: &Path, options: &Options) -> Result<(), String> {
+    let wanted = or_all(&options.packages);
+    let named = if options.all_targets { targets::all()? } else { options.targets.clone() };
+    cross::prepare(root, &named)?;
     if let Err(error) = needs::install(root, wanted.iter().flat_map(Package::needs)) {
         println!("{error}");
     }
     let (possible, left_out): (Vec<Package>, Vec<Package>) =
         wanted.iter().partition(|package| needs::missing(package.needs()).is_empty());
-    if !possible.is_empty() {
-        make(root, &possible, profile, others)?;
-    }
+    make(&Builds::new(root, &options.profile, &named)?, &possible)?;
     let errors = left_out.iter().map(|package| {
         let needs = needs::missing(package.needs()).join(", ");
         format!("the package {package:?} was not made; it needs {needs}")
@@ -89,123 +153,86 @@ pub fn prepare_and_make(
     if errors.is_empty() { Ok(()) } else { Err(errors.join("\n")) }
 }
 
-/// Makes the packages, and returns the files of each below target/packages. Those of
-/// Go and C# get the libraries of `others` beside this machine's.
-fn make(
-    root: &Path,
-    packages: &[Package],
-    profile: &str,
-    others: &[Target],
-) -> Result<Vec<Vec<PathBuf>>, String> {
-    // The one profile whose folder has another name.
-    let built = target(root).join(if profile == "dev" { "debug" } else { profile });
-    let with_library = [Package::C, Package::Cpp, Package::Python, Package::Go, Package::Csharp];
-    if packages.iter().any(|package| with_library.contains(package)) {
-        println!("building the C library, profile {profile}");
-        run(native::build(root, profile).arg("--lib"))?;
-        check_size(&built.join(native::library_name()))?;
-    }
-    let folder = target(root).join("packages");
+/// Makes the packages with their bills of materials and checksums. Returns the files of each; the
+/// first ones are for this machine.
+fn make(builds: &Builds<'_>, packages: &[Package]) -> Result<Vec<Vec<PathBuf>>, String> {
+    let (root, folder) = (builds.root, folder(builds.root));
     files::create(&folder)?;
-    let libraries = || {
-        let mut libraries = vec![(targets::here()?, built.join(native::library_name()))];
-        for target in others {
-            libraries.push((target.clone(), cross::library(root, target, profile)?));
-        }
-        Ok::<_, String>(libraries)
-    };
     let mut made = Vec::new();
     for package in packages {
-        let paths = match package {
-            Package::C => vec![archive("kimberlite-c", &folder, |to| {
-                c_tree(root, &built, to)?;
-                files::copy(&root.join("examples/c/quickstart.c"), &to.join("quickstart.c"))
-            })?],
-            Package::Cpp => vec![archive("kimberlite-cpp", &folder, |to| {
-                c_tree(root, &built, to)?;
-                cpp::add(root, to)
-            })?],
-            Package::Python => vec![python::pack(root, &built, &folder)?],
-            Package::Go => vec![go::make(root, &libraries()?)?],
-            Package::Csharp => vec![csharp::pack(root, &libraries()?, &folder)?],
-            Package::Typescript => npm::pack(root, profile, &folder)?,
-            Package::Java => vec![java::pack(root, profile, &folder)?],
-            Package::Wasm => vec![npm::pack_wasm(root, &folder)?],
-            Package::Cli => {
-                println!("building the programs, profile {profile}");
-                let programs = words!("--bin kimberlite --bin kimberlite-server");
-                run(native::build(root, profile).args(programs))?;
-                vec![archive("kimberlite", &folder, |to| cli_tree(root, &built, to))?]
+        let files = pack(builds, *package, &folder)?;
+        for PackageFile { path, triples } in &files {
+            if !triples.is_empty() {
+                let triples: Vec<&str> = triples.iter().map(String::as_str).collect();
+                sbom::write(root, package.crates(), &triples, path)?;
             }
-        };
-        if let Some(path) = paths.last() {
-            let bytes = std::fs::metadata(path).map(|m| m.len()).unwrap_or_default();
-            println!("{} ({:.1} MB)", path.display(), bytes as f64 / 1e6);
+            files::write(&profile_note(root, path)?, builds.profile)?;
+            println!("{} ({:.1} MB)", path.display(), files::size(path)? as f64 / 1e6);
         }
-        made.push(paths);
+        made.push(files.into_iter().map(|file| file.path).collect());
     }
+    // Those of earlier runs too, because packages may be made one kind at a time.
+    let mut all = files::inside(&folder, "")?;
+    all.extend(files::below(&go::proxy(root).join(go::MODULE), "", &[]));
+    let is_current =
+        |path: &Path| archive::file_name(path).is_ok_and(|name| name.contains(VERSION));
+    all.retain(|path| path.is_file() && is_current(path));
+    checksums::write(&folder, &all)?;
     Ok(made)
 }
 
+fn pack(builds: &Builds<'_>, package: Package, folder: &Path) -> Result<Vec<PackageFile>, String> {
+    let archives = |tree: fn(&Builds<'_>, &Target, &Path) -> Result<PathBuf, String>| {
+        let archive = |target| trees::pack(&tree(builds, target, folder)?, target);
+        builds.targets.iter().map(|t| Ok(PackageFile::new(archive(t)?, [t]))).collect()
+    };
+    type Pack<'a> = dyn Fn(&Target, PathBuf) -> Result<Vec<PathBuf>, String> + 'a;
+    let installed = |has_one: fn(&Target) -> bool, pack: &Pack<'_>| {
+        let mut made = Vec::new();
+        for target in builds.targets.iter().filter(|target| has_one(target)) {
+            let paths = pack(target, trees::programs(builds, target, folder)?)?;
+            made.extend(paths.into_iter().map(|path| PackageFile::new(path, [target])));
+        }
+        Ok(made)
+    };
+    match package {
+        Package::C => {
+            check_sizes(builds, folder)?;
+            archives(trees::c)
+        }
+        Package::Cpp => archives(trees::cpp),
+        Package::Cli => archives(trees::programs),
+        Package::System => installed(Target::has_glibc, &|target, tree| {
+            system::pack(builds.root, target, &tree, folder)
+        }),
+        Package::Image => installed(Target::is_musl, &|target, tree| {
+            image::pack(builds.root, &[(target.clone(), tree)], folder)
+        }),
+        Package::Python => python::pack(builds, folder),
+        Package::Go => go::pack(builds).map(|file| vec![file]),
+        Package::Csharp => csharp::pack(builds, folder).map(|file| vec![file]),
+        Package::Typescript => npm::pack(builds, folder),
+        Package::Java => java::pack(builds, folder),
+        Package::Wasm => npm::pack_wasm(builds.root, folder).map(|file| vec![file]),
+    }
+}
+
+fn check_sizes(builds: &Builds<'_>, folder: &Path) -> Result<(), String> {
+    for target in builds.targets.iter().filter(|_| builds.profile != "dev") {
+        let library = folder.join("libraries").join(&target.java).join(&target.library);
+        builds.copy_library(target, Artifact::Library, &library)?;
+        check_size(&library)?;
+    }
+    Ok(())
+}
+
 fn check_size(library: &Path) -> Result<(), String> {
-    let metadata = std::fs::metadata(library).map_err(|e| format!("{}: {e}", library.display()))?;
-    let bytes = metadata.len();
+    let bytes = files::size(library)?;
     println!("{}: {bytes} of at most {MAX_LIBRARY_BYTES} bytes", library.display());
     if bytes <= MAX_LIBRARY_BYTES {
         return Ok(());
     }
     Err(format!("{} has grown beyond {MAX_LIBRARY_BYTES} bytes: {bytes}", library.display()))
-}
-
-/// Packs what `fill` puts into the archive's one folder, which is called like the archive.
-fn archive(
-    name: &str,
-    folder: &Path,
-    fill: impl FnOnce(&Path) -> Result<(), String>,
-) -> Result<PathBuf, String> {
-    let (os, arch) = (std::env::consts::OS, std::env::consts::ARCH);
-    let name = format!("{name}-{}-{arch}-{os}", env!("CARGO_PKG_VERSION"));
-    fill(&files::fresh(folder.join(&name))?)?;
-    let archive = folder.join(format!("{name}.tar.gz"));
-    run(cmd!("tar -czf {archive} -C {folder} {name}"))?;
-    Ok(archive)
-}
-
-/// Unpacks an archive in `folder`; returns its one folder.
-fn unpack(archive: &Path, folder: &Path) -> Result<PathBuf, String> {
-    run(cmd!("tar -xzf {archive} -C {folder}"))?;
-    let name = archive.file_name().unwrap_or_default().to_string_lossy();
-    Ok(folder.join(name.trim_end_matches(".tar.gz")))
-}
-
-fn c_tree(root: &Path, built: &Path, staging: &Path) -> Result<(), String> {
-    quiet(cmd!("sh {root}/packaging/c/install.sh {staging} {built}"))?;
-    files::copy(&root.join("LICENSE"), &staging.join("LICENSE"))
-}
-
-/// Where completions are looked for below a prefix such as /usr/local.
-const COMPLETIONS: [(&str, &str); 3] = [
-    ("bash", "share/bash-completion/completions/kimberlite"),
-    ("zsh", "share/zsh/site-functions/_kimberlite"),
-    ("fish", "share/fish/vendor_completions.d/kimberlite.fish"),
-];
-
-fn cli_tree(root: &Path, built: &Path, staging: &Path) -> Result<(), String> {
-    let bin = staging.join("bin");
-    let program = |name: &str| format!("{name}{}", std::env::consts::EXE_SUFFIX);
-    for name in ["kimberlite", "kimberlite-server"].map(program) {
-        files::copy(&built.join(&name), &bin.join(&name))?;
-    }
-    files::copy(&root.join("LICENSE"), &staging.join("LICENSE"))?;
-    files::copy(&root.join("packaging/cli/README.md"), &staging.join("README.md"))?;
-    // The command tells both itself, so that they fit it.
-    let program = bin.join(program("kimberlite"));
-    quiet(Command::new(&program).args(["man", "--dir"]).arg(staging.join("share/man/man1")))?;
-    for (shell, path) in COMPLETIONS {
-        let text = quiet(Command::new(&program).args(["completions", shell]))?;
-        files::write(&staging.join(path), &text)?;
-    }
-    Ok(())
 }
 
 /// Installs the packages in a clean place and runs the quickstart, or the programs, from there.
@@ -225,15 +252,20 @@ pub fn test_emulated(root: &Path) -> Result<(), String> {
 
 fn test_some(root: &Path, packages: &[Package], others: &[Target]) -> Result<(), String> {
     // The profile that the other tests built already; what is packed is the same.
-    let made = make(root, packages, native::PROFILE, others)?;
+    let made = make(&Builds::new(root, native::PROFILE, others)?, packages)?;
     let folder = files::fresh(target(root).join("package-test"))?;
     for (package, paths) in packages.iter().zip(&made) {
-        let path = paths.last().ok_or("a package has no file")?;
+        let Some(path) = paths.first() else {
+            println!("--- {package:?} is not made for this platform");
+            continue;
+        };
         println!("--- what {} holds", path.display());
         match package {
-            Package::C => test_c(root, &unpack(path, &folder)?)?,
-            Package::Cpp => cpp::test(root, &unpack(path, &folder)?, others)?,
-            Package::Cli => test_script(root, "cli", &unpack(path, &folder)?)?,
+            Package::C => trees::test_c(root, &trees::unpack(path, &folder)?)?,
+            Package::Cpp => cpp::test(root, &trees::unpack(path, &folder)?, others)?,
+            Package::Cli => trees::test_script(root, "cli", &trees::unpack(path, &folder)?)?,
+            Package::System => system::test(root, paths, &folder)?,
+            Package::Image => image::test(root, paths, &folder)?,
             Package::Python => python::test(root, path, &folder)?,
             Package::Go => go::test(root, &folder, others)?,
             Package::Typescript => npm::test(root, paths, &folder)?,
@@ -243,19 +275,6 @@ fn test_some(root: &Path, packages: &[Package], others: &[Target]) -> Result<(),
         }
     }
     Ok(())
-}
-
-fn test_script(root: &Path, name: &str, unpacked: &Path) -> Result<(), String> {
-    if cfg!(unix) { run(cmd!("sh {root}/packaging/{name}/test.sh {unpacked}")) } else { Ok(()) }
-}
-
-fn test_c(root: &Path, unpacked: &Path) -> Result<(), String> {
-    test_script(root, "c", unpacked)?;
-    let (cc, program) = (native::cc(), unpacked.join("quickstart"));
-    let mut compiler = cmd!("{cc} -std=c11 -D_POSIX_C_SOURCE=200809L {unpacked}/quickstart.c");
-    compiler.args(words!("-I{unpacked}/include -L{unpacked}/lib -lkimberlite_ffi -lpthread"));
-    run(compiler.args(words!("-o {program} -Wl,-rpath,{unpacked}/lib")))?;
-    run(Command::new(&program).arg("memory:"))
 }
 
 #[cfg(test)]

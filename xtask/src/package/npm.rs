@@ -5,12 +5,17 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value as Json, json};
 
-use super::contents::readme;
+use super::builds::Builds;
+use super::contents::{NOTICES, licences, readme};
+use super::{PackageFile, notices};
+use crate::cross::Artifact;
 use crate::files;
 use crate::process::{cmd, quiet, run, words};
 use crate::targets::{self, Target, addon_package};
 use crate::typescript::{self, npm};
 use crate::wasm;
+
+pub const WASM_CRATE: &str = "kimberlite-wasm";
 
 /// What npm needs to know to install the package on this platform alone: Node's names of the
 /// system, the processor and on Linux the C library.
@@ -20,28 +25,31 @@ fn restrictions(target: &Target) -> Map<String, Json> {
     names.map(|(name, key)| (key.to_string(), json!([libc(name)]))).collect()
 }
 
-/// Makes both packages below `folder`; returns the one of this platform and the main one.
-pub fn pack(root: &Path, profile: &str, folder: &Path) -> Result<Vec<PathBuf>, String> {
-    let addon = typescript::build_addon(root, profile)?;
+/// Makes the main package and that of each platform below `folder`.
+pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, String> {
+    let root = builds.root;
     typescript::compile(root)?;
     let (main, mut manifest) = stage_compiled(root, folder, "typescript")?;
-
-    let own = targets::here()?;
-    let native = stage(root, folder, "typescript-native")?;
-    files::copy(&addon, &native.join("kimberlite.node"))?;
-    let mut platform = json!({
-        "name": addon_package(&own.node),
-        "version": manifest["version"],
-        "description": format!("The native addon of @kimberlite/client for {}", own.node),
-        "license": manifest["license"],
-        "repository": manifest["repository"],
-        "engines": manifest["engines"],
-        "main": "kimberlite.node",
-    });
-    for (key, names) in restrictions(&own) {
-        platform[key] = names;
+    let mut made = Vec::new();
+    for target in &builds.targets {
+        let native = stage(root, folder, &target.node)?;
+        builds.copy_library(target, Artifact::Addon, &native.join("kimberlite.node"))?;
+        licences(root, Artifact::Addon, target, &native)?;
+        let mut platform = json!({
+            "name": addon_package(&target.node),
+            "version": manifest["version"],
+            "description": format!("The native addon of @kimberlite/client for {}", target.node),
+            "license": manifest["license"],
+            "repository": manifest["repository"],
+            "engines": manifest["engines"],
+            "main": "kimberlite.node",
+        });
+        for (key, names) in restrictions(target) {
+            platform[key] = names;
+        }
+        files::write(&native.join("package.json"), &format!("{platform:#}\n"))?;
+        made.push(PackageFile::new(pack_one(&native, folder)?, [target]));
     }
-    files::write(&native.join("package.json"), &format!("{platform:#}\n"))?;
 
     let version = &manifest["version"];
     let addons: Map<String, Json> = targets::all()?
@@ -50,15 +58,20 @@ pub fn pack(root: &Path, profile: &str, folder: &Path) -> Result<Vec<PathBuf>, S
         .collect();
     manifest.insert("optionalDependencies".into(), addons.into());
     files::write(&main.join("package.json"), &format!("{:#}\n", Json::from(manifest)))?;
-    Ok(vec![pack_one(&native, folder)?, pack_one(&main, folder)?])
+    made.push(PackageFile::new(pack_one(&main, folder)?, []));
+    Ok(made)
 }
 
 /// Makes the package for browsers below `folder`.
-pub fn pack_wasm(root: &Path, folder: &Path) -> Result<PathBuf, String> {
+pub fn pack_wasm(root: &Path, folder: &Path) -> Result<PackageFile, String> {
     wasm::compile(root)?;
-    let (staging, manifest) = stage_compiled(root, folder, "wasm")?;
+    let (staging, mut manifest) = stage_compiled(root, folder, "wasm")?;
+    files::write(&staging.join(NOTICES), &notices::text(root, &[WASM_CRATE], wasm::TARGET)?)?;
+    if let Some(Json::Array(files)) = manifest.get_mut("files") {
+        files.push(NOTICES.into());
+    }
     files::write(&staging.join("package.json"), &format!("{:#}\n", Json::from(manifest)))?;
-    pack_one(&staging, folder)
+    Ok(PackageFile { path: pack_one(&staging, folder)?, triples: vec![wasm::TARGET.into()] })
 }
 
 /// A new folder with what was compiled of an SDK and its README; and what its package.json shall

@@ -1,42 +1,72 @@
-//! The wheel.
+//! The wheels, and the sources from which pip builds one.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
-use crate::process::{cmd, quiet, run, shown, words};
+use super::builds::Builds;
+use super::contents::{NOTICES, notices_of, readme};
+use super::{PackageFile, VERSION, zip_entries};
+use crate::cross::Artifact;
+use crate::files;
+use crate::process::{cargo, cmd, quiet, run, words};
 use crate::python::{install_tools, plain};
-use crate::{files, native};
+use crate::targets::Target;
 
-/// Makes the wheel in `folder`.
-pub fn pack(root: &Path, built: &Path, folder: &Path) -> Result<PathBuf, String> {
+/// Makes a wheel for each platform and the source distribution in `folder`.
+pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, String> {
+    let root = builds.root;
     install_tools(root)?;
-    let library = built.join(native::library_name());
-    let tag = wheel_platform(&library)?;
-    let mut build = plain(root)?;
-    build.args(words!("-m build --wheel --no-isolation --outdir {folder}"));
-    build.env("KIMBERLITE_WHEEL_LIBRARY", &library).env("KIMBERLITE_WHEEL_PLATFORM", &tag);
-    quiet(build.current_dir(root.join("sdks/python")))?;
-    let path = folder.join(format!("kimberlite-{}-py3-none-{tag}.whl", env!("CARGO_PKG_VERSION")));
-    if path.exists() {
-        Ok(path)
-    } else {
-        Err(format!("{} was not made by {}", path.display(), shown(&build)))
+    let staging = files::fresh(folder.join("python"))?;
+    let package = root.join("sdks/python");
+    files::copy_tracked(&package, &["src", "pyproject.toml", "hatch_build.py"], &staging)?;
+    files::copy(&root.join("LICENSE"), &staging.join("LICENSE"))?;
+    readme(&package, &staging)?;
+    let mut made = Vec::new();
+    for target in &builds.targets {
+        let library = staging.join("built").join(&target.library);
+        builds.copy_library(target, Artifact::Library, &library)?;
+        let notices = library.with_file_name(NOTICES);
+        files::write(&notices, &notices_of(root, Artifact::Library, target)?)?;
+        let tag = wheel_platform(builds, target, &library)?;
+        let mut build = build(root, &staging, "--wheel", folder)?;
+        build.env("KIMBERLITE_WHEEL_LIBRARY", &library).env("KIMBERLITE_WHEEL_NOTICES", &notices);
+        quiet(build.env("KIMBERLITE_WHEEL_PLATFORM", &tag))?;
+        let wheel = folder.join(format!("kimberlite-{VERSION}-py3-none-{tag}.whl"));
+        made.push(PackageFile::new(wheel, [target]));
     }
+    stage_crates(root, &staging.join("native"))?;
+    quiet(build(root, &staging, "--sdist", folder)?)?;
+    made.push(PackageFile::new(folder.join(format!("kimberlite-{VERSION}.tar.gz")), []));
+    Ok(made)
 }
 
-/// The wheel's platform tag: on Linux, by the newest glibc symbol that the library needs.
-fn wheel_platform(library: &Path) -> Result<String, String> {
-    let arch = std::env::consts::ARCH;
-    if cfg!(windows) {
-        return Ok(if arch == "aarch64" { "win_arm64".into() } else { "win_amd64".into() });
-    }
-    if cfg!(target_os = "macos") {
-        let arch = if arch == "aarch64" { "arm64" } else { arch };
-        return Ok(format!("macosx_11_0_{arch}"));
+fn build(root: &Path, staging: &Path, kind: &str, folder: &Path) -> Result<Command, String> {
+    let mut build = plain(root)?;
+    build.args(words!("-m build {kind} --no-isolation --outdir {folder}")).current_dir(staging);
+    Ok(build)
+}
+
+/// A workspace of the crates alone, with the versions of our lock file.
+fn stage_crates(root: &Path, to: &Path) -> Result<(), String> {
+    const MEMBERS: [&str; 2] = ["crates/*", "reliability/testbed"];
+    files::copy_tracked(root, &[&MEMBERS[..], &[".cargo", "Cargo.lock"]].concat(), to)?;
+    let manifest = files::read(&root.join("Cargo.toml"))?;
+    let members = format!("members = {MEMBERS:?}");
+    let lines =
+        manifest.lines().map(|line| if line.starts_with("members = ") { &members } else { line });
+    files::write(&to.join("Cargo.toml"), &(lines.collect::<Vec<_>>().join("\n") + "\n"))?;
+    // This drops from the lock file what only the other members need.
+    quiet(cargo(root, words!("update --workspace --manifest-path {to}/Cargo.toml"))).map(drop)
+}
+
+/// The wheel's platform tag. That of a local build says how new a glibc the library needs.
+fn wheel_platform(builds: &Builds<'_>, target: &Target, library: &Path) -> Result<String, String> {
+    if !builds.is_local(target) || !target.has_glibc() {
+        return Ok(target.wheel.clone());
     }
     let symbols = quiet(cmd!("objdump -T {library}"))?;
     let minor = newest_glibc(&symbols).ok_or("the library names no version of glibc")?;
-    Ok(format!("manylinux_2_{minor}_{arch}"))
+    Ok(format!("manylinux_2_{minor}_{}", std::env::consts::ARCH))
 }
 
 fn newest_glibc(symbols: &str) -> Option<u32> {
@@ -72,6 +102,14 @@ def test_the_fixture_is_there(kimberlite_client):
 /// Installs a wheel in an environment of its own and runs the quickstart there, from a copy and
 /// isolated, so that nothing of the sources is in reach.
 pub fn test(root: &Path, wheel: &Path, folder: &Path) -> Result<(), String> {
+    let entries = zip_entries::read(wheel)?;
+    for name in ["LICENSE", NOTICES] {
+        let path = format!("kimberlite-{VERSION}.dist-info/licenses/{name}");
+        entries
+            .iter()
+            .find(|(found, _)| *found == path)
+            .ok_or(format!("the wheel lacks {path}"))?;
+    }
     let place = folder.join("venv");
     run(plain(root)?.args(["-m", "venv"]).arg(&place))?;
     let program = place.join(if cfg!(windows) { "Scripts/python.exe" } else { "bin/python" });

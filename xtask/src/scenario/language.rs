@@ -67,6 +67,25 @@ const PAGE: &[Key] = &[
     ("metadata", VALUES),
 ];
 
+/// Events that say where they are and who wrote them.
+const SOURCED_PAGE: &[Key] = &[
+    ("count", Number),
+    ("offsets", NUMBERS),
+    ("events", EVENTS),
+    ("types", VALUES),
+    ("subjects", VALUES),
+    ("event_ids", VALUES),
+    ("times", VALUES),
+    ("metadata", VALUES),
+    ("streams", TEXTS),
+    ("positions", NUMBERS),
+    ("written_by", VALUES),
+    ("acting_for", VALUES),
+    ("purposes", VALUES),
+    // Only of `read_filtered`.
+    ("next_offset", Number),
+];
+
 /// Every operation.
 pub const OPERATIONS: &[Shape] = &[
     Shape {
@@ -150,20 +169,32 @@ pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "read_all",
         shows: "read",
-        arguments: &[("stream", Stream), ("from_offset", Number), ("page_events", Number)],
-        results: PAGE,
+        arguments: &[
+            ("stream", Stream),
+            ("from_offset", Number),
+            ("page_events", Number),
+            ("with_types", TEXTS),
+            ("with_subjects", TEXTS),
+        ],
+        results: SOURCED_PAGE,
     },
     Shape {
         name: "subscribe",
         shows: "subscribe",
-        arguments: &[("stream", Stream), ("from_offset", Number), ("subscription", Text)],
+        arguments: &[
+            ("stream", Stream),
+            ("from_offset", Number),
+            ("subscription", Text),
+            ("with_types", TEXTS),
+            ("with_subjects", TEXTS),
+        ],
         results: &[],
     },
     Shape {
         name: "next",
         shows: "subscribe",
         arguments: &[("subscription", Text), ("wanted", Number)],
-        results: PAGE,
+        results: SOURCED_PAGE,
     },
     Shape {
         name: "query",
@@ -235,6 +266,96 @@ pub const OPERATIONS: &[Shape] = &[
         shows: "",
         arguments: &[("stream", Stream), ("source", Text)],
         results: &[("lines", TEXTS)],
+    },
+    Shape {
+        name: "acting_for",
+        shows: "",
+        arguments: &[("user", Text), ("purpose", Text), ("as", Text)],
+        results: &[],
+    },
+    Shape {
+        name: "transact",
+        shows: "transact",
+        arguments: &[
+            ("streams", List(&Stream)),
+            ("counts", NUMBERS),
+            ("offsets", VALUES),
+            ("events", EVENTS),
+            ("types", VALUES),
+            ("subjects", VALUES),
+            ("unchanged_streams", List(&Stream)),
+            ("unchanged_offsets", NUMBERS),
+            ("producer_id", Number),
+            ("sequence", Number),
+        ],
+        results: &[("first_offsets", NUMBERS), ("timestamp_ns", Number), ("position", Number)],
+    },
+    Shape {
+        name: "read_filtered",
+        shows: "read_filtered",
+        arguments: &[
+            ("stream", Stream),
+            ("from_offset", Number),
+            ("max_events", Number),
+            ("with_types", TEXTS),
+            ("with_subjects", TEXTS),
+        ],
+        results: SOURCED_PAGE,
+    },
+    Shape {
+        name: "follow",
+        shows: "follow",
+        arguments: &[
+            ("subscription", Text),
+            ("prefix", Text),
+            ("data_classes", List(&DataClass)),
+            ("with_types", TEXTS),
+            ("with_subjects", TEXTS),
+            ("from_position", Number),
+            ("from_now", Bool),
+            ("from_stream", Stream),
+            ("from_offset", Number),
+        ],
+        results: &[],
+    },
+    Shape {
+        name: "place",
+        shows: "",
+        arguments: &[("subscription", Text)],
+        results: &[("position", Number), ("stream_id", Number), ("next_offset", Number)],
+    },
+    Shape {
+        name: "reader",
+        shows: "claim_reader",
+        arguments: &[
+            ("name", Text),
+            ("subscription", Text),
+            ("prefix", Text),
+            ("data_classes", List(&DataClass)),
+            ("with_types", TEXTS),
+            ("with_subjects", TEXTS),
+            ("from_position", Number),
+            ("from_now", Bool),
+        ],
+        results: &[],
+    },
+    Shape {
+        name: "commit",
+        shows: "commit_reader",
+        arguments: &[("subscription", Text), ("event", Number)],
+        results: &[],
+    },
+    Shape {
+        name: "list_readers",
+        shows: "list_readers",
+        arguments: &[],
+        results: &[("names", TEXTS), ("active", List(&Bool)), ("lag_events", NUMBERS)],
+    },
+    Shape {
+        name: "delete_reader",
+        shows: "delete_reader",
+        arguments: &[("name", Text)],
+        results: &[],
     },
     // Runners never see it: it is rendered as a connect.
     Shape { name: "cluster", shows: "", arguments: &[("do", Text)], results: &[] },

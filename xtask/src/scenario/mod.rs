@@ -7,7 +7,7 @@ mod mutate;
 mod render;
 mod report;
 pub mod run;
-mod runners;
+pub mod runners;
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};

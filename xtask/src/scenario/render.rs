@@ -138,6 +138,14 @@ impl Renderer<'_> {
                 *address = self.cluster()?.address_of(role == "leader")?.into();
             }
         }
+        if let Some(name) = keys["addresses"][0].as_str().and_then(|a| a.strip_prefix("later:")) {
+            let fixtures =
+                std::path::Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("test-fixtures");
+            let folder = fixtures.join("later").join(name);
+            keys["addresses"][0] = format!("embedded:{}?read_only=true", folder.display()).into();
+            // The folder's own, not one of the scenario's.
+            keys["tenant"] = 1.into();
+        }
         Ok(keys)
     }
 

@@ -135,11 +135,14 @@ fn setup(tenants: Vec<u64>, data_dir: Option<PathBuf>) -> Setup {
         text: format!("scenario-token-{name}"),
         role,
         tenants,
+        require_actor: false,
     };
     let tokens = vec![
         token("admin", "admin", None),
         token("writer", "writer", Some(tenants.clone())),
         token("reader", "reader", Some(tenants.clone())),
+        Token { require_actor: true, ..token("service", "writer", Some(tenants.clone())) },
+        token("auditor", "auditor", Some(tenants.clone())),
         token("stranger", "writer", Some(vec![STRANGERS_TENANT])),
     ];
     Setup { tokens, tenants, data_dir, certificate: None }

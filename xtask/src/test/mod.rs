@@ -3,6 +3,7 @@
 mod deny;
 mod parts;
 mod setup;
+mod workflows;
 
 use std::fs::File;
 use std::path::Path;
@@ -28,8 +29,12 @@ pub struct Options {
 
 /// Runs the parts, all of them even where one fails, and ends with a table of what happened.
 pub fn run(root: &Path, options: &Options) -> Result<(), String> {
-    let parts = or_all(&options.parts);
-    needs::install(root, parts.iter().flat_map(setup::needs))?;
+    let mut parts = or_all(&options.parts).to_vec();
+    // It takes hours and needs root, so it runs only when it is named.
+    parts.retain(|part| *part != Part::Platforms || !options.parts.is_empty());
+    let parts = &parts[..];
+    let sdks = &options.scenarios.sdks;
+    needs::install(root, parts.iter().flat_map(|&part| setup::needs(part, sdks)))?;
     if options.halves { run_halves(root, options, parts) } else { run_parts(root, options, parts) }
 }
 
@@ -63,7 +68,7 @@ fn run_halves(root: &Path, options: &Options, parts: &[Part]) -> Result<(), Stri
 }
 
 fn run_parts(root: &Path, options: &Options, parts: &[Part]) -> Result<(), String> {
-    let mut table = String::from("\npart        seconds  result\n");
+    let mut table = String::from("\npart           seconds  result\n");
     let mut failed = Vec::new();
     let mut total = 0.0;
     for (i, part) in parts.iter().enumerate() {
@@ -82,7 +87,7 @@ fn run_parts(root: &Path, options: &Options, parts: &[Part]) -> Result<(), Strin
             }
         }
         let word = if result.is_ok() { "passed" } else { "FAILED" };
-        table += &format!("{name:10} {seconds:>8.0}  {word}\n");
+        table += &format!("{name:13} {seconds:>8.0}  {word}\n");
         total += seconds;
     }
     println!("{table}{} parts in {total:.0} s, {} failed", parts.len(), failed.len());

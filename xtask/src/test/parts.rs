@@ -5,7 +5,7 @@ use std::process::Command;
 
 use clap::ValueEnum;
 
-use super::deny;
+use super::{deny, workflows};
 use crate::process::{cargo, name_of, run, target, words};
 use crate::scenario::run::ScenarioOptions;
 use crate::{codegen, cpp, csharp, go, java, python, scenario, typescript, wasm};
@@ -15,6 +15,8 @@ use crate::{codegen, cpp, csharp, go, java, python, scenario, typescript, wasm};
 pub enum Part {
     /// Rust is formatted.
     Fmt,
+    /// The hosted workflows and their scripts pass actionlint and ShellCheck.
+    Workflows,
     /// Dependencies' licences and sources are allowed.
     Deny,
     /// Clippy finds nothing in any crate.
@@ -41,6 +43,8 @@ pub enum Part {
     Csharp,
     /// The WebAssembly package: types, style, tests on Node, Deno and Bun, and in Chromium.
     Wasm,
+    /// The site: no dead link; tabs, search and the live example in Chromium.
+    Site,
     /// The shared scenarios in every SDK, embedded, on a server and on a cluster.
     Scenarios,
     /// Scenarios made false: every runner must notice.
@@ -51,8 +55,16 @@ pub enum Part {
     Fuzz,
     /// The packages, installed in a clean place.
     Package,
+    /// A release: its dry run, and one to stand-ins of the registries, interrupted and taken up.
+    Release,
+    /// The examples and public tests of the released commit, against today's SDKs.
+    Compatibility,
     /// The library for Linux on arm64, in Go and in a device's program in C++, by an emulator.
     Arm64,
+    /// The log, the engine and the service for Windows, under Wine.
+    Wine,
+    /// The releases of every platform, inspected and run in clean rooms; takes hours, and needs root.
+    Platforms,
     /// The quickstart, as a newcomer runs it.
     Quickstart,
 }
@@ -99,6 +111,9 @@ impl Part {
                 run(cargo(root, words!("fmt --all --check")))?;
                 run(cargo(root, words!("fmt --manifest-path fuzz/Cargo.toml --check")))
             }
+            Part::Workflows => workflows::check(root),
+            Part::Release => crate::release::test(root),
+            Part::Compatibility => crate::compatibility::test(root),
             Part::Deny => deny::check(root),
             Part::Codegen => codegen::check(root),
             Part::Clippy => {
@@ -125,6 +140,7 @@ impl Part {
                 run(tests.args(["--", "--skip", "c_tests_pass"]))
             }
             Part::Wasm => wasm::test(root),
+            Part::Site => crate::site::test(root),
             // A development build keeps its debug assertions.
             Part::C => {
                 run(Command::new(root.join("crates/kimberlite-ffi/tests/c/run.sh")).arg("dev"))
@@ -141,6 +157,8 @@ impl Part {
             Part::Fuzz => crate::fuzz::test(root),
             Part::Package => crate::package::test(root),
             Part::Arm64 => crate::package::test_emulated(root),
+            Part::Wine => crate::wine::test(root),
+            Part::Platforms => crate::platforms::test(root),
             Part::Quickstart => {
                 let all = crate::quickstart::Language::value_variants();
                 crate::quickstart::run_programs(root, all, true)

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use kimberlite_log::{Disk, DiskLock, FsDisk};
+use kimberlite_log::{Disk, DiskLock, FsDisk, os};
 use kimberlite_wire::{Error, ErrorCode};
 
 /// `NAME.restoring`, with a lock and the folder `database`. It is removed when this is dropped, or
@@ -11,7 +11,7 @@ use kimberlite_wire::{Error, ErrorCode};
 pub(super) struct Staging {
     target: PathBuf,
     folder: PathBuf,
-    _lock: Box<dyn DiskLock>,
+    lock: Option<Box<dyn DiskLock>>,
 }
 
 impl Staging {
@@ -36,7 +36,7 @@ impl Staging {
             }
             _ => failed(&target, &e),
         })?;
-        let staging = Staging { target, folder, _lock: lock };
+        let staging = Staging { target, folder, lock: Some(lock) };
         match fs::remove_dir_all(staging.database()) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => Err(failed(&staging.target, &e)),
             _ => Ok(staging),
@@ -52,7 +52,7 @@ impl Staging {
         let parent = FsDisk::new(self.target.parent().unwrap_or(&self.target));
         // Not every system renames onto an empty folder.
         let _ = fs::remove_dir(&self.target);
-        let renamed = fs::rename(self.database(), &self.target).and_then(|()| parent.sync_names());
+        let renamed = os::rename(&self.database(), &self.target).and_then(|()| parent.sync_names());
         renamed.map_err(|e| failed(&self.target, &e))
     }
 }
@@ -60,7 +60,11 @@ impl Staging {
 impl Drop for Staging {
     fn drop(&mut self) {
         // What stays is removed by the next restore.
-        let _ = fs::remove_dir_all(&self.folder);
+        if fs::remove_dir_all(&self.folder).is_err() {
+            // Some file systems of Windows keep the lock's name until the file is closed.
+            drop(self.lock.take());
+            let _ = fs::remove_dir(&self.folder);
+        }
     }
 }
 
@@ -83,9 +87,10 @@ fn is_mount_point(folder: &Path) -> bool {
     folder.parent().is_none_or(|parent| device(parent) != device(folder))
 }
 
-#[cfg(not(unix))]
-fn is_mount_point(_folder: &Path) -> bool {
-    false
+/// The path is resolved already, so a link that is left is a volume mounted in a folder.
+#[cfg(windows)]
+fn is_mount_point(folder: &Path) -> bool {
+    folder.parent().is_none() || folder.is_symlink()
 }
 
 fn failed(target: &Path, error: &io::Error) -> Error {

@@ -5,7 +5,7 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 
 use bytes::Bytes;
-use kimberlite_log::{Disk, FsDisk};
+use kimberlite_log::{Disk, FsDisk, os};
 use kimberlite_wire::{Error, ErrorCode};
 
 /// Begins the name of a file that is being written. One that a killed backup has left is ignored.
@@ -45,9 +45,10 @@ pub(super) fn create(path: &Path, bytes: &[u8]) -> Result<bool, Error> {
     let folder = FsDisk::new(path.parent().unwrap_or(path));
     let write = || {
         folder.make_folder()?;
-        let mut file = tempfile::Builder::new().prefix(UNFINISHED).tempfile_in(folder.folder())?;
+        let (parent, path) = (os::long_path(folder.folder())?, os::long_path(path)?);
+        let mut file = tempfile::Builder::new().prefix(UNFINISHED).tempfile_in(parent)?;
         file.write_all(bytes)?;
-        file.as_file().sync_data()?;
+        os::sync_data(file.as_file())?;
         let is_new = match file.persist_noclobber(path) {
             Ok(_) => true,
             Err(e) if e.error.kind() == io::ErrorKind::AlreadyExists => false,

@@ -300,7 +300,7 @@ const FILE_EXTENSIONS: [&str; 14] = [
 
 /// Refuses an event that is the name of a file: it would stay in the stream forever. One that only
 /// looks like a name is appended with a note, because programs append names, too.
-fn refuse_file_name(event: &str) -> CliResult<()> {
+pub(super) fn refuse_file_name(event: &str) -> CliResult<()> {
     let is_file = |name: &str| std::fs::metadata(name).is_ok_and(|about| about.is_file());
     let has_extension = |name: &str| {
         let extension = Path::new(name).extension().map(|text| text.to_string_lossy());

@@ -1,4 +1,4 @@
-//! The options of `append` that give its events attributes.
+//! The options of `append` and `transact` that give their events attributes.
 
 use kimberlite::{AsEvent, NewEvent};
 
@@ -10,7 +10,7 @@ use crate::transfer::attributes;
 pub(super) const TIME_HELP: &str = "When the events happened, such as 2026-03-01T12:00:00Z (RFC \
     3339). Any other value is the column or field that must have a time in each event of a file";
 
-/// The attributes of all events of an `append`, except their time.
+/// The attributes of all events of an `append` or `transact`, except their time.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Attributes")]
 pub(super) struct AttributeOptions {

@@ -1,14 +1,12 @@
 //! The command `kimberlite cluster`: shows a cluster, and changes its members and its leader.
 
-use std::io::{self, IsTerminal};
-
 use clap::Subcommand;
 use kimberlite::{Client, ClusterChange, ClusterStatusResponse, MemberStatus, QueryResult, Value};
 
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, note};
-use crate::rows::{self, RowFormat};
+use crate::rows::{self, RowFormat, integer};
 use crate::signals::Signals;
 
 /// A larger difference between clocks is reported, because events get their times from the leader.
@@ -76,10 +74,7 @@ fn member_name(text: &str) -> Result<String, &'static str> {
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let (action, member, connection) = match &args.action {
         Action::Status { format, connection } => {
-            if *format == RowFormat::Arrow && io::stdout().is_terminal() {
-                return Err(Failure::usage("--format arrow is not for a terminal")
-                    .hint("redirect it to a file, or pipe it to a program"));
-            }
+            rows::check_printable(*format)?;
             let work = async |client: Client| signals.interruptible(status(&client, *format)).await;
             return connection.with_client(DatabaseMode::MustExist, signals, work).await;
         }
@@ -133,12 +128,7 @@ fn check_is_member(status: &ClusterStatusResponse, name: &str) -> CliResult<()> 
 async fn status(client: &Client, format: RowFormat) -> CliResult<()> {
     let mut status = client.cluster_status().await?;
     status.members.sort_by(|one, other| one.address.cmp(&other.address));
-    let table = table(&status, format)?;
-    let mut out = Output::stdout();
-    let mut writer = rows::writer(format, false, table.columns());
-    writer.rows(&mut out, &table)?;
-    writer.finish(&mut out)?;
-    out.flush()?;
+    rows::print(format, &table(&status, format)?)?;
     warnings(&status).iter().for_each(|warning| note(warning));
     if status.leader_id == 0 {
         return Err(Failure::new(exit::UNAVAILABLE, "the answering member knows no leader")
@@ -171,7 +161,6 @@ fn table(status: &ClusterStatusResponse, format: RowFormat) -> CliResult<QueryRe
 }
 
 fn cells(status: &ClusterStatusResponse, member: &MemberStatus) -> [Value; COLUMNS.len()] {
-    let number = |number: u64| Value::Int64(i64::try_from(number).unwrap_or(i64::MAX));
     let known = |is_known: bool, value| if is_known { value } else { Value::Null };
     let role = match member.is_voter {
         _ if member.member_id == status.leader_id => "leader",
@@ -183,12 +172,12 @@ fn cells(status: &ClusterStatusResponse, member: &MemberStatus) -> [Value; COLUM
         Value::String(member.address.clone()),
         Value::String(role.to_string()),
         Value::Bool(member.is_reachable),
-        known(member.position != 0, number(member.position)),
+        known(member.position != 0, integer(member.position)),
         known(!member.version.is_empty(), Value::String(member.version.clone())),
         Value::String(member.client_address.clone()),
         known(member.config_digest != 0, Value::String(format!("{:016x}", member.config_digest))),
         known(member.is_reachable, Value::Int64(member.clock_offset_ms)),
-        number(status.term),
+        integer(status.term),
         known(!member.problem.is_empty(), Value::String(member.problem.clone())),
     ]
 }

@@ -1,12 +1,14 @@
 //! The command `kimberlite read`: prints a range of events.
 
-use kimberlite::{CallOptions, Client, StreamId, StreamInfo, Value, limit};
+use kimberlite::{CallOptions, Client, EventFilter, StreamId, StreamInfo, limit};
 
+use super::filter_options::FilterOptions;
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::Output;
 use crate::output::cloud_events::SourceOption;
 use crate::output::events::{EventFormat, EventWriter};
+use crate::rows::integer;
 use crate::signals::Signals;
 use crate::time;
 
@@ -23,6 +25,7 @@ const PAGE_BYTES: u64 = 1 << 20;
 #[command(after_help = "Examples:
   kimberlite read visits --from 100 --limit 10
   kimberlite read visits --since 2026-03-01
+  kimberlite read visits --subject patient/7 --type arrived --type left
   kimberlite read visits --format ndjson | jq .data
   kimberlite read scans --from 7 --limit 1 --format raw >scan.png")]
 pub(crate) struct Args {
@@ -57,40 +60,52 @@ pub(crate) struct Args {
     source: SourceOption,
 
     #[command(flatten)]
+    filter: FilterOptions,
+
+    #[command(flatten)]
     connection: ConnectionOptions,
 }
 
 /// Reads the events and prints them.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     args.source.check(args.format == EventFormat::CloudEvents)?;
-    let work = async |client: Client| signals.interruptible(read(args, &client)).await;
+    let filter = args.filter.filter()?;
+    let work = async |client: Client| signals.interruptible(read(args, filter, &client)).await;
     args.connection.with_client(DatabaseMode::MustExist, signals, work).await
 }
 
-async fn read(args: &Args, client: &Client) -> CliResult<()> {
+async fn read(args: &Args, filter: Option<EventFilter>, client: &Client) -> CliResult<()> {
     let info = find_stream(client, &args.stream).await?;
     let from = match args.since {
         Some(since) => offset_at(client, &info, since).await?,
         None => args.from,
     };
     let range = checked_range(from, args.to, info.next_offset, "--from")?;
-    let end =
-        args.limit.map_or(range.end, |limit| range.end.min(range.start.saturating_add(limit)));
-    let mut out = Output::stdout();
     let source = args.source.of(args.connection.tenant()?, &info.name);
-    let mut writer = EventWriter::new(args.format, args.raw, source);
-    let mut pages = Pages::new(client, StreamId(info.stream_id), range.start..end);
+    let writer = EventWriter::new(args.format, args.raw, source);
+    let pages = Pages::new(client, StreamId(info.stream_id), range).filter(filter);
+    print(pages.limit(args.limit.unwrap_or(u64::MAX)), writer).await
+}
+
+/// Writes the events of a range to standard output.
+pub(super) async fn print(mut pages: Pages<'_>, mut writer: EventWriter) -> CliResult<()> {
+    let (mut out, end) = (Output::stdout(), pages.range.end);
     while let Some(page) = pages.next().await? {
-        writer.page(&mut out, &page)?;
+        writer.page(&mut out, &page, end)?;
     }
     writer.finish(&mut out)
+}
+
+/// A stream's name in SQL.
+pub(super) fn table_name(info: &StreamInfo) -> String {
+    format!("\"{}\"", info.name.replace('"', "\"\""))
 }
 
 /// The offset of the first event committed at this time or later. Times never decrease, so a binary
 /// search within one statement finds it.
 pub(crate) async fn offset_at(client: &Client, info: &StreamInfo, since_ns: u64) -> CliResult<u64> {
-    let stream = info.name.replace('"', "\"\"");
-    let time = format!("(SELECT timestamp_ns FROM \"{stream}\" WHERE id = (low + high) / 2)");
+    let stream = table_name(info);
+    let time = format!("(SELECT timestamp_ns FROM {stream} WHERE id = (low + high) / 2)");
     let sql = format!(
         "WITH RECURSIVE search(low, high) AS (
            SELECT 0, ?2
@@ -100,7 +115,6 @@ pub(crate) async fn offset_at(client: &Client, info: &StreamInfo, since_ns: u64)
            FROM search WHERE low < high)
          SELECT low FROM search WHERE low = high"
     );
-    let integer = |value: u64| Value::Int64(i64::try_from(value).unwrap_or(i64::MAX));
     let params = [integer(since_ns), integer(info.next_offset)];
     let found: Vec<(u64,)> = client.query_as(&sql, params).await?;
     Ok(found.first().map_or(info.next_offset, |(low,)| *low))
@@ -132,6 +146,9 @@ pub(crate) struct Pages<'a> {
     client: &'a Client,
     stream: StreamId,
     range: std::ops::Range<u64>,
+    filter: Option<EventFilter>,
+    /// How many more events are wanted at most.
+    limit: u64,
 }
 
 impl<'a> Pages<'a> {
@@ -140,18 +157,35 @@ impl<'a> Pages<'a> {
         stream: StreamId,
         range: std::ops::Range<u64>,
     ) -> Pages<'a> {
-        Pages { client, stream, range }
+        Pages { client, stream, range, filter: None, limit: u64::MAX }
+    }
+
+    /// Reads only the events that pass a filter. The last page may then go beyond the range.
+    pub(super) fn filter(self, filter: Option<EventFilter>) -> Pages<'a> {
+        Pages { filter, ..self }
+    }
+
+    /// Ends after this many events.
+    pub(super) fn limit(self, limit: u64) -> Pages<'a> {
+        Pages { limit, ..self }
     }
 
     /// The next page; `None` at the end of the range.
     pub(crate) async fn next(&mut self) -> CliResult<Option<kimberlite::Page>> {
-        let wanted = self.range.end.saturating_sub(self.range.start).min(PAGE_EVENTS);
+        let wanted =
+            self.range.end.saturating_sub(self.range.start).min(self.limit).min(PAGE_EVENTS);
         if wanted == 0 {
             return Ok(None);
         }
         let (core, from) = (self.client.as_core(), self.range.start);
         let options = CallOptions::default();
-        let page = core.read(self.stream, from, wanted, PAGE_BYTES, &options).await?;
+        let page = match self.filter.clone() {
+            None => core.read(self.stream, from, wanted, PAGE_BYTES, &options).await?,
+            Some(filter) => {
+                core.read_filtered(self.stream, from, filter, wanted, PAGE_BYTES, &options).await?
+            }
+        };
+        self.limit -= page.count() as u64;
         self.range.start = page.next_offset();
         Ok((!page.is_empty()).then_some(page))
     }

@@ -51,9 +51,9 @@ enum Action {
     },
 }
 
-/// The output format of streams.
+/// The output format of streams, and of the result of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum ListFormat {
+pub(super) enum ListFormat {
     /// Human-readable text
     Text,
     /// One JSON object per line

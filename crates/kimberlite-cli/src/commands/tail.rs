@@ -1,13 +1,15 @@
 //! The command `kimberlite tail`: shows the last events of a stream and follows it.
 
-use kimberlite::{Client, Offset, StreamId};
+use kimberlite::{Client, EventFilter, Offset, StreamId, StreamInfo, Value};
 
-use super::read::{Pages, offset_at};
+use super::filter_options::FilterOptions;
+use super::read::{Pages, offset_at, print, table_name};
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure};
 use crate::output::cloud_events::SourceOption;
 use crate::output::events::{EventFormat, EventWriter};
 use crate::output::{self, Output};
+use crate::rows::integer;
 use crate::signals::Signals;
 use crate::time;
 
@@ -18,6 +20,7 @@ use crate::time;
 #[command(after_help = "Examples:
   kimberlite tail visits
   kimberlite tail visits --since 2h
+  kimberlite tail visits --subject patient/7 -n 3
   kimberlite tail -f visits -n 0 --format ndjson | jq .")]
 pub(crate) struct Args {
     /// The stream's name
@@ -47,6 +50,9 @@ pub(crate) struct Args {
     source: SourceOption,
 
     #[command(flatten)]
+    filter: FilterOptions,
+
+    #[command(flatten)]
     connection: ConnectionOptions,
 }
 
@@ -57,32 +63,35 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
             .hint("use --format ndjson"));
     }
     args.source.check(args.format == EventFormat::CloudEvents)?;
-    let work = async |client: Client| signals.interruptible(tail(args, &client)).await;
+    let filter = args.filter.filter()?;
+    let work = async |client: Client| signals.interruptible(tail(args, filter, &client)).await;
     args.connection.with_client(DatabaseMode::MustExist, signals, work).await
 }
 
-async fn tail(args: &Args, client: &Client) -> CliResult<()> {
+async fn tail(args: &Args, filter: Option<EventFilter>, client: &Client) -> CliResult<()> {
     let info = find_stream(client, &args.stream).await?;
     let id = StreamId(info.stream_id);
-    let first = match args.since {
-        Some(since) => offset_at(client, &info, since).await?,
-        None => info.next_offset.saturating_sub(args.lines),
+    let first = match (args.since, &filter) {
+        (Some(since), _) => offset_at(client, &info, since).await?,
+        (None, Some(filter)) if args.lines > 0 => {
+            first_of_last(client, &info, filter, args.lines).await?
+        }
+        (None, _) => info.next_offset.saturating_sub(args.lines),
     };
-    let mut out = Output::stdout();
     let source = args.source.of(args.connection.tenant()?, &info.name);
     let mut writer = EventWriter::new(args.format, args.raw, source);
     if !args.follow {
-        let mut pages = Pages::new(client, id, first..info.next_offset);
-        while let Some(page) = pages.next().await? {
-            writer.page(&mut out, &page)?;
-        }
-        return writer.finish(&mut out);
+        return print(Pages::new(client, id, first..info.next_offset).filter(filter), writer).await;
     }
-    let subscription = client.subscribe(id, Offset(first)).await?;
+    let subscription = match filter {
+        Some(filter) => client.subscribe_filtered(id, Offset(first), filter).await?,
+        None => client.subscribe(id, Offset(first)).await?,
+    };
+    let mut out = Output::stdout();
     let follow = async {
         loop {
             let Some(page) = subscription.next(None).await? else { continue };
-            writer.page(&mut out, &page)?;
+            writer.page(&mut out, &page, u64::MAX)?;
             out.flush()?;
         }
     };
@@ -90,4 +99,27 @@ async fn tail(args: &Args, client: &Client) -> CliResult<()> {
         outcome = follow => outcome,
         () = output::reader_closed() => Err(Failure::OutputClosed),
     }
+}
+
+/// The offset at which the last `count` events that pass a filter begin. Only SQL reads backwards.
+async fn first_of_last(
+    client: &Client,
+    info: &StreamInfo,
+    filter: &EventFilter,
+    count: u64,
+) -> CliResult<u64> {
+    let (mut condition, mut params) = ("id < ?".to_string(), vec![integer(info.next_offset)]);
+    for (column, values) in [("type", &filter.types), ("subject", &filter.subjects)] {
+        if !values.is_empty() {
+            condition += &format!(" AND {column} IN ({})", vec!["?"; values.len()].join(", "));
+            params.extend(values.iter().cloned().map(Value::String));
+        }
+    }
+    params.push(integer(count));
+    let stream = table_name(info);
+    let sql = format!(
+        "SELECT min(id) FROM (SELECT id FROM {stream} WHERE {condition} ORDER BY id DESC LIMIT ?)"
+    );
+    let found: Vec<(Option<u64>,)> = client.query_as(&sql, params).await?;
+    Ok(found.first().and_then(|(first,)| *first).unwrap_or(info.next_offset))
 }

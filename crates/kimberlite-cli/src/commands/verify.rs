@@ -44,11 +44,13 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
         });
     }
     if args.stream.is_empty() {
-        // An auditor cannot list streams, but may verify the audit records.
+        // A deleted tenant has no streams, but its auditors may still verify its audit trail.
         let listed = client.list_streams().await;
-        let is_auditor = listed.as_ref().is_err_and(|e| e.code == ErrorCode::PermissionDenied);
+        let is_unlisted = listed.as_ref().is_err_and(|error| {
+            matches!(error.code, ErrorCode::TenantNotFound | ErrorCode::PermissionDenied)
+        });
         match (listed, audit(client).await?) {
-            (Err(_), Some(audit)) if is_auditor => streams.push(audit),
+            (Err(_), Some(audit)) if is_unlisted => streams.push(audit),
             (listed, audit) => {
                 streams = listed?;
                 if streams.is_empty() {

@@ -1,10 +1,24 @@
 //! Writes events as CloudEvents, and names their source.
 
+use std::collections::BTreeMap;
+
 use clap::builder::NonEmptyStringValueParser;
-use kimberlite::{Attributes, Event, to_cloud_event};
+use kimberlite::{Attributes, Event, EventSource, to_cloud_event};
+use serde_json::value::RawValue;
 
 use super::escape;
 use crate::failure::{CliResult, Failure};
+
+/// The extensions that say where an event is and who wrote it. Only the database is believed about
+/// that, so they are never taken from metadata, nor stored there.
+const ORIGIN_EXTENSIONS: [&str; 6] = [
+    "kimberliteposition",
+    "kimberlitestream",
+    "kimberliteoffset",
+    "kimberlitewrittenby",
+    "kimberliteactingfor",
+    "kimberlitepurpose",
+];
 
 /// The option of the commands that write CloudEvents.
 #[derive(Debug, clap::Args)]
@@ -25,24 +39,54 @@ impl SourceOption {
 
     /// The source of a stream's events.
     pub(crate) fn of(&self, tenant: u64, stream: &str) -> String {
-        let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            true => char::from(byte).to_string(),
-            false => format!("%{byte:02X}"),
-        };
-        self.source.clone().unwrap_or_else(|| {
-            format!("/tenants/{tenant}/streams/{}", stream.bytes().map(encode).collect::<String>())
-        })
+        self.source.clone().unwrap_or_else(|| default_source(tenant, stream))
     }
+}
+
+/// The source of a stream's events unless another is named.
+pub(crate) fn default_source(tenant: u64, stream: &str) -> String {
+    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    format!("/tenants/{tenant}/streams/{}", stream.bytes().map(encode).collect::<String>())
 }
 
 /// An event as a CloudEvent in one line, without its end.
 pub(crate) fn line(
     event: &Event<'_>,
     attributes: &Attributes<'_>,
+    origin: Option<&EventSource<'_>>,
     source: &str,
 ) -> CliResult<String> {
-    to_cloud_event(event.data, attributes, event.offset, source)
-        .map_err(|error| Failure::from(error).during(format!("offset {}", event.offset)))
+    let cleaned = attributes.metadata.and_then(without_origin);
+    let mut attributes = *attributes;
+    attributes.metadata = cleaned.as_deref().or(attributes.metadata);
+    let mut line = to_cloud_event(event.data, &attributes, event.offset, source)
+        .map_err(|error| Failure::from(error).during(format!("offset {}", event.offset)))?;
+    if let Some(origin) = origin {
+        // The integers of CloudEvents have only 32 bits, so these are strings.
+        let (position, offset) = (origin.position.to_string(), event.offset.to_string());
+        let place = [&*position, origin.stream, &offset].map(Some);
+        let values = [place, [origin.written_by, origin.acting_for, origin.purpose]];
+        line.pop();
+        for (name, value) in ORIGIN_EXTENSIONS.iter().zip(values.as_flattened()) {
+            if let Some(value) = value {
+                line += &format!(",\"{name}\":{}", serde_json::Value::from(*value));
+            }
+        }
+        line.push('}');
+    }
+    Ok(line)
+}
+
+/// Metadata without the members that would pass for an event's place or writer; `None` if it has
+/// none of them.
+pub(crate) fn without_origin(metadata: &str) -> Option<String> {
+    let mut members: BTreeMap<String, &RawValue> = serde_json::from_str(metadata).ok()?;
+    let count = members.len();
+    members.retain(|name, _| !ORIGIN_EXTENSIONS.contains(&name.as_str()));
+    (members.len() < count).then(|| serde_json::to_string(&members).ok())?
 }
 
 /// The same JSON value, safe for a terminal.

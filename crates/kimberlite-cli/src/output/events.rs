@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::ValueEnum;
-use kimberlite::{Attributes, Event, Page};
+use kimberlite::{Attributes, Event, EventSource, Page};
 
 use crate::failure::CliResult;
 use crate::output::{Output, cloud_events, escape};
@@ -34,7 +34,7 @@ pub(crate) struct EventWriter {
     /// Whether control characters are written to a terminal unescaped.
     raw: bool,
     /// The source of CloudEvents.
-    source: String,
+    pub(crate) source: String,
     count: u64,
     /// Reused for every event.
     line: String,
@@ -45,30 +45,33 @@ impl EventWriter {
         EventWriter { format, raw, source, count: 0, line: String::new() }
     }
 
-    /// Writes the events of a page.
-    pub(crate) fn page(&mut self, out: &mut Output, page: &Page) -> CliResult<()> {
+    /// Writes the events of a page that come before the offset `end`.
+    pub(crate) fn page(&mut self, out: &mut Output, page: &Page, end: u64) -> CliResult<()> {
         page.events_with_attributes()
-            .try_for_each(|(event, attributes)| self.event(out, &event, &attributes))
+            .take_while(|(event, _)| event.offset < end)
+            .try_for_each(|(event, attributes)| self.event(out, &event, &attributes, None))
     }
 
-    fn event(
+    /// Writes an event; with `origin` also where it is and who wrote it.
+    pub(crate) fn event(
         &mut self,
         out: &mut Output,
         event: &Event<'_>,
         attributes: &Attributes<'_>,
+        origin: Option<&EventSource<'_>>,
     ) -> CliResult<()> {
         let first = self.count == 0;
         self.count += 1;
         self.line.clear();
         match self.format {
-            EventFormat::Text => self.text(out, event, attributes),
+            EventFormat::Text => self.text(out, event, attributes, origin),
             EventFormat::Ndjson => {
-                push_json(&mut self.line, event, attributes);
+                push_json(&mut self.line, event, attributes, origin);
                 out.line(&self.line)
             }
             EventFormat::Json => {
                 self.line.push_str(if first { "[\n  " } else { ",\n  " });
-                push_json(&mut self.line, event, attributes);
+                push_json(&mut self.line, event, attributes, origin);
                 out.text(&self.line)
             }
             EventFormat::Lines if out.is_terminal && !self.raw => {
@@ -81,7 +84,7 @@ impl EventWriter {
             }
             EventFormat::Raw => out.bytes(event.data),
             EventFormat::CloudEvents => {
-                let line = cloud_events::line(event, attributes, &self.source)?;
+                let line = cloud_events::line(event, attributes, origin, &self.source)?;
                 out.line(&if self.raw { line } else { cloud_events::escaped(&line) })
             }
         }
@@ -92,8 +95,12 @@ impl EventWriter {
         out: &mut Output,
         event: &Event<'_>,
         attributes: &Attributes<'_>,
+        origin: Option<&EventSource<'_>>,
     ) -> CliResult<()> {
-        let head = format!("{}\t{}", event.offset, time::short(event.timestamp_ns));
+        let mut head = format!("{}\t{}", event.offset, time::short(event.timestamp_ns));
+        if let Some(origin) = origin {
+            head = format!("{}\t{}\t{head}", origin.position, escape::text(origin.stream));
+        }
         self.line = out.styled("2", &head);
         self.line.push('\t');
         if self.raw {
@@ -104,6 +111,7 @@ impl EventWriter {
             escape::push_bytes(&mut self.line, event.data);
         }
         push_text_attributes(&mut self.line, attributes);
+        for_each_writer_field(origin, |name, value| push_text_field(&mut self.line, name, value));
         out.line(&self.line)
     }
 
@@ -132,19 +140,44 @@ fn for_each_attribute(attributes: &Attributes<'_>, mut each: impl FnMut(&str, &s
     }
 }
 
-/// Appends a tab and `name=value` for each attribute. The name also keeps a spreadsheet from
-/// running the value as a formula.
+/// The same for what is known about an event's writer.
+fn for_each_writer_field(origin: Option<&EventSource<'_>>, mut each: impl FnMut(&str, &str)) {
+    let Some(origin) = origin else { return };
+    for (name, value) in [
+        ("written_by", origin.written_by),
+        ("acting_for", origin.acting_for),
+        ("purpose", origin.purpose),
+    ] {
+        if let Some(value) = value {
+            each(name, value);
+        }
+    }
+}
+
+/// Appends a tab and `name=value` for each attribute.
 pub(crate) fn push_text_attributes(line: &mut String, attributes: &Attributes<'_>) {
-    for_each_attribute(attributes, |name, value| {
-        line.extend(["\t", name, "="]);
-        escape::push_text(line, value);
-    });
+    for_each_attribute(attributes, |name, value| push_text_field(line, name, value));
+}
+
+/// The name also keeps a spreadsheet from running the value as a formula.
+fn push_text_field(line: &mut String, name: &str, value: &str) {
+    line.extend(["\t", name, "="]);
+    escape::push_text(line, value);
 }
 
 /// Appends an event as a JSON object on one line, from which the same bytes can be read back.
-pub(crate) fn push_json(line: &mut String, event: &Event<'_>, attributes: &Attributes<'_>) {
+pub(crate) fn push_json(
+    line: &mut String,
+    event: &Event<'_>,
+    attributes: &Attributes<'_>,
+    origin: Option<&EventSource<'_>>,
+) {
+    line.push('{');
+    if let Some(EventSource { position, stream, .. }) = origin {
+        line.push_str(&format!("\"position\":{position},\"stream\":{},", json_string(stream)));
+    }
     line.push_str(&format!(
-        "{{\"offset\":{},\"timestamp\":\"{}\",",
+        "\"offset\":{},\"timestamp\":\"{}\",",
         event.offset,
         time::rfc3339(event.timestamp_ns)
     ));
@@ -159,9 +192,9 @@ pub(crate) fn push_json(line: &mut String, event: &Event<'_>, attributes: &Attri
             line.push('"');
         }
     }
-    for_each_attribute(attributes, |name, value| {
-        line.extend([",\"", name, "\":", &json_string(value)]);
-    });
+    let mut push = |name: &str, value: &str| line.extend([",\"", name, "\":", &json_string(value)]);
+    for_each_attribute(attributes, &mut push);
+    for_each_writer_field(origin, push);
     line.push('}');
 }
 
@@ -197,7 +230,7 @@ mod tests {
                 data: &data,
             };
             let mut written = String::new();
-            push_json(&mut written, &event, &Attributes::default());
+            push_json(&mut written, &event, &Attributes::default(), None);
             assert_eq!(written, line);
             lines += 1;
         }

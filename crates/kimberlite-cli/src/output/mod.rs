@@ -15,6 +15,8 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 
 pub(crate) use self::messages::{add_hint, note, print_error};
+use kimberlite_log::os;
+
 use crate::failure::{CliResult, Failure};
 
 /// The destination of a command's results: standard output or a file.
@@ -54,16 +56,10 @@ pub(crate) fn is_compressed(path: &Path) -> bool {
 
 /// Creates a file that does not exist yet. With protected data it is readable only by its owner.
 pub(crate) fn create_new(path: &Path, is_protected: bool) -> io::Result<File> {
-    let mut options = File::options();
-    options.write(true).create_new(true);
-    #[cfg(unix)]
     if is_protected {
-        use std::os::unix::fs::OpenOptionsExt;
-        options.mode(0o600);
+        return os::create_private_file(path);
     }
-    #[cfg(not(unix))]
-    let _ = is_protected;
-    options.open(path)
+    File::options().write(true).create_new(true).open(path)
 }
 
 /// Size of the output buffer.
@@ -182,7 +178,7 @@ impl PartialFile {
             }
             Err(_) => {}
         }
-        std::fs::rename(&self.temporary, &self.path).map_err(|e| Failure::file(&self.path, &e))
+        os::rename(&self.temporary, &self.path).map_err(|e| Failure::file(&self.path, &e))
     }
 }
 
@@ -206,20 +202,42 @@ pub(crate) fn failure(name: &str, error: &io::Error) -> Failure {
     }
 }
 
+/// Makes what was flushed to standard output durable, if that is a file.
+pub(crate) fn sync_stdout() -> CliResult<()> {
+    #[cfg(unix)]
+    let handle = std::os::fd::AsFd::as_fd(&io::stdout()).try_clone_to_owned();
+    #[cfg(windows)]
+    let handle = std::os::windows::io::AsHandle::as_handle(&io::stdout()).try_clone_to_owned();
+    let sync = |file: File| match file.metadata().is_ok_and(|about| about.is_file()) {
+        true => os::sync_data(&file),
+        false => Ok(()),
+    };
+    handle.map(File::from).and_then(sync).map_err(|e| failure("standard output", &e))
+}
+
 /// Waits until the reader of standard output is gone, on a separate thread. A command that follows
-/// a quiet stream would otherwise never notice.
+/// a quiet stream would otherwise never notice. On Windows only the next write tells.
 pub(crate) async fn reader_closed() {
     #[cfg(unix)]
     {
         use rustix::event::{PollFd, PollFlags, poll};
+        use rustix::fs::{FileType, Stat, fstat};
         let (sender, receiver) = tokio::sync::oneshot::channel();
         std::thread::spawn(move || {
             let stdout = io::stdout();
+            // macOS reports a hangup only when asked for it, and cannot poll terminals and devices.
+            let is_macos = cfg!(target_vendor = "apple");
+            let is_pipe = |found: Stat| FileType::from_raw_mode(found.st_mode) == FileType::Fifo;
+            if is_macos && !fstat(&stdout).is_ok_and(is_pipe) {
+                return;
+            }
+            let events = if is_macos { PollFlags::HUP } else { PollFlags::empty() };
             loop {
-                let mut watched = [PollFd::new(&stdout, PollFlags::empty())];
+                let mut watched = [PollFd::new(&stdout, events)];
                 match poll(&mut watched, None) {
                     Err(rustix::io::Errno::INTR) => {}
                     Err(_) => return,
+                    Ok(_) if is_macos && !watched[0].revents().contains(PollFlags::HUP) => return,
                     Ok(_) => break,
                 }
             }

@@ -8,9 +8,13 @@ mod json;
 mod spreadsheet;
 mod table;
 
-use kimberlite::Column;
+use std::io::{self, IsTerminal};
+
+use kimberlite::{Column, QueryResult, Value};
 
 pub(crate) use self::format::{RowFormat, RowWriter};
+use crate::failure::{CliResult, Failure};
+use crate::output::Output;
 
 /// The writer of a format. With `raw`, control characters in the data are not escaped.
 pub(crate) fn writer(format: RowFormat, raw: bool, columns: &[Column]) -> Box<dyn RowWriter> {
@@ -23,4 +27,27 @@ pub(crate) fn writer(format: RowFormat, raw: bool, columns: &[Column]) -> Box<dy
         }
         RowFormat::Arrow => Box::new(arrow::ArrowWriter::new(columns)),
     }
+}
+
+/// Refuses a format for [`print()`] that a terminal cannot show.
+pub(crate) fn check_printable(format: RowFormat) -> CliResult<()> {
+    if format == RowFormat::Arrow && io::stdout().is_terminal() {
+        return Err(Failure::usage("--format arrow is not for a terminal")
+            .hint("redirect it to a file, or pipe it to a program"));
+    }
+    Ok(())
+}
+
+/// Writes a complete table to standard output.
+pub(crate) fn print(format: RowFormat, table: &QueryResult) -> CliResult<()> {
+    let mut out = Output::stdout();
+    let mut writer = writer(format, false, table.columns());
+    writer.rows(&mut out, table)?;
+    writer.finish(&mut out)?;
+    out.flush()
+}
+
+/// A number as a cell or a parameter; one that is too large becomes the largest.
+pub(crate) fn integer(number: u64) -> Value {
+    Value::Int64(i64::try_from(number).unwrap_or(i64::MAX))
 }

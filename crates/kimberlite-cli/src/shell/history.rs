@@ -44,6 +44,7 @@ fn path() -> Option<PathBuf> {
     }
     let absolute = |name| std::env::var_os(name).map(PathBuf::from).filter(|p| p.is_absolute());
     let state = absolute("XDG_STATE_HOME")
+        .or_else(|| absolute("LOCALAPPDATA").filter(|_| cfg!(windows)))
         .or_else(|| absolute("HOME").map(|home| home.join(".local/state")))?;
     Some(state.join("kimberlite/history"))
 }

@@ -73,10 +73,17 @@ pub(crate) async fn check_in_background(
     open: impl FnOnce() -> CliResult<EventReader> + Send + 'static,
     may_grow: bool,
 ) -> CliResult<FileSummary> {
+    in_background(move || check(open()?, may_grow)).await
+}
+
+/// Runs a check that may wait for its input on a separate thread.
+pub(crate) async fn in_background<T: Send + 'static>(
+    check: impl FnOnce() -> CliResult<T> + Send + 'static,
+) -> CliResult<T> {
     let (sender, receiver) = tokio::sync::oneshot::channel();
     let work = move || {
         // After a signal nobody is waiting any more.
-        let _ = sender.send(open().and_then(|reader| check(reader, may_grow)));
+        let _ = sender.send(check());
     };
     let thread = std::thread::Builder::new().name("kimberlite-check".to_string());
     thread

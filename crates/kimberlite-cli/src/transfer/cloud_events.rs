@@ -9,6 +9,7 @@ use super::MAX_LINE_BYTES;
 use super::file_event::FileEvent;
 use super::text::PreparedInput;
 use crate::failure::{CliResult, Failure};
+use crate::output::cloud_events::without_origin;
 
 /// What the text between two CloudEvents had last.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -62,7 +63,9 @@ impl CloudEvents {
                 Ok(_) => refuse(found.line, error.detail.trim_start_matches("CloudEvent 0: ")),
             }
         })?;
-        events.pop().ok_or_else(|| refuse(found.line, "it is not a CloudEvent"))
+        let mut event = events.pop().ok_or_else(|| refuse(found.line, "it is not a CloudEvent"))?;
+        event.metadata = event.metadata.as_deref().and_then(without_origin).or(event.metadata);
+        Ok(event)
     }
 
     /// Names the last object by the line after `lines` others. An array may be a single line.

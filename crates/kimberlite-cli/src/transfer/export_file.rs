@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use kimberlite::{AsEvent, Attributes, Event};
+use kimberlite_log::os;
 
 use super::{ExportFormat, MAX_LINE_BYTES, raw};
 use crate::failure::{CliResult, Failure, exit};
@@ -54,9 +55,9 @@ impl ExportEncoder {
                 raw::push_event(out, event, attributes);
                 return Ok(());
             }
-            ExportFormat::Ndjson => push_json(&mut line, event, attributes),
+            ExportFormat::Ndjson => push_json(&mut line, event, attributes, None),
             ExportFormat::CloudEvents => {
-                line = cloud_events::line(event, attributes, &self.source)?;
+                line = cloud_events::line(event, attributes, None, &self.source)?;
                 if self.is_for_terminal {
                     line = cloud_events::escaped(&line);
                 }
@@ -329,10 +330,10 @@ impl ExportFile {
     /// Writes everything to disk.
     pub(crate) fn finish(&mut self) -> CliResult<()> {
         let finished = match &mut self.writer {
-            ExportWriter::Plain(file) => file.flush().and_then(|()| file.get_ref().sync_all()),
+            ExportWriter::Plain(file) => file.flush().and_then(|()| os::sync_all(file.get_ref())),
             ExportWriter::Compressed(part, _) => part.take().map_or(Ok(()), |part| {
                 let mut file = part.finish()?;
-                file.flush().and_then(|()| file.get_ref().sync_all())
+                file.flush().and_then(|()| os::sync_all(file.get_ref()))
             }),
         };
         finished.map_err(|e| Failure::file(&self.path, &e))

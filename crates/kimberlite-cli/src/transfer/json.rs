@@ -28,9 +28,12 @@ struct ExportedLine {
     metadata: Option<String>,
 }
 
-/// An export leaves absent attributes out, so a line with a null is somebody's own.
-fn never_null<'de, D: Deserializer<'de>>(value: D) -> Result<Option<String>, D::Error> {
-    String::deserialize(value).map(Some)
+/// Reads a field that may be absent, but not null. An export leaves absent attributes out, so a
+/// line with a null is somebody's own.
+pub(super) fn never_null<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    value: D,
+) -> Result<Option<T>, D::Error> {
+    T::deserialize(value).map(Some)
 }
 
 impl ExportedLine {

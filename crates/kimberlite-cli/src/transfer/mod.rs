@@ -25,6 +25,7 @@ pub(crate) mod settings;
 mod single_byte;
 pub(crate) mod source;
 mod text;
+pub(crate) mod transaction;
 
 use clap::ValueEnum;
 use kimberlite::limit;

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use kimberlite_log::os;
 use serde::{Deserialize, Serialize};
 
 use crate::failure::{CliResult, Failure, exit};
@@ -48,14 +49,8 @@ pub(crate) struct ImportProgress {
 /// Makes the file's directory entry durable: without it the import would seem never to have
 /// started.
 fn sync_folder_of(path: &Path) -> io::Result<()> {
-    #[cfg(unix)]
-    {
-        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-        File::open(folder.unwrap_or(Path::new(".")))?.sync_all()?;
-    }
-    #[cfg(not(unix))]
-    let _ = path;
-    Ok(())
+    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+    os::sync_folder(folder.unwrap_or(Path::new(".")))
 }
 
 impl ImportProgress {
@@ -94,8 +89,8 @@ impl ImportProgress {
             let mut file = File::create(&partial)?;
             serde_json::to_writer(&mut file, self)?;
             file.write_all(b"\n")?;
-            file.sync_all()?;
-            std::fs::rename(&partial, path)?;
+            os::sync_all(&file)?;
+            os::rename(&partial, path)?;
             sync_folder_of(path)
         };
         write().map_err(|e| Failure::file(path, &e))

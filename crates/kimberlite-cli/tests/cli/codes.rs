@@ -5,14 +5,7 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::common::{CommandResult, Home, client, dead_address, server};
-
-fn failed(ran: &CommandResult, code: i32, words: &[&str]) {
-    assert_eq!(ran.code, code, "{ran:?}");
-    for word in words {
-        assert!(ran.err.contains(word), "{word:?} is not in {ran:?}");
-    }
-}
+use crate::common::{Home, client, dead_address, failed, server};
 
 /// 3: errors name what is missing and what to do.
 #[test]
@@ -138,6 +131,18 @@ fn damaged_log() {
 /// 8: an append without a response. The proxy forwards the request and drops the response.
 #[test]
 fn unknown_outcome() {
+    let words = ["it is unknown whether the last batch was appended", "read the end"];
+    without_response(&["append", "s", "the marked event"], &words);
+}
+
+/// 8: the same for a transaction.
+#[test]
+fn unknown_outcome_of_a_transaction() {
+    let words = ["it is unknown whether the transaction was committed", "read the end"];
+    without_response(&["transact", "--append", "s", "the marked event"], &words);
+}
+
+fn without_response(args: &[&str], words: &[&str]) {
     let server = server();
     let home = Home::of(&server);
     home.ok(&["streams", "create", "s", "--class", "non-phi"]);
@@ -151,9 +156,7 @@ fn unknown_outcome() {
         }
     });
     // Connecting, which must succeed, gets only a third of the timeout.
-    let args = ["append", "s", "the marked event", "-a", &address, "--timeout-ms", "7500"];
-    let ran = home.run(&args);
-    failed(&ran, 8, &["it is unknown whether the last batch was appended", "read the end"]);
+    failed(&home.run(&[args, &["-a", &address, "--timeout-ms", "7500"]].concat()), 8, words);
     assert_eq!(client(&server).stream_by_name("s").expect("there").next_offset, 1);
 }
 

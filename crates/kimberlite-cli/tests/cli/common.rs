@@ -77,6 +77,7 @@ impl Home {
         for name in ["KIMBERLITE_TENANT", "KIMBERLITE_HISTORY", "XDG_STATE_HOME", "NO_COLOR"] {
             command.env_remove(name);
         }
+        command.env_remove("KIMBERLITE_ACTING_FOR").env_remove("KIMBERLITE_PURPOSE");
     }
 
     /// Runs the command without input.
@@ -122,6 +123,19 @@ pub fn ran(output: Output) -> CommandResult {
         out: String::from_utf8_lossy(&output.stdout).into_owned(),
         err: String::from_utf8_lossy(&output.stderr).into_owned(),
     }
+}
+
+/// Demands an exit code, and words in the error.
+pub fn failed(ran: &CommandResult, code: i32, words: &[&str]) {
+    assert_eq!(ran.code, code, "{ran:?}");
+    for word in words {
+        assert!(ran.err.contains(word), "{word:?} is not in {ran:?}");
+    }
+}
+
+/// The values of JSON lines.
+pub fn json_lines(text: &str) -> Vec<serde_json::Value> {
+    text.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
 }
 
 /// A server in memory.

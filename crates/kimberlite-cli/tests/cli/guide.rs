@@ -25,6 +25,9 @@ fn the_tour_runs() {
         "exported: 5",
         "Zoë",
         "subject=patient/7",
+        "orders: 1 event at offset 1",
+        "acting_for=dr-lee\tpurpose=treatment",
+        "deleted reader billing",
     ] {
         assert!(ran.out.contains(words), "{words}: {}", ran.out);
     }

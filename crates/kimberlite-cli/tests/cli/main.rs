@@ -1,5 +1,6 @@
 //! Tests the real binary with real servers, folders, pipes and terminals.
 
+mod acting;
 mod attributes;
 #[cfg(unix)]
 mod backup;
@@ -12,6 +13,8 @@ mod commands;
 mod common;
 mod copies;
 mod files;
+mod filters;
+mod follow;
 mod guide;
 mod options;
 mod pipes;
@@ -19,3 +22,4 @@ mod resume;
 mod tables;
 #[cfg(target_os = "linux")]
 mod terminal;
+mod transact;

@@ -9,12 +9,13 @@ mod response_stream;
 pub(crate) mod server;
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_wire::constant::MAX_TIMEOUT_MS;
 use kimberlite_wire::session::Answer;
-use kimberlite_wire::{ClientOptions, Error, Request, Response};
+use kimberlite_wire::{Actor, ClientOptions, Error, Request, Response};
 
 #[cfg(feature = "embedded")]
 use self::embedded::EmbeddedBackend;
@@ -25,8 +26,14 @@ use crate::cancellation::{ClosedFlag, Stop};
 use crate::config::{CallOptions, Config};
 use crate::process;
 
-/// One client's database, with the configuration that holds for every call.
+/// One client's database, and the person for whom its calls are made.
 pub(crate) struct Backend {
+    shared: Arc<SharedBackend>,
+    actor: Option<Arc<Actor>>,
+}
+
+/// The database, with the configuration that holds for every call.
+struct SharedBackend {
     kind: BackendKind,
     addresses: Vec<String>,
     options: ClientOptions,
@@ -37,14 +44,14 @@ pub(crate) struct Backend {
 
 impl fmt::Debug for Backend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Backend").field("addresses", &self.addresses).finish_non_exhaustive()
+        f.debug_struct("Backend").field("addresses", &self.shared.addresses).finish_non_exhaustive()
     }
 }
 
 enum BackendKind {
     Server(ServerBackend),
     #[cfg(feature = "embedded")]
-    Embedded(std::sync::Arc<EmbeddedBackend>),
+    Embedded(Arc<EmbeddedBackend>),
 }
 
 impl Backend {
@@ -75,35 +82,46 @@ impl Backend {
                 )));
             }
         };
-        Ok(Backend { kind, addresses, options, tenant_id, closed })
+        let shared = Arc::new(SharedBackend { kind, addresses, options, tenant_id, closed });
+        Ok(Backend { shared, actor: None })
+    }
+
+    /// The same database for calls on behalf of a person.
+    pub(crate) fn acting_for(&self, actor: Actor) -> Result<Backend, Error> {
+        actor.check()?;
+        Ok(Backend { shared: Arc::clone(&self.shared), actor: Some(Arc::new(actor)) })
+    }
+
+    pub(crate) fn actor(&self) -> Option<&Actor> {
+        self.actor.as_deref()
     }
 
     pub(crate) fn addresses(&self) -> &[String] {
-        &self.addresses
+        &self.shared.addresses
     }
 
     pub(crate) fn options(&self) -> &ClientOptions {
-        &self.options
+        &self.shared.options
     }
 
     pub(crate) fn tenant_id(&self) -> u64 {
-        self.tenant_id
+        self.shared.tenant_id
     }
 
     /// Tells whether the client was closed.
     pub(crate) fn closed(&self) -> &ClosedFlag {
-        &self.closed
+        &self.shared.closed
     }
 
     /// Whether the database is in this process, so that calls may wait for its disk.
     #[cfg(not(target_family = "wasm"))]
     pub(crate) fn is_embedded(&self) -> bool {
-        !matches!(self.kind, BackendKind::Server(_))
+        !matches!(self.shared.kind, BackendKind::Server(_))
     }
 
     /// Whether the database has several members.
     pub(crate) fn is_cluster(&self) -> bool {
-        match &self.kind {
+        match &self.shared.kind {
             BackendKind::Server(server) => server.is_cluster(),
             #[cfg(feature = "embedded")]
             BackendKind::Embedded(_) => false,
@@ -111,7 +129,7 @@ impl Backend {
     }
 
     pub(crate) fn log_id(&self) -> [u8; 16] {
-        match &self.kind {
+        match &self.shared.kind {
             BackendKind::Server(server) => server.log_id(),
             #[cfg(feature = "embedded")]
             BackendKind::Embedded(embedded) => embedded.log_id(),
@@ -121,7 +139,7 @@ impl Backend {
     /// The deadline of a call with these options, in milliseconds. INVALID_ARGUMENT if it is out of
     /// bounds.
     pub(crate) fn timeout_ms(&self, options: &CallOptions) -> Result<u64, Error> {
-        let timeout_ms = options.timeout_ms.unwrap_or(self.options.timeout_ms);
+        let timeout_ms = options.timeout_ms.unwrap_or(self.shared.options.timeout_ms);
         if !(1..=MAX_TIMEOUT_MS).contains(&timeout_ms) {
             let detail =
                 format!("timeout_ms is {timeout_ms}; it must be from 1 to {MAX_TIMEOUT_MS}");
@@ -141,10 +159,14 @@ impl Backend {
     ) -> Result<Answer, Error> {
         process::check()?;
         let timeout = Duration::from_millis(self.timeout_ms(options)?);
-        match &self.kind {
-            BackendKind::Server(server) => server.call(request, payload, timeout, stop).await,
+        match &self.shared.kind {
+            BackendKind::Server(server) => {
+                server.call(self.actor.clone(), request, payload, timeout, stop).await
+            }
             #[cfg(feature = "embedded")]
-            BackendKind::Embedded(embedded) => embedded.call(request, payload, timeout, stop).await,
+            BackendKind::Embedded(embedded) => {
+                embedded.call(self.actor.clone(), request, payload, timeout, stop).await
+            }
         }
     }
 
@@ -157,14 +179,14 @@ impl Backend {
     ) -> Result<(Response, ResponseStream), Error> {
         process::check()?;
         let timeout = Duration::from_millis(self.timeout_ms(options)?);
-        match &self.kind {
+        match &self.shared.kind {
             BackendKind::Server(server) => {
-                let (body, stream) = server.stream(request, timeout).await?;
+                let (body, stream) = server.stream(self.actor.clone(), request, timeout).await?;
                 Ok((body, ResponseStream::Server(stream)))
             }
             #[cfg(feature = "embedded")]
             BackendKind::Embedded(embedded) => {
-                let (body, stream) = embedded.stream(request, timeout).await?;
+                let (body, stream) = embedded.stream(self.actor.clone(), request, timeout).await?;
                 Ok((body, ResponseStream::Embedded(stream)))
             }
         }
@@ -173,8 +195,8 @@ impl Backend {
     pub(crate) async fn close(&self, timeout_ms: u64) -> Result<(), Error> {
         process::check()?;
         let timeout = Duration::from_millis(timeout_ms);
-        self.closed.set();
-        match &self.kind {
+        self.shared.closed.set();
+        match &self.shared.kind {
             BackendKind::Server(server) => server.close(timeout).await,
             #[cfg(feature = "embedded")]
             BackendKind::Embedded(embedded) => embedded.close(timeout).await,

@@ -27,6 +27,10 @@ pub struct Host {
     pub close: fn(socket: u64),
 }
 
+/// A task that nobody waits for.
+pub type BackgroundTask = std::pin::Pin<Box<dyn Future<Output = ()> + Send>>;
+
+pub(crate) static SPAWN: OnceLock<fn(BackgroundTask)> = OnceLock::new();
 static HOST: OnceLock<Host> = OnceLock::new();
 static SOCKETS: Mutex<Sockets> =
     Mutex::new(Sockets { last: 0, open: BTreeMap::new(), drivers: Vec::new() });
@@ -46,6 +50,13 @@ fn sockets() -> MutexGuard<'static, Sockets> {
 pub fn install(host: Host) {
     // This fails only if a host is set already, which stays.
     let _ = HOST.set(host);
+}
+
+/// Sets how tasks are started, which named readers need. `spawn` must not run the task before it
+/// returns.
+pub fn install_spawner(spawn: fn(BackgroundTask)) {
+    // This fails only if one is set already, which stays.
+    let _ = SPAWN.set(spawn);
 }
 
 /// The host. Without one, time stands still and no server can be reached.

@@ -5,10 +5,13 @@
 
 pub(crate) mod block_assembler;
 pub(crate) mod blocks;
+pub(crate) mod filtered;
 pub(crate) mod page;
 pub(crate) mod page_attributes;
+pub(crate) mod page_origins;
 pub(crate) mod pages;
 #[cfg_attr(target_family = "wasm", path = "../host/read_ahead.rs")]
 mod read_ahead;
 mod request;
+pub(crate) mod run_assembler;
 pub(crate) mod verify;

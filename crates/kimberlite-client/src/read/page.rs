@@ -6,10 +6,12 @@ use std::sync::PoisonError;
 use kimberlite_wire::attributes::AttributeSection;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::events::PackedEvents;
+use kimberlite_wire::runs::RunView;
 use kimberlite_wire::{Attributes, Error, EventBatch, limit};
 
 use super::block_assembler::check_stream;
 use super::page_attributes::{AttributeColumns, ColumnsBuilder};
+use super::page_origins::{EventSource, OriginColumns, OriginsBuilder};
 use super::request::RequestedEvents;
 use crate::backend::Backend;
 use crate::config::CallOptions;
@@ -33,7 +35,9 @@ const POOLED_BYTES: usize = 32 << 20;
 pub struct Page {
     buffers: PageBuffers,
     attributes: AttributeColumns,
+    origins: OriginColumns,
     first_offset: u64,
+    next_offset: u64,
     position: u64,
     end_offset: u64,
     /// Returned to the page's subscription when the page is dropped.
@@ -51,14 +55,15 @@ impl Page {
         self.buffers.ends.is_empty()
     }
 
-    /// The offset of the first event; the others follow without gaps.
+    /// The offset of the first event. Without a filter, the others follow without gaps.
     pub fn first_offset(&self) -> u64 {
         self.first_offset
     }
 
-    /// The offset after the last event, where the next read begins.
+    /// Where the next read begins: after the last event and, with a filter, after those behind it
+    /// that were found not to pass.
     pub fn next_offset(&self) -> u64 {
-        self.first_offset + self.count() as u64
+        self.next_offset
     }
 
     /// The stream's next offset at the time of the read. For a page of a subscription, that at its
@@ -111,7 +116,8 @@ impl Page {
     /// Each event in order, with its offset and time.
     pub fn events(&self) -> impl ExactSizeIterator<Item = Event<'_>> {
         (0..self.count()).map(|index| Event {
-            offset: self.first_offset + index as u64,
+            offset: (self.origins.offsets().get(index).copied())
+                .unwrap_or(self.first_offset + index as u64),
             timestamp_ns: self.buffers.timestamps[index],
             data: self.data_of(index),
         })
@@ -132,6 +138,27 @@ impl Page {
     /// The attributes of all events.
     pub fn attribute_columns(&self) -> &AttributeColumns {
         &self.attributes
+    }
+
+    /// Where one event of the page is and who wrote it; `None` if there is no such event, or if the
+    /// page is from a read or subscription without a filter.
+    pub fn source(&self, index: usize) -> Option<EventSource<'_>> {
+        self.origins.of(index)
+    }
+
+    /// Each event of a follower or a filter in order, with its attributes and its source.
+    pub fn events_with_sources(
+        &self,
+    ) -> impl Iterator<Item = (Event<'_>, Attributes<'_>, EventSource<'_>)> {
+        let events = self.events_with_attributes().enumerate();
+        events.map_while(|(index, (event, attributes))| {
+            Some((event, attributes, self.source(index)?))
+        })
+    }
+
+    /// The sources of all events.
+    pub fn origin_columns(&self) -> &OriginColumns {
+        &self.origins
     }
 
     /// Events that are not stored, or none, for a wrapper that can read only pages. Their offsets
@@ -157,6 +184,7 @@ impl Page {
             buffers.ends.push(end as u32);
             buffers.lens.push(line.len() as u32);
             buffers.timestamps.push(0);
+            page.next_offset += 1;
         }
         Ok(page)
     }
@@ -235,6 +263,7 @@ pub(crate) struct PageBuilder {
     full: bool,
     buffers: PageBuffers,
     attributes: ColumnsBuilder,
+    origins: OriginsBuilder,
 }
 
 impl PageBuilder {
@@ -251,6 +280,7 @@ impl PageBuilder {
             full: false,
             buffers: take_buffers(),
             attributes: ColumnsBuilder::default(),
+            origins: OriginsBuilder::default(),
         }
     }
 
@@ -288,6 +318,19 @@ impl PageBuilder {
         // The next offset lies within the block, so the difference is less than its count.
         let first = (self.next_offset - block.header.first_offset) as usize;
         self.copy(block.packed(), block.attributes(), block.header.timestamp_ns, first)
+    }
+
+    /// Copies all events of a run.
+    pub(crate) fn add_run(&mut self, run: &RunView<'_>) -> Result<(), Error> {
+        self.copy(run.events, run.attributes, run.timestamp_ns, 0)?;
+        self.origins.add(run);
+        Ok(())
+    }
+
+    /// A page of runs, after which reading goes on at this offset.
+    pub(crate) fn ending_at(mut self, next_offset: u64) -> PageBuilder {
+        self.from_offset = self.origins.first_offset().unwrap_or(next_offset);
+        PageBuilder { next_offset, ..self }
     }
 
     fn copy(
@@ -330,9 +373,16 @@ impl PageBuilder {
     }
 
     pub(crate) fn build(self, position: u64, end_offset: u64, credit: Option<PageCredit>) -> Page {
-        let (attributes, first_offset) =
-            (self.attributes.build(self.buffers.ends.len()), self.from_offset);
-        Page { buffers: self.buffers, attributes, first_offset, position, end_offset, credit }
+        Page {
+            attributes: self.attributes.build(self.buffers.ends.len()),
+            origins: self.origins.build(),
+            buffers: self.buffers,
+            first_offset: self.from_offset,
+            next_offset: self.next_offset,
+            position,
+            end_offset,
+            credit,
+        }
     }
 }
 

@@ -12,6 +12,7 @@ pub(crate) fn page(offset: u64) -> Page {
     builder.buffers.ends.push(1);
     builder.buffers.lens.push(1);
     builder.buffers.timestamps.push(0);
+    builder.next_offset += 1;
     builder.build(0, 0, None)
 }
 

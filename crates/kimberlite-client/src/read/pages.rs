@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, EventFilter, ReadFilteredRequest};
 
+use super::filtered::read_filtered;
 use super::page::Page;
 use super::read_ahead::{self, ReadAhead};
 use crate::backend::Backend;
@@ -21,6 +22,7 @@ pub struct Pages {
     next_offset: u64,
     page_events: u64,
     options: CallOptions,
+    filter: Option<EventFilter>,
     ended: bool,
     read_ahead: Option<ReadAhead>,
     /// When the caller got the last page.
@@ -40,6 +42,7 @@ impl Pages {
             next_offset: from_offset,
             page_events,
             options: CallOptions::default(),
+            filter: None,
             ended: false,
             read_ahead: None,
             returned_at: None,
@@ -49,6 +52,12 @@ impl Pages {
     /// Sets the options of each read.
     pub fn with_options(mut self, options: CallOptions) -> Pages {
         self.options = options;
+        self
+    }
+
+    /// Reads only the events that pass a filter; see [`crate::Client::read_filtered`].
+    pub fn with_filter(mut self, filter: EventFilter) -> Pages {
+        (self.filter, self.read_ahead) = (Some(filter), None);
         self
     }
 
@@ -74,7 +83,7 @@ impl Pages {
         // A page that reaches the end is not followed by a read-ahead: events may come until the
         // next call, which must return them.
         let is_slow = worked.is_some_and(|worked| worked >= read_ahead::MIN_WORK);
-        if page.next_offset() < page.end_offset() && is_slow {
+        if page.next_offset() < page.end_offset() && is_slow && self.filter.is_none() {
             let (stream, from, max) = (self.stream, self.next_offset, self.page_events);
             self.read_ahead = ReadAhead::start(&self.backend, stream, from, max, &self.options);
         }
@@ -99,7 +108,19 @@ impl Pages {
             options.timeout_ms = Some(u64::try_from(left).unwrap_or(u64::MAX).max(1));
         }
         let (stream, from_offset) = (self.stream, self.next_offset);
-        Page::read(&self.backend, stream, from_offset, self.page_events, 0, &options).await
+        let max_events = self.page_events;
+        let Some(filter) = self.filter.clone() else {
+            return Page::read(&self.backend, stream, from_offset, max_events, 0, &options).await;
+        };
+        let stream_id = stream.0;
+        let request = ReadFilteredRequest {
+            stream_id,
+            from_offset,
+            filter,
+            max_events,
+            ..Default::default()
+        };
+        read_filtered(&self.backend, request, &options).await
     }
 
     /// Ends the iteration.

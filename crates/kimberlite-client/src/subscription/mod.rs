@@ -2,20 +2,23 @@
 //!
 //! A [`Subscription`] may be used by several threads; each page goes to one of them, in order.
 
+pub(crate) mod feed;
+pub(crate) mod lease;
 mod receiver;
 
 use std::fmt;
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, PoisonError, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use kimberlite_wire::{Error, ErrorCode, SubscribeRequest};
+use kimberlite_wire::{Error, ErrorCode, Place};
 
+use self::feed::Feed;
+use self::lease::ReaderLease;
 use self::receiver::SubscriptionReceiver;
 use crate::backend::Backend;
 use crate::cancellation::ClosedFlag;
 use crate::config::CallOptions;
-use crate::flow_control::CreditWindow;
 use crate::process;
 use crate::read::page::Page;
 use crate::sync::{Mutex, MutexGuard};
@@ -25,36 +28,75 @@ use crate::wait::timer::Timer;
 #[cfg(all(test, shuttle))]
 mod schedules;
 
-/// All events of a stream from an offset on, then every event as it is committed. After a lost
-/// connection it resumes at the next offset: nothing is skipped or repeated. It is safe from every
-/// thread; dropping it ends it.
+/// The events of a stream, or of all that are followed: those that are there, then each as it is
+/// committed. After a lost connection it resumes at its place: nothing is skipped or repeated. It
+/// is safe from every thread; dropping it ends it.
 pub struct Subscription {
     stream: StreamId,
     shared: Arc<SharedSubscription>,
+    /// That of a named reader. The receiver keeps it, so that it ends with the subscription.
+    lease: Option<Weak<ReaderLease>>,
 }
 
 impl Subscription {
     pub(crate) async fn open(
         backend: &Arc<Backend>,
-        request: SubscribeRequest,
+        stream: StreamId,
+        feed: Box<dyn Feed>,
+        lease: Option<Arc<ReaderLease>>,
         options: &CallOptions,
     ) -> Result<Subscription, Error> {
-        let credit = Arc::new(CreditWindow::new(backend.options().subscription_buffer_bytes));
-        let mut receiver =
-            SubscriptionReceiver::new(Arc::clone(backend), &request, *options, credit);
+        let weak = lease.as_ref().map(Arc::downgrade);
+        let mut receiver = SubscriptionReceiver::new(Arc::clone(backend), feed, lease, *options);
         std::future::poll_fn(|context| receiver.poll_opened(context)).await?;
         let shared = Arc::new(SharedSubscription::new(receiver, backend.closed().clone()));
-        Ok(Subscription { stream: StreamId(request.stream_id), shared })
+        Ok(Subscription { stream, shared, lease: weak })
     }
 
-    /// The stream.
+    /// The stream; 0 if it follows many.
     pub fn stream(&self) -> StreamId {
         self.stream
     }
 
-    /// The offset after the last returned page, from which a later subscription can continue.
+    /// The offset after the last returned page, from which a later subscription to the same stream
+    /// can continue. With a filter it also moves past events that do not pass.
     pub fn next_offset(&self) -> u64 {
-        self.shared.state().next_offset
+        self.place().offset
+    }
+
+    /// The place after the last returned page, from which a later `follow` can continue. While a
+    /// call waits for a page, it moves past events that do not pass.
+    pub fn place(&self) -> Place {
+        self.shared.state().place
+    }
+
+    /// Stores that a named reader has handled all events before a place, and returns when that is
+    /// durable. A place before the stored one changes nothing. READER_TAKEN if the reader has
+    /// another owner by now; INVALID_ARGUMENT for other subscriptions and for a place beyond
+    /// [`Subscription::place`].
+    pub async fn commit(&self, place: Place) -> Result<(), Error> {
+        self.commit_with(place, &CallOptions::default()).await
+    }
+
+    /// [`Subscription::commit`] with a deadline of its own.
+    pub async fn commit_with(&self, place: Place, options: &CallOptions) -> Result<(), Error> {
+        process::check()?;
+        let Some(lease) = &self.lease else {
+            return Err(Error::invalid("only a named reader can commit; open one with reader"));
+        };
+        let lease = {
+            let state = self.shared.state();
+            if place > state.place {
+                let Place { position, stream_id, offset } = place;
+                let detail = format!(
+                    "the place (position {position}, stream {stream_id}, offset {offset}) is \
+                     beyond what this reader has received"
+                );
+                return Err(Error::invalid(detail));
+            }
+            state.ended.clone().map_or_else(|| lease.upgrade().ok_or_else(subscription_closed), Err)
+        };
+        lease?.commit(place, options).await
     }
 
     /// The next page, as soon as it has an event; `None` if none comes within `timeout`. Without a
@@ -119,8 +161,8 @@ trait PageSource: Send + 'static {
     /// The next page. An error is final.
     fn poll_page(&mut self, context: &mut Context<'_>) -> Poll<Result<Page, Error>>;
 
-    /// The offset at which the next page begins.
-    fn next_offset(&self) -> u64;
+    /// The place at which the next page begins.
+    fn place(&self) -> Place;
 }
 
 struct SharedSubscription<S = SubscriptionReceiver> {
@@ -131,7 +173,9 @@ struct SharedSubscription<S = SubscriptionReceiver> {
 }
 
 struct SubscriptionState<S> {
-    next_offset: u64,
+    place: Place,
+    /// The place after `page`.
+    place_after: Place,
     /// `None` while a caller polls it, and after the end.
     source: Option<Box<S>>,
     /// Another caller needed the source while it was being polled.
@@ -156,7 +200,8 @@ impl<S: PageSource> Wake for SharedSubscription<S> {
 impl<S: PageSource> SharedSubscription<S> {
     fn new(source: S, client_closed: ClosedFlag) -> SharedSubscription<S> {
         let state = SubscriptionState {
-            next_offset: source.next_offset(),
+            place: source.place(),
+            place_after: source.place(),
             source: Some(Box::new(source)),
             missed: false,
             page: None,
@@ -196,7 +241,7 @@ impl<S: PageSource> SharedSubscription<S> {
     /// Returns the next page.
     fn poll_page(self: &Arc<Self>) -> Poll<Result<Page, Error>> {
         self.poll(|state, page| {
-            state.next_offset = page.next_offset();
+            state.place = state.place_after;
             page
         })
     }
@@ -204,10 +249,7 @@ impl<S: PageSource> SharedSubscription<S> {
     /// Ready once a page is there, which stays for the next call, or once the subscription has
     /// ended.
     fn poll_ready(self: &Arc<Self>) -> Poll<()> {
-        let polled = self.poll(|state, page| {
-            state.next_offset = page.first_offset();
-            state.page = Some(page);
-        });
+        let polled = self.poll(|state, page| state.page = Some(page));
         polled.map(|_| ())
     }
 
@@ -260,6 +302,10 @@ impl<S: PageSource> SharedSubscription<S> {
             drop((source, polled));
             self.wake_waiters();
             return Poll::Ready(Err(e));
+        }
+        state.place_after = source.place();
+        if polled.is_pending() {
+            state.place = state.place_after;
         }
         state.source = Some(source);
         let taken = polled.map_ok(|page| take(&mut state, page));

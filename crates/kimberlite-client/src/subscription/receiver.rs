@@ -1,4 +1,4 @@
-//! Receives a subscription's blocks, builds pages from them, and resumes after a lost connection.
+//! Receives a subscription's events, builds pages from them, and resumes after a lost connection.
 //!
 //! The receiver belongs to one caller at a time, who polls it without a lock, because a task that
 //! this wakes may come back to the subscription.
@@ -6,19 +6,19 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use kimberlite_wire::block::{BlockView, Hash};
-use kimberlite_wire::{Error, ErrorCode, Request, Response, SubscribeRequest};
+use kimberlite_wire::{Error, ErrorCode, Place, Response};
 
 use super::PageSource;
+use super::feed::Feed;
+use super::lease::ReaderLease;
 use crate::backend::{Backend, ResponseStream};
 use crate::config::CallOptions;
 use crate::flow_control::{CreditWindow, PageCredit};
-use crate::read::block_assembler::BlockAssembler;
 use crate::read::page::{Page, PageBuilder};
-use crate::types::{StreamId, unexpected_response};
+use crate::types::StreamId;
 use crate::wait::timer::sleep;
 
 /// A page is complete once it has taken this many bytes of chunks.
@@ -35,15 +35,16 @@ type Opening = Pin<Box<dyn Future<Output = Result<(Response, ResponseStream), Er
 
 pub(super) struct SubscriptionReceiver {
     backend: Arc<Backend>,
-    stream: StreamId,
+    feed: Box<dyn Feed>,
+    /// That of a named reader, which is released when the receiver is dropped.
+    lease: Option<Arc<ReaderLease>>,
     options: CallOptions,
     credit: Arc<CreditWindow>,
-    next_offset: u64,
+    /// After the last page, or beyond it where no event has passed.
+    place: Place,
     end_offset: u64,
-    /// The last block that was delivered.
-    last_block: Option<BlockIdentity>,
     state: ReceiverState,
-    /// Attempts to resume since the last page.
+    /// Attempts to resume since the last progress.
     failures: u32,
     /// Members in a row that did not have the events that were delivered.
     lagging: u32,
@@ -57,24 +58,8 @@ enum ReceiverState {
     Failed(Error),
 }
 
-/// What no other block of a stream has. The hash covers everything before it.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct BlockIdentity {
-    first_offset: u64,
-    chain: Hash,
-}
-
-impl BlockIdentity {
-    fn of(block: &BlockView<'_>) -> BlockIdentity {
-        BlockIdentity { first_offset: block.header.first_offset, chain: block.header.chain }
-    }
-}
-
 struct OpenSubscription {
     response: ResponseStream,
-    blocks: BlockAssembler,
-    /// The block with which the response must begin, because it was delivered before.
-    expected: Option<BlockIdentity>,
     builder: PageBuilder,
     /// Bytes received since the last page.
     page_bytes: u64,
@@ -83,23 +68,20 @@ struct OpenSubscription {
 impl SubscriptionReceiver {
     pub(super) fn new(
         backend: Arc<Backend>,
-        request: &SubscribeRequest,
+        feed: Box<dyn Feed>,
+        lease: Option<Arc<ReaderLease>>,
         options: CallOptions,
-        credit: Arc<CreditWindow>,
     ) -> SubscriptionReceiver {
-        let stream = StreamId(request.stream_id);
-        let next_offset = request.from_offset;
-        let opening = open(Arc::clone(&backend), stream, next_offset, options);
         SubscriptionReceiver {
+            state: ReceiverState::Opening(open(Arc::clone(&backend), &*feed, options)),
+            credit: Arc::new(CreditWindow::new(backend.options().subscription_buffer_bytes)),
             backend,
-            stream,
+            place: feed.place(),
+            feed,
+            lease,
             // The caller's deadline is for the first response, which it waits for.
             options: CallOptions { timeout_ms: None, ..options },
-            credit,
-            next_offset,
-            end_offset: next_offset,
-            last_block: None,
-            state: ReceiverState::Opening(opening),
+            end_offset: 0,
             failures: 0,
             lagging: 0,
         }
@@ -117,25 +99,20 @@ impl SubscriptionReceiver {
     }
 
     fn opened(&mut self, body: Response, response: ResponseStream) -> Result<(), Error> {
-        let Response::Subscribe(body) = body else {
-            return Err(unexpected_response(&body));
-        };
-        self.end_offset = self.end_offset.max(body.next_offset);
-        self.lagging = 0;
+        self.end_offset = self.end_offset.max(self.feed.opened(&body)?);
+        (self.place, self.lagging) = (self.feed.place(), 0);
         self.credit.restart(Some(response.flow_control()));
-        let tenant_id = self.backend.tenant_id();
-        self.state = ReceiverState::Receiving(Box::new(OpenSubscription {
-            response,
-            blocks: BlockAssembler::default(),
-            expected: self.last_block,
-            builder: PageBuilder::unbounded(tenant_id, self.stream, self.next_offset),
-            page_bytes: 0,
-        }));
+        let open = OpenSubscription { response, builder: self.next_builder(), page_bytes: 0 };
+        self.state = ReceiverState::Receiving(Box::new(open));
         Ok(())
     }
 
-    /// Subscribes again, after a pause that grows with each failure in a row. It begins with the
-    /// last event that was delivered, which shows whether the stream is still the same.
+    fn next_builder(&self) -> PageBuilder {
+        let Place { stream_id, offset, .. } = self.place;
+        PageBuilder::unbounded(self.backend.tenant_id(), StreamId(stream_id), offset)
+    }
+
+    /// Subscribes again, after a pause that grows with each failure in a row.
     fn resume(&mut self, cause: &Error) {
         let backoff_ms = self.backend.options().reconnect_backoff_ms;
         let pause_ms = match self.failures {
@@ -144,10 +121,9 @@ impl SubscriptionReceiver {
         };
         let pause_ms = pause_ms.min(MAX_PAUSE_MS);
         self.failures += 1;
-        let from_offset = self.next_offset - u64::from(self.last_block.is_some());
-        let stream = self.stream;
-        tracing::debug!(stream = stream.0, from_offset, pause_ms, %cause, "resuming");
-        let opening = open(Arc::clone(&self.backend), stream, from_offset, self.options);
+        let Place { position, stream_id: stream, offset } = self.place;
+        tracing::debug!(stream, offset, position, pause_ms, %cause, "resuming");
+        let opening = open(Arc::clone(&self.backend), &*self.feed, self.options);
         self.state = ReceiverState::Opening(Box::pin(async move {
             if pause_ms > 0 {
                 sleep(Duration::from_millis(pause_ms)).await?;
@@ -179,19 +155,11 @@ impl SubscriptionReceiver {
                 Poll::Ready(Some(Ok(chunk))) => {
                     open.page_bytes += chunk.len() as u64;
                     self.credit.received(chunk.len() as u64);
-                    let (builder, expected) = (&mut open.builder, &mut open.expected);
-                    let last = &mut self.last_block;
-                    let added = open.blocks.feed(&chunk, &mut |block| {
-                        let found = BlockIdentity::of(block);
-                        if expected.take().is_some_and(|expected| expected != found) {
-                            return Err(changed_history(builder.next_offset()));
-                        }
-                        builder.add(block)?;
-                        *last = Some(found);
-                        Ok(())
-                    });
-                    if let Err(e) = added {
+                    if let Err(e) = self.feed.receive(&chunk, &mut open.builder) {
                         break e;
+                    }
+                    if open.builder.count() == 0 && self.place != self.feed.place() {
+                        (self.place, self.failures) = (self.feed.place(), 0);
                     }
                 }
                 Poll::Ready(Some(Err(e))) => break e,
@@ -213,27 +181,17 @@ impl SubscriptionReceiver {
 
     /// Returns the current page and begins the next one.
     fn take_page(&mut self) -> Page {
-        let (tenant_id, stream) = (self.backend.tenant_id(), self.stream);
-        let ReceiverState::Receiving(open) = &mut self.state else {
-            let empty = PageBuilder::unbounded(tenant_id, stream, self.next_offset);
-            return empty.build(0, self.end_offset, None);
-        };
-        self.next_offset = open.builder.next_offset();
-        let next = PageBuilder::unbounded(tenant_id, stream, self.next_offset);
-        let builder = std::mem::replace(&mut open.builder, next);
-        let bytes = std::mem::take(&mut open.page_bytes);
-        self.failures = 0;
+        (self.place, self.failures) = (self.feed.place(), 0);
+        let (mut builder, mut bytes) = (self.next_builder(), 0);
+        if let ReceiverState::Receiving(open) = &mut self.state {
+            std::mem::swap(&mut open.builder, &mut builder);
+            std::mem::swap(&mut open.page_bytes, &mut bytes);
+        }
         let credit = PageCredit { window: Arc::downgrade(&self.credit), bytes };
-        builder.build(0, self.end_offset, Some(credit))
-    }
-}
-
-impl PageSource for SubscriptionReceiver {
-    fn next_offset(&self) -> u64 {
-        self.next_offset
+        self.feed.finish(builder).build(0, self.end_offset, Some(credit))
     }
 
-    fn poll_page(&mut self, context: &mut Context<'_>) -> Poll<Result<Page, Error>> {
+    fn poll_resuming(&mut self, context: &mut Context<'_>) -> Poll<Result<Page, Error>> {
         loop {
             let polled = match &mut self.state {
                 ReceiverState::Opening(opening) => match opening.as_mut().poll(context) {
@@ -249,7 +207,7 @@ impl PageSource for SubscriptionReceiver {
                     Poll::Ready(Err(e)) => {
                         if is_temporary(&e) {
                             // This is rare: the attempt lasted as long as a call may.
-                            let stream = self.stream.0;
+                            let stream = self.place.stream_id;
                             tracing::warn!(stream, cause = %e, "a subscription cannot resume yet");
                         }
                         Err(e)
@@ -269,18 +227,34 @@ impl PageSource for SubscriptionReceiver {
     }
 }
 
-fn open(
-    backend: Arc<Backend>,
-    stream: StreamId,
-    from_offset: u64,
-    options: CallOptions,
-) -> Opening {
+impl PageSource for SubscriptionReceiver {
+    fn place(&self) -> Place {
+        self.place
+    }
+
+    fn poll_page(&mut self, context: &mut Context<'_>) -> Poll<Result<Page, Error>> {
+        if let Some(lease) = &self.lease {
+            ready!(lease.poll_held(context))?;
+        }
+        let polled = self.poll_resuming(context);
+        if let Some(lease) = &self.lease {
+            let page = if let Poll::Ready(Ok(page)) = &polled { Some(page) } else { None };
+            let last = page.and_then(|page| page.origin_columns().place_after(page.count() - 1));
+            lease.note_received(last, self.place);
+        }
+        polled
+    }
+}
+
+impl Drop for SubscriptionReceiver {
+    fn drop(&mut self) {
+        self.lease.iter().for_each(|lease| lease.release_in_background());
+    }
+}
+
+fn open(backend: Arc<Backend>, feed: &dyn Feed, options: CallOptions) -> Opening {
     let window_bytes = backend.options().subscription_buffer_bytes;
-    let request = Request::Subscribe(SubscribeRequest {
-        stream_id: stream.0,
-        from_offset,
-        credit_bytes: u32::try_from(window_bytes).unwrap_or(u32::MAX),
-    });
+    let request = feed.request(u32::try_from(window_bytes).unwrap_or(u32::MAX));
     Box::pin(async move { backend.stream(request, &options).await })
 }
 
@@ -288,16 +262,6 @@ fn open(
 /// after a timeout too, unlike an append.
 fn is_temporary(error: &Error) -> bool {
     error.is_retryable() || error.code == ErrorCode::Timeout
-}
-
-/// OFFSET_OUT_OF_RANGE: the stream's events are no longer those that were delivered.
-fn changed_history(next_offset: u64) -> Error {
-    let detail = format!(
-        "the events before offset {next_offset} are not those that this subscription has delivered, \
-         so the database was restored from an older backup; subscribe again from an offset of the \
-         restored stream"
-    );
-    Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(next_offset)
 }
 
 fn ended_by_server() -> Error {

@@ -32,8 +32,8 @@ impl PageSource for TestPages {
         Poll::Ready(Ok(page(self.next_offset - 1)))
     }
 
-    fn next_offset(&self) -> u64 {
-        self.next_offset
+    fn place(&self) -> Place {
+        Place { offset: self.next_offset, ..Place::default() }
     }
 }
 
@@ -76,7 +76,7 @@ fn waiting_for_readiness_takes_no_page() {
         });
         for offset in 0..PAGES {
             assert_eq!(next(&shared).map(|page| page.first_offset()), Ok(offset));
-            assert!(shared.state().next_offset > offset);
+            assert!(shared.state().place.offset > offset);
         }
         shared.close();
         watch.join().unwrap();

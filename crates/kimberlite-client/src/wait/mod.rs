@@ -3,6 +3,8 @@
 //! Nothing here knows of clients or databases. [`block_on`] works on any thread, and timers under
 //! any executor.
 
+#[cfg_attr(target_family = "wasm", path = "../host/background.rs")]
+pub(crate) mod background;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) mod block_on;
 #[cfg(feature = "embedded")]

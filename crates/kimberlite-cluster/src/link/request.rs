@@ -1,12 +1,13 @@
 //! What members ask of each other: `group 4 | cluster id 16 | member id 8 | kind 1 | fields`.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_log::{EntryKind, LogEntry, Vote};
 use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
 use kimberlite_wire::{
-    ChangeClusterRequest, Error, ErrorCode, Operation, Request as ClientRequest, Role,
+    Actor, ChangeClusterRequest, Error, ErrorCode, Operation, Request as ClientRequest, Role,
 };
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 
@@ -44,6 +45,8 @@ pub(crate) struct RelayedWrite {
     pub tenant_id: u64,
     pub role: Role,
     pub is_admin_of_all: bool,
+    pub requires_actor: bool,
+    pub actor: Option<Arc<Actor>>,
     pub timeout: Duration,
     pub request: ClientRequest,
     pub payload: Bytes,
@@ -205,6 +208,8 @@ fn put_relayed(write: &RelayedWrite, out: &mut Vec<u8>) {
     write.request.encode(&mut body);
     put_bytes(out, &body);
     put_bytes(out, &write.payload);
+    write.requires_actor.put(out);
+    write.actor.iter().for_each(|actor| actor.put(out));
 }
 
 fn take_relayed(reader: &mut Reader<'_>) -> Result<RelayedWrite, Error> {
@@ -220,6 +225,8 @@ fn take_relayed(reader: &mut Reader<'_>) -> Result<RelayedWrite, Error> {
             ClientRequest::decode(operation.ok_or_else(unknown)?, reader.take_bytes()?)?
         },
         payload: Bytes::copy_from_slice(reader.take_bytes()?),
+        requires_actor: reader.required("requires_actor")?,
+        actor: Some(reader.field::<Actor>("actor")?).filter(|a| !a.user.is_empty()).map(Arc::new),
     })
 }
 

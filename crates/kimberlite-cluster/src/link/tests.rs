@@ -44,6 +44,8 @@ fn requests() -> Vec<Request> {
         role: Role::Admin,
         is_admin_of_all: false,
         timeout: Duration::from_secs(1),
+        requires_actor: true,
+        actor: None,
         request: ClientRequest::Append(AppendRequest::default()),
         payload: Bytes::from_static(b"event"),
     };

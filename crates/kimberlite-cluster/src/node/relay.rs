@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_engine::{BoxFuture, Caller, EngineResponse};
-use kimberlite_wire::{Error, ErrorCode, Request as ClientRequest, Response};
+use kimberlite_wire::{Error, ErrorCode, Operation, Request as ClientRequest, Response, SentTwice};
 
 use super::state::{Node, Role};
 use crate::environment::{lock, unavailable};
@@ -50,11 +50,9 @@ impl WriteRelay {
 
     /// Whether a request is one for [`WriteRelay::handle`].
     pub fn takes(request: &ClientRequest) -> bool {
-        use ClientRequest::{Append, CreateStream, CreateTenant, DeleteTenant, OpenProducer};
-        matches!(
-            request,
-            Append(_) | CreateStream(_) | OpenProducer(_) | CreateTenant(_) | DeleteTenant(_)
-        )
+        let operation = request.operation();
+        operation.sent_twice() != SentTwice::Read
+            && !matches!(operation, Operation::Hello | Operation::ChangeCluster)
     }
 
     /// Has the leader do a write, with the errors of [`crate::Member::handle`].
@@ -77,6 +75,8 @@ impl WriteRelay {
             tenant_id: caller.tenant_id(),
             role: caller.role(),
             is_admin_of_all: caller.is_admin_of_all(),
+            requires_actor: caller.requires_actor(),
+            actor: caller.actor().cloned(),
             timeout,
             request,
             payload,
@@ -105,7 +105,7 @@ impl WriteRelay {
 
 /// The callers whose writes have come over one link.
 #[derive(Default)]
-pub(super) struct RelayedCallers(HashMap<(String, u64, u8, bool), Arc<Caller>>);
+pub(super) struct RelayedCallers(HashMap<(String, u64, u8, bool, bool), Arc<Caller>>);
 
 impl RelayedCallers {
     /// Queues a write before it returns, so that writes keep their order.
@@ -114,15 +114,22 @@ impl RelayedCallers {
         node: &Node,
         write: RelayedWrite,
     ) -> BoxFuture<'static, RelayReply> {
-        let RelayedWrite { principal, tenant_id, role, is_admin_of_all, timeout, request, payload } =
+        let RelayedWrite { principal, tenant_id, role, is_admin_of_all, requires_actor, .. } =
             write;
+        let RelayedWrite { actor, timeout, request, payload, .. } = write;
         if self.0.len() >= MAX_CALLERS || !WriteRelay::takes(&request) {
             return Box::pin(std::future::ready(RelayReply(Err(node.refusal()))));
         }
-        let caller = self.0.entry((principal, tenant_id, role.number(), is_admin_of_all));
-        let caller = caller
-            .or_insert_with_key(|key| node.engine.caller(&key.0, tenant_id, role, is_admin_of_all));
-        let response = node.engine.handle(caller, request, payload, Some(timeout));
+        let caller =
+            self.0.entry((principal, tenant_id, role.number(), is_admin_of_all, requires_actor));
+        let caller = caller.or_insert_with_key(|key| {
+            let caller = node.engine.caller(&key.0, tenant_id, role, is_admin_of_all);
+            Arc::new(caller.requiring_actor(requires_actor))
+        });
+        let response = match actor.map_or(Ok(caller.clone()), |actor| caller.acting_for(actor)) {
+            Ok(caller) => node.engine.handle(&caller, request, payload, Some(timeout)),
+            Err(error) => Box::pin(std::future::ready(Err(error))),
+        };
         Box::pin(async move {
             RelayReply(response.await.map(|response| {
                 let mut body = Vec::new();

@@ -1,12 +1,16 @@
-//! The audit trail: records of reads and administrative commands in each tenant's stream `_audit`.
+//! The audit trail: records of reads, refusals and administrative acts in each tenant's `_audit`.
 //!
 //! Operations get a ticket from [`AuditRecorder`] before they read; the committer collects what
 //! else there is to write. Invariant: no health data is sent before the record of the access is
 //! durable.
 
+mod acts;
 mod recorder;
 pub(crate) mod records;
+mod refusals;
 mod windows;
 
+pub use self::acts::{AdminAct, AuditedToken};
 pub(crate) use self::recorder::{AuditRecorder, AuditTicket};
-pub(crate) use self::records::StreamAccess;
+pub(crate) use self::records::{StatementAccess, StreamAccess};
+pub(crate) use self::refusals::Attempt;

@@ -4,10 +4,16 @@
 //! byte that it covers is sent, so that a crash may only lose the records that end a window.
 
 use kimberlite_wire::block::Hash as Sha256;
-use kimberlite_wire::{DataClass, Error, ErrorCode, EventBatch};
+use kimberlite_wire::{DataClass, Error, ErrorCode, EventBatch, Origin};
 use serde_json::{Value, json};
 
-fn encode_record(fields: &Value) -> Result<EventBatch, Error> {
+pub(super) fn encode_record(by: Origin<'_>, mut fields: Value) -> Result<EventBatch, Error> {
+    fields["principal"] = json!(by.written_by);
+    for (name, text) in [("acting_for", by.acting_for), ("purpose", by.purpose)] {
+        if !text.is_empty() {
+            fields[name] = json!(text);
+        }
+    }
     EventBatch::from_events([fields.to_string()]).map_err(|error| {
         let detail = format!("an audit record could not be encoded: {}", error.detail);
         Error::new(ErrorCode::Internal, detail)
@@ -21,30 +27,42 @@ const MAX_SQL_BYTES: usize = 4 << 10;
 /// The creation or deletion of a tenant.
 pub(crate) fn tenant_command(
     event: &str,
-    principal: &str,
+    by: Origin<'_>,
     by_tenant_id: u64,
     tenant_id: u64,
 ) -> Result<EventBatch, Error> {
-    encode_record(&json!({
-        "event": event,
-        "principal": principal,
-        "tenant_id": tenant_id,
-        "by_tenant_id": by_tenant_id,
-    }))
+    encode_record(
+        by,
+        json!({
+            "event": event,
+            "tenant_id": tenant_id,
+            "by_tenant_id": by_tenant_id,
+        }),
+    )
 }
 
-/// A read of the log that returns events of a tenant. It covers later entries, too.
+/// The deletion of a named reader.
+pub(crate) fn reader_deleted(by: Origin<'_>, name: &str) -> Result<EventBatch, Error> {
+    encode_record(by, json!({ "event": "reader_deleted", "reader": name }))
+}
+
+/// A read of the log that returns events of a tenant. It covers later entries, too, up to a time.
 pub(super) fn log_read(
-    principal: &str,
+    by: Origin<'_>,
     tenant_id: u64,
-    from_position: u64,
+    (from_position, from_ns): (u64, u64),
+    until_ns: u64,
 ) -> Result<EventBatch, Error> {
-    encode_record(&json!({
-        "event": "log_read",
-        "principal": principal,
-        "tenant_id": tenant_id,
-        "from_position": from_position,
-    }))
+    encode_record(
+        by,
+        json!({
+            "event": "log_read",
+            "tenant_id": tenant_id,
+            "from_position": from_position,
+            "from_ns": from_ns,
+            "until_ns": until_ns,
+        }),
+    )
 }
 
 /// An access to a stream that is about to begin.
@@ -56,26 +74,68 @@ pub(crate) struct StreamAccess<'a> {
     pub(crate) data_class: DataClass,
     pub(crate) from_offset: u64,
     pub(crate) end_offset: Option<u64>,
+    /// Unless empty, only events about these subjects are sent.
+    pub(crate) subjects: &'a [String],
+    /// Whether only events of some types are sent.
+    pub(crate) has_types: bool,
+}
+
+/// The subjects that a record names. Without any, the record covers all.
+fn recorded(subjects: &[String]) -> &[String] {
+    // Each also takes its quotes and a comma.
+    let bytes: usize = subjects.iter().map(|subject| subject.len() + 3).sum();
+    if bytes <= MAX_SQL_BYTES { subjects } else { &[] }
+}
+
+impl StreamAccess<'_> {
+    pub(super) fn recorded_subjects(&self) -> &[String] {
+        recorded(self.subjects)
+    }
+
+    /// Whether a filter that its record does not show leaves events out.
+    pub(super) fn is_partial(&self) -> bool {
+        self.has_types || self.recorded_subjects().len() < self.subjects.len()
+    }
 }
 
 /// The start of an access that the records of its window do not cover yet.
 pub(super) fn access_started(
-    principal: &str,
+    by: Origin<'_>,
     access: &StreamAccess<'_>,
+    until_ns: u64,
 ) -> Result<EventBatch, Error> {
     let mut fields = json!({
         "event": "access_started",
-        "principal": principal,
         "operation": access.operation,
         "stream_id": access.stream_id,
         "stream": access.stream,
         "data_class": access.data_class.name(),
         "from_offset": access.from_offset,
     });
-    if let Some(end_offset) = access.end_offset {
-        fields["end_offset"] = json!(end_offset);
+    match access.end_offset {
+        Some(end_offset) => fields["end_offset"] = json!(end_offset),
+        None => fields["until_ns"] = json!(until_ns),
     }
-    encode_record(&fields)
+    if access.is_partial() {
+        fields["partial"] = json!(true);
+    }
+    if let subjects @ [_, ..] = access.recorded_subjects() {
+        fields["subjects"] = json!(subjects);
+    }
+    encode_record(by, fields)
+}
+
+/// A statement that is about to run.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StatementAccess<'a> {
+    pub(crate) sql: &'a str,
+    pub(crate) params: &'a [kimberlite_wire::Value],
+    pub(crate) streams: &'a [(&'a str, DataClass)],
+    /// Unless empty, it sees only events about these subjects.
+    pub(crate) subjects: &'a [String],
+    pub(crate) position: u64,
+    /// For a query of the past, the timestamp of the newest event that it can see.
+    pub(crate) past_ns: Option<u64>,
 }
 
 /// A statement with its parameters.
@@ -98,12 +158,12 @@ fn truncated_sql(sql: &str) -> &str {
 
 /// The first run of a statement within a window.
 pub(super) fn query_started(
-    principal: &str,
-    sql: &str,
+    by: Origin<'_>,
+    access: &StatementAccess<'_>,
     statement: &AuditedStatement,
-    streams: &[(&str, DataClass)],
-    position: u64,
+    until_ns: u64,
 ) -> Result<EventBatch, Error> {
+    let StatementAccess { sql, streams, subjects, position, past_ns, .. } = *access;
     let stream =
         |(name, class): &(&str, DataClass)| json!({ "stream": name, "data_class": class.name() });
     let streams: Vec<Value> = streams.iter().map(stream).collect();
@@ -113,21 +173,24 @@ pub(super) fn query_started(
     };
     let mut fields = json!({
         "event": "query_started",
-        "principal": principal,
         "sql": truncated_sql(sql),
         "sql_sha256": hex(&statement.sql_sha256),
         "params_sha256": hex(&statement.params_sha256),
         "streams": streams,
         "position": position,
         "past": statement.past.is_some(),
+        "until_ns": past_ns.unwrap_or(until_ns),
     });
+    if let subjects @ [_, ..] = recorded(subjects) {
+        fields["subjects"] = json!(subjects);
+    }
     if let Some(only) = only {
         fields["stream"] = only;
     }
     if sql.len() > MAX_SQL_BYTES {
         fields["sql_bytes"] = json!(sql.len());
     }
-    encode_record(&fields)
+    encode_record(by, fields)
 }
 
 /// What was read within a window.
@@ -141,36 +204,37 @@ pub(super) struct AccessTotals {
 
 /// The end of a window for a stream.
 pub(super) fn access_ended(
-    principal: &str,
+    by: Origin<'_>,
     operation: &str,
     (stream_id, stream): (u64, &str),
     totals: &AccessTotals,
     window_ms: u64,
 ) -> Result<EventBatch, Error> {
-    encode_record(&json!({
-        "event": "access_ended",
-        "principal": principal,
-        "operation": operation,
-        "stream_id": stream_id,
-        "stream": stream,
-        "calls": totals.calls,
-        "events": totals.events,
-        "first_offset": totals.first_offset,
-        "end_offset": totals.end_offset,
-        "window_ms": window_ms,
-    }))
+    encode_record(
+        by,
+        json!({
+            "event": "access_ended",
+            "operation": operation,
+            "stream_id": stream_id,
+            "stream": stream,
+            "calls": totals.calls,
+            "events": totals.events,
+            "first_offset": totals.first_offset,
+            "end_offset": totals.end_offset,
+            "window_ms": window_ms,
+        }),
+    )
 }
 
 /// The end of a window for a statement.
 pub(super) fn query_ended(
-    principal: &str,
+    by: Origin<'_>,
     statement: &AuditedStatement,
     calls: u64,
     window_ms: u64,
 ) -> Result<EventBatch, Error> {
     let mut fields = json!({
         "event": "query_ended",
-        "principal": principal,
         "sql_sha256": hex(&statement.sql_sha256),
         "params_sha256": hex(&statement.params_sha256),
         "past": statement.past.is_some(),
@@ -180,7 +244,7 @@ pub(super) fn query_ended(
     if let Some(position) = statement.past {
         fields["position"] = json!(position);
     }
-    encode_record(&fields)
+    encode_record(by, fields)
 }
 
 fn hex(hash: &Sha256) -> String {

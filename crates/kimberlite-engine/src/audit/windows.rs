@@ -4,10 +4,11 @@ use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 use std::time::Instant;
 
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, Origin};
 use tokio::sync::watch;
 
 use super::records::{AccessTotals, AuditedStatement};
+use crate::caller::Caller;
 
 /// How many start records a window remembers. If one was dropped, a repeat is recorded again.
 const MAX_RECORDS: usize = 64;
@@ -16,8 +17,29 @@ const MAX_RECORDS: usize = 64;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct WindowKey {
     pub(super) tenant_id: u64,
-    pub(super) principal: String,
+    principal: String,
+    /// The person and the purpose, so that no window joins two of them.
+    actor: Option<(String, String)>,
     pub(super) subject: WindowSubject,
+}
+
+impl WindowKey {
+    pub(super) fn new(caller: &Caller, subject: WindowSubject) -> WindowKey {
+        WindowKey {
+            tenant_id: caller.tenant_id(),
+            principal: caller.principal().to_string(),
+            actor: caller.actor().map(|actor| (actor.user.clone(), actor.purpose.clone())),
+            subject,
+        }
+    }
+
+    pub(super) fn origin(&self) -> Origin<'_> {
+        let mut origin = Origin::new(&self.principal, None);
+        if let Some((user, purpose)) = &self.actor {
+            (origin.acting_for, origin.purpose) = (user, purpose);
+        }
+        origin
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -25,6 +47,9 @@ pub(super) enum WindowSubject {
     Stream {
         id: u64,
         operation: &'static str,
+        /// Those of a filter; empty for all.
+        subjects: Vec<String>,
+        is_partial: bool,
     },
     Statement(AuditedStatement),
     /// Entries of the log with events of this tenant. Their indexes take the place of offsets.
@@ -39,6 +64,8 @@ pub(super) struct StartRecord {
     pub(super) id: u64,
     /// The offsets that it allows to be read; empty for a statement.
     pub(super) offsets: Range<u64>,
+    /// It covers no event with a later timestamp.
+    pub(super) until_ns: u64,
     /// The result of writing it.
     pub(super) written: watch::Receiver<Option<Result<(), Error>>>,
 }
@@ -65,12 +92,13 @@ pub(super) struct AuditWindow {
 }
 
 impl AuditWindow {
-    /// The records that together cover these offsets, if they do.
-    fn covering(&self, offsets: &Range<u64>) -> Option<Vec<StartRecord>> {
+    /// The records that together cover these offsets of a log that ends at `log_ns`, if they do.
+    fn covering(&self, offsets: &Range<u64>, log_ns: u64) -> Option<Vec<StartRecord>> {
         let mut found = Vec::new();
         let mut next = offsets.start;
         loop {
-            let adjacent = self.records.iter().filter(|record| record.offsets.start <= next);
+            let adjacent =
+                self.records.iter().filter(|r| r.offsets.start <= next && log_ns <= r.until_ns);
             let farthest = adjacent.max_by_key(|record| record.offsets.end)?;
             found.push(farthest.clone());
             if farthest.offsets.end >= offsets.end {
@@ -132,9 +160,14 @@ impl AuditWindows {
     }
 
     /// Counts a call under the open window, if there is one whose records cover these offsets.
-    pub(super) fn join(&mut self, key: &WindowKey, offsets: &Range<u64>) -> Option<JoinedWindow> {
+    pub(super) fn join(
+        &mut self,
+        key: &WindowKey,
+        offsets: &Range<u64>,
+        log_ns: u64,
+    ) -> Option<JoinedWindow> {
         let window = self.current(key)?;
-        let records = window.covering(offsets)?;
+        let records = window.covering(offsets, log_ns)?;
         window.totals.calls += 1;
         Some(JoinedWindow { id: window.id, ends: window.ends, records })
     }

@@ -156,7 +156,7 @@ impl CommitGroup<'_> {
     /// Records a command in the audit of the tenant that it is about, and in that of the caller's.
     fn audit_command(&mut self, event: &str, caller: &Caller, tenant_id: u64) -> Result<(), Error> {
         let callers_tenant = caller.tenant_id();
-        let record = records::tenant_command(event, caller.principal(), callers_tenant, tenant_id)?;
+        let record = records::tenant_command(event, caller.origin(), callers_tenant, tenant_id)?;
         self.audit(tenant_id, &record)?;
         if callers_tenant != tenant_id && self.check_tenant(callers_tenant).is_ok() {
             self.audit(callers_tenant, &record)?;

@@ -3,17 +3,21 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::{
-    AppendRequest, Attribute, CreateStreamRequest, DataClass, Error, ErrorCode, EventBatch,
-    Operation,
+    AppendKey, AppendRequest, Attribute, CreateStreamRequest, DataClass, Error, ErrorCode,
+    EventBatch, Operation, TransactRequest,
 };
 use serde_json::value::RawValue;
 
 use super::bodies;
 use crate::caller::Caller;
 use crate::permissions;
-use crate::queue::{AppendOperation, WriteOperation};
+use crate::queue::{AppendOperation, EventsRequest, ReaderChange, Transaction, WriteOperation};
 use crate::state::{AppliedState, stream_names};
+
+/// The longest name that fits into a block beside the largest event and its attributes.
+const MAX_WRITER_BYTES: u64 = 8 << 10;
 
 /// A member may not have applied the tenant's creation yet, so it leaves the tenant to the
 /// committer, who decides on a state that a majority confirms.
@@ -37,21 +41,66 @@ pub(crate) fn append(
     payload: Bytes,
 ) -> Result<WriteOperation, Error> {
     check_caller(applied, caller, Operation::Append)?;
-    check_producer(request)?;
-    let batch = EventBatch::from_wire(request.count, payload, request.payload_crc)?;
-    check_metadata(&batch)?;
+    let AppendRequest { stream_id, producer_id, sequence, acked_below, .. } = *request;
+    let numbers = (AppendKey { producer_id, sequence }, acked_below);
+    let (checked, batch) = events(caller, numbers, request.count, payload, request.payload_crc)?;
     Ok(WriteOperation::Append(AppendOperation {
-        caller: caller.clone(),
-        stream_id: request.stream_id,
-        expected_offset: request.expected_offset,
-        producer_id: request.producer_id,
-        sequence: request.sequence,
-        acked_below: request.acked_below,
-        count: batch.count(),
-        digest: batch.crc(),
-        payload_len: batch.stored_bytes(),
-        events: bodies::prepare_events(batch),
+        request: EventsRequest { stream_id, ..checked },
+        append: bodies::stream_events(caller, stream_id, request.expected_offset, batch),
     }))
+}
+
+pub(crate) fn transact(
+    applied: &AppliedState,
+    caller: &Arc<Caller>,
+    request: &TransactRequest,
+    payload: Bytes,
+) -> Result<WriteOperation, Error> {
+    check_caller(applied, caller, Operation::Transact)?;
+    request.check()?;
+    let TransactRequest { producer_id, sequence, acked_below, .. } = *request;
+    let numbers = (AppendKey { producer_id, sequence }, acked_below);
+    let (mut checked, batch) =
+        events(caller, numbers, request.count, payload, request.payload_crc)?;
+    let counts: Vec<u32> = request.appends.iter().map(|append| append.count).collect();
+    let parts = request.appends.iter().zip(batch.split_by_counts(&counts)?);
+    let appends = parts.map(|(append, batch)| {
+        // The same events for other streams are no repeat.
+        checked.digest = crc32c::crc32c_append(checked.digest, &append.stream_id.to_le_bytes());
+        checked.digest = crc32c::crc32c_append(checked.digest, &append.count.to_le_bytes());
+        bodies::stream_events(caller, append.stream_id, append.expected_offset, batch)
+    });
+    let (appends, unchanged) = (appends.collect(), request.unchanged.clone());
+    Ok(WriteOperation::Transact(Transaction { request: checked, appends, unchanged }))
+}
+
+/// What appends and transactions have in common.
+fn events(
+    caller: &Arc<Caller>,
+    (key, acked_below): (AppendKey, u64),
+    count: u32,
+    payload: Bytes,
+    payload_crc: u32,
+) -> Result<(EventsRequest, EventBatch), Error> {
+    check_producer(key, acked_below)?;
+    let name_bytes = caller.principal().len() as u64;
+    if name_bytes > MAX_WRITER_BYTES {
+        let what = "the length of the principal's name in bytes";
+        return Err(Error::limit(what, name_bytes, MAX_WRITER_BYTES));
+    }
+    let batch = EventBatch::from_wire(count, payload, payload_crc)?;
+    check_metadata(&batch)?;
+    let request = EventsRequest {
+        caller: caller.clone(),
+        stream_id: 0,
+        producer_id: key.producer_id,
+        sequence: key.sequence,
+        acked_below,
+        count,
+        digest: payload_crc,
+        payload_len: batch.stored_bytes(),
+    };
+    Ok((request, batch))
 }
 
 /// SQL and every SDK take stored metadata for a JSON object.
@@ -69,22 +118,47 @@ fn check_metadata(batch: &EventBatch) -> Result<(), Error> {
 }
 
 /// Refuses numbers that are wrong regardless of the producer's earlier appends.
-fn check_producer(request: &AppendRequest) -> Result<(), Error> {
-    if request.producer_id == 0 {
+fn check_producer(key: AppendKey, acked_below: u64) -> Result<(), Error> {
+    let AppendKey { producer_id, sequence } = key;
+    if producer_id == 0 {
         return Ok(());
     }
-    if request.sequence == 0 {
+    if sequence == 0 {
         return Err(Error::invalid("sequence is 0; a producer counts its appends from 1"));
     }
-    if request.acked_below > request.sequence {
+    if acked_below > sequence {
         let detail = format!(
-            "acked_below is {}, above sequence {}; a producer cannot know the outcome of an append \
-             that it is only sending",
-            request.acked_below, request.sequence
+            "acked_below is {acked_below}, above sequence {sequence}; a producer cannot know the \
+             outcome of an append that it is only sending"
         );
         return Err(Error::invalid(detail));
     }
     Ok(())
+}
+
+pub(crate) fn change_reader(
+    applied: &AppliedState,
+    caller: &Arc<Caller>,
+    change: ReaderChange,
+) -> Result<WriteOperation, Error> {
+    let (operation, name, owner) = match &change {
+        ReaderChange::Claim(claim) => (Operation::ClaimReader, &claim.name, claim.owner),
+        ReaderChange::Commit(commit) => (Operation::CommitReader, &commit.name, commit.owner),
+        ReaderChange::Delete { name } => (Operation::DeleteReader, name, 1),
+        ReaderChange::Look => {
+            check_caller(applied, caller, Operation::ListReaders)?;
+            return Ok(WriteOperation::Reader { caller: caller.clone(), change });
+        }
+    };
+    check_caller(applied, caller, operation)?;
+    check_name("the reader's name", name)?;
+    if owner == 0 {
+        return Err(Error::invalid("owner is 0; draw a random number"));
+    }
+    if let ReaderChange::Claim(claim) = &change {
+        claim.filter.check(false)?;
+    }
+    Ok(WriteOperation::Reader { caller: caller.clone(), change })
 }
 
 pub(crate) fn create_stream(
@@ -127,10 +201,12 @@ pub(crate) fn delete_tenant(
     applied: &AppliedState,
     caller: &Arc<Caller>,
     tenant_id: u64,
+    is_allowed: bool,
 ) -> Result<WriteOperation, Error> {
     applied.check_open()?;
     check_tenant_id(tenant_id)?;
     permissions::check_delete(&applied.catalogue(), caller, tenant_id)?;
+    permissions::check_deletions(is_allowed, tenant_id)?;
     Ok(WriteOperation::DeleteTenant { caller: caller.clone(), tenant_id })
 }
 

@@ -335,6 +335,10 @@ pub(super) fn apply_entries(
 fn position_of(response: &Response) -> Option<u64> {
     match response {
         Response::Append(done) => Some(done.position),
+        Response::Transact(done) => Some(done.position),
+        Response::ClaimReader(done) => Some(done.position),
+        Response::CommitReader(done) => Some(done.position),
+        Response::DeleteReader(done) => Some(done.position),
         Response::CreateStream(done) => Some(done.position),
         Response::OpenProducer(done) => Some(done.position),
         Response::CreateTenant(done) => Some(done.position),

@@ -37,11 +37,12 @@ pub(crate) struct Decider {
 impl Decider {
     pub(crate) fn new(machine: EngineStateMachine, options: &EngineOptions) -> Decider {
         let queue = Arc::new(CommitQueue::default());
+        let clock = Arc::new(CommitClock::new(options.clock.clone()));
         Decider {
+            audit: Arc::new(AuditRecorder::new(&queue, &machine.applied, &clock, options)),
             machine,
-            audit: Arc::new(AuditRecorder::new(&queue, options)),
             queue,
-            clock: Arc::new(CommitClock::new(options.clock.clone())),
+            clock,
             stats: Arc::new(CommitStats::new()),
             next_expiry: Instant::now() + EXPIRY_INTERVAL,
         }
@@ -95,9 +96,11 @@ impl Decider {
                 (WriteOperation::Audit { events, .. }, Ok(_)) => {
                     add(&self.stats.audit_records, events.count());
                 }
-                (WriteOperation::Append(append), Ok(_)) => {
-                    add(&self.stats.appends, 1);
-                    add(&self.stats.events, append.count);
+                (operation, Ok(_)) => {
+                    if let Some(request) = operation.events_request() {
+                        add(&self.stats.appends, 1);
+                        add(&self.stats.events, request.count);
+                    }
                 }
                 _ => {}
             }

@@ -9,7 +9,7 @@ use kimberlite_wire::{Error, ErrorCode, OpenProducerResponse, Response, limit};
 use super::sequencer::CommitGroup;
 use crate::caller::Caller;
 use crate::errors::overloaded;
-use crate::queue::AppendOperation;
+use crate::queue::EventsRequest;
 use crate::state::{AppendOutcome, Command};
 
 /// How many producers one command forgets to make room for a new one of the same tenant.
@@ -39,7 +39,7 @@ impl CommitGroup<'_> {
     /// this append at all.
     pub(super) fn earlier_outcome(
         &self,
-        append: &AppendOperation,
+        append: &EventsRequest,
     ) -> Result<Option<AppendOutcome>, Error> {
         let id = append.producer_id;
         let staged = self.staged.producers.get(&id);
@@ -66,7 +66,7 @@ impl CommitGroup<'_> {
         Ok(outcome)
     }
 
-    pub(super) fn remember_outcome(&mut self, append: &AppendOperation, outcome: AppendOutcome) {
+    pub(super) fn remember_outcome(&mut self, append: &EventsRequest, outcome: AppendOutcome) {
         self.rows.push(RequestRow {
             producer_id: append.producer_id,
             sequence: append.sequence,
@@ -107,7 +107,7 @@ impl CommitGroup<'_> {
 
     /// Forgets producers while the log remembers as many outcomes as it may. Otherwise producers
     /// that never confirm would keep out every append until their week has passed.
-    pub(super) fn make_room_for_outcome(&mut self, append: &AppendOperation) -> Result<(), Error> {
+    pub(super) fn make_room_for_outcome(&mut self, append: &EventsRequest) -> Result<(), Error> {
         let remembered = self.producers.outcomes() + self.staged.outcomes - self.staged.forgotten;
         if (remembered as u64) < limit::REMEMBERED_OUTCOMES || self.forgets_as_it_adds(append) {
             return Ok(());
@@ -127,7 +127,7 @@ impl CommitGroup<'_> {
     }
 
     /// Whether an append lets the log forget as many outcomes of its producer as it adds.
-    fn forgets_as_it_adds(&self, append: &AppendOperation) -> bool {
+    fn forgets_as_it_adds(&self, append: &EventsRequest) -> bool {
         let staged = self.staged.producers.get(&append.producer_id);
         let applied = self.producers.get(append.producer_id);
         let acked_below = staged.map_or(0, |producer| producer.acked_below);
@@ -163,7 +163,7 @@ impl CommitGroup<'_> {
 
 /// Whether the producer may use this sequence number, given the outcome of an earlier use.
 fn check_sequence(
-    append: &AppendOperation,
+    append: &EventsRequest,
     acked_below: u64,
     outcome: Option<&AppendOutcome>,
 ) -> Result<(), Error> {

@@ -16,11 +16,12 @@ const CREATE_TENANT: u8 = 3;
 pub(super) fn encode(operation: &WriteOperation) -> Option<Vec<u8>> {
     let begin = |kind: u8, number: &u64| [&[kind][..], &number.to_le_bytes()].concat();
     match operation {
-        WriteOperation::Audit { tenant_id, events } => {
+        WriteOperation::Audit { tenant_id, events, spares_reserve } => {
             let mut out = begin(AUDIT, tenant_id);
             events.count().put(&mut out);
             events.crc().put(&mut out);
             put_bytes(&mut out, events.payload());
+            spares_reserve.put(&mut out);
             Some(out)
         }
         WriteOperation::PassTime { timestamp_ns } => Some(begin(PASS_TIME, timestamp_ns)),
@@ -40,6 +41,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<WriteOperation, Error> {
             Ok(WriteOperation::Audit {
                 tenant_id,
                 events: EventBatch::from_wire(count, payload, crc)?,
+                spares_reserve: reader.field("spares_reserve")?,
             })
         }
         (PASS_TIME, timestamp_ns) => Ok(WriteOperation::PassTime { timestamp_ns }),

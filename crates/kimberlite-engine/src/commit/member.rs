@@ -14,7 +14,7 @@ use super::decider::{DecidedJob, Decider, apply_entry};
 use super::forwarding;
 use super::sequencer::NextEntry;
 use crate::caller::Caller;
-use crate::queue::{CommitJob, WriteOperation};
+use crate::queue::CommitJob;
 use crate::state::ClusterHistory;
 
 /// Decides on the writes of a member that leads, and applies committed entries on every member.
@@ -230,10 +230,7 @@ impl Drop for MemberCommitter {
 }
 
 fn appender(job: &CommitJob) -> Option<&Arc<Caller>> {
-    match &job.operation {
-        WriteOperation::Append(append) => Some(&append.caller),
-        _ => None,
-    }
+    job.operation.events_request().map(|request| request.caller.connection())
 }
 
 /// A weak reference keeps the allocation, so that no other caller gets its address.

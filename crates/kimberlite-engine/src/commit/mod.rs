@@ -4,6 +4,7 @@
 //! Invariant: no caller gets a response before the state on which it was decided is durable.
 
 mod admin;
+mod appends;
 mod bodies;
 pub(crate) mod checks;
 mod committer;
@@ -12,6 +13,7 @@ mod deduplication;
 mod failures;
 pub(crate) mod forwarding;
 pub(crate) mod member;
+mod named_readers;
 mod sequencer;
 mod staged;
 #[cfg(test)]

@@ -7,15 +7,12 @@
 use std::collections::hash_map::Entry;
 
 use kimberlite_log::{EntryDraft, EntryKind, RequestRow};
-use kimberlite_wire::constant::ANY_OFFSET;
-use kimberlite_wire::{AppendResponse, Error, ErrorCode, EventBatch, Response};
+use kimberlite_wire::block::BlockWriter;
+use kimberlite_wire::{Error, EventBatch};
 
 use super::staged::{BlockSink, StagedChanges, StagedStream, StagedTenant};
-use crate::queue::{AppendEvents, AppendOperation, CommitResult, WriteOperation};
-use crate::state::{
-    AppendOutcome, Catalogue, Command, EngineStateMachine, Producers, stream_not_found,
-    tenant_not_found,
-};
+use crate::queue::{AppendEvents, CommitResult, WriteOperation};
+use crate::state::{Catalogue, Command, EngineStateMachine, Producers, tenant_not_found};
 use crate::sync::RwLockReadGuard;
 
 /// A group that has reached this many bytes of blocks takes no more operations.
@@ -48,7 +45,7 @@ pub(super) struct CommitGroup<'a> {
     /// The streams of the current append entry, in the order of their first append.
     streams: Vec<u64>,
     sink: BlockSink,
-    bytes: usize,
+    pub(super) bytes: usize,
     operations: usize,
 }
 
@@ -95,15 +92,9 @@ impl<'a> CommitGroup<'a> {
     pub(super) fn add(&mut self, operation: &WriteOperation) -> CommitResult {
         self.operations += 1;
         match operation {
-            WriteOperation::Append(append) => {
-                let outcome = self.append(append)?;
-                Ok(Some(Response::Append(AppendResponse {
-                    first_offset: outcome.first_offset,
-                    count: outcome.count,
-                    timestamp_ns: outcome.timestamp_ns,
-                    position: outcome.position,
-                })))
-            }
+            WriteOperation::Append(append) => self.append(append).map(Some),
+            WriteOperation::Transact(transaction) => self.transact(transaction).map(Some),
+            WriteOperation::Reader { caller, change } => self.change_reader(caller, change),
             WriteOperation::CreateStream { caller, name, data_class } => {
                 self.create_stream(caller.tenant_id(), name, *data_class).map(Some)
             }
@@ -114,7 +105,7 @@ impl<'a> CommitGroup<'a> {
             WriteOperation::DeleteTenant { caller, tenant_id } => {
                 self.delete_tenant(caller, *tenant_id).map(Some)
             }
-            WriteOperation::Audit { tenant_id, events } => {
+            WriteOperation::Audit { tenant_id, events, .. } => {
                 self.audit(*tenant_id, events).map(|()| None)
             }
             WriteOperation::PassTime { timestamp_ns } => {
@@ -128,45 +119,8 @@ impl<'a> CommitGroup<'a> {
         }
     }
 
-    fn append(&mut self, append: &AppendOperation) -> Result<AppendOutcome, Error> {
-        let tenant_id = append.caller.tenant_id();
-        self.check_tenant(tenant_id)?;
-        let next_offset = match self.stream(append.stream_id) {
-            Some(stream) if stream.tenant_id == tenant_id && !stream.is_audit => stream.next_offset,
-            _ => return Err(stream_not_found(tenant_id, append.stream_id)),
-        };
-        if append.producer_id != 0
-            && let Some(outcome) = self.earlier_outcome(append)?
-        {
-            return Ok(outcome);
-        }
-        if append.expected_offset != ANY_OFFSET && append.expected_offset != next_offset {
-            return Err(offset_mismatch(append, next_offset));
-        }
-        if next_offset.checked_add(u64::from(append.count)).is_none() {
-            return Err(Error::limit("the stream's length", next_offset, u64::MAX));
-        }
-        if append.producer_id != 0 {
-            self.make_room_for_outcome(append)?;
-        }
-        let outcome = AppendOutcome {
-            stream_id: append.stream_id,
-            first_offset: next_offset,
-            position: self.entry_index(),
-            timestamp_ns: self.next_entry.timestamp_ns,
-            count: append.count,
-            digest: append.digest,
-        };
-        if append.producer_id != 0 {
-            self.remember_outcome(append, outcome);
-        }
-        self.add_events(append.stream_id, &append.events);
-        self.bytes += append.payload_len;
-        Ok(outcome)
-    }
-
     /// The end of a stream, if the stream exists.
-    fn stream(&mut self, stream_id: u64) -> Option<&mut StagedStream> {
+    pub(super) fn stream(&mut self, stream_id: u64) -> Option<&mut StagedStream> {
         match self.staged.streams.entry(stream_id) {
             Entry::Occupied(staged) => Some(staged.into_mut()),
             Entry::Vacant(vacant) => {
@@ -180,17 +134,23 @@ impl<'a> CommitGroup<'a> {
     }
 
     /// Adds events to the current append entry.
-    fn add_events(&mut self, stream_id: u64, events: &AppendEvents) {
+    pub(super) fn add_events(
+        &mut self,
+        stream_id: u64,
+        events: &AppendEvents,
+        writer: &BlockWriter,
+    ) {
         // The caller has looked the stream up, which staged it.
         let Some(stream) = self.staged.streams.get_mut(&stream_id) else { return };
         if !std::mem::replace(&mut stream.is_in_entry, true) {
             self.streams.push(stream_id);
         }
+        stream.set_writer(writer, &mut self.sink);
         match events {
             AppendEvents::Small(batch) => stream.push_small(batch, &mut self.sink),
             AppendEvents::Bodies(bodies) => {
                 for body in bodies {
-                    stream.push_body(&body.events, body.content, &mut self.sink);
+                    stream.push_body(body, &mut self.sink);
                 }
             }
         }
@@ -214,7 +174,11 @@ impl<'a> CommitGroup<'a> {
         };
         self.entry_index();
         if self.stream(stream_id).is_some() {
-            self.add_events(stream_id, &AppendEvents::Small(events.clone()));
+            self.add_events(
+                stream_id,
+                &AppendEvents::Small(events.clone()),
+                &BlockWriter::Number(0),
+            );
         }
         self.bytes += events.payload().len();
         Ok(())
@@ -228,6 +192,11 @@ impl<'a> CommitGroup<'a> {
             self.push_draft(EntryKind::Begin, Vec::new());
         }
         self.next_entry.index
+    }
+
+    /// A position by which all that was decided so far is in the log, without adding an entry.
+    pub(super) fn decided_position(&self) -> u64 {
+        self.next_entry.index - u64::from(self.streams.is_empty())
     }
 
     /// The time of the group's entries.
@@ -256,7 +225,8 @@ impl<'a> CommitGroup<'a> {
         self.push_draft(EntryKind::Time, Vec::new());
     }
 
-    fn finish_append_entry(&mut self) {
+    /// Ends the current append entry, if it has events.
+    pub(super) fn finish_append_entry(&mut self) {
         if self.streams.is_empty() {
             return;
         }
@@ -290,13 +260,4 @@ impl<'a> CommitGroup<'a> {
         });
         self.next_entry.index += 1;
     }
-}
-
-fn offset_mismatch(append: &AppendOperation, next_offset: u64) -> Error {
-    let detail = format!(
-        "expected_offset is {}, but the next offset of stream {} is {next_offset}; read what the \
-         stream holds now, and decide again",
-        append.expected_offset, append.stream_id
-    );
-    Error::new(ErrorCode::OffsetMismatch, detail).with_value(next_offset)
 }

@@ -3,11 +3,12 @@
 
 use std::collections::{HashMap, HashSet};
 
-use kimberlite_wire::block::{BlockDraft, Hash, content_hash, write_block};
+use kimberlite_wire::block::{BlockDraft, BlockWriter, Hash, write_block_by};
 use kimberlite_wire::{DataClass, EventBatch};
 
 use super::bodies;
-use crate::state::AppendOutcome;
+use crate::queue::BlockBody;
+use crate::state::{AppendOutcome, ReaderRecord};
 
 /// The end of a stream, as the group has left it so far.
 #[derive(Debug)]
@@ -17,6 +18,8 @@ pub(super) struct StagedStream {
     pub(super) is_audit: bool,
     pub(super) next_offset: u64,
     head: Hash,
+    /// Who wrote the events that are added. A block has one writer.
+    writer: BlockWriter,
     /// Small batches that wait to share a block.
     waiting: Vec<EventBatch>,
     waiting_bytes: usize,
@@ -38,10 +41,19 @@ impl StagedStream {
             is_audit,
             next_offset,
             head,
+            writer: BlockWriter::Number(0),
             waiting: Vec::new(),
             waiting_bytes: 0,
             waiting_count: 0,
             is_in_entry: false,
+        }
+    }
+
+    /// Says who wrote the next events.
+    pub(super) fn set_writer(&mut self, writer: &BlockWriter, sink: &mut BlockSink) {
+        if self.writer != *writer {
+            self.flush(sink);
+            self.writer = writer.clone();
         }
     }
 
@@ -58,11 +70,12 @@ impl StagedStream {
     }
 
     /// Writes a block whose body was hashed before.
-    pub(super) fn push_body(&mut self, events: &EventBatch, content: Hash, sink: &mut BlockSink) {
+    pub(super) fn push_body(&mut self, body: &BlockBody, sink: &mut BlockSink) {
+        let BlockBody { events, digests } = body;
         self.flush(sink);
         let first_offset = self.next_offset;
         self.next_offset += u64::from(events.count());
-        self.write(first_offset, events.count(), content, events.crc(), events.payload(), sink);
+        self.write(first_offset, events.count(), *digests, events.payload(), sink);
     }
 
     /// Writes the block of the small batches that wait.
@@ -75,14 +88,14 @@ impl StagedStream {
             [] => {}
             [only] => {
                 let body = only.payload();
-                self.write(first_offset, count, content_hash(body), only.crc(), body, sink);
+                self.write(first_offset, count, self.writer.digests(body, only.crc()), body, sink);
             }
             several => {
                 let mut body = std::mem::take(&mut sink.joined);
                 body.clear();
                 EventBatch::join(several, &mut body);
                 let crc = crc32c::crc32c(&body);
-                self.write(first_offset, count, content_hash(&body), crc, &body, sink);
+                self.write(first_offset, count, self.writer.digests(&body, crc), &body, sink);
                 sink.joined = body;
             }
         }
@@ -95,8 +108,7 @@ impl StagedStream {
         &mut self,
         first_offset: u64,
         count: u32,
-        content: Hash,
-        body_crc: u32,
+        (content, body_crc): (Hash, u32),
         body: &[u8],
         sink: &mut BlockSink,
     ) {
@@ -109,7 +121,7 @@ impl StagedStream {
             content,
             body_crc,
         };
-        self.head = write_block(&mut sink.blocks, &self.head, &draft, body);
+        self.head = write_block_by(&mut sink.blocks, &self.head, &draft, body, &self.writer);
         sink.block_count += 1;
     }
 }
@@ -172,6 +184,10 @@ pub(super) struct StagedChanges {
     pub(super) outcomes: usize,
     /// How many outcomes of the applied state the group forgets with the producers that it expires.
     pub(super) forgotten: usize,
+    /// The principals that the group numbers, in order.
+    pub(super) principals: Vec<String>,
+    /// By tenant and name; `None` for one that the group deletes.
+    pub(super) readers: HashMap<(u64, String), Option<ReaderRecord>>,
     pub(super) last_stream_id: u64,
     pub(super) last_producer_id: u64,
 }

@@ -10,7 +10,7 @@ use super::committer::apply_entries;
 use super::deduplication::OUTCOMES_FORGOTTEN;
 use super::sequencer::{CommitGroup, NextEntry};
 use crate::caller::Caller;
-use crate::queue::{AppendEvents, AppendOperation, CommitResult, WriteOperation};
+use crate::queue::{AppendOperation, CommitResult, EventsRequest, WriteOperation};
 use crate::state::{AppliedState, EngineStateMachine, IDLE_EXPIRY, SETTLING_TIME};
 
 /// A state machine whose log stores every group at once.
@@ -71,18 +71,18 @@ fn append_to(
     sequence: u64,
 ) -> WriteOperation {
     let batch = EventBatch::from_events(["x"]).unwrap();
-    WriteOperation::Append(AppendOperation {
-        caller,
+    let request = EventsRequest {
+        caller: caller.clone(),
         stream_id,
-        expected_offset: ANY_OFFSET,
         producer_id,
         sequence,
         acked_below: 1,
         count: 1,
         digest: batch.crc(),
         payload_len: batch.payload().len(),
-        events: AppendEvents::Small(batch),
-    })
+    };
+    let append = super::bodies::stream_events(&caller, stream_id, ANY_OFFSET, batch);
+    WriteOperation::Append(AppendOperation { request, append })
 }
 
 fn create_stream() -> WriteOperation {

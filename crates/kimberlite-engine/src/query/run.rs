@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 
 use super::as_of;
 use super::query_path::QueryPath;
+use crate::audit::StatementAccess;
 use crate::caller::Caller;
 use crate::panics::guarded;
 use crate::permissions;
@@ -82,9 +83,9 @@ impl Query {
         let Some(prepared) = prepared else { return Ok(None) };
         self.check_tables(&prepared)?;
         if reads_phi(prepared.tables()) {
-            // A copy, because a statement may move between threads but not be shared by them.
-            let tables = prepared.tables().to_vec();
-            let record = self.record(&tables);
+            // Copies, because a statement may move between threads but not be shared by them.
+            let (tables, subjects) = (prepared.tables().to_vec(), prepared.subjects().to_vec());
+            let record = self.record(&tables, &subjects);
             deadline.bound("the audit record of a query", record).await?;
             self.is_recorded = true;
         }
@@ -118,14 +119,16 @@ impl Query {
     }
 
     /// Records a statement that reads health data in the audit.
-    async fn record(&self, tables: &[TableRead]) -> Result<(), Error> {
+    async fn record(&self, tables: &[TableRead], subjects: &[String]) -> Result<(), Error> {
         let streams: Vec<(&str, DataClass)> =
             tables.iter().map(|table| (table.name.as_str(), table.data_class)).collect();
-        let statement = (self.request.sql.as_str(), self.request.params.as_slice());
+        let QueryRequest { sql, params, .. } = &self.request;
         let TenantSnapshot { position, as_of, .. } = *self.snapshot;
-        let is_past = as_of != AsOf::Now;
-        let audit = &self.queries.reads.audit;
-        audit.statement(&self.caller, statement, &streams, position, is_past).await.map(drop)
+        let past_ns =
+            (as_of != AsOf::Now).then(|| self.snapshot.newest_event_ns(tables)).transpose()?;
+        let access =
+            StatementAccess { sql, params, streams: &streams, subjects, position, past_ns };
+        self.queries.reads.audit.statement(&self.caller, &access).await.map(drop)
     }
 }
 
@@ -184,7 +187,7 @@ impl RunningQuery {
         let prepared = query.queries.statements.prepare(snapshot, sql, params, &limits)?;
         query.check_tables(&prepared)?;
         if !query.is_recorded && reads_phi(prepared.tables()) {
-            block_on(query.record(prepared.tables()))?;
+            block_on(query.record(prepared.tables(), prepared.subjects()))?;
         }
         if let Some(sender) = sender.take() {
             let _ = sender.send(Ok(prepared.columns().to_vec()));

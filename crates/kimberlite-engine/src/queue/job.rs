@@ -4,8 +4,11 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Instant;
 
-use kimberlite_wire::block::Hash;
-use kimberlite_wire::{AppendKey, DataClass, Error, EventBatch, Response};
+use kimberlite_wire::block::{BlockWriter, Hash};
+use kimberlite_wire::{
+    AppendKey, ClaimReaderRequest, CommitReaderRequest, DataClass, Error, EventBatch, Response,
+    StreamOffset,
+};
 use tokio::sync::watch;
 
 use super::reply::ReplySender;
@@ -27,6 +30,12 @@ pub(crate) struct CommitJob {
 #[derive(Debug)]
 pub(crate) enum WriteOperation {
     Append(AppendOperation),
+    Transact(Transaction),
+    /// Changes a named reader.
+    Reader {
+        caller: Arc<Caller>,
+        change: ReaderChange,
+    },
     CreateStream {
         caller: Arc<Caller>,
         name: String,
@@ -48,6 +57,8 @@ pub(crate) enum WriteOperation {
     Audit {
         tenant_id: u64,
         events: EventBatch,
+        /// They leave the reserve of a full disk to the records that reads depend on.
+        spares_reserve: bool,
     },
     /// Makes every later entry have a later timestamp than this one.
     PassTime {
@@ -57,19 +68,54 @@ pub(crate) enum WriteOperation {
     ExpireProducers,
 }
 
-/// An append that the receiving thread has checked and, if it is large, split and hashed.
+/// What is asked about a named reader.
 #[derive(Debug)]
-pub(crate) struct AppendOperation {
+pub(crate) enum ReaderChange {
+    Claim(ClaimReaderRequest),
+    Commit(CommitReaderRequest),
+    Delete {
+        name: String,
+    },
+    /// Nothing: the caller only needs this member to lead, with the leases that it knows.
+    Look,
+}
+
+/// A request with events: who sent it, and what tells it from others and from its repeats.
+#[derive(Debug)]
+pub(crate) struct EventsRequest {
     pub(crate) caller: Arc<Caller>,
+    /// 0 for a transaction.
     pub(crate) stream_id: u64,
-    pub(crate) expected_offset: u64,
     pub(crate) producer_id: u64,
     pub(crate) sequence: u64,
     pub(crate) acked_below: u64,
     pub(crate) count: u32,
     pub(crate) digest: u32,
     pub(crate) payload_len: usize,
+}
+
+/// Events for one stream that the receiving thread has checked and, if they are many, split and
+/// hashed.
+#[derive(Debug)]
+pub(crate) struct StreamEvents {
+    pub(crate) stream_id: u64,
+    pub(crate) expected_offset: u64,
     pub(crate) events: AppendEvents,
+    /// `None` for the principal's number, which only the committer knows.
+    pub(crate) writer: Option<BlockWriter>,
+}
+
+#[derive(Debug)]
+pub(crate) struct AppendOperation {
+    pub(crate) request: EventsRequest,
+    pub(crate) append: StreamEvents,
+}
+
+#[derive(Debug)]
+pub(crate) struct Transaction {
+    pub(crate) request: EventsRequest,
+    pub(crate) appends: Vec<StreamEvents>,
+    pub(crate) unchanged: Vec<StreamOffset>,
 }
 
 /// The events of an append.
@@ -81,11 +127,20 @@ pub(crate) enum AppendEvents {
     Bodies(Vec<BlockBody>),
 }
 
-/// The body of one block with its hash.
+impl AppendEvents {
+    pub(crate) fn count(&self) -> u32 {
+        match self {
+            AppendEvents::Small(batch) => batch.count(),
+            AppendEvents::Bodies(bodies) => bodies.iter().map(|body| body.events.count()).sum(),
+        }
+    }
+}
+
+/// The events of one block, with the digests of its body.
 #[derive(Debug)]
 pub(crate) struct BlockBody {
     pub(crate) events: EventBatch,
-    pub(crate) content: Hash,
+    pub(crate) digests: (Hash, u32),
 }
 
 /// The response of an operation whose entries are durable; `None` for those that have none.
@@ -124,15 +179,19 @@ impl ReplyTo {
 }
 
 impl WriteOperation {
-    /// The key under which a repeat gets the same response, for an append with a producer.
-    pub(crate) fn append_key(&self) -> Option<AppendKey> {
+    /// The request of an append or a transaction.
+    pub(crate) fn events_request(&self) -> Option<&EventsRequest> {
         match self {
-            WriteOperation::Append(append) if append.producer_id != 0 => {
-                let (producer_id, sequence) = (append.producer_id, append.sequence);
-                Some(AppendKey { producer_id, sequence })
-            }
+            WriteOperation::Append(append) => Some(&append.request),
+            WriteOperation::Transact(transaction) => Some(&transaction.request),
             _ => None,
         }
+    }
+
+    /// The key under which a repeat gets the same response, for events with a producer.
+    pub(crate) fn append_key(&self) -> Option<AppendKey> {
+        let request = self.events_request().filter(|request| request.producer_id != 0)?;
+        Some(AppendKey { producer_id: request.producer_id, sequence: request.sequence })
     }
 }
 
@@ -148,19 +207,16 @@ impl CommitJob {
         const OVERHEAD: usize = 512;
         OVERHEAD
             + match &self.operation {
-                WriteOperation::Append(append) => append.payload_len,
                 WriteOperation::Audit { events, .. } => events.payload().len(),
-                _ => 0,
+                other => other.events_request().map_or(0, |request| request.payload_len),
             }
     }
 
     /// Whether committing it without a disk takes no longer than waking another thread for it. Its
     /// blocks were hashed before.
     pub(crate) fn is_quick(&self) -> bool {
-        matches!(
-            &self.operation,
-            WriteOperation::Append(append) if append.payload_len <= MAX_INLINE_APPEND_BYTES
-        )
+        let request = self.operation.events_request();
+        request.is_some_and(|request| request.payload_len <= MAX_INLINE_APPEND_BYTES)
     }
 
     /// Whether it may use the space that the log reserves for a full disk: what keeps the database
@@ -168,7 +224,7 @@ impl CommitJob {
     pub(crate) fn may_use_reserve(&self) -> bool {
         matches!(
             self.operation,
-            WriteOperation::Audit { .. }
+            WriteOperation::Audit { spares_reserve: false, .. }
                 | WriteOperation::PassTime { .. }
                 | WriteOperation::DeleteTenant { .. }
                 | WriteOperation::ExpireProducers

@@ -11,5 +11,6 @@ pub(crate) mod reply;
 pub(crate) use self::commit_queue::{CommitQueue, Wakeup};
 pub(crate) use self::deadline::Deadline;
 pub(crate) use self::job::{
-    AppendEvents, AppendOperation, BlockBody, CommitJob, CommitResult, ReplyTo, WriteOperation,
+    AppendEvents, AppendOperation, BlockBody, CommitJob, CommitResult, EventsRequest, ReaderChange,
+    ReplyTo, StreamEvents, Transaction, WriteOperation,
 };

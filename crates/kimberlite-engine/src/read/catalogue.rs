@@ -56,7 +56,6 @@ pub(crate) fn stream_info(
                 catalogue.audit(tenant_id)?.clone()
             }
             (0, name) => {
-                permissions::check_streams(&catalogue, tenant_id, caller.role())?;
                 let found = catalogue.live(tenant_id)?.by_name(name).cloned();
                 let found = found.filter(|stream| stream.identity.created_at <= position);
                 found.ok_or_else(|| name_not_found(tenant_id, name))?
@@ -82,7 +81,7 @@ pub(super) fn visible_stream(
         permissions::check_audit(caller, operation)?;
         return Ok(audit.clone());
     }
-    permissions::check_streams(catalogue, caller.tenant_id(), caller.role())?;
+    catalogue.live(caller.tenant_id())?;
     catalogue.client_stream(caller.tenant_id(), stream_id).cloned()
 }
 

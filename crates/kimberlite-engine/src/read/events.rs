@@ -73,6 +73,8 @@ pub(super) fn stream_access<'a>(
         data_class: stream.identity.data_class,
         from_offset,
         end_offset,
+        subjects: &[],
+        has_types: false,
     }
 }
 
@@ -93,6 +95,11 @@ pub(super) fn check_offset(stream: &Stream, offset: u64, next_offset: u64) -> Re
     Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(next_offset))
 }
 
+/// The bytes that a request's `max_bytes` stands for.
+pub(super) fn read_bytes(max_bytes: u64) -> u64 {
+    if max_bytes == 0 { limit::READ_BYTES } else { max_bytes.min(limit::READ_BYTES) }
+}
+
 /// Finds how far blocks must be read to hold as many events, or as many bytes, as are requested.
 fn read_range(
     stream: &Stream,
@@ -102,10 +109,7 @@ fn read_range(
 ) -> Result<ReadRange, Error> {
     let next_offset = stream.end_at(loader.index(), position)?;
     check_offset(stream, request.from_offset, next_offset)?;
-    let max_bytes = match request.max_bytes {
-        0 => limit::READ_BYTES,
-        bytes => bytes.min(limit::READ_BYTES),
-    };
+    let max_bytes = read_bytes(request.max_bytes);
     let from_offset = request.from_offset;
     let last_offset = from_offset.saturating_add(request.max_events);
     let (mut first_offset, mut end_offset, mut bytes) = (from_offset, from_offset, 0u64);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kimberlite_log::{BlockLocation, LogIndex, LogReader};
-use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
+use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader, hide_writer_number};
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::buffers::BufferPool;
@@ -43,14 +43,22 @@ impl BlockLoader {
 
     /// Loads whole blocks one after the other, and checks them. CORRUPTION if one is damaged.
     /// Damage is only noted if it is the only block, so that a caller who narrows it down counts
-    /// once.
+    /// once. The blocks are as readers get them.
     pub(super) fn load_checked(
         &self,
         stream: &Stream,
         blocks: &[BlockLocation],
     ) -> Result<Bytes, Error> {
         let stream_id = stream.identity.stream_id;
-        let bytes = self.load(blocks).map_err(|error| match blocks {
+        let loaded = self.buffers.fill(blocks.iter().map(BlockLocation::len).sum(), |buffer| {
+            let (filled, mut at) = (self.fill(blocks, buffer)?, 0);
+            for block in blocks {
+                hide_writer_number(&mut buffer[at..]);
+                at += block.len();
+            }
+            Ok(filled)
+        });
+        let bytes = loaded.map_err(|error| match blocks {
             [only] => self.damage.note_unreadable(only, stream_id, error),
             _ => error,
         })?;
@@ -84,17 +92,26 @@ impl BlockLoader {
         self.buffers.fill(bytes, |buffer| self.fill(blocks, buffer))
     }
 
-    /// Loads a part of one block.
+    /// Loads a part of one block, as readers get it.
     pub(crate) fn load_part(
         &self,
         block: &BlockLocation,
         part: Range<usize>,
     ) -> Result<Bytes, Error> {
-        let start = u64::from(block.start) + part.start as u64;
-        self.buffers.fill(part.len(), |buffer| {
-            self.log.read_at(u64::from(block.segment), start, &mut buffer[..part.len()])?;
-            Ok(part.len())
-        })
+        // The header is changed as a whole.
+        let whole = match part.start < BLOCK_HEADER_BYTES {
+            true => 0..part.end.max(BLOCK_HEADER_BYTES),
+            false => part.clone(),
+        };
+        let start = u64::from(block.start) + whole.start as u64;
+        let bytes = self.buffers.fill(whole.len(), |buffer| {
+            self.log.read_at(u64::from(block.segment), start, &mut buffer[..whole.len()])?;
+            if whole.start == 0 {
+                hide_writer_number(buffer);
+            }
+            Ok(whole.len())
+        })?;
+        Ok(bytes.slice(part.start - whole.start..part.end - whole.start))
     }
 
     fn fill(&self, blocks: &[BlockLocation], buffer: &mut [u8]) -> Result<usize, Error> {

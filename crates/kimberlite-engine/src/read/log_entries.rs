@@ -10,13 +10,10 @@ use kimberlite_wire::block::BlockHeader;
 use kimberlite_wire::{
     Error, ErrorCode, Operation, ReadLogRequest, ReadLogResponse, Response, limit,
 };
-use tokio::sync::oneshot;
 
 use super::read_path::ReadPath;
 use crate::caller::Caller;
 use crate::clock::Clock;
-use crate::panics::guarded;
-use crate::pool::{Pipe, PipeReader};
 use crate::queue::Deadline;
 use crate::response::{EngineResponse, OperationResult, PayloadStream};
 use crate::state::Catalogue;
@@ -98,10 +95,11 @@ pub(crate) async fn read_log(
     if from_index <= position {
         let max_bytes = if max_bytes == 0 { u64::MAX } else { max_bytes }.min(limit::READ_BYTES);
         let log = log.clone();
-        let read = move || log.entries.read(from_index..position + 1, max_bytes);
-        entries = deadline.bound("reading the log", on_pool(&reads, &caller, read)).await?;
+        let read = move |_: &_| log.entries.read(from_index..position + 1, max_bytes);
+        entries = deadline.bound("reading the log", reads.on_pool(&caller, read)).await?;
         let tenants = audited_tenants(&reads.applied.catalogue(), &caller, &entries)?;
-        let recorded = reads.audit.log_access(&caller, &tenants, from_index);
+        let from_ns = entries.iter().map(|entry| entry.draft.timestamp_ns).min().unwrap_or(0);
+        let recorded = reads.audit.log_access(&caller, &tenants, (from_index, from_ns));
         deadline.bound("the audit records of a read of the log", recorded).await?;
     }
     // Only a backup waits, and only after it has stored what it got: its other reads run ahead of
@@ -112,20 +110,6 @@ pub(crate) async fn read_log(
     let body = Response::ReadLog(ReadLogResponse { log_id: log.log_id, position });
     let payload = EntriesPayload { entries: entries.into_iter(), encoded: Bytes::new() };
     Ok(EngineResponse::streaming(body, Box::new(payload)))
-}
-
-/// Reading and checking megabytes would hold up the other connections of the caller's thread.
-async fn on_pool(
-    reads: &ReadPath,
-    caller: &Caller,
-    read: impl FnOnce() -> Result<Vec<LogEntry>, Error> + Send + 'static,
-) -> Result<Vec<LogEntry>, Error> {
-    // Dropping this future cancels work that has not begun.
-    let pipe = PipeReader(Arc::new(Pipe::new(caller.tenant_id(), None)));
-    let (sender, response) = oneshot::channel();
-    reads.pool.submit(&pipe.0, Box::new(move || drop(sender.send(guarded(read)))))?;
-    // The pool drops waiting work when it closes.
-    response.await.unwrap_or_else(|_| Err(reads.applied.end_error()))
 }
 
 /// The tenants whose events are in these entries, each after the tenant whose trail records that.

@@ -1,26 +1,33 @@
 //! Reading without SQL: events by offset, subscriptions, verification, and lists of streams.
 //!
 //! The engine calls one function for each operation; queries get their snapshots here. Invariant:
-//! reads see applied entries only, take no part in commits, and return blocks as they are stored.
+//! reads see applied entries only, take no part in commits, and return bodies as they are stored
+//! unless a filter picks from them.
 
 mod block_cursor;
 mod buffers;
 mod catalogue;
 pub(crate) mod damage;
 mod events;
+mod filtered;
 mod loader;
 pub(crate) mod log_entries;
+mod named_readers;
 mod read_path;
 mod snapshot;
 mod subscription;
+mod transactions;
 mod verification;
 
 pub(crate) use self::catalogue::{list_streams, list_tenants, stream_info};
 pub(crate) use self::damage::Damage;
 pub(crate) use self::events::read_events;
+pub(crate) use self::filtered::{follow, read_filtered};
 pub(crate) use self::loader::BlockLoader;
 pub(crate) use self::log_entries::{BackupProgress, LogReads, read_log};
+pub(crate) use self::named_readers::list_readers;
 pub(crate) use self::read_path::ReadPath;
 pub(crate) use self::snapshot::{AsOf, TenantSnapshot};
 pub(crate) use self::subscription::subscribe;
+pub(crate) use self::transactions::with_first_offsets;
 pub(crate) use self::verification::verify;

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use kimberlite_wire::{Error, Operation};
+use tokio::sync::oneshot;
 
 use super::loader::BlockLoader;
 use crate::audit::AuditRecorder;
 use crate::caller::Caller;
+use crate::panics::guarded;
 use crate::permissions;
-use crate::pool::QueryPool;
+use crate::pool::{Pipe, PipeReader, QueryPool};
 use crate::queue::Deadline;
 use crate::state::{AppliedState, Stream};
 use crate::wait::PositionReached;
@@ -33,6 +35,20 @@ impl ReadPath {
     pub(crate) fn stream(&self, caller: &Caller, stream_id: u64) -> Result<Arc<Stream>, Error> {
         let catalogue = self.applied.catalogue();
         catalogue.client_stream(caller.tenant_id(), stream_id).cloned()
+    }
+
+    /// Does work on a thread of the pool that would hold up the other connections of the caller's.
+    /// Dropping the future cancels it, which the work can see in the pipe.
+    pub(super) async fn on_pool<T: Send + 'static>(
+        &self,
+        caller: &Caller,
+        work: impl FnOnce(&Pipe) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let guard = PipeReader(Arc::new(Pipe::new(caller.tenant_id(), None)));
+        let (pipe, (sender, response)) = (guard.0.clone(), oneshot::channel());
+        self.pool.submit(&guard.0, Box::new(move || drop(sender.send(guarded(|| work(&pipe))))))?;
+        // The pool drops waiting work when it closes.
+        response.await.unwrap_or_else(|_| Err(self.applied.end_error()))
     }
 
     /// Waits until the applied state has reached a position.

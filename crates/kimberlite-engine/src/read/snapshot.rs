@@ -1,9 +1,10 @@
 //! One consistent view of a tenant's streams: what was visible at a position.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kimberlite_log::BlockLocation;
+use kimberlite_log::{AttributeFilter, BlockLocation, Candidates};
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
 use kimberlite_wire::{DataClass, Error, ErrorCode, Role, StreamInfo};
 
@@ -12,7 +13,7 @@ use super::read_path::ReadPath;
 use crate::caller::Caller;
 use crate::clock::format_utc;
 use crate::permissions;
-use crate::sql::{EventTable, Snapshot};
+use crate::sql::{EventTable, Snapshot, TableRead};
 use crate::state::{AppliedState, CachedPage, Stream};
 use crate::sync::{Mutex, lock};
 
@@ -61,7 +62,21 @@ impl TenantSnapshot {
         }
         let count = stream.end_at(self.loader.index(), self.position)?;
         let (stream, loader) = (stream.clone(), self.loader.clone());
-        Ok(Some(Arc::new(StreamSnapshot { stream, loader, count, cached_page: Mutex::new(None) })))
+        let (applied, cached_page) = (self.applied.clone(), Mutex::new(None));
+        Ok(Some(Arc::new(StreamSnapshot { stream, applied, loader, count, cached_page })))
+    }
+
+    /// The timestamp of the newest event that these tables have.
+    pub(crate) fn newest_event_ns(&self, tables: &[TableRead]) -> Result<u64, Error> {
+        let streams: Vec<Arc<Stream>> = {
+            let catalogue = self.applied.catalogue();
+            let tenant = catalogue.live(self.tenant_id)?;
+            tables.iter().filter_map(|table| tenant.by_name(&table.name).cloned()).collect()
+        };
+        streams.iter().try_fold(0, |newest_ns, stream| {
+            let (info, _) = stream.info_at(self.loader.index(), self.position)?;
+            Ok(info.last_timestamp_ns.max(newest_ns))
+        })
     }
 
     /// The error of a query of the past that names a stream which was created later.
@@ -112,7 +127,6 @@ impl Snapshot for TenantSnapshot {
     fn streams(&self) -> Result<Vec<StreamInfo>, Error> {
         let streams: Vec<Arc<Stream>> = {
             let catalogue = self.applied.catalogue();
-            permissions::check_streams(&catalogue, self.tenant_id, self.role)?;
             catalogue.live(self.tenant_id)?.streams_after(0).cloned().collect()
         };
         let visible = streams.iter().filter(|s| s.identity.created_at <= self.position);
@@ -131,6 +145,7 @@ impl Snapshot for TenantSnapshot {
 /// The first `count` events of a stream.
 struct StreamSnapshot {
     stream: Arc<Stream>,
+    applied: Arc<AppliedState>,
     loader: BlockLoader,
     count: u64,
     cached_page: Mutex<CachedPage>,
@@ -167,5 +182,23 @@ impl EventTable for StreamSnapshot {
         };
         *lock(&self.cached_page) = cached_page;
         Ok((self.loader.load(&locations)?, locations.len()))
+    }
+
+    fn principal(&self, number: u32) -> Option<Arc<str>> {
+        self.applied.catalogue().principals.name(number).cloned()
+    }
+
+    fn candidates(
+        &self,
+        filter: &AttributeFilter,
+        ids: Range<u64>,
+        backwards: bool,
+    ) -> Result<Option<Candidates>, Error> {
+        self.stream.check_alive()?;
+        let (index, ids) = (self.loader.index(), ids.start..ids.end.min(self.count));
+        match backwards {
+            false => self.stream.candidates(index, filter, ids).map(Some),
+            true => self.stream.candidates_back(index, filter, ids).map(Some),
+        }
     }
 }

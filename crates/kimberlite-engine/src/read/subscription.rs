@@ -109,10 +109,16 @@ impl Subscription {
                 return Poll::Pending;
             }
         }
-        if self.poll_audit(cx)?.is_pending() {
-            return Poll::Pending;
-        }
-        let end = self.end()?;
+        let end = loop {
+            if self.poll_audit(cx)?.is_pending() {
+                return Poll::Pending;
+            }
+            let end = self.recorded_end()?;
+            if self.cursor.is_before(end) || matches!(self.audit, AuditStatus::NotNeeded) {
+                break end;
+            }
+            self.record_again();
+        };
         match self.cursor.next(end, max_bytes)? {
             Some(chunk) => Poll::Ready(Ok(chunk)),
             None => {
@@ -135,6 +141,23 @@ impl Subscription {
         self.cursor.stream().end_at(self.reads.loader.index(), position)
     }
 
+    /// The offset after the last visible event that the audit record covers.
+    fn recorded_end(&self) -> Result<u64, Error> {
+        let end = self.end()?;
+        let (AuditStatus::JustRecorded(ticket) | AuditStatus::Recorded(ticket)) = &self.audit
+        else {
+            return Ok(end);
+        };
+        let later_ns = ticket.until_ns().saturating_add(1);
+        self.cursor.stream().first_at_or_after(self.reads.loader.index(), later_ns, end)
+    }
+
+    fn record_again(&mut self) {
+        let (reads, caller) = (self.reads.clone(), self.caller.clone());
+        let ticket = request_ticket(reads, caller, self.cursor.stream().clone(), self.from_offset);
+        self.audit = AuditStatus::Recording(Box::pin(ticket));
+    }
+
     /// Ready once the audit has a record of what is sent next.
     fn poll_audit(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
         loop {
@@ -143,12 +166,7 @@ impl Subscription {
                     return Poll::Ready(Ok(()));
                 }
                 AuditStatus::Recorded(ticket) if ticket.is_valid() => return Poll::Ready(Ok(())),
-                AuditStatus::Recorded(_) => {
-                    let (reads, caller) = (self.reads.clone(), self.caller.clone());
-                    let stream = self.cursor.stream().clone();
-                    let ticket = request_ticket(reads, caller, stream, self.from_offset);
-                    self.audit = AuditStatus::Recording(Box::pin(ticket));
-                }
+                AuditStatus::Recorded(_) => self.record_again(),
                 AuditStatus::Recording(ticket) => match ticket.as_mut().poll(cx) {
                     Poll::Ready(ticket) => self.audit = AuditStatus::JustRecorded(ticket?),
                     Poll::Pending => return Poll::Pending,

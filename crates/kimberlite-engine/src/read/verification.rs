@@ -8,7 +8,6 @@ use kimberlite_wire::constant::NO_OFFSET;
 use kimberlite_wire::{
     DataClass, Error, ErrorCode, Operation, Response, VerifyRequest, VerifyResponse,
 };
-use tokio::sync::oneshot;
 
 use super::catalogue::visible_stream;
 use super::events::stream_access;
@@ -17,8 +16,7 @@ use super::log_entries::LogReads;
 use super::read_path::ReadPath;
 use crate::caller::Caller;
 use crate::errors;
-use crate::panics::guarded;
-use crate::pool::{Pipe, PipeReader};
+use crate::pool::Pipe;
 use crate::queue::Deadline;
 use crate::response::{EngineResponse, OperationResult};
 use crate::state::Stream;
@@ -45,20 +43,10 @@ pub(crate) async fn verify(
         let ticket = deadline.bound("the audit record of a verification", ticket).await?;
         ticket.add(0, end_offset);
     }
-    let pipe = Arc::new(Pipe::new(caller.tenant_id(), None));
-    // Dropping this future cancels the work.
-    let guard = PipeReader(pipe.clone());
-    let (sender, response) = oneshot::channel();
-    let (loader, work) = (reads.loader.clone(), pipe.clone());
-    let run = move || {
-        let checked = guarded(|| check_chain(&stream, &loader, end_offset, &work));
-        let _ = sender.send(checked.map(|checked| checked.response(position)));
-    };
-    reads.pool.submit(&pipe, Box::new(run))?;
-    // The pool drops waiting work when it closes.
-    let response = async { response.await.unwrap_or_else(|_| Err(reads.applied.end_error())) };
-    let found = deadline.bound("the verification", response).await?;
-    drop(guard);
+    let loader = reads.loader.clone();
+    let checked =
+        reads.on_pool(&caller, move |work| check_chain(&stream, &loader, end_offset, work));
+    let found = deadline.bound("the verification", checked).await?.response(position);
     // Any stream may have had more events behind the damage.
     if let (true, Err(end)) = (found.valid, log.check_end(position)) {
         let detail = format!("the first {} events are intact, but {}", found.count, end.detail);

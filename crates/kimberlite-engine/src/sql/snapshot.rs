@@ -1,8 +1,10 @@
 //! What SQL sees of the database. The engine implements these traits.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kimberlite_log::{AttributeFilter, Candidates};
 use kimberlite_wire::{DataClass, Error, StreamInfo};
 
 /// One consistent view of a tenant's streams, which never changes.
@@ -35,6 +37,22 @@ pub trait EventTable: Send + Sync {
     /// `id`, which is below `count`, and those after it or, if `backwards`, those before it.
     /// Returns the bytes, in ascending order in either case, and the number of blocks.
     fn load(&self, id: u64, max_bytes: usize, backwards: bool) -> Result<(Bytes, usize), Error>;
+
+    /// The principal that blocks without attributes name by this number, if there is one.
+    fn principal(&self, _number: u32) -> Option<Arc<str>> {
+        None
+    }
+
+    /// One step of a search for the blocks that may hold an event which passes a filter, from the
+    /// start of `ids` or, if `backwards`, from their end. `None` if the table has no index.
+    fn candidates(
+        &self,
+        _filter: &AttributeFilter,
+        _ids: Range<u64>,
+        _backwards: bool,
+    ) -> Result<Option<Candidates>, Error> {
+        Ok(None)
+    }
 }
 
 /// A stream that a statement reads.

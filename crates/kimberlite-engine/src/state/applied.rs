@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, PoisonError};
 
 use kimberlite_log::LogIndex;
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, ErrorCode};
 
 use super::catalogue::Catalogue;
 use super::recent_times::RecentTimes;
@@ -12,6 +12,15 @@ use super::stream::Stream;
 use crate::errors;
 use crate::sync::{AtomicBool, AtomicU64, Mutex, Ordering, RwLock, RwLockReadGuard, lock};
 use crate::waiters::Waiters;
+
+/// OFFSET_OUT_OF_RANGE if a position from which to go on is beyond the one after the newest.
+pub(crate) fn check_position(what: &str, position: u64, newest: u64) -> Result<(), Error> {
+    if position <= newest + 1 {
+        return Ok(());
+    }
+    let detail = format!("{what} is {position}, but the database is at position {newest}");
+    Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(newest + 1))
+}
 
 /// The state up to the applied position.
 #[derive(Debug)]
@@ -110,6 +119,7 @@ impl AppliedState {
         for tenant_id in tenant_ids {
             let catalogue = self.catalogue();
             if let Some(tenant) = catalogue.tenant(tenant_id) {
+                tenant.changes.waiters.wake_all();
                 tenant.streams_after(0).for_each(|stream| stream.waiters.wake_all());
             }
         }

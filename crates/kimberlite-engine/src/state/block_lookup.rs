@@ -1,7 +1,9 @@
 //! Finds a stream's blocks: in memory for the newest segments, in the log's index for all others.
 
+use std::cmp::Ordering;
+
 use kimberlite_log::{BlockLocation, BlockPage, LogIndex};
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{Error, ErrorCode, Place};
 
 use super::stream::Stream;
 
@@ -30,6 +32,21 @@ impl Stream {
     /// The next offset as it was at a position.
     pub(crate) fn end_at(&self, index: &LogIndex, position: u64) -> Result<u64, Error> {
         Ok(self.last_at(index, position)?.map_or(0, |last| last.end_offset()))
+    }
+
+    /// The offset of its first event that is not before a place.
+    pub(crate) fn offset_at(&self, index: &LogIndex, place: Place) -> Result<u64, Error> {
+        let before = || match place.position <= self.identity.created_at {
+            true => Ok(0),
+            false => self.end_at(index, place.position - 1),
+        };
+        match self.identity.stream_id.cmp(&place.stream_id) {
+            Ordering::Greater => before(),
+            Ordering::Equal => {
+                Ok(self.end_at(index, place.position)?.min(place.offset).max(before()?))
+            }
+            Ordering::Less => self.end_at(index, place.position),
+        }
     }
 
     /// The last block that was visible at a position.

@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
+use super::named_reader::{NamedReader, ReaderRecord};
+use super::principals::Principals;
 use super::stream::{Stream, StreamIdentity};
+use super::stream_changes::StreamChanges;
 use super::stream_names::{self, AUDIT_STREAM};
 
 /// All tenants and streams at the applied position.
@@ -14,6 +17,7 @@ pub(crate) struct Catalogue {
     tenants: BTreeMap<u64, TenantState>,
     streams: HashMap<u64, Arc<Stream>>,
     last_stream_id: u64,
+    pub(crate) principals: Principals,
 }
 
 /// The state of a tenant's number that was used.
@@ -37,6 +41,8 @@ pub(crate) struct Tenant {
     pub(crate) audit: Arc<Stream>,
     by_name: HashMap<String, Arc<Stream>>,
     by_id: BTreeMap<u64, Arc<Stream>>,
+    pub(crate) changes: Arc<StreamChanges>,
+    pub(crate) readers: BTreeMap<String, NamedReader>,
 }
 
 impl Tenant {
@@ -150,8 +156,14 @@ impl Catalogue {
     /// Adds a tenant with an existing audit stream.
     pub(crate) fn restore_tenant(&mut self, tenant_id: u64, position: u64, audit: &Arc<Stream>) {
         self.add_stream(audit.identity.stream_id, audit);
-        let (by_name, by_id) = (HashMap::new(), BTreeMap::new());
-        let tenant = Tenant { created_at: position, audit: audit.clone(), by_name, by_id };
+        let tenant = Tenant {
+            created_at: position,
+            audit: audit.clone(),
+            by_name: HashMap::new(),
+            by_id: BTreeMap::new(),
+            changes: Arc::default(),
+            readers: BTreeMap::new(),
+        };
         self.tenants.insert(tenant_id, TenantState::Live(tenant));
     }
 
@@ -162,6 +174,7 @@ impl Catalogue {
             self.streams.remove(&stream.identity.stream_id);
             stream.mark_deleted();
         }
+        tenant.changes.waiters.wake_all();
         self.tenants.insert(tenant_id, TenantState::Deleted { position, audit: tenant.audit });
     }
 
@@ -191,7 +204,33 @@ impl Catalogue {
         };
         tenant.by_name.insert(stream_names::fold(&stream.identity.name), stream.clone());
         tenant.by_id.insert(stream_id, stream.clone());
+        if let last_index @ 1.. = stream.last_index() {
+            tenant.changes.note(stream, 0, last_index);
+        }
         self.add_stream(stream_id, stream);
+        true
+    }
+
+    /// Every named reader with its tenant and name, in that order.
+    pub(crate) fn readers(&self) -> impl Iterator<Item = (u64, &String, &NamedReader)> {
+        let tenants = self.tenants.keys().filter_map(|id| Some((*id, self.tenant(*id)?)));
+        tenants.flat_map(|(id, t)| t.readers.iter().map(move |(name, reader)| (id, name, reader)))
+    }
+
+    /// Sets or deletes a named reader; `false` if its tenant does not exist.
+    pub(super) fn set_reader(
+        &mut self,
+        tenant_id: u64,
+        name: String,
+        record: Option<ReaderRecord>,
+    ) -> bool {
+        let Some(TenantState::Live(tenant)) = self.tenants.get_mut(&tenant_id) else {
+            return false;
+        };
+        match record {
+            Some(record) => tenant.readers.insert(name, NamedReader::new(record)),
+            None => tenant.readers.remove(&name),
+        };
         true
     }
 

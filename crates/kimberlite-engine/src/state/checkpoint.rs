@@ -2,8 +2,9 @@
 //!
 //! A checkpoint holds a version, the members and terms of a cluster, the sequencer's epoch and
 //! ordinal, the times and block locations that the log's index does not cover, the catalogue with
-//! every stream's end and hash, and the producers with the outcomes of their appends. Audit windows
-//! are not part of it: they end when the database closes, and a crash loses only their totals.
+//! every stream's end and hash, the producers with the outcomes of their appends, and from version 2
+//! on the numbered principals and named readers. Audit windows are not part of it: they end when the
+//! database closes, and a crash loses only their totals.
 //!
 //! Everything is ordered by id, so that the same log gives the same bytes.
 
@@ -21,6 +22,7 @@ use super::applied::AppliedState;
 use super::catalogue::{Catalogue, TenantState};
 use super::cluster_history::ClusterHistory;
 use super::machine::{EngineStateMachine, EntryToApply};
+use super::named_reader::ReaderRecord;
 use super::producers::{AppendOutcome, Producers};
 use super::recent_blocks::RecentBlocks;
 use super::recent_times::RecentTimes;
@@ -28,8 +30,8 @@ use super::stream::{Stream, StreamBlocks, StreamIdentity};
 use crate::sync::lock;
 
 const VERSION: u16 = 1;
-/// The same bytes for a log with attributes. A release without them then reads the log and refuses
-/// it; with the checkpoint it would open it, and later take those blocks for damage.
+/// For a log with attributes, principals or readers. A release without them then reads the log and
+/// refuses it; with the checkpoint it would open it, and later take those blocks for damage.
 const VERSION_WITH_ATTRIBUTES: u16 = 2;
 
 struct DecodedCheckpoint {
@@ -75,14 +77,21 @@ impl StateMachine for EngineStateMachine {
 
     fn encode(&self, first_segment: u64) -> Vec<u8> {
         let mut out = Vec::new();
-        let version = if self.has_attributes { VERSION_WITH_ATTRIBUTES } else { VERSION };
+        let catalogue = self.applied.catalogue();
+        let has_names =
+            !catalogue.principals.names().is_empty() || catalogue.readers().next().is_some();
+        let version =
+            if self.has_attributes || has_names { VERSION_WITH_ATTRIBUTES } else { VERSION };
         version.put(&mut out);
         put_bytes(&self.cluster.as_ref().map(ClusterHistory::encode).unwrap_or_default(), &mut out);
         self.sequence.epoch.put(&mut out);
         self.sequence.ordinal.put(&mut out);
         encode_times_of_segments(&self.applied.times(), first_segment, &mut out);
-        encode_catalogue(&self.applied.catalogue(), first_segment, &mut out);
+        encode_catalogue(&catalogue, first_segment, &mut out);
         self.producers.encode(&mut out);
+        if has_names {
+            encode_names(&catalogue, &mut out);
+        }
         out
     }
 
@@ -148,12 +157,35 @@ fn decode(state: &[u8], is_member: bool) -> Result<DecodedCheckpoint, DecodeErro
     let cluster = is_member.then(|| ClusterHistory::decode(cluster)).transpose()?;
     let sequence = SequencerPosition { epoch: u64::take(reader)?, ordinal: u64::take(reader)? };
     let times = decode_times_of_segments(reader)?;
-    let catalogue = decode_catalogue(reader)?;
+    let mut catalogue = decode_catalogue(reader)?;
     let producers = Producers::decode(reader)?;
+    if has_attributes && !reader.is_empty() {
+        decode_names(reader, &mut catalogue)?;
+    }
     if !reader.is_empty() {
         return Err(DecodeError::new("goes on after its end"));
     }
     Ok(DecodedCheckpoint { has_attributes, cluster, sequence, times, catalogue, producers })
+}
+
+fn encode_names(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    put_count(catalogue.principals.names().len(), out);
+    catalogue.principals.names().iter().for_each(|name| put_bytes(name.as_bytes(), out));
+    put_count(catalogue.readers().count(), out);
+    for (tenant_id, name, reader) in catalogue.readers() {
+        tenant_id.put(out);
+        name.put(out);
+        reader.record.put(out);
+    }
+}
+
+fn decode_names(reader: &mut Reader<'_>, catalogue: &mut Catalogue) -> Result<(), DecodeError> {
+    take_each(reader, |reader| String::take(reader).map(|name| catalogue.principals.add(&name)))?;
+    take_each(reader, |reader| {
+        let (tenant_id, name) = (u64::take(reader)?, String::take(reader)?);
+        let is_set = catalogue.set_reader(tenant_id, name, Some(ReaderRecord::take(reader)?));
+        is_set.then_some(()).ok_or(DecodeError::new("has a reader whose tenant does not exist"))
+    })
 }
 
 fn encode_times_of_segments(recent: &RecentTimes, first_segment: u64, out: &mut Vec<u8>) {

@@ -7,9 +7,12 @@
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
-const VERSION: u8 = 1;
+use super::named_reader::ReaderRecord;
 
-/// A change of tenants, streams or producers.
+const VERSION: u8 = 1;
+const LAST_NUMBER: u8 = 8;
+
+/// A change of tenants, streams, producers, principals or named readers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Command {
     /// Creates a tenant with its audit stream.
@@ -22,6 +25,10 @@ pub(crate) enum Command {
     OpenProducer { producer_id: u64, tenant_id: u64, principal: String },
     /// Forgets these producers and the outcomes of their appends.
     ExpireProducers { producer_ids: Vec<u64> },
+    /// Gives a principal the next number, by which blocks name their writer.
+    NumberPrincipal { principal: String },
+    /// Creates or changes a named reader; without a record, deletes it.
+    SetReader { tenant_id: u64, name: String, record: Option<ReaderRecord> },
 }
 
 impl Command {
@@ -55,6 +62,16 @@ impl Command {
                 5u8.put(out_ref);
                 producer_ids.put(out_ref);
             }
+            Command::NumberPrincipal { principal } => {
+                6u8.put(out_ref);
+                principal.put(out_ref);
+            }
+            Command::SetReader { tenant_id, name, record } => {
+                if record.is_some() { 7u8 } else { 8u8 }.put(out_ref);
+                tenant_id.put(out_ref);
+                name.put(out_ref);
+                record.iter().for_each(|record| record.put(out_ref));
+            }
         }
         out
     }
@@ -65,10 +82,10 @@ impl Command {
         let reader = &mut Reader::new(body);
         let version = u8::take(reader).map_err(damaged)?;
         let number = u8::take(reader).map_err(damaged)?;
-        if version != VERSION || !(1..=5).contains(&number) {
+        if version != VERSION || !(1..=LAST_NUMBER).contains(&number) {
             let detail = format!(
                 "the log holds a command of version {version}, number {number}; \
-                 this program knows version {VERSION}, numbers 1 to 5: use a newer one"
+                 this program knows version {VERSION}, numbers 1 to {LAST_NUMBER}: use a newer one"
             );
             return Err(Error::new(ErrorCode::VersionMismatch, detail));
         }
@@ -94,7 +111,13 @@ impl Command {
                 tenant_id: u64::take(reader)?,
                 principal: String::take(reader)?,
             },
-            _ => Command::ExpireProducers { producer_ids: Vec::take(reader)? },
+            5 => Command::ExpireProducers { producer_ids: Vec::take(reader)? },
+            6 => Command::NumberPrincipal { principal: String::take(reader)? },
+            _ => Command::SetReader {
+                tenant_id: u64::take(reader)?,
+                name: String::take(reader)?,
+                record: (number == 7).then(|| ReaderRecord::take(reader)).transpose()?,
+            },
         })
     }
 }
@@ -148,7 +171,7 @@ mod tests {
     /// Commands of newer programs are refused with VERSION_MISMATCH.
     #[test]
     fn newer_commands_are_refused() {
-        for body in [[2, 1], [1, 6], [1, 0]] {
+        for body in [[2, 1], [1, LAST_NUMBER + 1], [1, 0]] {
             assert_eq!(Command::decode(&body).unwrap_err().code, ErrorCode::VersionMismatch);
         }
     }

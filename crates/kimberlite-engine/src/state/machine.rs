@@ -11,6 +11,7 @@ use super::cluster_history::ClusterHistory;
 use super::command::Command;
 use super::producers::Producers;
 use super::stream::{Stream, StreamIdentity};
+use super::stream_changes::StreamChanges;
 use crate::sync::lock;
 
 /// An entry from the log, at recovery or just committed.
@@ -44,6 +45,8 @@ pub(crate) struct EngineStateMachine {
     pub(super) has_attributes: bool,
     /// The streams with new blocks whose waiters were not woken yet.
     changed: Vec<Arc<Stream>>,
+    /// The same for their tenants.
+    changed_tenants: Vec<Arc<StreamChanges>>,
 }
 
 impl EngineStateMachine {
@@ -56,6 +59,7 @@ impl EngineStateMachine {
             streams_per_tenant: u64::MAX,
             has_attributes: false,
             changed: Vec::new(),
+            changed_tenants: Vec::new(),
         }
     }
 
@@ -104,6 +108,11 @@ impl EngineStateMachine {
                 );
                 Err(Error::new(ErrorCode::Storage, detail))
             }
+            EntryKind::Begin if self.cluster.is_some() => {
+                // A new leader does not know which leases the last one has renewed.
+                self.applied.catalogue().readers().for_each(|(.., reader)| reader.renew_lease());
+                Ok(())
+            }
             EntryKind::Blank | EntryKind::Begin | EntryKind::Time => Ok(()),
         }
     }
@@ -111,12 +120,14 @@ impl EngineStateMachine {
     /// Forgets which streams have changed, at recovery, when nobody waits for them.
     pub(super) fn forget_changed(&mut self) {
         self.changed.clear();
+        self.changed_tenants.clear();
     }
 
     /// Makes everything up to a position visible, and wakes those who wait for it.
     pub(crate) fn publish(&mut self, position: u64) {
         self.applied.publish(position);
         self.changed.drain(..).for_each(|stream| stream.waiters.wake_all());
+        self.changed_tenants.drain(..).for_each(|changes| changes.waiters.wake_all());
     }
 
     fn apply_append<R>(&mut self, entry: EntryToApply<'_, R>) -> Result<(), Error>
@@ -138,9 +149,19 @@ impl EngineStateMachine {
                 Error::new(ErrorCode::Corruption, detail)
             })?;
             let start = entry.blocks_start + at as u64;
+            let last_index = stream.last_index();
             if stream.add(&header, entry.index, entry.segment, start)? {
                 let mut by_segment = lock(&self.applied.streams_by_segment);
                 by_segment.entry(entry.segment).or_default().push(stream.clone());
+            }
+            if last_index != entry.index
+                && !stream.is_audit()
+                && let Some(tenant) = catalogue.tenant(stream.identity.tenant_id)
+            {
+                tenant.changes.note(stream, last_index, entry.index);
+                if !self.changed_tenants.last().is_some_and(|c| Arc::ptr_eq(c, &tenant.changes)) {
+                    self.changed_tenants.push(tenant.changes.clone());
+                }
             }
             if !self.changed.last().is_some_and(|last| Arc::ptr_eq(last, stream)) {
                 self.changed.push(stream.clone());
@@ -175,6 +196,13 @@ impl EngineStateMachine {
                 self.producers.open(producer_id, tenant_id, principal, timestamp_ns);
             }
             Command::ExpireProducers { producer_ids } => self.producers.expire(&producer_ids),
+            Command::NumberPrincipal { principal } => catalogue.principals.add(&principal),
+            Command::SetReader { tenant_id, name, record } => {
+                if !catalogue.set_reader(tenant_id, name, record) {
+                    let detail = format!("entry {index} has a reader of no tenant");
+                    return Err(Error::new(ErrorCode::Corruption, detail));
+                }
+            }
         }
         Ok(())
     }

@@ -5,6 +5,7 @@
 
 mod applied;
 mod block_lookup;
+mod block_search;
 mod catalogue;
 pub(crate) mod chains;
 mod checkpoint;
@@ -12,14 +13,17 @@ mod chunked_list;
 mod cluster_history;
 mod command;
 mod machine;
+mod named_reader;
+mod principals;
 mod producers;
 mod recent_blocks;
 mod recent_times;
 mod stream;
+mod stream_changes;
 mod stream_info;
 pub(crate) mod stream_names;
 
-pub(crate) use self::applied::AppliedState;
+pub(crate) use self::applied::{AppliedState, check_position};
 pub(crate) use self::block_lookup::CachedPage;
 pub(crate) use self::catalogue::{
     Catalogue, TenantState, name_not_found, stream_not_found, tenant_not_found,
@@ -28,7 +32,9 @@ pub use self::cluster_history::ClusterHistory;
 pub(crate) use self::cluster_history::SINGLE_NODE_TERM;
 pub(crate) use self::command::Command;
 pub(crate) use self::machine::{EngineStateMachine, EntryToApply};
+pub(crate) use self::named_reader::ReaderRecord;
 pub(crate) use self::producers::{AppendOutcome, Producers};
 #[cfg(test)]
 pub(crate) use self::producers::{IDLE_EXPIRY, SETTLING_TIME};
 pub(crate) use self::stream::{Stream, StreamIdentity};
+pub(crate) use self::stream_changes::StreamChanges;

@@ -2,6 +2,7 @@
 //! are kept by segment, so that those of one segment can be dropped at once.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use kimberlite_log::BlockLocation;
 
@@ -17,6 +18,22 @@ pub(super) struct RecentBlocks {
 struct SegmentBlocks {
     number: u32,
     blocks: ChunkedList<BlockLocation>,
+}
+
+/// The blocks in one [window](BlockLocation::window); at least one.
+pub(super) struct WindowBlocks<'a> {
+    segment: &'a ChunkedList<BlockLocation>,
+    numbers: Range<usize>,
+}
+
+impl WindowBlocks<'_> {
+    pub(super) fn count(&self) -> usize {
+        self.numbers.len()
+    }
+
+    pub(super) fn get(&self, number: usize) -> Option<BlockLocation> {
+        self.segment.get(self.numbers.clone().nth(number)?)
+    }
 }
 
 impl RecentBlocks {
@@ -47,6 +64,16 @@ impl RecentBlocks {
             |segment: &SegmentBlocks| segment.blocks.get(0).is_some_and(|first| holds(&first));
         let segment = self.segments.get(self.segments.partition_point(begins).checked_sub(1)?)?;
         segment.blocks.get(segment.blocks.partition_point(&holds).checked_sub(1)?)
+    }
+
+    /// The window with the block that holds an offset.
+    pub(super) fn window(&self, offset: u64) -> Option<WindowBlocks<'_>> {
+        let found = self.last_where(|block| block.first_offset <= offset)?;
+        let found = Some(found).filter(|block| offset < block.end_offset())?;
+        let segment = &self.segments.iter().find(|s| s.number == found.segment)?.blocks;
+        let start = segment.partition_point(|block| block.window() < found.window());
+        let end = segment.partition_point(|block| block.window() <= found.window());
+        Some(WindowBlocks { segment, numbers: start..end })
     }
 
     /// The block that holds an offset, and those after it.

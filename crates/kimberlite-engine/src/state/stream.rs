@@ -143,6 +143,11 @@ impl Stream {
         (blocks.next_offset, blocks.head)
     }
 
+    /// The position of its last block; 0 without blocks.
+    pub(super) fn last_index(&self) -> u64 {
+        self.blocks().last_index
+    }
+
     /// Ends the stream, whose tenant was deleted.
     pub(super) fn mark_deleted(&self) {
         self.deleted.store(true, Ordering::SeqCst);

@@ -1,7 +1,9 @@
 //! Calls an engine from tests without async code.
 #![allow(dead_code, missing_docs)] // Each test program uses a part of it.
 
+use std::fs::{self, File};
 use std::future::Future;
+use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
@@ -9,6 +11,7 @@ use std::thread::Thread;
 use std::time::Duration;
 
 use bytes::Bytes;
+use flate2::read::GzDecoder;
 use kimberlite_engine::{
     BoxFuture, Caller, Engine, EngineOptions, EngineResponse, PayloadStream, Storage,
 };
@@ -362,5 +365,15 @@ pub fn code<T: std::fmt::Debug>(result: Result<T, Error>) -> ErrorCode {
     match result {
         Ok(value) => panic!("no error, but {value:?}"),
         Err(error) => error.code,
+    }
+}
+
+/// Unpacks the files of a released version's folder.
+pub fn unpack(from: &Path, to: &Path) {
+    for file in fs::read_dir(from).unwrap() {
+        let file = file.unwrap().path();
+        let mut packed = GzDecoder::new(File::open(&file).unwrap());
+        let mut unpacked = File::create(to.join(file.file_stem().unwrap())).unwrap();
+        std::io::copy(&mut packed, &mut unpacked).unwrap();
     }
 }

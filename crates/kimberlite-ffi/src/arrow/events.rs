@@ -23,14 +23,13 @@ fn fields() -> Vec<ArrowField> {
 }
 
 fn batch(
-    first_offset: u64,
+    offsets: Vec<u64>,
     ends: Vec<i32>,
     timestamps: ArrowBuffer,
     data: ArrowBuffer,
 ) -> ArrowBatch {
     let length = ends.len() - 1;
     let column = |buffers| ArrowColumn { length, null_count: 0, buffers };
-    let offsets = (first_offset..).take(length).collect();
     let columns = vec![
         column(vec![ArrowBuffer::None, ArrowBuffer::U64(offsets)]),
         column(vec![ArrowBuffer::None, timestamps]),
@@ -72,7 +71,8 @@ pub(crate) unsafe fn copied(page: &KmbPage) -> Result<ArrowBatch, Error> {
         )));
     }
     let timestamps = ArrowBuffer::U64(timestamps.to_vec());
-    Ok(batch(page.first_offset, ends, timestamps, ArrowBuffer::Bytes(data.to_vec())))
+    let offsets = (page.first_offset..).take(count).collect();
+    Ok(batch(offsets, ends, timestamps, ArrowBuffer::Bytes(data.to_vec())))
 }
 
 /// A stream of one batch of events.
@@ -125,10 +125,11 @@ impl BatchSource for ReaderBatches {
             ends.push(0);
             // A page is bounded far below 31 bits.
             ends.extend(page.ends().iter().map(|end| *end as i32));
-            let first = page.first_offset();
+            // Those of a filter have gaps.
+            let offsets = page.events().map(|event| event.offset).collect();
             let page = Arc::new(page);
             batch(
-                first,
+                offsets,
                 ends,
                 ArrowBuffer::PageTimestamps(Arc::clone(&page)),
                 ArrowBuffer::PageData(page),

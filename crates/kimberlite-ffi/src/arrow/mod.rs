@@ -91,7 +91,8 @@ pub unsafe extern "C" fn kmb_cursor_arrow(
 
 /// Exports a page's events to Arrow, as a stream of one batch with the columns offset (uint64),
 /// timestamp (nanoseconds, UTC) and data (binary). They are copied, so the page may be freed at any
-/// time.
+/// time. The offsets count up from first_offset, so they are not those of a filter's or follower's
+/// page; kmb_page_origins has these, and kmb_reader_arrow exports them.
 ///
 /// page: a page from the library or one that the caller made; only count, first_offset, data,
 /// data_len, lens and timestamps are read. INVALID_ARGUMENT if the lengths do not add up to

@@ -15,7 +15,7 @@ use kimberlite_wire::{CompletionKind, Error, limit};
 pub use client_options::*;
 pub use tenants::*;
 
-use crate::boundary::arguments::{OutParam, bounded, c_text, null, slice};
+use crate::boundary::arguments::{OutParam, bounded, c_text, null, slice, text};
 use crate::boundary::{boundary, quietly};
 use crate::calls::{BlockingCall, Call, SubmittedCall, wait};
 use crate::detail::KmbDetail;
@@ -37,6 +37,9 @@ fn connect(call: impl Call<ResultPointer<KmbClient>>, config: Config) -> Result<
 /// Closes a client and waits for that, except within a queue's callback: then it closes in the
 /// background.
 fn close(client: &Arc<ClientState>, timeout_ms: u64) -> Result<(), Error> {
+    if client.is_acting() {
+        return Ok(());
+    }
     client.refuse();
     if in_callback() {
         close_in_background(client, timeout_ms);
@@ -148,6 +151,33 @@ pub unsafe extern "C" fn kmb_connect(
     boundary!(detail_out, {
         let call = BlockingCall::new(OutParam::new("client_out", client_out)?);
         connect(call, config_of(options)?)
+    })
+}
+
+/// The same client on behalf of a person, whose name and purpose are recorded with what it writes
+/// and in `_audit` with what it reads. It sends nothing and shares the connections, so it is cheap
+/// to make for each request of a service.
+///
+/// user, purpose: UTF-8 by pointer and length, copied; purpose may be empty. client_out: receives a
+/// further handle, which the caller closes as any client. That never waits and ends nothing: calls,
+/// readers and subscriptions go on until the connected client is closed.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_client_acting_for(
+    client: *mut KmbClient,
+    user: *const c_char,
+    user_len: usize,
+    purpose: *const c_char,
+    purpose_len: usize,
+    client_out: *mut *mut KmbClient,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let client_out = OutParam::new("client_out", client_out)?;
+        let (user, purpose) =
+            (text("user", user, user_len)?, text("purpose", purpose, purpose_len)?);
+        let acting = CLIENTS.get("client", client)?.acting_for(user, purpose)?;
+        client_out.write(CLIENTS.insert(Arc::new(acting))?);
+        Ok(())
     })
 }
 

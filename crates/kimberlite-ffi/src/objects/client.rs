@@ -17,9 +17,9 @@ use crate::generated::KMB_CLOSE_TIMEOUT_MS;
 
 /// A client of one database and tenant.
 ///
-/// Ownership: made by kmb_client_connect, kmb_connect or a completion of kmb_submit_connect; closed
-/// by kmb_client_close, kmb_client_disconnect or kmb_submit_close. Threads: safe from every thread,
-/// also while another one closes it: a closed one gives CLOSED.
+/// Ownership: made by kmb_client_connect, kmb_connect, kmb_client_acting_for or a completion of
+/// kmb_submit_connect; closed by kmb_client_close, kmb_client_disconnect or kmb_submit_close.
+/// Threads: safe from every thread, also while another one closes it: a closed one gives CLOSED.
 pub struct KmbClient {
     _private: [u8; 0],
 }
@@ -29,6 +29,8 @@ pub(crate) static CLIENTS: HandleTable<ClientState> = HandleTable::new(1, "KmbCl
 /// A client behind its handle.
 pub(crate) struct ClientState {
     client: Client,
+    /// For a client that acts for a person: the connected one, which counts its operations.
+    connected: Option<Arc<ClientState>>,
     pending: Mutex<PendingCount>,
     idle: Condvar,
     /// Never has a permit; closed when the client is being closed.
@@ -69,10 +71,26 @@ impl ClientState {
     pub(crate) fn new(client: Client) -> ClientState {
         ClientState {
             client,
+            connected: None,
             pending: Mutex::default(),
             idle: Condvar::new(),
             closing: Semaphore::new(0),
         }
+    }
+
+    /// The same client on behalf of a person. Closing that ends nothing.
+    pub(crate) fn acting_for(
+        self: &Arc<ClientState>,
+        user: &str,
+        purpose: &str,
+    ) -> Result<ClientState, Error> {
+        let connected = Some(Arc::clone(self.connected.as_ref().unwrap_or(self)));
+        Ok(ClientState { connected, ..ClientState::new(self.client.acting_for(user, purpose)?) })
+    }
+
+    /// Whether it is from [`ClientState::acting_for`].
+    pub(crate) fn is_acting(&self) -> bool {
+        self.connected.is_some()
     }
 
     fn pending(&self) -> MutexGuard<'_, PendingCount> {
@@ -81,6 +99,9 @@ impl ClientState {
 
     /// Counts a submitted operation. CLOSED if the client is being closed.
     pub(crate) fn begin(self: &Arc<ClientState>) -> Result<PendingOperation, Error> {
+        if let Some(connected) = &self.connected {
+            return connected.begin();
+        }
         let mut pending = self.pending();
         if pending.closing {
             return Err(CLIENTS.closed("client"));
@@ -99,7 +120,7 @@ impl ClientState {
     /// Runs a future until it ends or the client is being closed; true for the latter.
     pub(crate) async fn closing_before(&self, future: impl Future<Output = ()>) -> bool {
         let mut future = pin!(future);
-        let mut closing = pin!(self.closing.acquire());
+        let mut closing = pin!(self.connected.as_deref().unwrap_or(self).closing.acquire());
         poll_fn(|context| {
             if closing.as_mut().poll(context).is_ready() {
                 return Poll::Ready(true);

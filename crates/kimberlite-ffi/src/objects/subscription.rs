@@ -14,8 +14,8 @@ use crate::generated::KMB_FOREVER;
 
 /// Gives every event of a stream from an offset on, then each new one as it is committed.
 ///
-/// Ownership: made by kmb_subscribe or a completion of kmb_submit_subscribe, closed by
-/// kmb_subscription_close. Threads: safe from every thread.
+/// Ownership: made by kmb_subscribe, kmb_subscribe_filtered, kmb_follow, kmb_named_reader_open or
+/// their submitted forms, closed by kmb_subscription_close. Threads: safe from every thread.
 pub struct KmbSubscription {
     _private: [u8; 0],
 }
@@ -49,6 +49,15 @@ impl SubscriptionState {
         self.subscription.close();
         self.readiness.rearm(true);
     }
+}
+
+/// Makes the handle of a new subscription.
+pub(crate) fn insert(
+    client: Arc<ClientState>,
+    subscription: Subscription,
+) -> Result<*mut KmbSubscription, Error> {
+    let readiness = Readiness::default();
+    SUBSCRIPTIONS.insert(Arc::new(SubscriptionState { client, subscription, readiness }))
 }
 
 pub(crate) fn get(subscription: *const KmbSubscription) -> Result<Arc<SubscriptionState>, Error> {

@@ -10,7 +10,8 @@ use crate::generated::KMB_OK;
 use crate::numbers::KmbError;
 use crate::objects::{client, cursor, subscription};
 use crate::results::{
-    OwnedBlocks, OwnedPage, OwnedStreamList, OwnedTenantList, OwnedVerification, query_result,
+    OwnedBlocks, OwnedPage, OwnedReaderList, OwnedStreamList, OwnedTenantList, OwnedTransacted,
+    OwnedVerification, query_result,
 };
 
 /// The end of an operation.
@@ -125,6 +126,8 @@ unsafe fn release(completion: &mut KmbCompletion) {
                 OwnedStreamList::free(result.cast());
             }
             Some(CompletionKind::ListTenants) => OwnedTenantList::free(result.cast()),
+            Some(CompletionKind::Transact) => OwnedTransacted::free(result.cast()),
+            Some(CompletionKind::ListReaders) => OwnedReaderList::free(result.cast()),
             Some(CompletionKind::ReadBlocks) => OwnedBlocks::free(result.cast()),
             Some(
                 CompletionKind::CreateStream
@@ -132,6 +135,8 @@ unsafe fn release(completion: &mut KmbCompletion) {
                 | CompletionKind::OpenProducer
                 | CompletionKind::CreateTenant
                 | CompletionKind::DeleteTenant
+                | CompletionKind::CommitReader
+                | CompletionKind::DeleteReader
                 | CompletionKind::SubscriptionReady
                 | CompletionKind::Close,
             )

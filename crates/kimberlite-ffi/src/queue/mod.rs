@@ -296,7 +296,7 @@ pub unsafe extern "C" fn kmb_queue_new(
 /// the queue was made without one.
 ///
 /// fd_out: receives the descriptor, which belongs to the queue: watch it, but never read, write or
-/// close it. kmb_queue_close closes it.
+/// close it. kmb_queue_close closes it. On Windows it is a SOCKET, for select or WSAPoll.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn kmb_queue_fd(
     queue: *mut KmbQueue,

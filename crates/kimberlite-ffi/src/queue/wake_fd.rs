@@ -1,8 +1,10 @@
 //! The descriptor that is readable while a queue holds completions: an eventfd on Linux, a pipe on
-//! other Unix systems. Other systems have none and use kmb_submit_callback.
+//! other Unix systems, a socket on Windows.
 
 #[cfg(unix)]
 pub(crate) use unix::WakeFd;
+#[cfg(windows)]
+pub(crate) use windows::WakeFd;
 
 #[cfg(unix)]
 mod unix {
@@ -97,22 +99,98 @@ mod unix {
     }
 }
 
-#[cfg(not(unix))]
-pub(crate) struct WakeFd;
+#[cfg(windows)]
+mod windows {
+    use std::io::{self, Read, Write};
+    use std::net::{Ipv4Addr, TcpListener, TcpStream};
+    use std::os::windows::io::AsRawSocket;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::time::{Duration, Instant};
 
-#[cfg(not(unix))]
-impl WakeFd {
-    pub(crate) fn new() -> Result<WakeFd, kimberlite_wire::Error> {
-        Err(kimberlite_wire::Error::invalid(
-            "with_fd is true, but this system has no descriptors to poll; use kmb_submit_callback",
-        ))
+    use kimberlite_wire::{Error, ErrorCode};
+
+    use crate::sync::system_call;
+
+    /// How long connecting may take, and how long a signal may be on its way.
+    const TIMEOUT: Duration = Duration::from_secs(1);
+
+    /// Two connected sockets on the loopback address, because `select`, `WSAPoll` and the event
+    /// loops on top of them watch nothing but sockets. Not inherited; closed on drop.
+    pub(crate) struct WakeFd {
+        read: TcpStream,
+        write: TcpStream,
+        /// Bytes that were sent and not yet read.
+        unread: AtomicUsize,
     }
 
-    pub(crate) fn number(&self) -> i32 {
-        -1
+    impl WakeFd {
+        pub(crate) fn new() -> Result<WakeFd, Error> {
+            WakeFd::connect().map_err(|cause| {
+                let detail = format!("the queue's descriptor could not be created: {cause}");
+                Error::new(ErrorCode::Overloaded, detail)
+            })
+        }
+
+        fn connect() -> io::Result<WakeFd> {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+            let write = TcpStream::connect_timeout(&listener.local_addr()?, TIMEOUT)?;
+            // Another program may have connected first. Ours is connected, so the loop ends.
+            let read = loop {
+                let (read, peer) = listener.accept()?;
+                if peer == write.local_addr()? {
+                    break read;
+                }
+            };
+            write.set_nodelay(true)?;
+            write.set_nonblocking(true)?;
+            read.set_nonblocking(true)?;
+            Ok(WakeFd { read, write, unread: AtomicUsize::new(0) })
+        }
+
+        /// The socket to watch. Only the lower 32 bits of a handle are significant.
+        pub(crate) fn number(&self) -> i32 {
+            self.read.as_raw_socket() as i32
+        }
+
+        /// Makes it readable.
+        pub(crate) fn signal(&self) {
+            system_call();
+            let sent = (&self.write).write(&[1]).unwrap_or(0);
+            self.unread.fetch_add(sent, Ordering::Relaxed);
+        }
+
+        /// Makes it unreadable again. Unlike in a pipe, the signal may still be on its way, and
+        /// would leave the socket readable if it were not waited for.
+        pub(crate) fn reset(&self) {
+            system_call();
+            let start = Instant::now();
+            while self.unread.load(Ordering::Relaxed) > 0 && start.elapsed() < TIMEOUT {
+                match (&self.read).read(&mut [0]) {
+                    Ok(1) => _ = self.unread.fetch_sub(1, Ordering::Relaxed),
+                    Err(e) if e.kind() == io::ErrorKind::WouldBlock => std::thread::yield_now(),
+                    _ => return,
+                }
+            }
+        }
     }
 
-    pub(crate) fn signal(&self) {}
+    #[cfg(test)]
+    mod tests {
+        use super::*;
 
-    pub(crate) fn reset(&self) {}
+        /// The socket is readable from a signal until the reset, however quickly that follows.
+        #[test]
+        fn it_is_readable_between_signal_and_reset() {
+            let fd = WakeFd::new().unwrap();
+            for _ in 0..100 {
+                fd.signal();
+                fd.reset();
+            }
+            assert_eq!(fd.read.peek(&mut [0]).unwrap_err().kind(), io::ErrorKind::WouldBlock);
+            fd.signal();
+            fd.read.set_nonblocking(false).unwrap();
+            fd.read.set_read_timeout(Some(TIMEOUT * 30)).unwrap();
+            assert_eq!(fd.read.peek(&mut [0; 8]).unwrap(), 1);
+        }
+    }
 }

@@ -1,6 +1,9 @@
 //! Reading events: by page, into the caller's memory, with a reader to the stream's end, or with a
 //! subscription as the stream grows. Only the exports are used from outside.
 
+mod filter;
+mod filtered;
+mod named_readers;
 mod page;
 mod read_into;
 mod read_result;
@@ -8,6 +11,9 @@ mod reader;
 mod subscription;
 mod subscription_watch;
 
+pub use filter::{KmbFilter, KmbPlace};
+pub use filtered::*;
+pub use named_readers::*;
 pub use page::*;
 pub use read_into::*;
 pub use read_result::*;

@@ -2,20 +2,38 @@
 
 use std::sync::Arc;
 
-use kimberlite_client::StreamId;
+use kimberlite_client::{CallOptions, Pages, StreamId};
 use kimberlite_wire::{CompletionKind, Error};
 
+use super::filter::{KmbFilter, read_filter};
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
 use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall, read_options};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
-use crate::objects::client::{self, KmbClient};
+use crate::objects::client::{self, ClientState, KmbClient};
 use crate::objects::closable::Closable;
 use crate::objects::reader::{KmbReader, READERS, ReaderState, close, get};
 use crate::owned::ResultPointer;
 use crate::queue::KmbQueue;
 use crate::results::{KmbPage, page_pointer};
+
+fn pages(
+    client: &ClientState,
+    stream_id: u64,
+    from_offset: u64,
+    page_events: u64,
+    options: CallOptions,
+) -> Result<Pages, Error> {
+    if page_events == 0 {
+        return Err(Error::invalid("page_events is 0; ask for at least 1 event"));
+    }
+    Ok(client.pages(StreamId(stream_id), from_offset, page_events).with_options(options))
+}
+
+fn insert(client: Arc<ClientState>, pages: Pages) -> Result<*mut KmbReader, Error> {
+    READERS.insert(Arc::new(ReaderState { client, pages: Closable::new("reader", pages) }))
+}
 
 fn next_page(call: impl Call<ResultPointer<KmbPage>>, reader: *mut KmbReader) -> Result<(), Error> {
     call.run(get(reader)?, async move |reader, _| Ok(page_pointer(reader.next().await?)))
@@ -39,15 +57,29 @@ pub unsafe extern "C" fn kmb_reader_new(
     boundary!(detail_out, {
         let client = client::get(client)?;
         let reader_out = OutParam::new("reader_out", reader_out)?;
-        if page_events == 0 {
-            return Err(Error::invalid("page_events is 0; ask for at least 1 event"));
-        }
-        let pages = client
-            .pages(StreamId(stream_id), from_offset, page_events)
-            .with_options(read_options(call)?);
-        let pages = Closable::new("reader", pages);
-        reader_out.write(READERS.insert(Arc::new(ReaderState { client, pages }))?);
-        Ok(())
+        let pages = pages(&client, stream_id, from_offset, page_events, read_options(call)?)?;
+        insert(client, pages).map(|reader| reader_out.write(reader))
+    })
+}
+
+/// kmb_reader_new for the events that pass a filter, whose pages are those of kmb_read_filtered.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_reader_new_filtered(
+    client: *mut KmbClient,
+    stream_id: u64,
+    from_offset: u64,
+    filter: *const KmbFilter,
+    page_events: u64,
+    call: *const KmbCallOptions,
+    reader_out: *mut *mut KmbReader,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let client = client::get(client)?;
+        let reader_out = OutParam::new("reader_out", reader_out)?;
+        let pages = pages(&client, stream_id, from_offset, page_events, read_options(call)?)?;
+        insert(client, pages.with_filter(read_filter(filter)?))
+            .map(|reader| reader_out.write(reader))
     })
 }
 

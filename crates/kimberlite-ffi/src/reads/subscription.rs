@@ -12,9 +12,7 @@ use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::objects::client::{self, KmbClient};
-use crate::objects::subscription::{
-    KmbSubscription, Readiness, SUBSCRIPTIONS, SubscriptionState, close, get,
-};
+use crate::objects::subscription::{KmbSubscription, SubscriptionState, close, get, insert};
 use crate::owned::ResultPointer;
 use crate::queue::{self, KmbQueue};
 use crate::results::{KmbPage, page_pointer};
@@ -27,9 +25,7 @@ fn subscribe(
 ) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
         let subscription = client.subscribe(StreamId(stream_id), from_offset, &options).await?;
-        let readiness = Readiness::default();
-        let state = SubscriptionState { client, subscription, readiness };
-        Ok(ResultPointer(SUBSCRIPTIONS.insert(Arc::new(state))?))
+        insert(client, subscription).map(ResultPointer)
     })
 }
 

@@ -5,13 +5,17 @@
 mod blocks;
 mod page;
 pub(crate) mod query_result;
+mod reader_list;
 mod stream_list;
 mod tenant_list;
+mod transacted;
 mod verification;
 
 pub use blocks::*;
 pub use page::*;
 pub use query_result::*;
+pub use reader_list::*;
 pub use stream_list::*;
 pub use tenant_list::*;
+pub use transacted::*;
 pub use verification::*;

@@ -8,8 +8,9 @@ use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::owned::{OwnedResult, ResultPointer};
 
-/// A packed page of events. Event i is at offset first_offset + i; its data are the `lens[i]` bytes
-/// that end before `data[ends[i]]`.
+/// A packed page of events. The data of event i are the `lens[i]` bytes that end before
+/// `data[ends[i]]`. It is at offset first_offset + i, unless the page is from a filter or a
+/// follower: then kmb_page_origins says where.
 ///
 /// Ownership: freed once by kmb_page_free; every pointer is valid until then. Threads: it never
 /// changes, so any thread may read it.
@@ -17,7 +18,7 @@ use crate::owned::{OwnedResult, ResultPointer};
 pub struct KmbPage {
     /// How many events there are.
     pub count: usize,
-    /// The offset of the first event; the others follow without gaps.
+    /// The offset of the first event.
     pub first_offset: u64,
     /// The data of all events, one after the other; not NULL, even if it is empty.
     pub data: *const u8,
@@ -29,7 +30,7 @@ pub struct KmbPage {
     pub lens: *const u32,
     /// For each event, when it was committed, in nanoseconds since the Unix epoch.
     pub timestamps: *const u64,
-    /// Where to read on: the offset after the last event.
+    /// Where to read on: after the last event, and after those behind it that a filter left out.
     pub next_offset: u64,
     /// The stream's next offset when the page was read.
     pub end_offset: u64,
@@ -54,6 +55,35 @@ pub struct KmbAttributes {
     pub data_len: usize,
     /// For each value, where it ends in data.
     pub ends: *const u32,
+}
+
+/// Where the events of a page are and who wrote them. The pointers are valid as long as the page,
+/// and not NULL.
+///
+/// Each event has a source: a stream and a writer. Source s has four texts of UTF-8: the stream's
+/// name, the principal who wrote it, the person for whom, and the purpose. Text t ends before
+/// `text[text_ends[4 * s + t]]` and begins where the text before it ends, or at 0. It is empty if it
+/// is not known. The KmbPlace after an event is its position, its stream and its offset + 1.
+#[repr(C)]
+pub struct KmbOrigins {
+    /// As many as the page has events; 0 if it is from a read or subscription without a filter.
+    pub count: usize,
+    /// For each event, its offset.
+    pub offsets: *const u64,
+    /// For each event, its position.
+    pub positions: *const u64,
+    /// For each event, the number of its source, from 0.
+    pub sources: *const u32,
+    /// How many sources there are.
+    pub source_count: usize,
+    /// For each source, its stream.
+    pub stream_ids: *const u64,
+    /// All texts.
+    pub text: *const u8,
+    /// Bytes of text.
+    pub text_len: usize,
+    /// For each text, where it ends.
+    pub text_ends: *const u32,
 }
 
 pub(crate) type OwnedPage = OwnedResult<KmbPage, Page>;
@@ -95,6 +125,34 @@ pub unsafe extern "C" fn kmb_page_attributes(
             data: columns.data().as_ptr(),
             data_len: columns.data().len(),
             ends: columns.ends().as_ptr(),
+        });
+        Ok(())
+    })
+}
+
+/// Gives where the events of a page are and who wrote them, without copying that.
+///
+/// page: the pointer that the library gave, not that of a copy. origins_out: receives them.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_page_origins(
+    page: *const KmbPage,
+    origins_out: *mut KmbOrigins,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let origins_out = OutParam::new("origins_out", origins_out)?;
+        let page = page.cast::<OwnedPage>().as_ref().ok_or_else(|| null("page"))?;
+        let columns = page.memory.origin_columns();
+        origins_out.write(KmbOrigins {
+            count: columns.offsets().len(),
+            offsets: columns.offsets().as_ptr(),
+            positions: columns.positions().as_ptr(),
+            sources: columns.sources().as_ptr(),
+            source_count: columns.stream_ids().len(),
+            stream_ids: columns.stream_ids().as_ptr(),
+            text: columns.text().as_ptr(),
+            text_len: columns.text().len(),
+            text_ends: columns.text_ends().as_ptr(),
         });
         Ok(())
     })

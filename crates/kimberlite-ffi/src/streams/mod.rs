@@ -3,6 +3,7 @@
 mod append;
 mod append_events;
 mod blocks;
+mod transact;
 mod verification;
 
 use std::ffi::c_char;
@@ -13,6 +14,7 @@ use kimberlite_wire::{CompletionKind, DataClass, Error, ErrorCode};
 pub use append::*;
 pub use append_events::*;
 pub use blocks::*;
+pub use transact::*;
 pub use verification::*;
 
 use crate::boundary::arguments::{OutParam, c_text, text};

@@ -1,5 +1,5 @@
 /* Arrow: streams of columns, read as a consumer would who knows nothing but Arrow's structs. */
-#include "harness.h"
+#include "ways.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -218,6 +218,23 @@ static void check_events(KmbClient *client, uint64_t stream_id) {
   NAMES(KMB_ERR_CLOSED, "reader", kmb_reader_arrow(reader, &stream, DETAIL));
 }
 
+/* The offsets of a reader with a filter have gaps. */
+static void check_filtered(KmbClient *client) {
+  uint64_t stream_id = stream_for(client, "arrow_filtered");
+  const uint32_t one = 1;
+  KmbFilter filter = {TEXT("x"), &one, 0, 1, 0, 0};
+  KmbReader *reader = NULL;
+  ArrowArrayStream stream;
+  append_typed(client, stream_id, "axbbx");
+  OK(kmb_reader_new_filtered(client, stream_id, 0, &filter, 10, NULL, &reader, DETAIL));
+  OK(kmb_reader_arrow(reader, &stream, DETAIL));
+  Array batch = next(&stream);
+  const uint64_t *offsets = batch.children[0]->buffers[1];
+  CHECK(batch.length == 2 && offsets[0] == 1 && offsets[1] == 4);
+  batch.release(&batch);
+  end(&stream);
+}
+
 /* Results, cursors, pages and readers give columns of one type each, whose memory is the consumer's
  * until it releases it. */
 void test_arrow(const Backend *backend) {
@@ -228,5 +245,6 @@ void test_arrow(const Backend *backend) {
   check_mixtures(client);
   check_cursor(client);
   check_events(client, stream_id);
+  check_filtered(client);
   OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }

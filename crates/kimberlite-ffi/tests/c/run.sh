@@ -41,7 +41,8 @@ trap 'exit 130' INT TERM
 warnings="-Wall -Wextra -Wpedantic -Werror"
 sources="$here/main.c $here/harness.c $here/library.c $here/connect.c $here/nulls.c $here/data.c
   $here/attributes.c $here/cloud_events.c $here/sql.c $here/arrow.c $here/live.c $here/queue.c
-  $here/process.c"
+  $here/process.c $here/ways.c $here/transactions.c $here/filters.c $here/named_readers.c
+  $here/acting.c $here/misuse.c"
 
 # The whole workspace, so that dependencies have the features with which Cargo's tests built them.
 build_library() {
@@ -134,7 +135,8 @@ plain() {
 
 # The programs that the guides are cut from do what the guides say.
 guides() {
-  for guide in attributes connection_pooling compliance_patterns troubleshooting; do
+  for guide in attributes transactions read_models connection_pooling compliance_patterns \
+    troubleshooting; do
     # shellcheck disable=SC2086
     gcc -std=c11 -g $warnings -I"$crate" "$root/examples/c/$guide.c" -o "$work/$guide" \
       -L"$built" -lkimberlite_ffi -lpthread -Wl,-rpath,"$built"
@@ -144,10 +146,20 @@ guides() {
       exit 1
     }
   done
-  for said in '^visit.created patient/7$' '"id":"e-1","type":"visit.ended","source":"/desk"'; do
-    grep -q "$said" "$work/attributes.out" || {
-      echo "examples/c/attributes.c does not print $said:" >&2
-      cat "$work/attributes.out" >&2
+  prints attributes '^visit.created patient/7$' '^offset 0 is about patient/7$' \
+    '"id":"e-1","type":"visit.ended","source":"/desk"'
+  prints transactions '^the address is taken$'
+  prints read_models '^account-2 0 deposited$' '^balances: 70 and 50$'
+}
+
+# prints GUIDE PATTERN…
+prints() {
+  guide=$1
+  shift
+  for said; do
+    grep -q "$said" "$work/$guide.out" || {
+      echo "examples/c/$guide.c does not print $said:" >&2
+      cat "$work/$guide.out" >&2
       exit 1
     }
   done

@@ -135,22 +135,47 @@ static cJSON *attribute_value(uint32_t attribute, KmbBytes value) {
   return integer((int64_t)ns);
 }
 
+/* The list of each text of a source, in the order of KmbOrigins. */
+static const char *const source_lists[] = {"streams", "written_by", "acting_for", "purposes"};
+#define SOURCE_LISTS (sizeof source_lists / sizeof source_lists[0])
+
 /* Events on their way into a result. */
 typedef struct {
   cJSON *offsets, *events, *timestamps, *attributes[ATTRIBUTE_LISTS];
+  cJSON *positions, *stream_ids, *sources[SOURCE_LISTS];
   double count;
 } Events;
 
 static Events no_events(void) {
-  Events events = {cJSON_CreateArray(), cJSON_CreateArray(), cJSON_CreateArray(), {NULL}, 0};
+  Events events = {.offsets = cJSON_CreateArray(),
+                   .events = cJSON_CreateArray(),
+                   .timestamps = cJSON_CreateArray(),
+                   .positions = cJSON_CreateArray(),
+                   .stream_ids = cJSON_CreateArray()};
+  for (size_t t = 0; t < SOURCE_LISTS; t++) events.sources[t] = cJSON_CreateArray();
   for (size_t a = 0; a < ATTRIBUTE_LISTS; a++) events.attributes[a] = cJSON_CreateArray();
   return events;
 }
 
+static void add_origin(Events *events, const KmbOrigins *origins, size_t index) {
+  size_t source = origins->sources[index];
+  cJSON_AddItemToArray(events->positions, integer(origins->positions[index]));
+  cJSON_AddItemToArray(events->stream_ids, integer(origins->stream_ids[source]));
+  for (size_t t = 0, at = SOURCE_LISTS * source; t < SOURCE_LISTS; t++, at++) {
+    uint32_t start = at == 0 ? 0 : origins->text_ends[at - 1];
+    KmbBytes text = {origins->text + start, origins->text_ends[at] - start};
+    cJSON_AddItemToArray(events->sources[t], text.len == 0 ? cJSON_CreateNull() : json_text(text));
+  }
+}
+
 /* Adds the events of a page, and frees it. */
 static void add_page(Events *events, KmbPage *page) {
+  KmbOrigins origins = {0};
+  if (kmb_page_origins(page, &origins, NULL) != KMB_OK) fail("kmb_page_origins failed");
   for (size_t i = 0; i < page->count; i++) {
-    cJSON_AddItemToArray(events->offsets, integer((Integer)page->first_offset + i));
+    uint64_t offset = origins.count > 0 ? origins.offsets[i] : page->first_offset + i;
+    if (origins.count > 0) add_origin(events, &origins, i);
+    cJSON_AddItemToArray(events->offsets, integer(offset));
     cJSON_AddItemToArray(events->events, hex(data_of(page, i).data, page->lens[i]));
     cJSON_AddItemToArray(events->timestamps, integer(page->timestamps[i]));
     for (size_t a = 0; a < ATTRIBUTE_LISTS; a++) {
@@ -170,6 +195,11 @@ static void put_events(cJSON *result, Events events, int with_timestamps) {
   cJSON_AddItemToObject(result, "events", events.events);
   for (size_t a = 0; a < ATTRIBUTE_LISTS; a++) {
     cJSON_AddItemToObject(result, attribute_lists[a].list, events.attributes[a]);
+  }
+  cJSON_AddItemToObject(result, "positions", events.positions);
+  cJSON_AddItemToObject(result, "stream_ids", events.stream_ids);
+  for (size_t t = 0; t < SOURCE_LISTS; t++) {
+    cJSON_AddItemToObject(result, source_lists[t], events.sources[t]);
   }
   if (with_timestamps) {
     cJSON_AddItemToObject(result, "timestamps", events.timestamps);

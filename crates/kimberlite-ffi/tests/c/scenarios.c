@@ -6,6 +6,8 @@
  */
 #include "kimberlite-ffi.h"
 #include "scenario_events.h"
+#include "scenario_following.h"
+#include "scenario_state.h"
 #include "scenario_values.h"
 
 #include <inttypes.h>
@@ -14,105 +16,8 @@
 #include <string.h>
 #include <time.h>
 
-#define CLOSE_TIMEOUT_MS 60000
 #define NS_IN_SECOND 1000000000
 #define BACKENDS 8
-#define OPEN 64
-
-/* --- What a scenario has open ------------------------------------------------------------------ */
-
-typedef struct {
-  char *name;
-  void *handle;
-} Named;
-
-static Named clients[OPEN], subscriptions[OPEN];
-static cJSON *streams, *saved;
-/* The detail of the last call that failed. */
-static KmbDetail *detail;
-
-static void *find(const Named *list, const char *name) {
-  for (int i = 0; i < OPEN; i++) {
-    if (list[i].name != NULL && strcmp(list[i].name, name) == 0) return list[i].handle;
-  }
-  return NULL;
-}
-
-static void keep(Named *list, const char *name, void *handle) {
-  for (int i = 0; i < OPEN; i++) {
-    if (list[i].name != NULL) continue;
-    list[i].name = take(strlen(name), 1);
-    memcpy(list[i].name, name, strlen(name));
-    list[i].handle = handle;
-    return;
-  }
-  fail("more than %d are open at once", OPEN);
-}
-
-/* Forgets a name that is given anew, so that the later one is found; what it named is closed. */
-static void forget(Named *list, const char *name, KmbError (*close)(void *)) {
-  for (int i = 0; i < OPEN; i++) {
-    if (list[i].name == NULL || (name != NULL && strcmp(list[i].name, name) != 0)) continue;
-    close(list[i].handle);
-    free(list[i].name);
-    list[i].name = NULL;
-  }
-}
-
-static KmbError close_client(void *client) {
-  return kmb_client_close(client, CLOSE_TIMEOUT_MS, NULL);
-}
-
-static KmbError close_subscription(void *subscription) {
-  return kmb_subscription_close(subscription, NULL);
-}
-
-/* --- Arguments --------------------------------------------------------------------------------- */
-
-static const cJSON *argument(const cJSON *a, const char *key) {
-  return cJSON_GetObjectItemCaseSensitive(a, key);
-}
-
-static const char *text(const cJSON *a, const char *key, const char *otherwise) {
-  const cJSON *value = argument(a, key);
-  return cJSON_IsString(value) ? value->valuestring : otherwise;
-}
-
-static uint64_t number_of(const cJSON *value) {
-  Integer number = 0;
-  if (!as_integer(value, &number) || number < 0 || number > (Integer)UINT64_MAX) {
-    fail("%s is not a number from 0", shown(value));
-  }
-  return (uint64_t)number;
-}
-
-static uint64_t number(const cJSON *a, const char *key, uint64_t otherwise) {
-  const cJSON *value = argument(a, key);
-  return value == NULL ? otherwise : number_of(value);
-}
-
-static KmbClient *client_of(const cJSON *a) {
-  const char *name = text(a, "client", "main");
-  KmbClient *client = find(clients, name);
-  if (client == NULL) fail("there is no client %s", name);
-  return client;
-}
-
-static uint64_t stream_of(const cJSON *a) {
-  const cJSON *value = argument(a, "stream");
-  if (!cJSON_IsString(value)) return number(a, "stream", 0);
-  const cJSON *id = argument(streams, value->valuestring);
-  if (id == NULL) fail("there is no stream %s", value->valuestring);
-  return id == NULL ? 0 : number_of(id);
-}
-
-static KmbCallOptions call_of(const cJSON *a) {
-  KmbCallOptions call;
-  memset(&call, 0, sizeof call);
-  call.timeout_ms = number(a, "timeout_ms", 0);
-  call.min_position = number(a, "min_position", 0);
-  return call;
-}
 
 /* --- Operations: each fills the result and returns the number of its call --------------------- */
 
@@ -139,10 +44,17 @@ static KmbError op_connect(const cJSON *a, cJSON *result) {
   if (error == KMB_OK) error = kmb_options_set_auth_token(options, token, strlen(token), &detail);
   if (error == KMB_OK) error = kmb_connect(options, &client, &detail);
   kmb_options_free(options);
-  if (error == KMB_OK) {
-    forget(clients, name, close_client);
-    keep(clients, name, client);
-  }
+  if (error == KMB_OK) keep_client(name, client);
+  return error;
+}
+
+static KmbError op_acting_for(const cJSON *a, cJSON *result) {
+  (void)result;
+  const char *user = text(a, "user", ""), *purpose = text(a, "purpose", "");
+  KmbClient *client = NULL;
+  KmbError error = kmb_client_acting_for(client_of(a), user, strlen(user), purpose, strlen(purpose),
+                                         &client, &detail);
+  if (error == KMB_OK) keep_client(text(a, "as", ""), client);
   return error;
 }
 
@@ -151,28 +63,15 @@ static KmbError op_close(const cJSON *a, cJSON *result) {
   if (argument(a, "subscription") == NULL) {
     return kmb_client_close(client_of(a), CLOSE_TIMEOUT_MS, &detail);
   }
-  const char *name = text(a, "subscription", "sub");
-  KmbSubscription *subscription = find(subscriptions, name);
-  if (subscription == NULL) fail("there is no subscription %s", name);
-  return kmb_subscription_close(subscription, &detail);
+  return kmb_subscription_close(subscription_of(a), &detail);
 }
 
 static KmbError op_create_stream(const cJSON *a, cJSON *result) {
-  const char *const classes[] = {"PHI", "NonPHI", "Deidentified"};
-  const cJSON *class = argument(a, "data_class");
   const char *name = text(a, "name", "");
-  uint64_t id = 0, data_class = 255;
-  if (cJSON_IsString(class)) {
-    for (uint64_t i = 0; i < 3; i++) {
-      if (strcmp(class->valuestring, classes[i]) == 0) data_class = i;
-    }
-    if (data_class == 255) fail("there is no data class %s", class->valuestring);
-  } else {
-    data_class = number(a, "data_class", 255);
-  }
+  uint64_t id = 0;
   KmbCallOptions call = call_of(a);
-  KmbError error = kmb_create_stream(client_of(a), name, strlen(name), (uint8_t)data_class, &call,
-                                     &id, &detail);
+  KmbError error = kmb_create_stream(client_of(a), name, strlen(name),
+                                     class_of(argument(a, "data_class")), &call, &id, &detail);
   if (error == KMB_OK) {
     cJSON_AddItemToObject(result, "stream_id", integer(id));
     cJSON_DeleteItemFromObjectCaseSensitive(streams, name);
@@ -207,6 +106,44 @@ static KmbError op_append(const cJSON *a, cJSON *result) { return append(a, resu
 
 static KmbError op_append_with_key(const cJSON *a, cJSON *result) { return append(a, result, 1); }
 
+/* Writes a part for each stream of a list, and returns how many there are. */
+static size_t put_parts(KmbStreamPart *parts, const cJSON *ids, const cJSON *offsets,
+                        const cJSON *counts) {
+  int size = cJSON_GetArraySize(ids);
+  for (int i = 0; i < size; i++) {
+    const cJSON *offset = cJSON_GetArrayItem(offsets, i);
+    parts[i].stream_id = stream_id_of(cJSON_GetArrayItem(ids, i));
+    parts[i].offset = offset == NULL || cJSON_IsNull(offset) ? KMB_ANY_OFFSET : number_of(offset);
+    parts[i].count = counts == NULL ? 0 : number_of(cJSON_GetArrayItem(counts, i));
+  }
+  return (size_t)size;
+}
+
+static KmbError op_transact(const cJSON *a, cJSON *result) {
+  const cJSON *appended = argument(a, "streams"), *others = argument(a, "unchanged_streams");
+  KmbStreamPart *parts =
+      take((size_t)(cJSON_GetArraySize(appended) + cJSON_GetArraySize(others)), sizeof *parts);
+  size_t appends = put_parts(parts, appended, argument(a, "offsets"), argument(a, "counts"));
+  size_t unchanged = put_parts(parts + appends, others, argument(a, "unchanged_offsets"), NULL);
+  Packed p = packed_arguments(a);
+  KmbTransacted *done = NULL;
+  KmbCallOptions call = call_of(a);
+  KmbError error = kmb_transact(client_of(a), number(a, "producer_id", 0), number(a, "sequence", 0),
+                                parts, appends, unchanged, p.data, p.data_len, p.lens, p.attributes,
+                                &call, &done, &detail);
+  free_packed(p);
+  free(parts);
+  if (error != KMB_OK) return error;
+  cJSON *first_offsets = cJSON_AddArrayToObject(result, "first_offsets");
+  for (size_t i = 0; i < done->count; i++) {
+    cJSON_AddItemToArray(first_offsets, integer(done->first_offsets[i]));
+  }
+  cJSON_AddItemToObject(result, "timestamp_ns", integer(done->timestamp_ns));
+  cJSON_AddItemToObject(result, "position", integer(done->position));
+  kmb_transacted_free(done);
+  return error;
+}
+
 static KmbError op_open_producer(const cJSON *a, cJSON *result) {
   uint64_t producer_id = 0;
   KmbCallOptions call = call_of(a);
@@ -232,8 +169,14 @@ static KmbError op_read_all(const cJSON *a, cJSON *result) {
   KmbReader *reader = NULL;
   KmbPage *page = NULL;
   KmbCallOptions call = call_of(a);
-  KmbError error = kmb_reader_new(client_of(a), stream_of(a), number(a, "from_offset", 0),
-                                  number(a, "page_events", 1000), &call, &reader, &detail);
+  Filter filter = filter_of(a);
+  uint64_t from = number(a, "from_offset", 0), page_events = number(a, "page_events", 1000);
+  KmbError error = has_filter(a)
+                       ? kmb_reader_new_filtered(client_of(a), stream_of(a), from, &filter.raw,
+                                                 page_events, &call, &reader, &detail)
+                       : kmb_reader_new(client_of(a), stream_of(a), from, page_events, &call,
+                                        &reader, &detail);
+  free_packed(filter.texts);
   if (error != KMB_OK) return error;
   Events events = no_events();
   while ((error = kmb_reader_next(reader, &page, &detail)) == KMB_OK && page != NULL) {
@@ -247,14 +190,15 @@ static KmbError op_read_all(const cJSON *a, cJSON *result) {
 static KmbError op_subscribe(const cJSON *a, cJSON *result) {
   (void)result;
   KmbSubscription *subscription = NULL;
-  const char *name = text(a, "subscription", "sub");
   KmbCallOptions call = call_of(a);
-  KmbError error = kmb_subscribe(client_of(a), stream_of(a), number(a, "from_offset", 0), &call,
-                                 &subscription, &detail);
-  if (error == KMB_OK) {
-    forget(subscriptions, name, close_subscription);
-    keep(subscriptions, name, subscription);
-  }
+  Filter filter = filter_of(a);
+  uint64_t stream = stream_of(a), from = number(a, "from_offset", 0);
+  KmbError error = has_filter(a)
+                       ? kmb_subscribe_filtered(client_of(a), stream, from, &filter.raw, &call,
+                                                &subscription, &detail)
+                       : kmb_subscribe(client_of(a), stream, from, &call, &subscription, &detail);
+  free_packed(filter.texts);
+  if (error == KMB_OK) keep_subscription(a, subscription);
   return error;
 }
 
@@ -266,8 +210,7 @@ static uint64_t now_ms(void) {
 
 static KmbError op_next(const cJSON *a, cJSON *result) {
   const char *name = text(a, "subscription", "sub");
-  KmbSubscription *subscription = find(subscriptions, name);
-  if (subscription == NULL) fail("there is no subscription %s", name);
+  KmbSubscription *subscription = subscription_of(a);
   uint64_t wanted = number(a, "wanted", 1);
   uint64_t end = now_ms() + number(a, "timeout_ms", 10000);
   Events events = no_events();
@@ -280,6 +223,8 @@ static KmbError op_next(const cJSON *a, cJSON *result) {
     if (page != NULL) add_page(&events, page);
   }
   put_events(result, events, 0);
+  cJSON_DeleteItemFromObjectCaseSensitive(last_events, name);
+  cJSON_AddItemToObject(last_events, name, cJSON_Duplicate(result, 1));
   return error;
 }
 
@@ -473,7 +418,6 @@ static KmbError op_list_streams(const cJSON *a, cJSON *result) {
 }
 
 static KmbError op_stream_info(const cJSON *a, cJSON *result) {
-  const char *const classes[] = {"PHI", "NonPHI", "Deidentified"};
   const char *name = text(a, "name", NULL);
   KmbStreamList *list = NULL;
   KmbCallOptions call = call_of(a);
@@ -485,7 +429,7 @@ static KmbError op_stream_info(const cJSON *a, cJSON *result) {
   cJSON_AddItemToObject(result, "stream_id", integer(info->stream_id));
   cJSON_AddStringToObject(result, "name", info->name);
   cJSON_AddStringToObject(result, "data_class",
-                          info->data_class < 3 ? classes[info->data_class] : "unknown");
+                          info->data_class < CLASSES ? classes[info->data_class] : "unknown");
   cJSON_AddItemToObject(result, "next_offset", integer(info->next_offset));
   cJSON_AddItemToObject(result, "data_bytes", integer(info->data_bytes));
   cJSON_AddItemToObject(result, "created_ns", integer(info->created_ns));
@@ -535,9 +479,23 @@ static const struct {
     {"append_with_key", op_append_with_key,
      " stream events types subjects event_ids times metadata expected_offset producer_id sequence "},
     {"read", op_read, " stream from_offset max_events max_bytes min_position "},
-    {"read_all", op_read_all, " stream from_offset page_events "},
-    {"subscribe", op_subscribe, " stream from_offset subscription "},
+    {"read_all", op_read_all, " stream from_offset page_events with_types with_subjects "},
+    {"subscribe", op_subscribe, " stream from_offset subscription with_types with_subjects "},
     {"next", op_next, " subscription wanted "},
+    {"acting_for", op_acting_for, " user purpose as "},
+    {"transact", op_transact,
+     " streams counts offsets events types subjects unchanged_streams unchanged_offsets"
+     " producer_id sequence "},
+    {"read_filtered", op_read_filtered, " stream from_offset max_events with_types with_subjects "},
+    {"follow", op_follow,
+     " subscription prefix data_classes with_types with_subjects from_position from_now"
+     " from_stream from_offset "},
+    {"place", op_place, " subscription "},
+    {"reader", op_reader,
+     " name subscription prefix data_classes with_types with_subjects from_position from_now "},
+    {"commit", op_commit, " subscription event "},
+    {"list_readers", op_list_readers, " "},
+    {"delete_reader", op_delete_reader, " name "},
     {"from_cloud_events", op_from_cloud_events, " json "},
     {"to_cloud_events", op_to_cloud_events, " stream source "},
     {"query", op_query, " sql params times at_position at_timestamp_ns min_position "},
@@ -717,6 +675,7 @@ static void run_scenario(const cJSON *scenario) {
   const cJSON *step;
   streams = cJSON_CreateObject();
   saved = cJSON_CreateObject();
+  last_events = cJSON_CreateObject();
   failure[0] = 0;
   counts->executed++;
   if (!only(scenario, " name backend steps ")) {
@@ -743,6 +702,7 @@ static void run_scenario(const cJSON *scenario) {
   forget(clients, NULL, close_client);
   cJSON_Delete(streams);
   cJSON_Delete(saved);
+  cJSON_Delete(last_events);
 }
 
 static char *contents(const char *path) {

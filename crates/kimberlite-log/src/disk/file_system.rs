@@ -6,17 +6,14 @@ use std::io;
 use std::num::NonZeroU64;
 #[cfg(any(target_os = "linux", target_os = "android"))]
 use std::ops::Range;
-#[cfg(unix)]
-use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-#[cfg(unix)]
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 #[cfg(unix)]
 use super::lock_registry::RegisteredLock;
 use super::{Disk, DiskFile, DiskLock, Preallocation, lock_owner};
 use crate::format::file_names;
+use crate::os::{self, allocate, create_private_folder, sync_folder};
 
 /// A folder of the file system. Only its owner may access the folder and its files; programs that
 /// this one starts do not inherit their descriptors.
@@ -25,22 +22,32 @@ pub struct FsDisk {
     folder: PathBuf,
 }
 
+/// Windows has no fork, so its locks need no registry.
+#[cfg(windows)]
+#[derive(Debug)]
+struct RegisteredLock;
+
+#[cfg(windows)]
+fn register(_locked: &File) -> RegisteredLock {
+    RegisteredLock
+}
+
+#[cfg(unix)]
+fn register(locked: &File) -> RegisteredLock {
+    RegisteredLock::new(std::os::fd::AsRawFd::as_raw_fd(locked))
+}
+
 #[derive(Debug)]
 struct FsFile {
     /// Set while the file is locked. Declared first, because another file may get the descriptor's
     /// number as soon as this file is closed.
-    #[cfg(unix)]
     registered: Mutex<Option<RegisteredLock>>,
     file: File,
 }
 
 impl FsFile {
     fn shared(file: File) -> Arc<dyn DiskFile> {
-        Arc::new(FsFile {
-            #[cfg(unix)]
-            registered: Mutex::default(),
-            file,
-        })
+        Arc::new(FsFile { registered: Mutex::default(), file })
     }
 }
 
@@ -50,7 +57,6 @@ struct FsLock {
     file: File,
     /// Its absolute path, because the process may change its working directory.
     folder: PathBuf,
-    #[cfg(unix)]
     registered: Option<RegisteredLock>,
 }
 
@@ -109,13 +115,12 @@ impl Disk for FsDisk {
         let mut options = private_options();
         let options = options.create(true).truncate(false);
         let file = options.open(self.path(file_names::LOCK)).map_err(with_folder)?;
-        match file.try_lock() {
+        match os::try_lock(&file) {
             Ok(()) => {
                 lock_owner::write(&file);
                 Ok(Box::new(FsLock {
                     folder: fs::canonicalize(&self.folder).map_err(with_folder)?,
-                    #[cfg(unix)]
-                    registered: Some(RegisteredLock::new(file.as_raw_fd())),
+                    registered: Some(register(&file)),
                     file,
                 }))
             }
@@ -149,11 +154,11 @@ impl Disk for FsDisk {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        fs::rename(self.path(from), self.path(to))
+        os::rename(&self.path(from), &self.path(to))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        fs::remove_file(self.path(name))
+        os::remove_file(&self.path(name))
     }
 
     fn sync_names(&self) -> io::Result<()> {
@@ -181,12 +186,11 @@ impl Drop for FsLock {
     fn drop(&mut self) {
         // First, because another file may get the descriptor's number as soon as this one is
         // closed.
-        #[cfg(unix)]
-        drop(self.registered.take());
+        self.registered = None;
         lock_owner::clear(&self.file);
         // Closing alone would not release the lock if a forked child has a copy of the descriptor.
         // If unlocking fails, closing still releases it otherwise.
-        let _ = self.file.unlock();
+        let _ = os::unlock(&self.file);
     }
 }
 
@@ -242,7 +246,7 @@ impl DiskFile for FsFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.file.sync_data()
+        os::sync_data(&self.file)
     }
 
     #[cfg(any(target_os = "linux", target_os = "android"))]
@@ -262,13 +266,11 @@ impl DiskFile for FsFile {
         allocate(&self.file, len)
     }
 
-    // Not on Windows, where a lock also prevents others from reading.
-    #[cfg(unix)]
     fn lock(&self) -> io::Result<()> {
         let mut registered = self.registered.lock().unwrap_or_else(PoisonError::into_inner);
         if registered.is_none() {
-            match self.file.try_lock() {
-                Ok(()) => *registered = Some(RegisteredLock::new(self.file.as_raw_fd())),
+            match os::try_lock(&self.file) {
+                Ok(()) => *registered = Some(register(&self.file)),
                 Err(TryLockError::WouldBlock) => {
                     let owner = "although the file `lock` is free: somebody has removed it, or \
                                  another machine that shares the folder holds the locks now";
@@ -280,35 +282,22 @@ impl DiskFile for FsFile {
         Ok(())
     }
 
-    #[cfg(unix)]
     fn unlock(&self) {
         let mut registered = self.registered.lock().unwrap_or_else(PoisonError::into_inner);
         if registered.take().is_some() {
             // If this fails, closing the file releases the lock.
-            let _ = self.file.unlock();
+            let _ = os::unlock(&self.file);
         }
     }
 }
 
+/// On Windows, files inherit the permissions of their folder.
 fn private_options() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.read(true).write(true);
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     options
-}
-
-#[cfg(unix)]
-fn create_private_folder(folder: &Path) -> io::Result<()> {
-    let mut builder = fs::DirBuilder::new();
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder.create(folder)
-}
-
-/// On other systems, a folder inherits its permissions.
-#[cfg(not(unix))]
-fn create_private_folder(folder: &Path) -> io::Result<()> {
-    fs::create_dir(folder)
 }
 
 /// Disables copy-on-write for the files of a new folder on btrfs. With it, each commit would take
@@ -332,17 +321,6 @@ fn disable_copy_on_write(folder: &Path) {
 fn disable_copy_on_write(_folder: &Path) {}
 
 #[cfg(unix)]
-fn sync_folder(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
-}
-
-/// Other systems make names durable together with the files, and cannot sync a folder.
-#[cfg(not(unix))]
-fn sync_folder(_folder: &Path) -> io::Result<()> {
-    Ok(())
-}
-
-#[cfg(unix)]
 fn read_some(file: &File, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
     std::os::unix::fs::FileExt::read_at(file, buffer, position)
 }
@@ -360,27 +338,6 @@ fn read_some(file: &File, position: u64, buffer: &mut [u8]) -> io::Result<usize>
 #[cfg(windows)]
 fn write_some(file: &File, position: u64, bytes: &[u8]) -> io::Result<usize> {
     std::os::windows::fs::FileExt::seek_write(file, bytes, position)
-}
-
-#[cfg(any(target_os = "linux", target_os = "android", target_vendor = "apple"))]
-fn allocate(file: &File, len: u64) -> io::Result<()> {
-    match rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, len) {
-        Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => {
-            Err(io::ErrorKind::Unsupported.into())
-        }
-        other => Ok(other?),
-    }
-}
-
-/// NTFS reserves the space for the length of a file unless the file is marked as sparse.
-#[cfg(windows)]
-fn allocate(file: &File, len: u64) -> io::Result<()> {
-    file.set_len(len)
-}
-
-#[cfg(not(any(target_os = "linux", target_os = "android", target_vendor = "apple", windows)))]
-fn allocate(_file: &File, _len: u64) -> io::Result<()> {
-    Err(io::ErrorKind::Unsupported.into())
 }
 
 #[cfg(test)]

@@ -34,7 +34,7 @@ pub(crate) fn describe(file: &File) -> String {
             format!("in this process ({own}), by an open client or another library")
         }
         Ok(other) => format!("in process {other} ({})", program.escape_debug()),
-        // Another version wrote it, or the system does not allow reading a locked file.
+        // Another version wrote it, or its owner has not written it yet.
         Err(_) => "in this process or another one".to_owned(),
     }
 }

@@ -4,6 +4,7 @@
 use kimberlite_wire::block::block_len;
 
 use super::footer::BlockKey;
+use super::varint::{put_varint, take_varint};
 
 /// The location of a block, with what a search needs; 40 bytes in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +39,12 @@ impl BlockLocation {
         BlockKey { first_offset, timestamp_ns, index }
     }
 
+    /// Its segment, and the MiB of it in which it begins. Until a segment has a footer, a stream's
+    /// blocks in one such window are searched together.
+    pub fn window(&self) -> (u32, u32) {
+        (self.segment, self.start >> 20)
+    }
+
     /// The offset that follows its last event.
     pub fn end_offset(&self) -> u64 {
         self.first_offset.saturating_add(u64::from(self.count))
@@ -47,33 +54,6 @@ impl BlockLocation {
     pub fn data_bytes(&self) -> u64 {
         u64::from(self.body_len).saturating_sub(4 * u64::from(self.count))
     }
-}
-
-/// Appends a number as a varint: groups of seven bits, the lowest first.
-pub(crate) fn put_varint(mut number: u64, out: &mut Vec<u8>) {
-    while number >= 0x80 {
-        out.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push(number as u8);
-}
-
-/// Takes a varint off the front; `None` if the bytes do not begin with a valid one.
-pub(crate) fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
-    let mut number = 0u64;
-    for shift in (0..64).step_by(7) {
-        let (byte, rest) = bytes.split_first()?;
-        *bytes = rest;
-        let bits = u64::from(byte & 0x7f);
-        if shift == 63 && bits > 1 {
-            return None;
-        }
-        number |= bits << shift;
-        if byte & 0x80 == 0 {
-            return Some(number);
-        }
-    }
-    None
 }
 
 /// Appends the locations of the blocks that a stream has in a segment, in order.

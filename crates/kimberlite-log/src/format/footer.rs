@@ -23,16 +23,18 @@
 //! stream summaries, 80 bytes each, by stream id, at streams_at
 //!    0 stream 8   8 first_offset 8   16 first_timestamp 8   24 first_index 8   32 end_offset 8
 //!   40 last_index 8   48 data_bytes 8   56 page_refs_at 8   64 page refs 4   68 crc 4
-//!   72 reserved 8
+//!   72 attribute_list_at 4 (0 unknown, 1 no types or subjects, 2 not listed)   76 its crc 4
 //! page refs, 48 bytes for each page of 256 block locations, or for each footer of the level below
 //!    0 first_offset 8   8 first_timestamp 8   16 first_index 8   24 data_bytes before it 8
 //!   32 at 8 (of the page, or the number of the footer below)   40 len 4   44 crc 4
 //! pages of block locations and of timestamps, as differences
+//! the attribute list, if a stream has types or subjects
 //! ```
 //! An entry digest covers about 4 MiB of entries without frames and padding: the same bytes on
 //! every member, however its groups were framed. The root's digest is the SHA-256 of all entry
 //! digests.
 
+use super::attribute_list::StreamAttributes;
 use super::bytes::{u16_at, u32_at, u64_at};
 
 const VERSION: u16 = 1;
@@ -107,6 +109,7 @@ pub(crate) struct StreamSummary {
     pub page_ref_count: u32,
     /// The checksum of the page refs.
     pub crc: u32,
+    pub attributes: StreamAttributes,
 }
 
 /// Refers to a page of block locations or, above level 0, to a footer of the level below.
@@ -189,7 +192,8 @@ impl StreamSummary {
         put_u64s([self.stream_id], out);
         self.first_block.encode(out);
         put_u64s([self.end_offset, self.last_index, self.data_bytes, self.page_refs_at], out);
-        put_u32s([self.page_ref_count, self.crc, 0, 0], out);
+        put_u32s([self.page_ref_count, self.crc], out);
+        put_u32s(self.attributes.encode(), out);
     }
 
     pub(crate) fn decode_all(bytes: &[u8]) -> Vec<StreamSummary> {
@@ -202,6 +206,7 @@ impl StreamSummary {
             page_refs_at: u64_at(bytes, 56),
             page_ref_count: u32_at(bytes, 64),
             crc: u32_at(bytes, 68),
+            attributes: StreamAttributes::decode(u32_at(bytes, 72), u32_at(bytes, 76)),
         };
         bytes.chunks_exact(STREAM_BYTES).map(decode).collect()
     }
@@ -359,11 +364,11 @@ fn array_at<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 }
 
 /// Encodes a footer from its streams, by stream id with their page refs, and its pages. Positions
-/// of pages in `root` and in the page refs are relative to the first page.
+/// of pages in `root`, the summaries and the page refs are relative to the first page.
 pub(crate) fn assemble(
     mut root: FooterRoot,
     mut streams: Vec<(StreamSummary, Vec<PageRef>)>,
-    pages: &[u8],
+    mut pages: Vec<u8>,
 ) -> Vec<u8> {
     root.stream_count = streams.len() as u64;
     let chunks = streams.len().div_ceil(STREAMS_PER_CHUNK);
@@ -385,6 +390,9 @@ pub(crate) fn assemble(
         stream.page_refs_at = page_refs_at + from as u64;
         stream.page_ref_count = page_refs.len() as u32;
         stream.crc = crc32c::crc32c(&page_ref_part[from..]);
+        if let StreamAttributes::Listed(list) = &mut stream.attributes {
+            list.at += pages_at;
+        }
         stream.encode(&mut stream_part);
     }
     let first_streams = streams.iter().step_by(STREAMS_PER_CHUNK).map(|(first, _)| first.stream_id);
@@ -396,8 +404,9 @@ pub(crate) fn assemble(
     out.resize(root.streams_at as usize, 0);
     out.extend_from_slice(&stream_part);
     out.extend_from_slice(&page_ref_part);
-    out.extend_from_slice(pages);
-    out
+    // The pages are most of a footer, so they are not held twice.
+    pages.splice(..0, out);
+    pages
 }
 
 #[cfg(test)]
@@ -425,7 +434,7 @@ mod tests {
     /// A root survives a round trip, and every flipped bit and every truncation is detected.
     #[test]
     fn root_round_trip_detects_damage() {
-        let bytes = assemble(root(), Vec::new(), &[]);
+        let bytes = assemble(root(), Vec::new(), Vec::new());
         let decoded = FooterRoot::decode(&bytes).expect("a whole root");
         assert_eq!((decoded.id, decoded.digests), (root().id, root().digests));
         for bit in 0..bytes.len() * 8 {

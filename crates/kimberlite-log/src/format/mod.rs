@@ -2,6 +2,8 @@
 //! Everything here works on buffers; nothing opens a file. Users of the crate see what `lib.rs`
 //! exports of it. Every byte that is read back is covered by a checksum or must be zero.
 
+pub(crate) mod attribute_key;
+pub(crate) mod attribute_list;
 pub(crate) mod block_location;
 pub(crate) mod bytes;
 pub(crate) mod checkpoint;
@@ -13,4 +15,5 @@ pub(crate) mod log_entry;
 pub(crate) mod segment;
 pub(crate) mod segment_summary;
 pub(crate) mod sequencer;
+mod varint;
 pub(crate) mod vote;

@@ -6,6 +6,8 @@ use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
 use kimberlite_wire::sha256::Sha256;
 use kimberlite_wire::{Error, ErrorCode};
 
+use crate::format::attribute_key::keys_of_block;
+use crate::format::attribute_list::{ListRef, ListWriter, Posting, StreamAttributes, posting};
 use crate::format::block_location::{BlockLocation, encode_block_locations, encode_timestamps};
 use crate::format::entry::{EntryKind, EntryLocation, EntryView};
 use crate::format::footer::{
@@ -23,12 +25,39 @@ const DIGESTED_BYTES: u64 = 4 << 20;
 pub(crate) struct FooterBuilder {
     segment: u64,
     sequencer: SequencerPosition,
-    streams: BTreeMap<u64, Vec<BlockLocation>>,
+    streams: BTreeMap<u64, StreamBlocks>,
+    postings: Vec<Posting>,
     timestamps: Vec<u64>,
     /// The digest of the entries since the last one in `digests`.
     open_digest: Sha256,
     open_bytes: u64,
     digests: Vec<EntryDigest>,
+}
+
+#[derive(Debug, Default)]
+struct StreamBlocks {
+    locations: Vec<BlockLocation>,
+    has_postings: bool,
+    /// Whether the attributes of a block could not be read.
+    lacks_postings: bool,
+}
+
+impl StreamBlocks {
+    /// Adds the postings of the block at the start of `bytes`, which is the stream's next.
+    fn list(&mut self, bytes: &[u8], postings: &mut Vec<Posting>) {
+        let (before, number) = (postings.len(), self.locations.len() as u32);
+        let listed = keys_of_block(bytes, |key| postings.push(posting(key, number)));
+        self.has_postings |= postings.len() > before;
+        self.lacks_postings |= listed.is_none();
+    }
+
+    fn attributes(&self, list: Option<ListRef>) -> StreamAttributes {
+        match list.filter(|_| self.has_postings) {
+            _ if self.lacks_postings => StreamAttributes::Unlisted,
+            Some(list) => StreamAttributes::Listed(list),
+            None => StreamAttributes::Absent,
+        }
+    }
 }
 
 impl FooterBuilder {
@@ -38,6 +67,7 @@ impl FooterBuilder {
             segment,
             sequencer,
             streams: BTreeMap::new(),
+            postings: Vec::new(),
             timestamps: Vec::new(),
             open_digest: Sha256::new(),
             open_bytes: 0,
@@ -65,7 +95,11 @@ impl FooterBuilder {
         let mut start = location.position + view.blocks_position() as u64;
         while blocks.len() >= BLOCK_HEADER_BYTES {
             let block = BlockHeader::decode(blocks)?;
-            self.streams.entry(block.stream_id).or_default().push(BlockLocation {
+            let stream = self.streams.entry(block.stream_id).or_default();
+            if block.has_attributes() {
+                stream.list(blocks, &mut self.postings);
+            }
+            stream.locations.push(BlockLocation {
                 first_offset: block.first_offset,
                 timestamp_ns: block.timestamp_ns,
                 index: header.index,
@@ -96,7 +130,8 @@ impl FooterBuilder {
         self.digests.iter().for_each(|part| digest.update(&part.sha256));
         let mut pages = Vec::new();
         let streams = self.streams.iter();
-        let streams = streams.map(|(id, blocks)| summarize(*id, blocks, &mut pages)).collect();
+        let mut streams: Vec<_> =
+            streams.map(|(id, blocks)| summarize(*id, &blocks.locations, &mut pages)).collect();
         let timestamp_pages = self.timestamps.chunks(TIMESTAMPS_PER_PAGE).map(|timestamps| {
             let at = pages.len();
             encode_timestamps(timestamps.iter().copied(), &mut pages);
@@ -117,7 +152,14 @@ impl FooterBuilder {
             timestamp_pages: timestamp_pages.collect(),
             digests: self.digests,
         };
-        assemble(root, streams, &pages)
+        self.postings.sort_unstable();
+        let mut list = ListWriter::new(&mut pages);
+        self.postings.into_iter().for_each(|posting| list.push(posting));
+        let list = list.finish();
+        for ((summary, _), blocks) in streams.iter_mut().zip(self.streams.values()) {
+            summary.attributes = blocks.attributes(list);
+        }
+        assemble(root, streams, pages)
     }
 }
 
@@ -152,6 +194,7 @@ fn summarize(
         page_refs_at: 0,
         page_ref_count: 0,
         crc: 0,
+        attributes: StreamAttributes::Unknown,
     };
     (summary, page_refs)
 }

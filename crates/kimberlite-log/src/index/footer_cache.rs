@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use super::window_list::WindowList;
+use crate::format::attribute_list::{ListRef, Posting, PostingPageRef};
 use crate::format::block_location::BlockLocation;
 use crate::format::footer::{FooterId, FooterRoot, PageRef, StreamSummary};
 
@@ -21,6 +23,13 @@ pub(super) enum FooterPart {
     Blocks(u64),
     /// A page of timestamps, by its number.
     Timestamps(usize),
+    /// The directory of the attribute list.
+    PostingPages(ListRef),
+    /// A page of that list, by its position and checksum: a footer that is merged again may list
+    /// more streams.
+    Postings(u64, u32),
+    /// The list of a window in a segment without a footer, by the position of its first block.
+    Window(u32),
 }
 
 /// A decoded part.
@@ -31,6 +40,9 @@ pub(super) enum CachedPart {
     PageRefs(Arc<Vec<PageRef>>),
     Blocks(Arc<Vec<BlockLocation>>),
     Timestamps(Arc<Vec<u64>>),
+    PostingPages(Arc<Vec<PostingPageRef>>),
+    Postings(Arc<Vec<Posting>>),
+    Window(Arc<WindowList>),
 }
 
 impl CachedPart {
@@ -47,6 +59,9 @@ impl CachedPart {
                 CachedPart::PageRefs(page_refs) => page_refs.len() * size_of::<PageRef>(),
                 CachedPart::Blocks(blocks) => blocks.len() * size_of::<BlockLocation>(),
                 CachedPart::Timestamps(timestamps) => timestamps.len() * 8,
+                CachedPart::PostingPages(pages) => pages.len() * size_of::<PostingPageRef>(),
+                CachedPart::Postings(postings) => postings.capacity() * size_of::<Posting>(),
+                CachedPart::Window(list) => list.bytes(),
             }
     }
 }

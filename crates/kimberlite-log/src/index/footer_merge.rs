@@ -1,6 +1,9 @@
 //! Merges sixteen footers into one of the next level.
 
+use super::attribute_merge::{ChildList, MergedList, merge_lists};
 use super::footer_reader::{DamagedFooter, FooterReader};
+use crate::disk::atomic_write::Throttle;
+use crate::format::attribute_list::{ListRef, StreamAttributes};
 use crate::format::footer::{FooterId, FooterRoot, PageRef, StreamSummary, assemble};
 
 /// Goes through the streams of a footer by id.
@@ -10,6 +13,8 @@ struct MergeCursor<'a> {
     next_chunk: usize,
     chunk: std::vec::IntoIter<StreamSummary>,
     next: Option<StreamSummary>,
+    /// The footer's attribute list, once a stream has referred to it.
+    list: Option<ListRef>,
 }
 
 impl MergeCursor<'_> {
@@ -20,15 +25,17 @@ impl MergeCursor<'_> {
             self.next_chunk += 1;
             self.next = self.chunk.next();
         }
+        self.list = self.list.or(self.next.and_then(|stream| stream.attributes.list()));
         Ok(())
     }
 }
 
-/// Encodes the footer that merges these, which must be in order; `None` if there are none. The
-/// error names the damaged footer.
+/// Encodes the footer that merges these, which must be in order; `None` if there are none or
+/// the throttle has stopped the work. The error names the damaged footer.
 pub(super) fn merge(
     id: FooterId,
     children: &[(FooterRoot, FooterReader<'_>)],
+    throttle: Throttle<'_>,
 ) -> Result<Option<Vec<u8>>, FooterId> {
     let (Some((first, _)), Some((last, _))) = (children.first(), children.last()) else {
         return Ok(None);
@@ -36,7 +43,7 @@ pub(super) fn merge(
     let mut cursors = Vec::with_capacity(children.len());
     for (root, reader) in children {
         let chunk = Vec::new().into_iter();
-        let mut cursor = MergeCursor { reader, root, next_chunk: 0, chunk, next: None };
+        let mut cursor = MergeCursor { reader, root, next_chunk: 0, chunk, next: None, list: None };
         cursor.advance().map_err(|DamagedFooter| root.id)?;
         cursors.push(cursor);
     }
@@ -59,9 +66,11 @@ pub(super) fn merge(
             whole.end_offset = stream.end_offset;
             whole.last_index = stream.last_index;
             whole.data_bytes += stream.data_bytes;
+            whole.attributes = joined(whole.attributes, stream.attributes);
         }
         streams.extend(merged);
     }
+    let Some(pages) = list_attributes(&cursors, &mut streams, throttle)? else { return Ok(None) };
     let root = FooterRoot {
         id,
         log_id: first.log_id,
@@ -76,7 +85,42 @@ pub(super) fn merge(
         timestamp_pages: Vec::new(),
         digests: Vec::new(),
     };
-    Ok(Some(assemble(root, streams, &[])))
+    Ok(Some(assemble(root, streams, pages)))
+}
+
+/// What two footers together know about the attributes of a stream.
+fn joined(a: StreamAttributes, b: StreamAttributes) -> StreamAttributes {
+    use StreamAttributes::{Absent, Listed, Unlisted};
+    match (a, b) {
+        (Absent, Absent) => Absent,
+        (Listed(list), Absent | Listed(_)) | (Absent, Listed(list)) => Listed(list),
+        _ => Unlisted,
+    }
+}
+
+/// Merges the lists that the cursors have passed, and makes the streams refer to the result, whose
+/// bytes it returns; `None` if the throttle has stopped the work.
+fn list_attributes(
+    cursors: &[MergeCursor<'_>],
+    streams: &mut [(StreamSummary, Vec<PageRef>)],
+    throttle: Throttle<'_>,
+) -> Result<Option<Vec<u8>>, FooterId> {
+    if streams.iter().all(|(stream, _)| stream.attributes.list().is_none()) {
+        return Ok(Some(Vec::new()));
+    }
+    let lists = cursors.iter().zip(0..).filter_map(|(cursor, number)| {
+        let (footer, reader) = (cursor.root.id, cursor.reader);
+        Some(ChildList { footer, number, reader, list: cursor.list? })
+    });
+    let (bytes, attributes) = match merge_lists(&lists.collect::<Vec<_>>(), throttle)? {
+        MergedList::Made(bytes, list) => (bytes, StreamAttributes::Listed(list)),
+        MergedList::Omitted => (Vec::new(), StreamAttributes::Unlisted),
+        MergedList::Stopped => return Ok(None),
+    };
+    for (stream, _) in streams.iter_mut().filter(|(stream, _)| stream.attributes.list().is_some()) {
+        stream.attributes = attributes;
+    }
+    Ok(Some(bytes))
 }
 
 /// The summary to which a stream's blocks are added, beginning with those of `first`.

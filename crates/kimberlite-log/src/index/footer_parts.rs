@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::footer_cache::{CachedPart, FooterPart};
 use super::footer_reader::{DamagedFooter, FooterReader};
 use super::segment_index::{SegmentIndex, lock};
+use crate::format::attribute_list::{ListRef, Posting, PostingPageRef};
 use crate::format::block_location::BlockLocation;
 use crate::format::footer::{FooterId, FooterRoot, PageRef, StreamSummary};
 
@@ -107,6 +108,24 @@ impl SegmentIndex {
     ) -> FooterResult<Arc<Vec<BlockLocation>>> {
         let part = FooterPart::Blocks(page.at);
         cached!(self, footer, part, Blocks, |reader| reader.blocks(footer.number, page))
+    }
+
+    pub(super) fn posting_pages(
+        &self,
+        footer: FooterId,
+        list: ListRef,
+    ) -> FooterResult<Arc<Vec<PostingPageRef>>> {
+        let part = FooterPart::PostingPages(list);
+        cached!(self, footer, part, PostingPages, |reader| reader.posting_pages(list))
+    }
+
+    pub(super) fn postings(
+        &self,
+        footer: FooterId,
+        page: &PostingPageRef,
+    ) -> FooterResult<Arc<Vec<Posting>>> {
+        let part = FooterPart::Postings(page.at, page.crc);
+        cached!(self, footer, part, Postings, |reader| reader.postings(page))
     }
 
     pub(super) fn timestamps(&self, footer: FooterId, page: usize) -> FooterResult<Arc<Vec<u64>>> {

@@ -1,5 +1,8 @@
 //! Reads the parts of a footer, and checks each of them.
 
+use crate::format::attribute_list::{
+    ListRef, Posting, PostingPageRef, decode_directory, decode_postings, directory_len,
+};
 use crate::format::block_location::{BlockLocation, decode_block_locations, decode_timestamps};
 use crate::format::footer::{FooterRoot, FooterRootError, PageRef, StreamSummary};
 
@@ -7,6 +10,8 @@ use crate::format::footer::{FooterRoot, FooterRootError, PageRef, StreamSummary}
 const ROOT_READ_BYTES: usize = 4096;
 /// No root is longer.
 const MAX_ROOT_BYTES: usize = 64 << 20;
+/// No directory of an attribute list is longer.
+const MAX_DIRECTORY_BYTES: u64 = 16 << 20;
 
 /// A part is missing, damaged or cannot be read, so the footer must be rebuilt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +79,24 @@ impl FooterReader<'_> {
         let segment = u32::try_from(segment).map_err(|_| DamagedFooter)?;
         let blocks = decode_block_locations(segment, &bytes);
         blocks.filter(|blocks| !blocks.is_empty()).ok_or(DamagedFooter)
+    }
+
+    /// The directory of the attribute list.
+    pub(crate) fn posting_pages(
+        &self,
+        list: ListRef,
+    ) -> Result<Vec<PostingPageRef>, DamagedFooter> {
+        let mut start = [0; 4];
+        (self.read)(list.at, &mut start)?;
+        // The length is not checked yet.
+        let len = Some(directory_len(start)).filter(|len| *len <= MAX_DIRECTORY_BYTES);
+        let bytes = self.checked(list.at, len.ok_or(DamagedFooter)? as usize, list.crc)?;
+        decode_directory(&bytes, list.at).ok_or(DamagedFooter)
+    }
+
+    /// A page of the attribute list.
+    pub(crate) fn postings(&self, page: &PostingPageRef) -> Result<Vec<Posting>, DamagedFooter> {
+        decode_postings(&self.checked(page.at, page.len as usize, page.crc)?).ok_or(DamagedFooter)
     }
 
     /// A page of timestamps.

@@ -1,8 +1,12 @@
-//! The index of complete segments: finds blocks by offset, time and position through footers, and
-//! makes footers and checkpoints in the background. Users get a [`LogIndex`] from the reader.
+//! The index of complete segments: finds blocks by offset, time, position, type and subject
+//! through footers, and makes footers and checkpoints in the background. Users get a [`LogIndex`]
+//! from the reader.
 //! It covers segments that have a footer; the database itself knows the blocks of later ones.
 //! The segments decide: a missing or damaged footer is rebuilt from them when it is needed.
 
+pub(crate) mod attribute_filter;
+mod attribute_merge;
+mod attribute_search;
 mod backlog;
 pub(crate) mod checkpoint_files;
 pub(crate) mod footer_builder;
@@ -15,14 +19,20 @@ mod rebuild;
 pub(crate) mod segment_index;
 pub(crate) mod segment_indexer;
 pub(crate) mod state_machine;
+pub(crate) mod window_list;
+mod window_search;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::format::block_location::BlockLocation;
 use crate::format::footer::{FooterId, PageRef};
+use attribute_filter::{AttributeFilter, Candidates};
+use attribute_search::AttributeSearch;
 use segment_index::SegmentIndex;
+use window_list::WindowMatches;
 
 /// The index of a log's complete segments. Cheap to clone; safe to use from every thread.
 #[derive(Clone, Debug)]
@@ -104,6 +114,46 @@ impl LogIndex {
     ) -> Result<Option<BlockLocation>, Error> {
         let found = self.segments.last_where(stream_id, &|key| key.timestamp_ns < timestamp_ns)?;
         Ok(found.and_then(|found| found.location()))
+    }
+
+    /// One step of a search for the blocks of a stream that may pass a filter, from the start of
+    /// `offsets` or, if `backwards`, from their end. `None` if no indexed segment has that offset,
+    /// or the filter allows all.
+    pub fn candidates(
+        &self,
+        stream_id: u64,
+        filter: &AttributeFilter,
+        offsets: Range<u64>,
+        backwards: bool,
+    ) -> Result<Option<Candidates>, Error> {
+        if offsets.is_empty() || filter.allows_all() {
+            return Ok(None);
+        }
+        AttributeSearch { index: &self.segments, stream_id, filter, offsets, backwards }.run()
+    }
+
+    /// The candidates in a [window](BlockLocation::window) of a segment without a footer, as far as
+    /// [`LogIndex::read_window`] has read it. `first` is the stream's first block there.
+    pub fn search_window(
+        &self,
+        stream_id: u64,
+        filter: &AttributeFilter,
+        first: &BlockLocation,
+    ) -> WindowMatches {
+        let list = self.segments.cached_window(first);
+        list.map(|list| list.matches(stream_id, filter)).unwrap_or_default()
+    }
+
+    /// The same after reading what is not known of `blocks`, which are all that the stream has
+    /// committed in the window. It covers none if they cannot be read.
+    pub fn read_window(
+        &self,
+        stream_id: u64,
+        filter: &AttributeFilter,
+        blocks: &[BlockLocation],
+    ) -> WindowMatches {
+        let list = self.segments.read_window(blocks);
+        list.map(|list| list.matches(stream_id, filter)).unwrap_or_default()
     }
 
     /// The total length of a stream's events in blocks that begin before an offset, in indexed

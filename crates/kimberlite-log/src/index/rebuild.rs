@@ -84,12 +84,28 @@ impl SegmentIndex {
         Ok(())
     }
 
+    /// Builds a segment's footer again whose writer made no attribute lists; returns whether it
+    /// did. That is tried once for each footer, and an old one serves as before if it fails.
+    pub(super) fn add_attribute_list(&self, footer: FooterId) -> bool {
+        if self.files.disk().is_read_only() {
+            return false;
+        }
+        let _one_at_a_time = lock(&self.rebuilding);
+        if !lock(&self.renewed).insert(footer.number) {
+            return false;
+        }
+        let built = self.build(footer.number, &mut unthrottled, &mut |_, _| Ok(()));
+        built.ok().flatten().is_some_and(|new| self.write_footer(footer, &new, &mut unthrottled))
+    }
+
     /// Whether the footer exists and all of its parts are valid.
     pub(crate) fn is_intact(&self, footer: FooterId) -> bool {
         let check = |reader: &FooterReader<'_>| {
             let root = self.read_root(footer, reader)?;
+            let mut list = None;
             for chunk in 0..root.stream_chunks.len() {
                 for stream in reader.streams(&root, chunk)? {
+                    list = list.or(stream.attributes.list());
                     let page_refs = reader.page_refs(&stream)?;
                     if footer.level == 0 {
                         for page in &page_refs {
@@ -97,6 +113,12 @@ impl SegmentIndex {
                         }
                     }
                 }
+            }
+            if let Some(list) = list {
+                reader
+                    .posting_pages(list)?
+                    .iter()
+                    .try_for_each(|p| reader.postings(p).map(drop))?;
             }
             let mut pages = 0..root.timestamp_pages.len();
             pages.try_for_each(|page| reader.timestamps(&root, page).map(drop))
@@ -196,8 +218,13 @@ impl SegmentIndex {
         }
     }
 
-    /// Merges the footers of the level below. The error names a damaged one.
-    pub(super) fn merge(&self, footer: FooterId) -> FooterResult<Option<Vec<u8>>> {
+    /// Merges the footers of the level below. The error names a damaged one; `None` if the
+    /// throttle has stopped the work.
+    pub(super) fn merge(
+        &self,
+        footer: FooterId,
+        throttle: Throttle<'_>,
+    ) -> FooterResult<Option<Vec<u8>>> {
         let mut files = Vec::new();
         for child in footer.children() {
             files.push((child, self.files.footer(child).map_err(|_| child)?));
@@ -214,6 +241,6 @@ impl SegmentIndex {
             let root = self.read_root(*child, &reader).map_err(|DamagedFooter| *child)?;
             children.push((root, reader));
         }
-        footer_merge::merge(footer, &children)
+        footer_merge::merge(footer, &children, throttle)
     }
 }

@@ -31,6 +31,8 @@ pub(crate) struct SegmentIndex {
     indexed: AtomicU64,
     /// Held while a reader rebuilds a footer.
     pub(super) rebuilding: Mutex<()>,
+    /// The segments whose footers a search has tried to give an attribute list.
+    pub(super) renewed: Mutex<BTreeSet<u64>>,
     /// Segments' footers that could not be written yet.
     pub(super) unwritten: Mutex<HashMap<u64, Arc<Vec<u8>>>>,
     /// The first damage that was found in each complete segment.
@@ -62,6 +64,7 @@ impl SegmentIndex {
             roots: RwLock::default(),
             indexed: AtomicU64::new(indexed),
             rebuilding: Mutex::default(),
+            renewed: Mutex::default(),
             unwritten: Mutex::default(),
             damaged: Mutex::default(),
         };

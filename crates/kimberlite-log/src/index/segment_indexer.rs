@@ -321,15 +321,15 @@ impl SegmentIndexer {
 
     /// Merges footers into one of the next level.
     fn merge(&self, footer: FooterId, throttle: Throttle<'_>) -> Result<bool, Error> {
-        let merged = match self.index.merge(footer) {
+        let merged = match self.index.merge(footer, throttle) {
             Err(damaged) => {
                 self.index.rebuild(damaged, false)?;
-                self.index.merge(footer)
+                self.index.merge(footer, throttle)
             }
             merged => merged,
         };
         // Otherwise the damaged footer was a merged one, which is merged again first, or it could
-        // not be written.
+        // not be written, or the throttle has stopped the work.
         let Ok(Some(bytes)) = merged else { return Ok(self.index.next_merge() != Some(footer)) };
         let written = self.index.write_footer(footer, &bytes, throttle);
         if written {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use kimberlite_engine::{BoxFuture, Engine};
 use kimberlite_wire::{Error, ErrorCode};
 
+use crate::admin::reader_metrics::ReaderLister;
 use crate::admin::single_flight::SingleFlight;
 use crate::config::ServerConfig;
 use crate::net::threads::IoThreads;
@@ -23,6 +24,7 @@ const BUSY_PAUSE: Duration = Duration::from_millis(50);
 pub(crate) struct HealthChecks {
     work: SingleFlight<Result<(), Error>>,
     disk: SingleFlight<DiskUse>,
+    pub(super) readers: ReaderLister,
     /// The data directory; `None` for a database in memory.
     folder: Option<PathBuf>,
 }
@@ -88,7 +90,9 @@ async fn probe_threads(io_threads: IoThreads, engine: Engine) -> Result<(), Erro
 
 impl DiskUse {
     fn of(folder: &Path) -> DiskUse {
-        let (free_bytes, total_bytes) = file_system(folder).unzip();
+        let disk = kimberlite_log::os::disk_space(folder).ok();
+        let (free_bytes, total_bytes) =
+            disk.map(|disk| (disk.free_bytes, disk.total_bytes)).unzip();
         DiskUse { data_bytes: data_bytes(folder), free_bytes, total_bytes }
     }
 }
@@ -96,8 +100,9 @@ impl DiskUse {
 /// Disk space used by the files of a folder.
 fn data_bytes(folder: &Path) -> Option<u64> {
     let entries = std::fs::read_dir(folder).ok()?;
-    // A file may disappear meanwhile.
-    let files = entries.filter_map(|entry| entry.ok()?.metadata().ok());
+    // A file may disappear meanwhile. The file itself is asked, because the listing of a folder on
+    // Windows has an outdated size for a file that is open.
+    let files = entries.filter_map(|entry| entry.ok()?.path().symlink_metadata().ok());
     Some(files.map(|file| allocated(&file)).sum())
 }
 
@@ -112,18 +117,6 @@ fn allocated(file: &std::fs::Metadata) -> u64 {
     file.len()
 }
 
-/// Bytes available to this process, and the total.
-#[cfg(unix)]
-fn file_system(folder: &Path) -> Option<(u64, u64)> {
-    let stats = rustix::fs::statvfs(folder).ok()?;
-    Some((stats.f_bavail * stats.f_frsize, stats.f_blocks * stats.f_frsize))
-}
-
-#[cfg(not(unix))]
-fn file_system(_: &Path) -> Option<(u64, u64)> {
-    None
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -136,7 +129,6 @@ mod tests {
         std::fs::write(folder.path().join("segment"), vec![7; 1 << 20]).unwrap();
         let after = DiskUse::of(folder.path());
         assert!(after.data_bytes.unwrap() >= before.data_bytes.unwrap() + (1 << 20));
-        #[cfg(unix)]
         assert!(after.free_bytes.unwrap() < after.total_bytes.unwrap());
         assert_eq!(DiskUse::of(&folder.path().join("gone")).data_bytes, None);
     }

@@ -128,8 +128,10 @@ async fn route(
     }
     match path {
         "/metrics" => {
-            let (health, disk) = tokio::join!(checks.check(shared), checks.disk_use());
-            respond(StatusCode::OK, PROMETHEUS, metrics_page::render(shared, health.is_ok(), disk))
+            let (health, disk, readers) =
+                tokio::join!(checks.check(shared), checks.disk_use(), checks.readers.list(shared));
+            let page = metrics_page::render(shared, health.is_ok(), disk, &readers);
+            respond(StatusCode::OK, PROMETHEUS, page)
         }
         "/healthz" => health_response(checks.check(shared).await),
         "/readyz" => health_response(checks.check(shared).await.and_then(|()| shared.readiness())),

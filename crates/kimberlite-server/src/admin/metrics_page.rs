@@ -7,6 +7,7 @@ use kimberlite_wire::{ErrorCode, Operation};
 use super::cluster_metrics;
 use super::health::DiskUse;
 use super::prometheus::{MetricKind, MetricsPage};
+use super::reader_metrics::{self, ListedReaders};
 use crate::log_output::lost_lines;
 use crate::metrics::{Counter, ERROR_CODES, ServerLimit};
 use crate::process::{ProcessStats, descriptor_limit};
@@ -15,13 +16,19 @@ use crate::state::SharedState;
 /// Microseconds per second.
 const SECOND: f64 = 1e6;
 
-/// The current metrics page, including the given health and disk use.
-pub(super) fn render(shared: &SharedState, is_healthy: bool, disk: DiskUse) -> String {
+/// The current metrics page, including the given health, disk use and readers.
+pub(super) fn render(
+    shared: &SharedState,
+    is_healthy: bool,
+    disk: DiskUse,
+    readers: &ListedReaders,
+) -> String {
     let mut page = MetricsPage::default();
     connections(&mut page, shared);
     requests(&mut page, shared);
     memory(&mut page, shared);
     log(&mut page, shared);
+    reader_metrics::render(&mut page, readers);
     if let Some(cluster) = &shared.cluster {
         cluster_metrics::render(&mut page, cluster);
     }

@@ -6,4 +6,5 @@ pub(crate) mod health;
 pub(crate) mod http;
 mod metrics_page;
 mod prometheus;
+mod reader_metrics;
 mod single_flight;

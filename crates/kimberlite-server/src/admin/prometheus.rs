@@ -19,7 +19,7 @@ pub(super) enum MetricKind {
     Histogram,
 }
 
-/// Labels and their values, which contain no characters that need escaping.
+/// Labels and their values.
 pub(super) type Labels<'a> = &'a [(&'a str, &'a str)];
 
 impl MetricsPage {
@@ -69,6 +69,7 @@ impl MetricsPage {
         let bound = bound.map(|bound| ("le", bound));
         for (place, (label, text)) in labels.iter().copied().chain(bound).enumerate() {
             let open = if place == 0 { '{' } else { ',' };
+            let text = text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
             let _ = write!(self.out, "{open}{label}=\"{text}\"");
         }
         let close = if labels.is_empty() && bound.is_none() { "" } else { "}" };

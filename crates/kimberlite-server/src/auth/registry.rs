@@ -1,5 +1,8 @@
 //! The token registry: who holds which token, and what it grants.
 
+use std::sync::Arc;
+
+use kimberlite_engine::{Caller, Engine};
 use kimberlite_wire::Role;
 
 use crate::config::TokenConfig;
@@ -20,8 +23,18 @@ pub(crate) struct TokenGrant {
     pub(crate) role: Role,
     /// Whether the holder is admin of every tenant.
     pub(crate) admin_of_all: bool,
+    /// Whether it reads and writes events only on behalf of a person.
+    requires_actor: bool,
     /// The hashes that the token matched, which identify it after a reload.
     hashes: Vec<TokenHash>,
+}
+
+impl TokenGrant {
+    /// Its holder as the engine knows it.
+    pub(crate) fn caller(&self, engine: &Engine, tenant_id: u64) -> Arc<Caller> {
+        let caller = engine.caller(&self.principal, tenant_id, self.role, self.admin_of_all);
+        Arc::new(caller.requiring_actor(self.requires_actor))
+    }
 }
 
 impl TokenRegistry {
@@ -31,7 +44,7 @@ impl TokenRegistry {
 
     /// What `token` grants on the tenant; `None` if the token is unknown. Every entry is compared,
     /// so that the time does not reveal which one matched. A token with several entries gets the
-    /// highest of their roles.
+    /// highest of their roles, and needs an actor if one of them says so.
     pub(crate) fn grant(&self, token: &str, tenant_id: u64) -> Option<TokenGrant> {
         let mut found: Vec<&TokenConfig> = Vec::new();
         for entry in &self.tokens {
@@ -54,6 +67,7 @@ impl TokenRegistry {
         let here = found.iter().filter(|entry| entry.tenants.contains(tenant_id));
         Some(TokenGrant {
             principal,
+            requires_actor: here.clone().any(|entry| entry.require_actor),
             role: here.map(|entry| entry.role).max_by_key(rank).unwrap_or(Role::None),
             admin_of_all: found
                 .iter()

@@ -61,10 +61,18 @@ pub(crate) fn finish() {
     }
 }
 
+/// Sends everything from now on to a file instead of standard error.
+#[cfg(windows)]
+pub(crate) fn redirect(file: std::fs::File) -> Result<(), Error> {
+    let writer = LogOutput::file(file)?;
+    WRITER.get_or_init(|| writer);
+    Ok(())
+}
+
 /// Starts logging to standard error. INVALID_ARGUMENT if the level is invalid.
 pub(crate) fn start(config: &LogConfig) -> Result<(), Error> {
     let filter = filter(config)?;
-    let writer = LogOutput::stderr()?;
+    let writer = WRITER.get().cloned().map_or_else(LogOutput::stderr, Ok)?;
     let writer = WRITER.get_or_init(|| writer);
     log_panics();
     let builder = tracing_subscriber::fmt()

@@ -5,6 +5,9 @@ mod args;
 mod line_limit;
 mod logging;
 mod run;
+#[cfg(windows)]
+mod service;
+mod signals;
 mod token;
 
 use std::io::{ErrorKind, Write};
@@ -25,8 +28,15 @@ pub(crate) fn main() -> ExitCode {
         Some(Command::Config { check: None }) => print(TEMPLATE),
         Some(Command::Config { check: Some(file) }) => check(file),
         Some(Command::Token(args)) => token::create(args),
+        #[cfg(windows)]
+        None if args.service => service::run(&args),
         None => run::run(&args),
     };
+    finish(result)
+}
+
+/// Reports an error, and waits for the log to be written.
+fn finish(result: Result<(), Error>) -> ExitCode {
     let code = match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -12,6 +12,7 @@ use tokio::time::{Interval, MissedTickBehavior};
 use tracing::{error, info, warn};
 
 use super::args::Args;
+use super::signals::{ProcessSignal, Signals};
 use super::{line_limit, logging, print};
 
 /// A second signal this soon after the first counts as the same request: a tool that signals a
@@ -52,6 +53,8 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         logging::finish();
         write_port(file, server.local_addr().port())?;
     }
+    #[cfg(windows)]
+    super::service::report_running();
     runtime.block_on(serve(signals, server, args, &config, &development))
 }
 
@@ -63,7 +66,14 @@ fn allow_more_files() {
         use rustix::process::{Resource, getrlimit, setrlimit};
         let mut limit = getrlimit(Resource::Nofile);
         limit.current = limit.maximum;
-        if let Err(error) = setrlimit(Resource::Nofile, limit) {
+        let raised = setrlimit(Resource::Nofile, limit);
+        // The maximum of macOS is "unlimited", which it may refuse; it always grants its OPEN_MAX.
+        #[cfg(target_vendor = "apple")]
+        let raised = raised.or_else(|_| {
+            limit.current = getrlimit(Resource::Nofile).current.max(Some(10_240));
+            setrlimit(Resource::Nofile, limit)
+        });
+        if let Err(error) = raised {
             warn!(%error, "cannot raise the limit of open files");
         }
     }
@@ -163,7 +173,7 @@ fn write_port(file: &Path, port: u16) -> Result<(), Error> {
     let mut partial = file.as_os_str().to_owned();
     partial.push(".partial");
     std::fs::write(&partial, format!("{port}\n")).map_err(failed)?;
-    std::fs::rename(&partial, file).map_err(failed)
+    kimberlite_log::os::rename(partial.as_ref(), file).map_err(failed)
 }
 
 /// Waits for signals. The first one to stop begins an orderly shutdown; a later one exits
@@ -196,6 +206,8 @@ async fn serve(
             },
         }
     };
+    #[cfg(windows)]
+    super::service::report_stopping();
     let requested_at = Instant::now();
     let grace = Duration::from_millis(config.shutdown_grace_ms);
     let (done, mut finished) = oneshot::channel();
@@ -255,60 +267,5 @@ fn reload(server: &Server, args: &Args, development: &Option<DevelopmentToken>) 
         Err(e) => {
             error!(detail = e.detail, "reload failed; the previous configuration stays in force")
         }
-    }
-}
-
-enum ProcessSignal {
-    End(&'static str),
-    Reload,
-}
-
-#[cfg(unix)]
-struct Signals {
-    terminate: tokio::signal::unix::Signal,
-    interrupt: tokio::signal::unix::Signal,
-    hangup: tokio::signal::unix::Signal,
-}
-
-#[cfg(unix)]
-impl Signals {
-    fn new() -> Result<Signals, Error> {
-        use tokio::signal::unix::{SignalKind, signal};
-        let listen = |kind| {
-            signal(kind).map_err(|e| {
-                Error::new(ErrorCode::Internal, format!("cannot listen for signals: {e}"))
-            })
-        };
-        Ok(Signals {
-            terminate: listen(SignalKind::terminate())?,
-            interrupt: listen(SignalKind::interrupt())?,
-            hangup: listen(SignalKind::hangup())?,
-        })
-    }
-
-    async fn next(&mut self) -> ProcessSignal {
-        tokio::select! {
-            _ = self.terminate.recv() => ProcessSignal::End("SIGTERM"),
-            _ = self.interrupt.recv() => ProcessSignal::End("SIGINT"),
-            _ = self.hangup.recv() => ProcessSignal::Reload,
-        }
-    }
-}
-
-#[cfg(not(unix))]
-struct Signals;
-
-#[cfg(not(unix))]
-impl Signals {
-    fn new() -> Result<Signals, Error> {
-        Ok(Signals)
-    }
-
-    async fn next(&mut self) -> ProcessSignal {
-        // If Ctrl-C cannot be handled, only the system can stop the program.
-        if tokio::signal::ctrl_c().await.is_err() {
-            std::future::pending::<()>().await;
-        }
-        ProcessSignal::End("Ctrl-C")
     }
 }

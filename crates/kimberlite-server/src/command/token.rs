@@ -4,6 +4,7 @@ use std::fs::OpenOptions;
 use std::io::{Read, Write};
 use std::path::Path;
 
+use kimberlite_log::os;
 use kimberlite_server::{ConfigText, ServerConfig, Tenants, TokenConfig, new_token, parse_role};
 use kimberlite_wire::{Error, limit};
 use serde::Serialize;
@@ -17,6 +18,7 @@ pub(crate) fn create(args: &TokenArgs) -> Result<(), Error> {
     let tenants = Tenants::parse(&args.tenants)?;
     let token = if args.token_stdin { read_token()? } else { new_token()? };
     let entry = TokenConfig::new(&args.name, role, tenants, &token)?;
+    let entry = TokenConfig { require_actor: args.require_actor, ..entry };
     entry.check()?;
     let lines = to_toml(&entry)?;
     let mut text = String::new();
@@ -101,6 +103,10 @@ fn append(file: &Path, lines: &str, taken: impl Fn(&TokenConfig) -> bool) -> Res
     options.append(true).create(true);
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    #[cfg(windows)]
+    if !file.exists() {
+        os::create_private_file(file).map_err(failed)?;
+    }
     let mut out = options.open(file).map_err(failed)?;
-    out.write_all(&before.encode(&added)).and_then(|()| out.sync_all()).map_err(failed)
+    out.write_all(&before.encode(&added)).and_then(|()| os::sync_all(&out)).map_err(failed)
 }

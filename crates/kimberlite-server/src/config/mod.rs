@@ -57,6 +57,8 @@ pub struct ServerConfig {
     pub memory: bool,
     /// Tenants to create at startup, in addition to those that tokens name.
     pub tenants: Vec<u64>,
+    /// Whether admins may delete tenants.
+    pub allow_delete_tenant: bool,
     /// Threads that serve connections; 0 means one per core, at most 4.
     pub io_threads: usize,
     /// How long a shutdown waits for in-flight requests, in ms.
@@ -96,6 +98,7 @@ impl Default for ServerConfig {
             read_only: false,
             memory: false,
             tenants: vec![1],
+            allow_delete_tenant: true,
             io_threads: 0,
             shutdown_grace_ms: 10_000,
             admin: AdminConfig::default(),
@@ -350,6 +353,9 @@ pub struct TokenConfig {
     pub role: Role,
     /// The tenants on which it grants the role.
     pub tenants: Tenants,
+    /// Whether it reads and writes events only on behalf of a person, whom `acting_for` names.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub require_actor: bool,
     /// The salted hash of the token.
     pub hash: TokenHash,
 }
@@ -362,7 +368,8 @@ impl TokenConfig {
         tenants: Tenants,
         token: &str,
     ) -> Result<TokenConfig, Error> {
-        Ok(TokenConfig { name: name.to_string(), role, tenants, hash: TokenHash::of(token)? })
+        let hash = TokenHash::of(token)?;
+        Ok(TokenConfig { name: name.to_string(), role, tenants, require_actor: false, hash })
     }
 }
 
@@ -381,14 +388,14 @@ pub fn parse_role(text: &str) -> Result<Role, Error> {
 }
 
 /// A role's name in the configuration: its name in the contract in lower case.
-mod role_name {
+pub(crate) mod role_name {
     use super::{Deserialize, Role};
 
-    pub(super) fn serialize<S: serde::Serializer>(role: &Role, s: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: serde::Serializer>(role: &Role, s: S) -> Result<S::Ok, S::Error> {
         s.serialize_str(&role.name().to_ascii_lowercase())
     }
 
-    pub(super) fn deserialize<'de, D: serde::Deserializer<'de>>(d: D) -> Result<Role, D::Error> {
+    pub(crate) fn deserialize<'de, D: serde::Deserializer<'de>>(d: D) -> Result<Role, D::Error> {
         let text = String::deserialize(d)?;
         // The string is not repeated: it may be a token in the wrong place.
         let unknown = "unknown role; use reader, writer, auditor or admin";

@@ -55,7 +55,7 @@ fn check_data_dir(config: &ServerConfig, problems: &mut Problems) {
     loop {
         let why = match folder.metadata() {
             Ok(found) if !found.is_dir() => "it is not a folder".to_string(),
-            Ok(_) => match writable(&folder) {
+            Ok(_) => match kimberlite_log::os::check_writable(&folder) {
                 Ok(()) if folder != named => return,
                 Ok(()) => match check_folder(config, &folder) {
                     Ok(()) => return,
@@ -82,18 +82,6 @@ fn check_folder(config: &ServerConfig, folder: &Path) -> Result<(), Error> {
     }
     let options = EngineOptions { create: config.create, ..EngineOptions::folder(folder) };
     kimberlite_cluster::check_folder(&options, &config.cluster.address)
-}
-
-#[cfg(unix)]
-fn writable(folder: &Path) -> std::io::Result<()> {
-    use rustix::fs::{Access, access};
-    Ok(access(folder, Access::WRITE_OK | Access::EXEC_OK)?)
-}
-
-/// Other systems only reveal it when writing.
-#[cfg(not(unix))]
-fn writable(_: &Path) -> std::io::Result<()> {
-    Ok(())
 }
 
 #[cfg(test)]

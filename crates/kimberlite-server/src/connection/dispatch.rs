@@ -1,10 +1,12 @@
 //! Processes incoming frames: requests, credit, cancels and pings.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kimberlite_cluster::WriteRelay;
+use kimberlite_engine::Caller;
+use kimberlite_wire::codec::Reader;
 use kimberlite_wire::frame::{Frame, FrameHeader, flag};
 use kimberlite_wire::{CreditBody, Error, ErrorCode, FrameKind, Operation, Request, limit};
 
@@ -165,28 +167,23 @@ impl Connection {
         if operation == Operation::Hello {
             return Err(Error::protocol("hello was sent twice; send it only once per connection"));
         }
-        if operation != Operation::Append && !frame.payload.is_empty() {
+        if !operation.has_events() && !frame.payload.is_empty() {
             let name = operation.name();
             return Err(Error::protocol(format!("a {name} request takes no payload")));
         }
         let permit = self.request_permit(operation)?;
-        let request = Request::decode(operation, &frame.body)?;
+        let (caller, request) = self.decode_request(operation, &frame)?;
         let bytes = frame.body.len() + frame.payload.len();
         let reservation =
             self.budget.request(bytes).map_err(|refused| self.memory_exhausted(refused))?;
         let timeout = self.timeout(&frame.header);
-        let credit = match &request {
-            Request::Subscribe(subscribe) if subscribe.credit_bytes != 0 => {
-                u64::from(subscribe.credit_bytes)
-            }
-            _ => limit::INITIAL_CREDIT_BYTES,
-        };
+        let credit = request.credit_bytes().unwrap_or(limit::INITIAL_CREDIT_BYTES);
         let payload = if frame.payload.len() < COPY_BELOW_BYTES {
             Bytes::copy_from_slice(&frame.payload)
         } else {
             frame.payload
         };
-        let future = self.submit(request, payload, timeout)?;
+        let future = self.submit(caller, request, payload, timeout)?;
         let started = Instant::now();
         let deadline = started + timeout;
         self.next_deadline = Some(self.next_deadline.map_or(deadline, |next| next.min(deadline)));
@@ -209,6 +206,19 @@ impl Connection {
         Ok(())
     }
 
+    /// A request, and its caller if it names a person.
+    fn decode_request(
+        &self,
+        operation: Operation,
+        frame: &Frame,
+    ) -> Result<(Option<Arc<Caller>>, Request), Error> {
+        let (reader, mut caller) = (&mut Reader::new(&frame.body), None);
+        if frame.header.has(flag::ACTOR) {
+            caller = Some(self.caller.acting_for(Arc::new(reader.required("actor")?))?);
+        }
+        Ok((caller, Request::decode(operation, reader.take(reader.len())?)?))
+    }
+
     /// Counts one more request, or refuses it.
     fn request_permit(&self, operation: Operation) -> Result<Permit, Error> {
         let limits = &self.shared.limits;
@@ -218,7 +228,10 @@ impl Connection {
             return Err(self.overloaded(ServerLimit::InflightRequests, &what));
         }
         // These responses are large and built as a whole, so flow control cannot slow them down.
-        let lists = matches!(operation, Operation::ListStreams | Operation::ListTenants);
+        let lists = matches!(
+            operation,
+            Operation::ListStreams | Operation::ListTenants | Operation::ListReaders
+        );
         if lists && self.shared.buffers.is_full() {
             let total = self.shared.buffers.total();
             let what = format!("connections have buffered {total} bytes, which is the limit");
@@ -254,41 +267,34 @@ impl Connection {
     /// Hands a request to the engine, which may commit a lone append on this thread.
     fn submit(
         &mut self,
+        caller: Option<Arc<Caller>>,
         request: Request,
         payload: Bytes,
         timeout: Duration,
     ) -> Result<ResponseFuture, Error> {
         let is_lone = self.inflight.is_empty() && self.decoder.buffer_mut().is_empty();
         self.lone_requests = if is_lone { self.lone_requests.saturating_add(1) } else { 0 };
-        let is_lone_append =
-            self.lone_requests > LONE_REQUESTS && matches!(request, Request::Append(_));
+        let is_lone_append = self.lone_requests > LONE_REQUESTS && request.operation().has_events();
         let blocked = if is_lone_append && self.shared.cluster.is_none() {
             self.thread.try_block()
         } else {
             None
         };
-        let may_block = blocked.is_some();
+        let (may_block, caller) = (blocked.is_some(), caller.as_ref().unwrap_or(&self.caller));
         catch_unwind(AssertUnwindSafe(|| {
             #[cfg(test)]
             if let Some(stub) = self.shared.stub.get() {
                 return stub(request, payload);
             }
             if let Some(cluster) = &self.shared.cluster {
-                if cluster.is_behind_balancer
-                    && WriteRelay::takes(&request)
+                if cluster.relays(&request)
                     && let Some(relay) = self.relay.get_or_init(|| cluster.member.relay())
                 {
-                    return relay.handle(&self.caller, request, payload, timeout);
+                    return relay.handle(caller, request, payload, timeout);
                 }
-                return cluster.member.handle(&self.caller, request, payload, Some(timeout));
+                return cluster.handle(caller, request, payload, timeout);
             }
-            self.shared.engine.handle_blocking(
-                &self.caller,
-                request,
-                payload,
-                Some(timeout),
-                may_block,
-            )
+            self.shared.engine.handle_blocking(caller, request, payload, Some(timeout), may_block)
         }))
         .map_err(|_| panic_error())
     }

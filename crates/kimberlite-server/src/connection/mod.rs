@@ -355,7 +355,7 @@ impl Connection {
 
     /// The client resumes them elsewhere.
     fn end_subscriptions(&mut self, error: &Error) {
-        self.fail_requests(|operation| operation == Operation::Subscribe, error);
+        self.fail_requests(Operation::is_endless, error);
     }
 
     /// Asks the client to use another connection, and gives the reason.

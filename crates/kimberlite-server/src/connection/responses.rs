@@ -69,7 +69,7 @@ impl Connection {
                 self.queued_bytes -= reservation.bytes();
             }
             self.shared.metrics.answered(entry.operation, entry.started.elapsed());
-            if entry.operation == Operation::Subscribe {
+            if entry.operation.is_endless() {
                 entry.deadline = None;
                 entry.subscription = self.shared.count_subscription();
             }
@@ -188,7 +188,11 @@ const fn timeout_detail(operation: Operation) -> &'static str {
         Operation::Append => {
             "the request's deadline passed on the server; the append may still take effect"
         }
-        Operation::CreateStream
+        Operation::Transact
+        | Operation::ClaimReader
+        | Operation::CommitReader
+        | Operation::DeleteReader
+        | Operation::CreateStream
         | Operation::OpenProducer
         | Operation::CreateTenant
         | Operation::DeleteTenant
@@ -208,7 +212,9 @@ mod tests {
     fn only_changes_may_still_take_effect() {
         for operation in Operation::ALL {
             let name = operation.name();
-            let starts = ["append", "open_", "create_", "delete_", "change_"];
+            let starts = [
+                "append", "transact", "open_", "create_", "delete_", "change_", "claim_", "commit_",
+            ];
             let changes = starts.iter().any(|start| name.starts_with(start));
             let detail = timeout_detail(operation);
             assert_eq!(detail.contains("may still take effect"), changes, "{name}");

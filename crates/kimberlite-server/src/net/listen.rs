@@ -47,9 +47,15 @@ fn bind_one(address: SocketAddr) -> std::io::Result<(TcpSocket, u16)> {
         SocketAddr::V4(_) => TcpSocket::new_v4(),
         SocketAddr::V6(_) => TcpSocket::new_v6(),
     }?;
-    // On Windows this option would let another process take over the port.
+    // This lets a restart bind the port while old connections linger. Windows allows that anyway,
+    // and there the option would let this socket share a port that another one listens on.
     #[cfg(unix)]
     socket.set_reuseaddr(true)?;
+    // `[::]` also takes IPv4, as it does by default on Linux and macOS.
+    #[cfg(windows)]
+    if address.is_ipv6() {
+        socket2::SockRef::from(&socket).set_only_v6(false)?;
+    }
     socket.bind(address)?;
     let port = socket.local_addr()?.port();
     Ok((socket, port))

@@ -6,6 +6,7 @@
 
 use std::fmt;
 
+use super::origin::Origin;
 use super::value::check_value;
 use crate::contract::{Attribute, ErrorCode, constant, limit};
 use crate::error::Error;
@@ -127,11 +128,21 @@ impl<'a> AttributeSection<'a> {
         self.columns().find(|(found, _)| *found == attribute).map(|(_, values)| values)
     }
 
+    /// Who wrote the events, if the block says so.
+    pub fn origin(&self) -> Option<Origin<'a>> {
+        let (_, field) = self.fields().find(|(number, _)| *number == constant::ORIGIN_FIELD)?;
+        Origin::take(field)
+    }
+
     /// Checks attributes that are to be stored, and returns the length of all values. A field of a
     /// later version is refused, because it could be neither checked nor split.
     pub(crate) fn check_new(&self) -> Result<usize, Error> {
         if let Some((number, _)) = self.fields().find(|(n, _)| Attribute::from_number(*n).is_none())
         {
+            if number == constant::ORIGIN_FIELD {
+                let detail = "payload of append: it says who wrote it, which only a server may";
+                return Err(Error::protocol(detail));
+            }
             return Err(SectionError::UnknownField(number).into());
         }
         let mut value_bytes = 0;

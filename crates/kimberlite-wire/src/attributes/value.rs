@@ -70,3 +70,17 @@ fn check_unusual(attribute: Attribute, index: usize, value: &[u8]) -> Result<(),
         None => Ok(()),
     }
 }
+
+/// Checks a text that names something: a person, a reader, or a value in a filter.
+pub fn check_name(what: &str, name: &str) -> Result<(), Error> {
+    let (len, bound) = (name.len() as u64, limit::ATTRIBUTE_BYTES);
+    if len > bound {
+        return Err(Error::limit(&format!("the length of {what} in bytes"), len, bound));
+    }
+    let detail = match name.find(char::is_control) {
+        Some(at) => format!("{what} has a control character at byte {at}; remove it"),
+        None if name.is_empty() => format!("{what} is empty; give 1 to {bound} bytes"),
+        None => return Ok(()),
+    };
+    Err(Error::invalid(detail))
+}

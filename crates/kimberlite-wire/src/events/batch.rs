@@ -85,6 +85,21 @@ impl EventBatch {
         Ok(EventBatch::checked(count, payload, sizes.value_bytes))
     }
 
+    /// The events of these batches as one. Fails as [`EventBatch::from_events`] does.
+    pub fn concat(batches: &[EventBatch]) -> Result<EventBatch, Error> {
+        if let [only] = batches {
+            return Ok(only.clone());
+        }
+        let sum =
+            |of: fn(&EventBatch) -> usize| batches.iter().map(of).fold(0, usize::saturating_add);
+        let (count, value_bytes) = (sum(|b| b.count as usize), sum(|b| b.value_bytes));
+        check_count(count as u64)?;
+        check_total(sum(EventBatch::data_bytes).saturating_add(value_bytes))?;
+        let mut payload = Vec::new();
+        EventBatch::join(batches, &mut payload);
+        Ok(EventBatch::checked(count, payload, value_bytes))
+    }
+
     pub(super) fn checked(count: usize, payload: Vec<u8>, value_bytes: usize) -> EventBatch {
         let crc = crc32c::crc32c(&payload);
         // The count was checked against BATCH_EVENTS.

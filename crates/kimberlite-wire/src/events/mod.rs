@@ -7,3 +7,4 @@ mod regroup;
 
 pub use batch::EventBatch;
 pub use packed::{PackedError, PackedEvents};
+pub(crate) use regroup::pick;

@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use super::batch::EventBatch;
-use crate::attributes::{stored_bytes, write_column};
+use super::packed::PackedEvents;
+use crate::attributes::{AttributeSection, stored_bytes, write_column};
 use crate::contract::Attribute;
 use crate::error::Error;
 
@@ -50,6 +51,25 @@ impl EventBatch {
         parts
     }
 
+    /// Cuts it into batches of these numbers of events. INVALID_ARGUMENT unless each is at least 1
+    /// and their sum is its own.
+    pub fn split_by_counts(&self, counts: &[u32]) -> Result<Vec<EventBatch>, Error> {
+        let sum: u64 = counts.iter().map(|count| u64::from(*count)).sum();
+        if let Some(index) = counts.iter().position(|count| *count == 0) {
+            return Err(Error::invalid(format!("append {index} has no events; give at least one")));
+        }
+        if sum != u64::from(self.count()) {
+            let detail = format!("the appends have {sum} events, but {} are given", self.count());
+            return Err(Error::invalid(detail));
+        }
+        let (columns, mut end) = (self.columns(), 0);
+        let next = |count: &u32| {
+            end += *count as usize;
+            self.part(&columns, end - *count as usize..end)
+        };
+        Ok(counts.iter().map(next).collect())
+    }
+
     /// Appends the payload that all events of these batches have together, which must be less than
     /// 4 GiB.
     pub fn join(batches: &[EventBatch], out: &mut Vec<u8>) {
@@ -94,4 +114,30 @@ impl EventBatch {
         }
         EventBatch::checked(range.len(), payload, value_bytes)
     }
+}
+
+/// Appends the payload of some events of a block, by their rising indexes, with the attributes that
+/// this version knows. `false` if an index or a column does not fit the block.
+pub(crate) fn pick(
+    events: PackedEvents<'_>,
+    attributes: AttributeSection<'_>,
+    indexes: &[u32],
+    out: &mut Vec<u8>,
+) -> bool {
+    let data = indexes.iter().map(|index| events.event(*index as usize));
+    let Some(data) = data.collect::<Option<Vec<&[u8]>>>() else { return false };
+    let mut end = 0;
+    for event in &data {
+        end += event.len() as u32;
+        out.extend_from_slice(&end.to_le_bytes());
+    }
+    data.iter().for_each(|event| out.extend_from_slice(event));
+    attributes.columns().all(|(attribute, values)| {
+        let values: Vec<&[u8]> = values.collect();
+        let is_whole = values.len() == events.count() as usize;
+        if is_whole {
+            write_column(out, attribute, indexes.iter().map(|index| values[*index as usize]));
+        }
+        is_whole
+    })
 }

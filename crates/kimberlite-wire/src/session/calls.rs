@@ -1,5 +1,7 @@
 //! The life of a call: it waits, is sent, may be refused and sent again, and ends.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use super::Session;
@@ -7,7 +9,7 @@ use super::payload::CollectedPayload;
 use super::types::{Action, Answer, Call, CallId, CallKind, ConnectionId};
 use crate::contract::{ErrorCode, SentTwice};
 use crate::error::{AppendKey, Error};
-use crate::messages::{OpenProducerRequest, Request, Response};
+use crate::messages::{Actor, OpenProducerRequest, Request, Response, TransactRequest};
 
 /// A member without a leader refuses a write shortly before its timeout. The refusal gets up to
 /// this long to arrive, because the write's outcome is unknown without it.
@@ -45,6 +47,7 @@ pub(super) enum CallOwner {
 #[derive(Debug)]
 pub(super) struct CallState {
     pub(super) request: Request,
+    pub(super) actor: Option<Arc<Actor>>,
     pub(super) bytes: Bytes,
     pub(super) deadline_ms: u64,
     /// See [`REFUSAL_MARGIN_MS`]; a short call gets less.
@@ -70,12 +73,7 @@ pub(super) struct CallState {
 
 impl CallState {
     fn new(call: Call, owner: CallOwner, max_response_bytes: u64, now_ms: u64) -> CallState {
-        let key = match &call.request {
-            Request::Append(append) if append.producer_id != 0 => {
-                Some(AppendKey { producer_id: append.producer_id, sequence: append.sequence })
-            }
-            _ => None,
-        };
+        let key = call.request.append_key();
         let payload = CollectedPayload {
             max_bytes: max_response_bytes,
             may_be_cut: matches!(call.request, Request::Read(_)),
@@ -83,6 +81,7 @@ impl CallState {
         };
         CallState {
             request: call.request,
+            actor: None,
             bytes: call.payload,
             deadline_ms: call.deadline_ms,
             margin_ms: (call.deadline_ms.saturating_sub(now_ms) / 8).min(REFUSAL_MARGIN_MS),
@@ -103,10 +102,11 @@ impl CallState {
         }
     }
 
-    /// The stream of an append.
+    /// The stream of an append. Transactions share the queue of 0, which no stream has.
     pub(super) const fn append_stream(&self) -> Option<u64> {
         match &self.request {
             Request::Append(append) => Some(append.stream_id),
+            Request::Transact(_) => Some(0),
             _ => None,
         }
     }
@@ -146,6 +146,7 @@ const fn settles_earlier_copies(request: &Request, error: &Error) -> bool {
         Request::Append(append) => {
             matches!(error.code, ErrorCode::OffsetMismatch) && error.value > append.expected_offset
         }
+        Request::Transact(_) => TransactRequest::is_refused_for_good(error),
         _ => false,
     }
 }
@@ -174,11 +175,17 @@ impl Session {
     }
 
     /// Adds a call and queues it.
-    pub(super) fn add_call(&mut self, call: Call, owner: CallOwner, now_ms: u64) -> CallId {
+    pub(super) fn add_call(
+        &mut self,
+        call: Call,
+        actor: Option<Arc<Actor>>,
+        owner: CallOwner,
+        now_ms: u64,
+    ) -> CallId {
         let id = self.next_call_id();
         let max_response_bytes = self.config.options.max_response_bytes;
         self.deadlines.insert((call.deadline_ms, id));
-        let call = CallState::new(call, owner, max_response_bytes, now_ms);
+        let call = CallState { actor, ..CallState::new(call, owner, max_response_bytes, now_ms) };
         if call.is_write() && owner == CallOwner::Caller {
             self.leadership.write_began(now_ms);
         }
@@ -216,7 +223,7 @@ impl Session {
             deadline_ms: now_ms.saturating_add(self.config.options.timeout_ms),
             kind: CallKind::Collect,
         };
-        self.add_call(call, CallOwner::Session, now_ms);
+        self.add_call(call, None, CallOwner::Session, now_ms);
     }
 
     /// Removes a call from its queue. If it was sent, the server is asked to cancel it.
@@ -304,7 +311,14 @@ impl Session {
         }
         if call.owner == CallOwner::Session {
             self.producers.opening_ended();
-            self.fail_without_producer(&error);
+            if error.code == ErrorCode::PermissionDenied {
+                // The appends are sent all the same, so that the audit trail records whose they
+                // were and for which stream. No server has this producer: one that permits them
+                // after all answers PRODUCER_EXPIRED, and a real one is opened.
+                self.producers.opened(u64::MAX - id.0);
+            } else {
+                self.fail_without_producer(&error);
+            }
             return;
         }
         self.actions.push_back(Action::Done { call: id, result: Err(error) });
@@ -381,11 +395,6 @@ impl Session {
         if lost {
             self.fail(id, error);
         } else {
-            if let Some(CallState { request: Request::Append(append), .. }) =
-                self.calls.get_mut(&id.0)
-            {
-                append.producer_id = 0;
-            }
             self.enqueue(id);
         }
     }

@@ -6,11 +6,13 @@ use bytes::Bytes;
 
 use super::types::CallId;
 use super::util::IdMap;
-use crate::contract::{FrameKind, limit};
+use crate::codec::Field;
+use crate::contract::constant::ATTRIBUTES_PROTOCOL_VERSION;
+use crate::contract::{ErrorCode, FrameKind, Operation, limit};
 use crate::error::Error;
 use crate::events::PackedEvents;
-use crate::frame::{FRAME_HEADER_BYTES, FrameDecoder, FrameHeader, encode_frame};
-use crate::messages::{CreditBody, Request};
+use crate::frame::{FRAME_HEADER_BYTES, FrameDecoder, FrameHeader, encode_frame, flag};
+use crate::messages::{Actor, CreditBody, Request};
 
 /// Payloads up to this length are copied into the buffer of the frame, which is cheaper than
 /// another piece.
@@ -153,27 +155,31 @@ impl Connection {
     pub(super) fn send_request(
         &mut self,
         request: &Request,
+        actor: Option<&Actor>,
         payload: &Bytes,
         timeout_ms: u32,
     ) -> Result<u64, Error> {
-        if let Request::Append(append) = request
-            && self.version < crate::constant::ATTRIBUTES_PROTOCOL_VERSION.into()
-            && !PackedEvents::split_body(payload, append.count).1.is_empty()
+        if self.version < ATTRIBUTES_PROTOCOL_VERSION.into()
+            && let Some(what) = too_new_for_version_1(request, actor, payload)
         {
-            let detail = "this server is too old for events with attributes; nothing was \
-                          appended: upgrade the server";
-            return Err(Error::new(crate::ErrorCode::VersionMismatch, detail));
+            let detail =
+                format!("this server is too old for {what}; nothing was done: upgrade the server");
+            return Err(Error::new(ErrorCode::VersionMismatch, detail));
         }
         let request_id = self.next_request;
         let header = FrameHeader {
             operation: request.operation().number(),
+            flags: if actor.is_some() { flag::ACTOR } else { 0 },
             timeout_ms,
             // A payload of more than 4 GiB is refused below.
             payload_len: u32::try_from(payload.len()).unwrap_or(u32::MAX),
             ..empty_header(FrameKind::Request, request_id)
         };
         let start = self.tail.len();
-        encode_frame(&header, &mut self.tail, |out| request.encode(out));
+        encode_frame(&header, &mut self.tail, |out| {
+            actor.into_iter().for_each(|actor| actor.put(out));
+            request.encode(out);
+        });
         let len = (self.tail.len() - start - FRAME_HEADER_BYTES + payload.len()) as u64;
         if len > self.max_request_bytes {
             self.tail.truncate(start);
@@ -301,6 +307,24 @@ impl Connection {
             self.abandoned += 1;
             self.send_cancel(request_id);
         }
+    }
+}
+
+/// The part of a request that a server of version 1 would misread or not know.
+fn too_new_for_version_1(
+    request: &Request,
+    actor: Option<&Actor>,
+    payload: &[u8],
+) -> Option<&'static str> {
+    let operation = request.operation();
+    match request {
+        _ if actor.is_some() => Some("acting_for"),
+        Request::Append(append)
+            if !PackedEvents::split_body(payload, append.count).1.is_empty() =>
+        {
+            Some("events with attributes")
+        }
+        _ => (operation.number() >= Operation::Transact.number()).then(|| operation.name()),
     }
 }
 

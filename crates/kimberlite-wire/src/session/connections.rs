@@ -140,7 +140,7 @@ impl Session {
         conn.phase = ConnectionPhase::Greeting;
         (conn.last_received_ms, conn.hello_sent_ms) = (now_ms, now_ms);
         let timeout_ms = u32::try_from(conn.dial_deadline_ms.saturating_sub(now_ms)).unwrap_or(0);
-        match conn.send_request(&hello, &Default::default(), timeout_ms) {
+        match conn.send_request(&hello, None, &Default::default(), timeout_ms) {
             Ok(_) => {
                 self.unsent.insert(id);
             }

@@ -26,6 +26,7 @@ pub use released::*;
 pub use types::{Action, Answer, Call, CallId, CallKind, ConnectionId, SessionConfig};
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use bytes::BytesMut;
 
@@ -37,7 +38,7 @@ use self::leadership::Leadership;
 use self::util::{IdMap, Random};
 use crate::contract::ErrorCode;
 use crate::error::Error;
-use crate::messages::{HelloResponse, Response};
+use crate::messages::{Actor, HelloResponse, Response};
 use crate::producer::ProducerTable;
 
 /// At most this many times a tick checks the connections.
@@ -214,13 +215,18 @@ impl Session {
 
     /// Starts a call. It ends with exactly one [`Action::Done`] or [`Action::End`].
     pub fn call(&mut self, call: Call, now_ms: u64) -> CallId {
+        self.call_for(None, call, now_ms)
+    }
+
+    /// [`Session::call`] on behalf of a person.
+    pub fn call_for(&mut self, actor: Option<Arc<Actor>>, call: Call, now_ms: u64) -> CallId {
         if self.closed {
             let id = self.next_call_id();
             self.actions.push_back(Action::Done { call: id, result: Err(client_closed()) });
             return id;
         }
         self.needs_connection = true;
-        let id = self.add_call(call, CallOwner::Caller, now_ms);
+        let id = self.add_call(call, actor, CallOwner::Caller, now_ms);
         self.advance(now_ms);
         id
     }

@@ -203,7 +203,7 @@ impl Session {
                 call.answered = true;
                 self.actions.push_back(Action::Answer { call: id, body });
                 if let Some(conn) = self.connections.get_mut(&connection) {
-                    conn.has_subscribed |= operation == Operation::Subscribe;
+                    conn.has_subscribed |= operation.is_endless();
                     conn.note_streaming(frame.header.request_id);
                 }
             }

@@ -6,7 +6,7 @@ use crate::contract::{DataClass, Operation};
 use crate::error::Error;
 use crate::messages::{
     AppendRequest, AppendResponse, ListStreamsRequest, ListStreamsResponse, Request, Response,
-    StreamInfo, StreamInfoRequest, VerifyResponse,
+    StreamInfo, StreamInfoRequest, TransactRequest, TransactResponse, VerifyResponse,
 };
 
 /// Checks the body of a response against its request. `is_repeat` means that an append repeats an
@@ -28,6 +28,12 @@ pub(super) fn check(request: &Request, response: &Response, is_repeat: bool) -> 
         (Request::Subscribe(request), Response::Subscribe(body)) => {
             check_end("subscribe", request.from_offset, body.next_offset)
         }
+        (Request::Transact(request), Response::Transact(body)) => {
+            check_transaction(request, body, is_repeat)
+        }
+        (Request::ReadFiltered(request), Response::ReadFiltered(body)) => {
+            check_end("read_filtered", request.from_offset, body.next_offset)
+        }
         (Request::Verify(_), Response::Verify(body)) => check_verification(body),
         (Request::ListStreams(request), Response::ListStreams(body)) => check_list(request, body),
         (Request::StreamInfo(request), Response::StreamInfo(body)) => {
@@ -45,8 +51,8 @@ pub(super) fn check(request: &Request, response: &Response, is_repeat: bool) -> 
 
 /// Whether the response to an operation may have a payload.
 pub(super) const fn has_payload(operation: Operation) -> bool {
-    use Operation::{Query, Read, ReadLog, Subscribe};
-    matches!(operation, Read | Subscribe | Query | ReadLog)
+    use Operation::{Follow, Query, Read, ReadFiltered, ReadLog, Subscribe};
+    matches!(operation, Read | ReadFiltered | Subscribe | Follow | Query | ReadLog)
 }
 
 /// PROTOCOL.
@@ -78,6 +84,20 @@ fn check_append(
         return Err(invalid("append", what));
     }
     Ok(())
+}
+
+fn check_transaction(
+    request: &TransactRequest,
+    body: &TransactResponse,
+    is_repeat: bool,
+) -> Result<(), Error> {
+    let mut offsets = request.appends.iter().zip(&body.first_offsets);
+    let fits = body.first_offsets.len() == request.appends.len()
+        && offsets.all(|(append, first)| {
+            (is_repeat || [ANY_OFFSET, *first].contains(&append.expected_offset))
+                && *first < ANY_OFFSET - u64::from(append.count)
+        });
+    if fits { Ok(()) } else { Err(invalid("transact", "first_offsets do not fit the appends")) }
 }
 
 /// A response must not end before its request begins.

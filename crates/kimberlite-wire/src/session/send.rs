@@ -5,7 +5,6 @@ use super::calls::{CallStage, CallState};
 use super::connection::ConnectionPhase;
 use super::types::{CallId, ConnectionId};
 use crate::error::AppendKey;
-use crate::messages::Request;
 use crate::producer::Take;
 
 /// With more requests than this in flight on a connection, the pool opens another one.
@@ -133,9 +132,6 @@ impl Session {
     /// if no number is free.
     fn assign_number(&mut self, id: CallId) -> Option<AppendKey> {
         let call = self.calls.get_mut(&id.0)?;
-        let Request::Append(append) = &mut call.request else {
-            return None;
-        };
         let key = match call.key {
             Some(key) => key,
             None => match self.producers.take() {
@@ -144,9 +140,7 @@ impl Session {
             },
         };
         call.key = Some(key);
-        append.producer_id = key.producer_id;
-        append.sequence = key.sequence;
-        append.acked_below = self.producers.acked_below(key);
+        call.request.set_append_key(key, self.producers.acked_below(key));
         Some(key)
     }
 
@@ -173,7 +167,8 @@ impl Session {
         if is_quiet && call.bytes.len() >= LARGE_PAYLOAD_BYTES {
             conn.send_ping(now_ms);
         }
-        let request_id = match conn.send_request(&call.request, &call.bytes, timeout_ms) {
+        let actor = call.actor.as_deref();
+        let request_id = match conn.send_request(&call.request, actor, &call.bytes, timeout_ms) {
             Ok(request_id) => request_id,
             Err(e) => {
                 self.fail(id, e);
@@ -182,12 +177,7 @@ impl Session {
         };
         call.stage = CallStage::Sent { connection, request_id };
         // How many bytes of payload the server may send before the first credit frame.
-        call.credit_left = match &call.request {
-            Request::Subscribe(subscribe) if subscribe.credit_bytes != 0 => {
-                subscribe.credit_bytes.into()
-            }
-            _ => conn.initial_credit,
-        };
+        call.credit_left = call.request.credit_bytes().unwrap_or(conn.initial_credit);
         conn.add_request(request_id, id, left_ms, now_ms);
         self.grow |= conn.requests.len() > REQUESTS_BEFORE_GROWTH;
         self.unsent.insert(connection);

@@ -457,22 +457,25 @@ fn a_refusal_to_the_end_is_retryable() {
     assert_eq!((error.code, error.outcome_unknown), (ErrorCode::Overloaded, None));
 }
 
-/// Shows that nothing is sent for appends that ended because the server refused them a producer,
-/// and that later ones try again.
+/// Shows that a refused producer is not requested again and again, and that later appends succeed
+/// once the server allows them.
 #[test]
 fn a_refused_producer_is_requested_once() {
-    let mut world = World::new(16, 1, Faults::default());
-    world.database.producer_refusal = Some(ErrorCode::PermissionDenied);
-    let ids =
-        [1, 1, 2].map(|stream_id| world.start(append(stream_id, b"refused", world.now_ms + 1_000)));
-    world.run();
-    assert!(ids.iter().all(|id| error_of(&world, *id).code == ErrorCode::PermissionDenied));
-    world.run_for(10_000);
-    assert_eq!(world.database.producer_requests, 1);
-    world.database.producer_refusal = None;
-    world.start(append(1, b"allowed", world.now_ms + 1_000));
-    world.run();
-    assert_eq!(world.database.streams[&1], ["allowed"]);
+    for code in [ErrorCode::PermissionDenied, ErrorCode::TenantNotFound] {
+        let mut world = World::new(16, 1, Faults::default());
+        world.database.producer_refusal = Some(code);
+        let ids = [1, 1, 2].map(|id| world.start(append(id, b"refused", world.now_ms + 1_000)));
+        world.run();
+        for error in ids.map(|id| error_of(&world, id)) {
+            assert_eq!((error.code, error.outcome_unknown), (code, None));
+        }
+        world.run_for(10_000);
+        assert_eq!(world.database.producer_requests, 1);
+        world.database.producer_refusal = None;
+        world.start(append(1, b"allowed", world.now_ms + 1_000));
+        world.run();
+        assert_eq!(world.database.streams[&1], ["allowed"]);
+    }
 }
 
 /// Shows that cancelled calls are let pass one after the other without harm to the connection.

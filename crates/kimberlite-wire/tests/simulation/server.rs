@@ -32,7 +32,7 @@ pub struct Database {
     pub refused: HashSet<Bytes>,
     pub producers_opened: u64,
     pub producer_requests: u64,
-    /// The answer to every request for a producer.
+    /// The answer to every request for a producer, and to every append.
     pub producer_refusal: Option<ErrorCode>,
 }
 
@@ -56,6 +56,9 @@ impl Database {
     }
 
     pub fn append(&mut self, request: &AppendRequest, payload: Bytes) -> Result<Response, Error> {
+        if let Some(code) = self.producer_refusal {
+            return Err(Error::new(code, "no"));
+        }
         let batch = EventBatch::from_wire(request.count, payload, request.payload_crc)?;
         let Some(producer) = self.producers.get_mut(&request.producer_id) else {
             return Err(Error::new(ErrorCode::ProducerExpired, ""));

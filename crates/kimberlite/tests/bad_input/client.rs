@@ -52,7 +52,9 @@ fn client() {
     proofs(&mut table);
     server.shutdown(Duration::from_secs(5)).expect("stops");
     crate::attributes::of_client(&mut table);
+    crate::following::of_client(&mut table);
     table.finish(&[
+        ("host::install_spawner", HOST),
         ("Page::of_batch", "takes a batch, which was checked"),
         ("CallOptions::timeout_ms", "takes every number; the call judges it"),
         ("ExpectedOffset::from_number", "takes every number"),

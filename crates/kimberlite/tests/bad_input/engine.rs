@@ -8,8 +8,8 @@ use bytes::Bytes;
 use kimberlite::core::block_on;
 use kimberlite_engine::sql::{EventTable, QueryLimits, Snapshot, TemporarySpace, prepare};
 use kimberlite_engine::{
-    Caller, ChainCheck, Engine, EngineOptions, Histogram, Storage, check_folder, make_folder,
-    member,
+    AdminAct, Caller, ChainCheck, Engine, EngineOptions, Histogram, Storage, check_folder,
+    make_folder, member,
 };
 use kimberlite_log::{EntryDraft, EntryKind, LogEntry};
 use kimberlite_wire::*;
@@ -34,7 +34,11 @@ fn engine() {
         block_on(engine.handle(&caller, request, Bytes::new(), None)).map(drop)
     });
     let own = "takes what the committer itself has given, or any error and any time";
+    table.refused("Caller::acting_for", "nobody", ErrorCode::InvalidArgument, &["user"], || {
+        caller.acting_for(Arc::default())
+    });
     table.finish(&[
+        ("Caller::requiring_actor", "takes both values"),
         ("Caller::speaking", "compares every number"),
         ("member::ForwardedWrite::finish", own),
         ("member::MemberCommitter::abandon", own),
@@ -138,6 +142,23 @@ fn opening(t: &mut Table, engine: &Engine) {
     t.refused("Engine::ensure_tenant", "tenant 0", invalid, &["tenant_id is 0"], || {
         engine.ensure_tenant(0)
     });
+    t.refused("Engine::record_act", "no such tenant", ErrorCode::TenantNotFound, &["77"], || {
+        block_on(engine.record_act(77, None, "", &AdminAct::Reloaded))
+    });
+    t.refused(
+        "Engine::refuse_hello",
+        "no such tenant",
+        ErrorCode::PermissionDenied,
+        &["no role"],
+        || {
+            let error = Error::new(ErrorCode::PermissionDenied, "no role");
+            Err::<(), _>(block_on(engine.refuse_hello(
+                &engine.caller("", 77, Role::None, false),
+                error,
+                None,
+            )))
+        },
+    );
     let histogram = Histogram::of_counts();
     t.holds("Histogram::observe", "the largest number", || {
         histogram.observe(u64::MAX);

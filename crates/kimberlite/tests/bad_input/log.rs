@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use kimberlite_log::{
-    CommittedEntries, EntryDraft, EntryKind, EntryLocation, FolderKind, FsDisk, LogEnd, LogEntry,
-    LogOptions, LogReader, LogRepair, LogWriter, MemberLog, MemoryDisk, ReadOnlyLog, RestoredLog,
-    SequencerPosition, Vote, check_folder, decode_block_locations, decode_timestamps, open,
+    AttributeFilter, BlockLocation, Candidates, CommittedEntries, EntryDraft, EntryKind,
+    EntryLocation, FolderKind, FsDisk, LogEnd, LogEntry, LogOptions, LogReader, LogRepair,
+    LogWriter, MemberLog, MemoryDisk, ReadOnlyLog, RestoredLog, SequencerPosition, Vote,
+    check_folder, decode_block_locations, decode_timestamps, open,
 };
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -44,6 +45,7 @@ fn log() {
     commits(&mut table, &mut writer);
     reads(&mut table, &reader);
     lists(&mut table);
+    paths(&mut table);
     copies(&mut table, &reader);
     index(&mut table, &reader);
     member(&mut table, MemberLog::adopt(writer).expect("adopted"), &reader);
@@ -71,6 +73,9 @@ fn log() {
         ("encode_block_locations", "writes every place"),
         ("encode_timestamps", "writes every time"),
         ("open_read_only", "refuses what ReadOnlyLog::open, its caller, does"),
+        ("os::long_path", "takes every path"),
+        ("os::sync_all", "takes every open file"),
+        ("os::sync_data", "takes every open file"),
         ("segment_file", "takes every number"),
         ("SegmentDamage::as_early_end", "takes every number"),
         ("open_database", "refuses what open does; Engine::open, its caller, has rows too"),
@@ -268,5 +273,44 @@ fn index(t: &mut Table, reader: &LogReader) {
             index.data_bytes_before(n, n).is_ok_and(|bytes| bytes == 0)
         });
         t.holds("LogIndex::position_at", "any time", || index.position_at(n).is_ok());
+    }
+    attribute_search(t, reader);
+}
+
+/// Values that no event can have, and blocks that the log does not have.
+fn attribute_search(t: &mut Table, reader: &LogReader) {
+    let (index, filter) = (reader.index(), AttributeFilter::new(&[""], &[[0xff; 1000]]));
+    t.holds("AttributeFilter::new", "impossible values", || !filter.allows_all());
+    for n in [0, 1, u32::MAX] {
+        let (first_offset, timestamp_ns) = (u64::MAX, 0);
+        let (segment, start, body_len, count) = (n, n, n, n);
+        let block =
+            BlockLocation { first_offset, timestamp_ns, index: 0, segment, start, body_len, count };
+        t.holds("LogIndex::candidates", "another stream", || {
+            index.candidates(7, &filter, 1..u64::from(n), true).is_ok_and(|found| found.is_none())
+        });
+        t.holds("LogIndex::search_window", "an invented block", || {
+            index.search_window(7, &filter, &block).covered == 0
+        });
+        t.holds("LogIndex::read_window", "invented blocks", || {
+            (0..3).all(|count| index.read_window(7, &filter, &[block; 2][..count]).covered == 0)
+        });
+        t.holds("Candidates::new", "blocks outside the offsets", || {
+            let found = Candidates::new(vec![block], 0..u64::MAX, &(0..5), false);
+            found.blocks.is_empty() && found.rest.is_empty()
+        });
+    }
+}
+
+fn paths(table: &mut Table) {
+    use kimberlite_log::os;
+    let missing = concat!(env!("CARGO_MANIFEST_DIR"), "/missing/name");
+    for (input, path) in [("a missing folder", missing), ("a NUL", "a\0b"), ("no path", "")] {
+        let path = std::path::Path::new(path);
+        table.holds("os::check_writable", input, || os::check_writable(path).is_err());
+        table.holds("os::create_private_file", input, || os::create_private_file(path).is_err());
+        table.holds("os::disk_space", input, || os::disk_space(path).is_err());
+        table.holds("os::rename", input, || os::rename(path, path).is_err());
+        table.holds("os::sync_folder", input, || os::sync_folder(path).is_err());
     }
 }

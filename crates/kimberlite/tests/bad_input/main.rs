@@ -6,6 +6,7 @@
 mod attributes;
 mod client;
 mod engine;
+mod following;
 mod friendly;
 mod log;
 mod server;

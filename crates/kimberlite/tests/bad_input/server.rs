@@ -121,5 +121,10 @@ fn servers(t: &mut Table) {
     t.holds("LogOutput::finish", "the longest time", || {
         LogOutput::stderr().is_ok_and(|log| log.finish(Duration::MAX))
     });
+    t.holds("LogOutput::file", "a file that is open for reading", || {
+        let file = std::fs::File::open(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"));
+        let mut log = LogOutput::file(file.expect("it is there")).expect("a thread");
+        std::io::Write::write_all(&mut log, b"lost\n").is_ok() && log.finish(Duration::MAX)
+    });
     t.holds("Server::shutdown", "the longest time", || running.shutdown(Duration::MAX).is_ok());
 }

@@ -37,7 +37,8 @@ fn wire() {
     sessions(&mut table);
     crate::attributes::of_wire(&mut table);
     let judged = "takes every value; an append judges it";
-    table.finish(&[
+    crate::following::of_wire(&mut table);
+    let exempt = [
         ("Attributes::stored", "takes every attribute"),
         ("EventBatch::join", "takes batches, which were checked"),
         ("NewEvent::event_id", judged),
@@ -74,7 +75,8 @@ fn wire() {
         ("session::CallId", "names a call; the session judges it"),
         ("session::ConnectionId", "names a connection; the session judges it"),
         ("sha256::Sha256::update", "hashes every byte string"),
-    ]);
+    ];
+    table.finish(&[&exempt[..], &crate::following::WIRE_EXEMPT].concat());
 }
 
 /// A body that ends within a field names that field; bytes after the last field are ignored.
@@ -91,6 +93,25 @@ fn messages(table: &mut Table) {
         )*};
     }
     cut_short! {
+        Actor: [1; 7], "user";
+        ClaimReaderRequest: [1; 7], "name";
+        ClaimReaderResponse: [1; 7], "place";
+        CommitReaderRequest: [1; 7], "name";
+        CommitReaderResponse: [1; 7], "position";
+        DeleteReaderRequest: [1; 7], "name";
+        DeleteReaderResponse: [1; 7], "position";
+        EventFilter: [1; 7], "stream_prefix";
+        FollowRequest: [1; 7], "stream_id";
+        FollowResponse: [1; 7], "next_offset";
+        ListReadersResponse: [1; 7], "readers";
+        Place: [1; 7], "position";
+        ReadFilteredRequest: [1; 7], "stream_id";
+        ReadFilteredResponse: [1; 7], "next_offset";
+        ReaderInfo: [1; 7], "name";
+        StreamAppend: [1; 7], "stream_id";
+        StreamOffset: [1; 7], "stream_id";
+        TransactRequest: [1; 7], "appends";
+        TransactResponse: [1; 7], "first_offsets";
         AppendRequest: [1; 9], "expected_offset";
         AppendResponse: [1; 9], "count";
         ChangeClusterRequest: [1; 2], "member";
@@ -147,6 +168,7 @@ fn messages(table: &mut Table) {
     for operation in Operation::ALL {
         if Request::decode(operation, &[]).is_ok_and(|r| {
             r == Request::OpenProducer(OpenProducerRequest {})
+                || r.operation() == Operation::ListReaders
                 || r == Request::ListTenants(ListTenantsRequest {})
                 || r == Request::ClusterStatus(ClusterStatusRequest {})
         }) {

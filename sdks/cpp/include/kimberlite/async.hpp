@@ -2,368 +2,25 @@
 
 #include <kimberlite-ffi.h>
 
-#include <atomic>
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
-#include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string_view>
-#include <thread>
-#include <type_traits>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
+#include "call.hpp"
 #include "client.hpp"
-
-#if KIMBERLITE_EXCEPTIONS
-#include <future>
-#endif
-#if defined(__cpp_impl_coroutine) && __has_include(<coroutine>)
-#include <coroutine>
-/// Whether calls can be awaited.
-#define KIMBERLITE_COROUTINES 1
-#else
-#define KIMBERLITE_COROUTINES 0
-#endif
 
 namespace kimberlite {
 inline namespace KIMBERLITE_MODE {
 
-namespace internal {
-
-/// A pending operation.
-class Operation {
- public:
-  Operation() = default;
-  Operation(const Operation &) = delete;
-  Operation &operator=(const Operation &) = delete;
-  virtual ~Operation() = default;
-  /// Receives the completion.
-  virtual void finish(KmbCompletion &completion) = 0;
-  /// Its id in the library, once it is known.
-  std::atomic<std::uint64_t> id{0};
-};
-
-/// An operation and its outcome.
-template <typename T>
-class Pending final : public Operation {
- public:
-  using Decode = std::function<T(KmbCompletion &)>;
-
-  explicit Pending(Decode decode) : decode_(std::move(decode)) {}
-
-  /// Creates an operation that has already completed.
-  explicit Pending(Result<T> outcome) : outcome_(std::move(outcome)) {}
-
-  void finish(KmbCompletion &completion) override {
-    if (completion.error != KMB_OK) {
-      finish(Result<T>(Error::take(completion.error, std::exchange(completion.detail, nullptr))));
-    } else if constexpr (std::is_void_v<T>) {
-      finish(Result<T>());
-    } else {
-      finish(Result<T>(decode_(completion)));
-    }
-  }
-
-  void finish(Result<T> outcome) {
-    std::function<void()> then;
-    {
-      const std::lock_guard<std::mutex> lock(mutex_);
-      outcome_ = std::move(outcome);
-      then = std::move(then_);
-    }
-    done_.notify_all();
-    if (then) {
-      call(then);
-    }
-  }
-
-  bool is_done() {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    return outcome_.has_value();
-  }
-
-  bool wait_for(std::chrono::milliseconds timeout) {
-    std::unique_lock<std::mutex> lock(mutex_);
-    const auto done = [this] { return outcome_.has_value(); };
-    if (timeout == forever) {
-      done_.wait(lock, done);
-      return true;
-    }
-    return done_.wait_for(lock, timeout, done);
-  }
-
-  /// Calls a function when the operation completes; returns false if it has already completed.
-  bool when_done(std::function<void()> then) {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    if (outcome_) {
-      return false;
-    }
-    then_ = std::move(then);
-    return true;
-  }
-
-  Result<T> take() {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    return *std::move(outcome_);
-  }
-
-  /// An exception from a callback has nowhere to go, and must not stop this thread, for which other
-  /// calls wait.
-  static void call(const std::function<void()> &then) {
-#if KIMBERLITE_EXCEPTIONS
-    try {
-      then();
-    } catch (...) {  // NOLINT(bugprone-empty-catch)
-    }
-#else
-    then();
-#endif
-  }
-
- private:
-  Decode decode_;
-  std::mutex mutex_;
-  std::condition_variable done_;
-  std::optional<Result<T>> outcome_;
-  std::function<void()> then_;
-};
-
-/// The operations of an AsyncClient, and their completion queue.
-class Queue : public std::enable_shared_from_this<Queue> {
- public:
-  explicit Queue(KmbQueue *queue) noexcept : queue_(queue) {}
-  Queue(const Queue &) = delete;
-  Queue &operator=(const Queue &) = delete;
-  ~Queue() { static_cast<void>(kmb_queue_close(queue_, nullptr)); }
-
-  /// Starts a thread that receives completions. After `close`, it ends with the last operation.
-  void start_thread() {
-    thread_ = std::thread([self = shared_from_this()] {
-      while (self->poll(forever)) {
-      }
-    });
-  }
-
-  /// Delivers completions, waiting for the first. Returns false once the queue is closed and empty.
-  bool poll(std::chrono::milliseconds timeout) {
-    KmbCompletion completions[64];
-    std::size_t count = 0;
-    const KmbError error = kmb_queue_poll(queue_, completions, std::size(completions),
-                                          milliseconds(timeout), &count, nullptr);
-    for (std::size_t index = 0; index < count; ++index) {
-      KmbCompletion &completion = completions[index];
-      if (const std::shared_ptr<Operation> operation = take(completion.tag)) {
-        operation->finish(completion);
-      }
-      kmb_completion_free(&completion);
-    }
-    end_if_done();
-    return error == KMB_OK;
-  }
-
-  /// Starts an operation. `submit` gets the last arguments of every submitting function of the
-  /// library.
-  template <typename T, typename Submit>
-  std::shared_ptr<Pending<T>> start(typename Pending<T>::Decode decode, Submit submit) {
-    auto operation = std::make_shared<Pending<T>>(std::move(decode));
-    const std::optional<std::uint64_t> tag = keep(operation);
-    if (!tag) {
-      return std::make_shared<Pending<T>>(Result<T>(closed()));
-    }
-    std::uint64_t id = 0;
-    KmbDetail *detail = nullptr;
-    const KmbError error = submit(queue_, *tag, &id, &detail);
-    if (error != KMB_OK) {
-      take(*tag);
-      end_if_done();
-      return std::make_shared<Pending<T>>(Result<T>(Error::take(error, detail)));
-    }
-    operation->id = id;
-    if (closing_) {
-      static_cast<void>(kmb_cancel(id, nullptr));
-    }
-    return operation;
-  }
-
-  /// Cancels pending operations and notifies their callers. Returns afterwards, except when called
-  /// from a callback.
-  void close() {
-    std::vector<std::shared_ptr<Operation>> left;
-    {
-      const std::lock_guard<std::mutex> lock(mutex_);
-      closing_ = true;
-      for (const auto &[tag, operation] : pending_) {
-        left.push_back(operation);
-      }
-    }
-    for (const std::shared_ptr<Operation> &operation : left) {
-      static_cast<void>(kmb_cancel(operation->id, nullptr));
-    }
-    end_if_done();
-    if (!thread_.joinable()) {
-      while (poll(forever)) {
-      }
-    } else if (is_own_thread()) {
-      thread_.detach();
-    } else {
-      thread_.join();
-    }
-  }
-
-  /// Whether a waiting caller must receive completions itself, because no other thread does.
-  bool must_poll() const noexcept { return !thread_.joinable() || is_own_thread(); }
-
-  KmbQueue *get() const noexcept { return queue_; }
-
-  static Error closed() { return {ErrorCode::Closed, "the asynchronous client is closed"}; }
-
- private:
-  bool is_own_thread() const noexcept { return thread_.get_id() == std::this_thread::get_id(); }
-
-  std::optional<std::uint64_t> keep(std::shared_ptr<Operation> operation) {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    if (closing_) {
-      return std::nullopt;
-    }
-    pending_.emplace(++last_tag_, std::move(operation));
-    return last_tag_;
-  }
-
-  std::shared_ptr<Operation> take(std::uint64_t tag) {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    const auto found = pending_.find(tag);
-    if (found == pending_.end()) {
-      return nullptr;
-    }
-    std::shared_ptr<Operation> operation = std::move(found->second);
-    pending_.erase(found);
-    return operation;
-  }
-
-  /// Notifies everyone who waits for completions that none will arrive.
-  void end_if_done() {
-    const std::lock_guard<std::mutex> lock(mutex_);
-    if (closing_ && pending_.empty()) {
-      static_cast<void>(kmb_queue_close(queue_, nullptr));
-    }
-  }
-
-  KmbQueue *queue_;
-  std::thread thread_;
-  std::mutex mutex_;
-  std::unordered_map<std::uint64_t, std::shared_ptr<Operation>> pending_;
-  std::uint64_t last_tag_ = 0;
-  std::atomic<bool> closing_{false};
-};
-
-/// Returns the result of a completion, which the caller then owns.
-template <typename Raw>
-Raw *taken(KmbCompletion &completion) noexcept {
-  return static_cast<Raw *>(std::exchange(completion.result, nullptr));
-}
-
-}  // namespace internal
-
-/// A pending operation: wait for it, `co_await` it, cancel it, or set a callback. Destroying the
-/// object does not stop the operation.
-template <typename T>
-class [[nodiscard]] Call {
- public:
-  /// Created by an AsyncClient.
-  Call(std::shared_ptr<internal::Queue> queue, std::shared_ptr<internal::Pending<T>> pending)
-      : queue_(std::move(queue)), pending_(std::move(pending)) {}
-
-  /// Waits, and returns the result. Call it only once.
-  Result<T> wait() && {
-    while (!pending_->is_done()) {
-      if (queue_->must_poll()) {
-        queue_->poll(std::chrono::milliseconds(10));
-      } else {
-        pending_->wait_for(forever);
-      }
-    }
-    return pending_->take();
-  }
-
-  /// Waits for at most this long, and returns whether the operation has completed.
-  bool wait_for(std::chrono::milliseconds timeout) {
-    if (!pending_->is_done() && queue_->must_poll()) {
-      queue_->poll(timeout);
-      return pending_->is_done();
-    }
-    return pending_->wait_for(timeout);
-  }
-
-  /// Calls a function with the Result, on the thread that receives completions: the client's own,
-  /// or the one that polls; or on this thread, if the operation has already completed. Exceptions
-  /// from the function are ignored.
-  void then(std::function<void(Result<T>)> callback) && {
-    auto pending = pending_;
-    const auto deliver = [pending, callback = std::move(callback)] { callback(pending->take()); };
-    if (!pending_->when_done(deliver)) {
-      internal::Pending<T>::call(deliver);
-    }
-  }
-
-  /// Cancels the operation: it ends with CANCELLED unless it has already completed. If an append
-  /// had been sent, the error has an `append_key()`.
-  void cancel() noexcept { static_cast<void>(kmb_cancel(pending_->id, nullptr)); }
-
-#if KIMBERLITE_EXCEPTIONS
-  /// Waits, and returns the value or throws the error. Call it only once.
-  T get() && { return std::move(*this).wait().value(); }
-
-  /// Converts it to a future of the standard library. A callback must not wait for one, because it
-  /// runs on the thread that would complete the call.
-  std::future<T> future() && {
-    auto promise = std::make_shared<std::promise<T>>();
-    std::future<T> future = promise->get_future();
-    std::move(*this).then([promise](Result<T> outcome) {
-      try {
-        if constexpr (std::is_void_v<T>) {
-          outcome.value();
-          promise->set_value();
-        } else {
-          promise->set_value(std::move(outcome).value());
-        }
-      } catch (...) {
-        promise->set_exception(std::current_exception());
-      }
-    });
-    return future;
-  }
-#endif
-
-#if KIMBERLITE_COROUTINES
-  /// For `co_await`: whether the operation has completed.
-  bool await_ready() const { return pending_->is_done(); }
-  /// For `co_await`: resumes on the thread that receives completions.
-  bool await_suspend(std::coroutine_handle<> waiting) {
-    return pending_->when_done([waiting] { waiting.resume(); });
-  }
-  /// For `co_await`: the value, or a Result in a program without exceptions.
-#if KIMBERLITE_EXCEPTIONS
-  T await_resume() { return pending_->take().value(); }
-#else
-  Result<T> await_resume() { return pending_->take(); }
-#endif
-#endif
-
- private:
-  std::shared_ptr<internal::Queue> queue_;
-  std::shared_ptr<internal::Pending<T>> pending_;
-};
-
 /// The asynchronous calls of a client: thousands can be pending, without needing threads.
 ///
 /// It has the calls of `Client`, except for connecting and closing, which the client does, and
-/// `events`, which sends no request. Arguments are copied before a call returns. Appends from one
-/// thread to one stream happen in the order of the calls.
+/// `events` and `events_filtered`, which send no request. Arguments are copied before a call
+/// returns. Appends from one thread to one stream happen in the order of the calls.
 class AsyncClient {
  public:
   /// Which thread receives completions.
@@ -386,11 +43,29 @@ class AsyncClient {
     if (error != KMB_OK) {
       return Failures::give(Result<AsyncClient>(Error::take(error, detail)));
     }
-    AsyncClient made(client.get(), std::make_shared<internal::Queue>(queue));
+    const auto shared = std::make_shared<internal::Queue>(queue);
+    const bool is_acting = client.handle_ && client.handle_->connected;
+    AsyncClient made(client.get(), is_acting ? client.handle_ : nullptr, shared,
+                     std::make_shared<const internal::QueueOwner>(shared));
     if (!polled) {
       made.queue_->start_thread();
     }
     return Failures::give(Result<AsyncClient>(std::move(made)));
+  }
+
+  /// Returns this client on behalf of a person; see `Client::acting_for`. Both share one thread or
+  /// descriptor, and their calls go on until the last of them is destroyed. Errors arrive as from a
+  /// Client; `acting_for<kimberlite::Returns>` always returns a Result.
+  template <typename Failures = internal::DefaultFailures>
+  typename Failures::template Returned<AsyncClient> acting_for(
+      std::string_view user, std::string_view purpose = {}) const {
+    const Result<internal::SharedClient> acting =
+        queue_ ? internal::acting_for(client_, acting_, user, purpose) : internal::Queue::closed();
+    if (!acting) {
+      return Failures::give(Result<AsyncClient>(acting.error()));
+    }
+    return Failures::give(
+        Result<AsyncClient>(AsyncClient((*acting)->client.get(), *acting, queue_, owner_)));
   }
 
   /// It can be moved.
@@ -400,16 +75,15 @@ class AsyncClient {
     if (this != &other) {
       const AsyncClient old(std::move(*this));
       client_ = other.client_;
+      acting_ = std::move(other.acting_);
       queue_ = std::move(other.queue_);
+      owner_ = std::move(other.owner_);
     }
     return *this;
   }
-  /// Cancels pending calls, and returns after notifying their callers.
-  ~AsyncClient() {
-    if (queue_) {
-      queue_->close();
-    }
-  }
+  /// Cancels pending calls, and returns after notifying their callers. If clients from `acting_for`
+  /// share the calls, the last one does that.
+  ~AsyncClient() = default;
 
   /// Delivers completions if they are polled, waiting at most this long for the first.
   void poll(std::chrono::milliseconds timeout = std::chrono::milliseconds(0)) {
@@ -456,6 +130,21 @@ class AsyncClient {
     });
   }
 
+  /// Appends to several streams, all or nothing; see `Client::transact`.
+  Call<TransactResult> transact(const std::vector<StreamAppend> &appends,
+                                const std::vector<Unchanged> &unchanged = {},
+                                const CallOptions &options = {}) {
+    return transact_by(internal::PackedTransaction::of(std::nullopt, appends, unchanged), options);
+  }
+
+  /// Settles a transaction whose outcome is unknown; see `Client::transact_with_key`.
+  Call<TransactResult> transact_with_key(const AppendKey &key,
+                                         const std::vector<StreamAppend> &appends,
+                                         const std::vector<Unchanged> &unchanged = {},
+                                         const CallOptions &options = {}) {
+    return transact_by(internal::PackedTransaction::of(key, appends, unchanged), options);
+  }
+
   /// Reads events in order; returns none at the end of the stream.
   Call<Page> read(StreamId stream, const ReadOptions &options = {}) {
     const KmbCallOptions call =
@@ -488,6 +177,89 @@ class AsyncClient {
         [&](KmbQueue *queue, auto... end) {
           return kmb_submit_subscribe(client_, queue, stream.value, from_offset, end...);
         });
+  }
+
+  /// `read` for the events that pass a filter; see `Client::read_filtered`.
+  Call<Page> read_filtered(StreamId stream, const Filter &filter, const ReadOptions &options = {}) {
+    const KmbCallOptions call =
+        internal::call_options(options.timeout, options.min_position, options.stale);
+    return filtered<Page, KmbPage>(internal::PackedFilter::of(filter),
+                                   [&](KmbQueue *queue, const KmbFilter *raw, auto... end) {
+                                     return kmb_submit_read_filtered(
+                                         client_, queue, stream.value, options.from_offset, raw,
+                                         options.max_events, options.max_bytes, &call, end...);
+                                   });
+  }
+
+  /// `subscribe` for the events that pass a filter.
+  Call<Subscription> subscribe_filtered(StreamId stream, const Filter &filter,
+                                        Offset from_offset = 0, const CallOptions &options = {}) {
+    const KmbCallOptions call = internal::call_options(options.timeout);
+    return filtered<Subscription, KmbSubscription>(
+        internal::PackedFilter::of(filter),
+        [&](KmbQueue *queue, const KmbFilter *raw, auto... end) {
+          return kmb_submit_subscribe_filtered(client_, queue, stream.value, from_offset, raw,
+                                               &call, end...);
+        });
+  }
+
+  /// Delivers the events of all streams in one order; see `Client::follow`.
+  Call<Subscription> follow(const FollowOptions &options = {}) {
+    const KmbCallOptions call = internal::call_options(options.timeout);
+    const KmbPlace from = internal::raw_place(options.from);
+    return filtered<Subscription, KmbSubscription>(
+        internal::PackedFilter::of(options),
+        [&](KmbQueue *queue, const KmbFilter *raw, auto... end) {
+          return kmb_submit_follow(client_, queue, &from, raw, &call, end...);
+        });
+  }
+
+  /// Follows from the place that the database keeps under a name; see `Client::reader`.
+  Call<NamedReader> reader(std::string_view name, const FollowOptions &options = {}) {
+    const KmbCallOptions call = internal::call_options(options.timeout);
+    return filtered<NamedReader, KmbSubscription>(
+        internal::PackedFilter::of_reader(options),
+        [&](KmbQueue *queue, const KmbFilter *raw, auto... end) {
+          return kmb_submit_named_reader_open(client_, queue, name.data(), name.size(),
+                                              options.from.position, raw, &call, end...);
+        });
+  }
+
+  /// Stores that a named reader has handled an event and all before it.
+  template <typename Failures>
+  Call<void> commit(BasicNamedReader<Failures> &named, const Event &event,
+                    const CallOptions &options = {}) {
+    const std::optional<Place> place = event.place_after();
+    return place ? commit(named, *place, options) : refused<void>(internal::event_without_place());
+  }
+
+  /// Stores that a named reader has handled all events before a place.
+  template <typename Failures>
+  Call<void> commit(BasicNamedReader<Failures> &named, const Place &place,
+                    const CallOptions &options = {}) {
+    const KmbPlace raw = internal::raw_place(place);
+    return request<void>(options, nullptr, [&](KmbQueue *queue, auto... end) {
+      return kmb_submit_named_reader_commit(named.get(), queue, &raw, end...);
+    });
+  }
+
+  /// Lists the tenant's named readers by name, with how far each is behind.
+  Call<std::vector<ReaderInfo>> readers(const CallOptions &options = {}) {
+    return request<std::vector<ReaderInfo>>(
+        options,
+        [](KmbCompletion &completion) {
+          return internal::reader_infos(internal::taken<KmbReaderList>(completion));
+        },
+        [&](KmbQueue *queue, auto... end) {
+          return kmb_submit_list_readers(client_, queue, end...);
+        });
+  }
+
+  /// Forgets a named reader, if there is one, so that it begins anew. Its owner gets READER_TAKEN.
+  Call<void> delete_reader(std::string_view name, const CallOptions &options = {}) {
+    return request<void>(options, nullptr, [&](KmbQueue *queue, auto... end) {
+      return kmb_submit_delete_reader(client_, queue, name.data(), name.size(), end...);
+    });
   }
 
   /// Returns the next events of a subscription, or nothing if none arrive in time. The subscription
@@ -593,8 +365,13 @@ class AsyncClient {
   }
 
  private:
-  AsyncClient(KmbClient *client, std::shared_ptr<internal::Queue> queue) noexcept
-      : client_(client), queue_(std::move(queue)) {}
+  AsyncClient(KmbClient *client, internal::SharedClient acting,
+              std::shared_ptr<internal::Queue> queue,
+              std::shared_ptr<const internal::QueueOwner> owner) noexcept
+      : client_(client),
+        acting_(std::move(acting)),
+        queue_(std::move(queue)),
+        owner_(std::move(owner)) {}
 
   static std::vector<StreamInfo> all_streams(KmbCompletion &completion) {
     return internal::stream_infos(internal::taken<KmbStreamList>(completion));
@@ -679,6 +456,34 @@ class AsyncClient {
         });
   }
 
+  Call<TransactResult> transact_by(const Result<internal::PackedTransaction> &transaction,
+                                   const CallOptions &options) {
+    if (!transaction) {
+      return refused<TransactResult>(transaction.error());
+    }
+    const KmbCallOptions call = internal::call_options(options.timeout);
+    return start<TransactResult>(
+        [](KmbCompletion &completion) {
+          return internal::transact_result(internal::taken<KmbTransacted>(completion));
+        },
+        [&](KmbQueue *queue, std::uint64_t tag, std::uint64_t *id, KmbDetail **detail) {
+          return transaction->pass([&](auto... arguments) {
+            return kmb_submit_transact(client_, queue, arguments..., &call, tag, id, detail);
+          });
+        });
+  }
+
+  /// Starts a call that takes a filter, which `submit` gets after the queue.
+  template <typename T, typename Raw, typename Submit>
+  Call<T> filtered(const Result<internal::PackedFilter> &filter, Submit submit) {
+    if (!filter) {
+      return refused<T>(filter.error());
+    }
+    const KmbFilter raw = filter->raw();
+    return start<T>([](KmbCompletion &completion) { return T(internal::taken<Raw>(completion)); },
+                    [&](KmbQueue *queue, auto... end) { return submit(queue, &raw, end...); });
+  }
+
   template <typename Submit>
   Call<Verification> verify_by(Submit submit, StreamId stream, const CallOptions &options) {
     return request<Verification>(
@@ -690,7 +495,10 @@ class AsyncClient {
   }
 
   KmbClient *client_;
+  /// Keeps `client_` if that acts for a person. A connected one belongs to its Client alone.
+  internal::SharedClient acting_;
   std::shared_ptr<internal::Queue> queue_;
+  std::shared_ptr<const internal::QueueOwner> owner_;
 };
 
 }  // namespace KIMBERLITE_MODE

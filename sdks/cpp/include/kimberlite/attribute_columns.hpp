@@ -45,6 +45,20 @@ class NewColumns {
     }
   }
 
+  /// Adds the values of other events, the first of which gets the index `first`.
+  void extend(std::size_t first, const NewColumns &other) {
+    columns_.resize(std::max(columns_.size(), other.columns_.size()));
+    for (std::size_t attribute = 0; attribute < other.columns_.size(); ++attribute) {
+      const Values &more = other.columns_[attribute];
+      Values &column = columns_[attribute];
+      if (!more.lengths.empty()) {
+        column.data.insert(column.data.end(), more.data.begin(), more.data.end());
+        column.lengths.resize(first);
+        column.lengths.insert(column.lengths.end(), more.lengths.begin(), more.lengths.end());
+      }
+    }
+  }
+
   void clear() noexcept {
     for (Values &column : columns_) {
       column.data.clear();
@@ -104,23 +118,31 @@ class NewColumns {
   std::vector<Values> columns_;
 };
 
-/// The attributes of a page's events, in the library's memory.
+/// The attributes and the origins of a page's events, in the library's memory.
 struct PageColumns {
   KmbAttributes raw;
+  /// Its count is 0 unless the page is from a filter or a follower.
+  KmbOrigins origins;
   std::size_t count;
 
-  /// Returns null if no event has any. Events point to the result, so it must not move with the
+  /// Returns null if no event has either. Events point to the result, so it must not move with the
   /// Page.
   static std::unique_ptr<const PageColumns> of(const KmbPage *page) {
     KmbAttributes found{};
-    if (kmb_page_attributes(page, &found, nullptr) != KMB_OK || found.attributes == 0) {
+    KmbOrigins where{};
+    if (kmb_page_attributes(page, &found, nullptr) != KMB_OK ||
+        kmb_page_origins(page, &where, nullptr) != KMB_OK ||
+        (found.attributes == 0 && where.count == 0)) {
       return nullptr;
     }
-    return std::make_unique<const PageColumns>(PageColumns{found, page->count});
+    return std::make_unique<const PageColumns>(PageColumns{found, where, page->count});
   }
 };
 
-/// One event's place in the columns of its page. A value is looked up when it is asked for.
+/// The texts of a source, in the order of KmbOrigins.
+enum class SourceText : std::uint8_t { Stream, WrittenBy, ActingFor, Purpose, Count };
+
+/// One event's row in the columns of its page. A value is looked up when it is asked for.
 class AttributeRow {
  public:
   constexpr AttributeRow() noexcept = default;
@@ -128,8 +150,7 @@ class AttributeRow {
       : columns_(columns), index_(index) {}
 
   std::optional<std::string_view> text(std::uint32_t attribute) const noexcept {
-    const ByteView bytes = value(attribute);
-    return bytes.empty() ? std::nullopt : std::optional(bytes.text());
+    return text_of(value(attribute));
   }
 
   std::optional<Timestamp> time(std::uint32_t attribute) const noexcept {
@@ -144,7 +165,38 @@ class AttributeRow {
     return Timestamp(std::chrono::nanoseconds(static_cast<std::int64_t>(number)));
   }
 
+  std::optional<Place> place_after() const noexcept {
+    if (!has_origin()) {
+      return std::nullopt;
+    }
+    const KmbOrigins &origins = columns_->origins;
+    return Place{origins.positions[index_], StreamId{origins.stream_ids[origins.sources[index_]]},
+                 origins.offsets[index_] + 1};
+  }
+
+  std::optional<std::string_view> source_text(SourceText which) const noexcept {
+    if (!has_origin()) {
+      return std::nullopt;
+    }
+    const KmbOrigins &origins = columns_->origins;
+    const std::size_t at = static_cast<std::size_t>(SourceText::Count) * origins.sources[index_] +
+                           static_cast<std::size_t>(which);
+    return text_of(element(origins.text, origins.text_ends, at));
+  }
+
  private:
+  bool has_origin() const noexcept { return columns_ != nullptr && columns_->origins.count != 0; }
+
+  static std::optional<std::string_view> text_of(ByteView bytes) noexcept {
+    return bytes.empty() ? std::nullopt : std::optional(bytes.text());
+  }
+
+  static ByteView element(const std::uint8_t *data, const std::uint32_t *ends,
+                          std::size_t at) noexcept {
+    const std::uint32_t start = at == 0 ? 0 : ends[at - 1];
+    return {data + start, ends[at] - start};
+  }
+
   ByteView value(std::uint32_t attribute) const noexcept {
     if (columns_ == nullptr || (columns_->raw.attributes >> attribute & 1) == 0) {
       return {};
@@ -154,8 +206,7 @@ class AttributeRow {
     for (std::uint32_t lower = 0; lower < attribute; ++lower) {
       at += (raw.attributes >> lower & 1) * columns_->count;
     }
-    const std::uint32_t start = at == 0 ? 0 : raw.ends[at - 1];
-    return {raw.data + start, raw.ends[at] - start};
+    return element(raw.data, raw.ends, at);
   }
 
   const PageColumns *columns_ = nullptr;

@@ -44,6 +44,7 @@ struct ListedEvent {
 };
 
 class PackedBatch;
+class PackedTransaction;
 
 }  // namespace internal
 
@@ -112,6 +113,17 @@ class Batch {
 
  private:
   friend class internal::PackedBatch;
+  friend class internal::PackedTransaction;
+
+  /// Copies the events of another batch to the end of this one.
+  void extend(const Batch &other) {
+    if (other.unfit_time_ && !unfit_time_) {
+      unfit_time_ = size() + *other.unfit_time_;
+    }
+    columns_.extend(size(), other.columns_);
+    data_.insert(data_.end(), other.data_.begin(), other.data_.end());
+    lengths_.insert(lengths_.end(), other.lengths_.begin(), other.lengths_.end());
+  }
 
   template <typename Events>
   void add_all(const Events &events) {
@@ -175,6 +187,15 @@ class Batch {
 };
 
 namespace internal {
+
+/// Converts the expected offset for the library, and refuses the number that means any offset.
+inline Result<std::uint64_t> expected(const std::optional<Offset> &offset) {
+  if (offset == KMB_ANY_OFFSET) {
+    return Error(ErrorCode::InvalidArgument,
+                 "the expected offset is 2^64 - 1, but no stream is that long");
+  }
+  return offset.value_or(KMB_ANY_OFFSET);
+}
 
 /// A batch as `kmb_append_events` takes it. Without attributes, it is a view of the batch.
 class PackedBatch {

@@ -2,7 +2,6 @@
 
 #include <kimberlite-ffi.h>
 
-#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <cstring>
@@ -15,41 +14,22 @@
 #include <vector>
 
 #include "bytes.hpp"
+#include "call_options.hpp"
+#include "client_handle.hpp"
 #include "error.hpp"
 #include "feeds.hpp"
+#include "filter.hpp"
+#include "named_reader.hpp"
 #include "page.hpp"
 #include "param.hpp"
 #include "rows.hpp"
+#include "transaction.hpp"
 #include "types.hpp"
 
 namespace kimberlite {
 inline namespace KIMBERLITE_MODE {
 
 namespace internal {
-
-/// Converts a deadline for the library: 0 means the client's, so one that has passed becomes a
-/// millisecond.
-inline std::uint64_t deadline(const Timeout &timeout) noexcept {
-  return timeout ? std::max<std::uint64_t>(1, milliseconds(*timeout)) : 0;
-}
-
-inline KmbCallOptions call_options(const Timeout &timeout, Position min_position = 0,
-                                   bool stale = false) noexcept {
-  KmbCallOptions options{};
-  options.timeout_ms = deadline(timeout);
-  options.min_position = min_position;
-  options.flags = stale ? KMB_CALL_STALE : 0;
-  return options;
-}
-
-/// Converts the expected offset for the library, and refuses the number that means any offset.
-inline Result<std::uint64_t> expected(const std::optional<Offset> &offset) {
-  if (offset == KMB_ANY_OFFSET) {
-    return Error(ErrorCode::InvalidArgument,
-                 "the expected offset is 2^64 - 1, but no stream is that long");
-  }
-  return offset.value_or(KMB_ANY_OFFSET);
-}
 
 inline StreamInfo stream_info(const KmbStreamInfo &info) {
   StreamInfo made;
@@ -142,7 +122,7 @@ class AsyncClient;
 
 /// A connection to a database, on a server or embedded in this process. One is enough for a
 /// program: all threads can call it at the same time. It can be moved, but not copied, and is
-/// closed at the end of its scope.
+/// closed at the end of its scope, or of the last client from its `acting_for`.
 ///
 /// `Client` throws errors, and `TryClient` returns a Result from each call. In a program without
 /// exceptions, both return results.
@@ -158,6 +138,13 @@ class BasicClient {
   using Subscription = BasicSubscription<Failures>;
   /// The rows of a query, read in batches.
   using Cursor = BasicCursor<Failures>;
+  /// A follower whose place the database keeps.
+  using NamedReader = BasicNamedReader<Failures>;
+
+  /// It can be moved.
+  BasicClient(BasicClient &&) noexcept = default;
+  /// It can be moved.
+  BasicClient &operator=(BasicClient &&) noexcept = default;
 
   /// Connects to the first address that responds, within `options.connect_timeout`.
   static Returned<BasicClient> connect(const Options &options) {
@@ -168,7 +155,17 @@ class BasicClient {
     KmbClient *client = nullptr;
     KmbDetail *detail = nullptr;
     const KmbError error = kmb_connect(raw->get(), &client, &detail);
-    return finish(error, detail, [&] { return BasicClient(client); });
+    return finish(error, detail, [&] { return BasicClient(internal::share(client)); });
+  }
+
+  /// Returns this client on behalf of a person, whose name and purpose are recorded with what it
+  /// writes, and in `_audit` with what it reads. It shares the connections and sends nothing, so a
+  /// service can make one for each request. Closing or destroying it ends no call or subscription;
+  /// `close` of the connected client ends its calls too.
+  Returned<BasicClient> acting_for(std::string_view user, std::string_view purpose = {}) const {
+    Result<internal::SharedClient> acting = internal::acting_for(get(), handle_, user, purpose);
+    return Failures::give(acting ? Result<BasicClient>(BasicClient(*std::move(acting)))
+                                 : Result<BasicClient>(acting.error()));
   }
 
   /// Ends every pending call with CLOSED, and returns when connections and databases are closed.
@@ -177,8 +174,8 @@ class BasicClient {
   Returned<void> close(
       std::chrono::milliseconds timeout = std::chrono::milliseconds(KMB_CLOSE_TIMEOUT_MS)) {
     KmbDetail *detail = nullptr;
-    return finish(kmb_client_close(client_.get(), internal::milliseconds(timeout), &detail),
-                  detail);
+    const KmbError error = kmb_client_close(get(), internal::milliseconds(timeout), &detail);
+    return finish(error, detail);
   }
 
   /// Creates a stream, or returns the id of the existing one with the same name and class.
@@ -188,8 +185,8 @@ class BasicClient {
     StreamId id;
     KmbDetail *detail = nullptr;
     const KmbError error =
-        kmb_create_stream(client_.get(), name.data(), name.size(),
-                          static_cast<std::uint8_t>(data_class), &call, &id.value, &detail);
+        kmb_create_stream(get(), name.data(), name.size(), static_cast<std::uint8_t>(data_class),
+                          &call, &id.value, &detail);
     return finish(error, detail, [&] { return id; });
   }
 
@@ -200,9 +197,8 @@ class BasicClient {
   /// settles the append.
   Returned<AppendResult> append(StreamId stream, const Batch &events,
                                 const AppendOptions &options = {}) {
-    return append_by(stream, events, options, [&](auto... arguments) {
-      return kmb_append_events(client_.get(), arguments...);
-    });
+    return append_by(stream, events, options,
+                     [&](auto... arguments) { return kmb_append_events(get(), arguments...); });
   }
 
   /// Settles an append whose outcome is unknown, using the key from its error. Given the same
@@ -212,8 +208,25 @@ class BasicClient {
   Returned<AppendResult> append_with_key(const AppendKey &key, StreamId stream, const Batch &events,
                                          const AppendOptions &options = {}) {
     return append_by(stream, events, options, [&](auto... arguments) {
-      return kmb_append_events_with_key(client_.get(), key.producer_id, key.sequence, arguments...);
+      return kmb_append_events_with_key(get(), key.producer_id, key.sequence, arguments...);
     });
+  }
+
+  /// Appends to several streams, all or nothing, if every expected offset and condition holds.
+  /// Otherwise the error is OFFSET_MISMATCH, whose `value()` is that stream's next offset:
+  /// `client.transact({{from, {"-30"}, 4}, {to, {"+30"}}}, {{frozen, 0}})`.
+  Returned<TransactResult> transact(const std::vector<StreamAppend> &appends,
+                                    const std::vector<Unchanged> &unchanged = {},
+                                    const CallOptions &options = {}) {
+    return transact_by(internal::PackedTransaction::of(std::nullopt, appends, unchanged), options);
+  }
+
+  /// Settles a transaction whose outcome is unknown, as `append_with_key` does for an append.
+  Returned<TransactResult> transact_with_key(const AppendKey &key,
+                                             const std::vector<StreamAppend> &appends,
+                                             const std::vector<Unchanged> &unchanged = {},
+                                             const CallOptions &options = {}) {
+    return transact_by(internal::PackedTransaction::of(key, appends, unchanged), options);
   }
 
   /// Opens a producer for `append_with_key`. The caller numbers the producer's appends from 1.
@@ -221,7 +234,7 @@ class BasicClient {
     const KmbCallOptions call = internal::call_options(options.timeout);
     std::uint64_t id = 0;
     KmbDetail *detail = nullptr;
-    const KmbError error = kmb_open_producer(client_.get(), &call, &id, &detail);
+    const KmbError error = kmb_open_producer(get(), &call, &id, &detail);
     return finish(error, detail, [&] { return id; });
   }
 
@@ -232,7 +245,7 @@ class BasicClient {
     KmbPage *page = nullptr;
     KmbDetail *detail = nullptr;
     const KmbError error =
-        kmb_read_page(client_.get(), stream.value, options.from_offset, options.max_events,
+        kmb_read_page(get(), stream.value, options.from_offset, options.max_events,
                       options.max_bytes, &call, &page, &detail);
     return finish(error, detail, [&] { return Page(page); });
   }
@@ -243,7 +256,7 @@ class BasicClient {
     const KmbCallOptions call = internal::call_options(options.timeout);
     KmbReader *reader = nullptr;
     KmbDetail *detail = nullptr;
-    const KmbError error = kmb_reader_new(client_.get(), stream.value, options.from_offset,
+    const KmbError error = kmb_reader_new(get(), stream.value, options.from_offset,
                                           options.page_events, &call, &reader, &detail);
     return finish(error, detail, [&] { return Events(reader); });
   }
@@ -256,8 +269,82 @@ class BasicClient {
     KmbSubscription *subscription = nullptr;
     KmbDetail *detail = nullptr;
     const KmbError error =
-        kmb_subscribe(client_.get(), stream.value, from_offset, &call, &subscription, &detail);
+        kmb_subscribe(get(), stream.value, from_offset, &call, &subscription, &detail);
     return finish(error, detail, [&] { return Subscription(subscription); });
+  }
+
+  /// `read` for the events that pass a filter. The page is empty only if none follows; continue at
+  /// its `next_offset()`.
+  Returned<Page> read_filtered(StreamId stream, const Filter &filter,
+                               const ReadOptions &options = {}) {
+    const KmbCallOptions call =
+        internal::call_options(options.timeout, options.min_position, options.stale);
+    return filtered<Page, KmbPage>(
+        internal::PackedFilter::of(filter), [&](const KmbFilter *raw, auto... end) {
+          return kmb_read_filtered(get(), stream.value, options.from_offset, raw,
+                                   options.max_events, options.max_bytes, &call, end...);
+        });
+  }
+
+  /// `events` for those that pass a filter.
+  Returned<Events> events_filtered(StreamId stream, const Filter &filter,
+                                   const IterationOptions &options = {}) {
+    const KmbCallOptions call = internal::call_options(options.timeout);
+    return filtered<Events, KmbReader>(
+        internal::PackedFilter::of(filter), [&](const KmbFilter *raw, auto... end) {
+          return kmb_reader_new_filtered(get(), stream.value, options.from_offset, raw,
+                                         options.page_events, &call, end...);
+        });
+  }
+
+  /// `subscribe` for the events that pass a filter.
+  Returned<Subscription> subscribe_filtered(StreamId stream, const Filter &filter,
+                                            Offset from_offset = 0,
+                                            const CallOptions &options = {}) {
+    const KmbCallOptions call = internal::call_options(options.timeout);
+    return filtered<Subscription, KmbSubscription>(
+        internal::PackedFilter::of(filter), [&](const KmbFilter *raw, auto... end) {
+          return kmb_subscribe_filtered(get(), stream.value, from_offset, raw, &call, end...);
+        });
+  }
+
+  /// Delivers the events of all streams, also of those that are created later, in one order: by
+  /// position, stream and offset.
+  Returned<Subscription> follow(const FollowOptions &options = {}) {
+    const KmbCallOptions call = internal::call_options(options.timeout);
+    const KmbPlace from = internal::raw_place(options.from);
+    return filtered<Subscription, KmbSubscription>(
+        internal::PackedFilter::of(options), [&](const KmbFilter *raw, auto... end) {
+          return kmb_follow(get(), &from, raw, &call, end...);
+        });
+  }
+
+  /// Follows from the place that the database keeps under a name. A reader has one owner at a time:
+  /// this waits until another has left, and fails with READER_TAKEN at the deadline.
+  Returned<NamedReader> reader(std::string_view name, const FollowOptions &options = {}) {
+    const KmbCallOptions call = internal::call_options(options.timeout);
+    return filtered<NamedReader, KmbSubscription>(
+        internal::PackedFilter::of_reader(options), [&](const KmbFilter *raw, auto... end) {
+          return kmb_named_reader_open(get(), name.data(), name.size(), options.from.position, raw,
+                                       &call, end...);
+        });
+  }
+
+  /// Lists the tenant's named readers by name, with how far each is behind.
+  Returned<std::vector<ReaderInfo>> readers(const CallOptions &options = {}) {
+    const KmbCallOptions call = internal::call_options(options.timeout);
+    KmbReaderList *list = nullptr;
+    KmbDetail *detail = nullptr;
+    const KmbError error = kmb_list_readers(get(), &call, &list, &detail);
+    return finish(error, detail, [&] { return internal::reader_infos(list); });
+  }
+
+  /// Forgets a named reader, if there is one, so that it begins anew. Its owner gets READER_TAKEN.
+  Returned<void> delete_reader(std::string_view name, const CallOptions &options = {}) {
+    const KmbCallOptions call = internal::call_options(options.timeout);
+    KmbDetail *detail = nullptr;
+    const KmbError error = kmb_delete_reader(get(), name.data(), name.size(), &call, &detail);
+    return finish(error, detail);
   }
 
   /// Runs one SELECT statement; each stream is a table with columns `id`, `timestamp` and `data`.
@@ -283,7 +370,7 @@ class BasicClient {
     const KmbCallOptions call = internal::call_options(options.timeout);
     KmbStreamList *list = nullptr;
     KmbDetail *detail = nullptr;
-    const KmbError error = kmb_stream_info(client_.get(), stream.value, &call, &list, &detail);
+    const KmbError error = kmb_stream_info(get(), stream.value, &call, &list, &detail);
     return finish(error, detail, [&] { return internal::stream_infos(list).front(); });
   }
 
@@ -294,7 +381,7 @@ class BasicClient {
     KmbStreamList *list = nullptr;
     KmbDetail *detail = nullptr;
     const KmbError error =
-        kmb_stream_by_name(client_.get(), name.data(), name.size(), &call, &list, &detail);
+        kmb_stream_by_name(get(), name.data(), name.size(), &call, &list, &detail);
     return finish(error, detail, [&] { return internal::stream_infos(list).front(); });
   }
 
@@ -303,7 +390,7 @@ class BasicClient {
     const KmbCallOptions call = internal::call_options(options.timeout);
     KmbStreamList *list = nullptr;
     KmbDetail *detail = nullptr;
-    const KmbError error = kmb_list_streams(client_.get(), &call, &list, &detail);
+    const KmbError error = kmb_list_streams(get(), &call, &list, &detail);
     return finish(error, detail, [&] { return internal::stream_infos(list); });
   }
 
@@ -323,7 +410,7 @@ class BasicClient {
     const KmbCallOptions call = internal::call_options(options.timeout);
     bool created = false;
     KmbDetail *detail = nullptr;
-    const KmbError error = kmb_create_tenant(client_.get(), tenant_id, &call, &created, &detail);
+    const KmbError error = kmb_create_tenant(get(), tenant_id, &call, &created, &detail);
     return finish(error, detail, [&] { return created; });
   }
 
@@ -332,7 +419,8 @@ class BasicClient {
   Returned<void> delete_tenant(std::uint64_t tenant_id, const CallOptions &options = {}) {
     const KmbCallOptions call = internal::call_options(options.timeout);
     KmbDetail *detail = nullptr;
-    return finish(kmb_delete_tenant(client_.get(), tenant_id, &call, &detail), detail);
+    const KmbError error = kmb_delete_tenant(get(), tenant_id, &call, &detail);
+    return finish(error, detail);
   }
 
   /// Lists the tenants on which the caller is an admin, in order.
@@ -340,15 +428,17 @@ class BasicClient {
     const KmbCallOptions call = internal::call_options(options.timeout);
     KmbTenantList *list = nullptr;
     KmbDetail *detail = nullptr;
-    const KmbError error = kmb_list_tenants(client_.get(), &call, &list, &detail);
+    const KmbError error = kmb_list_tenants(get(), &call, &list, &detail);
     return finish(error, detail, [&] { return internal::tenant_ids(list); });
   }
 
   /// The client for functions of the C ABI; this object still owns it.
-  KmbClient *get() const noexcept { return client_.get(); }
+  KmbClient *get() const noexcept { return handle_ ? handle_->client.get() : nullptr; }
 
  private:
-  explicit BasicClient(KmbClient *client) noexcept : client_(client) {}
+  friend class AsyncClient;
+
+  explicit BasicClient(internal::SharedClient handle) noexcept : handle_(std::move(handle)) {}
 
   /// Returns the result of `make`, or the error.
   template <typename Make>
@@ -386,6 +476,33 @@ class BasicClient {
     });
   }
 
+  Returned<TransactResult> transact_by(const Result<internal::PackedTransaction> &transaction,
+                                       const CallOptions &options) {
+    if (!transaction) {
+      return Failures::give(Result<TransactResult>(transaction.error()));
+    }
+    const KmbCallOptions call = internal::call_options(options.timeout);
+    KmbTransacted *done = nullptr;
+    KmbDetail *detail = nullptr;
+    const KmbError error = transaction->pass([&](auto... arguments) {
+      return kmb_transact(get(), arguments..., &call, &done, &detail);
+    });
+    return finish(error, detail, [&] { return internal::transact_result(done); });
+  }
+
+  /// Calls a function of the library with a filter and the two outputs.
+  template <typename T, typename Raw, typename Open>
+  static Returned<T> filtered(const Result<internal::PackedFilter> &filter, Open open) {
+    if (!filter) {
+      return Failures::give(Result<T>(filter.error()));
+    }
+    const KmbFilter raw = filter->raw();
+    Raw *opened = nullptr;
+    KmbDetail *detail = nullptr;
+    const KmbError error = open(&raw, &opened, &detail);
+    return finish(error, detail, [&] { return T(opened); });
+  }
+
   template <typename T, typename Raw, typename Query>
   Returned<T> run(Query function, At at, std::string_view sql, const Params &params,
                   const QueryOptions &options) {
@@ -397,8 +514,8 @@ class BasicClient {
         internal::call_options(options.timeout, options.min_position, options.stale);
     Raw *raw = nullptr;
     KmbDetail *detail = nullptr;
-    const KmbError error = function(client_.get(), sql.data(), sql.size(), values->data(),
-                                    values->size(), at.kind(), at.value(), &call, &raw, &detail);
+    const KmbError error = function(get(), sql.data(), sql.size(), values->data(), values->size(),
+                                    at.kind(), at.value(), &call, &raw, &detail);
     return finish(error, detail, [&] { return T(raw); });
   }
 
@@ -407,11 +524,11 @@ class BasicClient {
     const KmbCallOptions call = internal::call_options(options.timeout);
     KmbVerification found{};
     KmbDetail *detail = nullptr;
-    const KmbError error = walk(client_.get(), stream.value, &call, &found, &detail);
+    const KmbError error = walk(get(), stream.value, &call, &found, &detail);
     return finish(error, detail, [&] { return internal::verification(found); });
   }
 
-  std::unique_ptr<KmbClient, internal::Freed<kmb_client_disconnect>> client_;
+  internal::SharedClient handle_;
 };
 
 #if KIMBERLITE_EXCEPTIONS
@@ -431,6 +548,8 @@ using Events = Client::Events;
 using Subscription = Client::Subscription;
 /// The rows of a query, read in batches.
 using Cursor = Client::Cursor;
+/// A follower whose place the database keeps.
+using NamedReader = Client::NamedReader;
 
 /// The version of the library that this program uses.
 inline const char *library_version() noexcept { return kmb_version(); }

@@ -18,12 +18,6 @@ inline namespace KIMBERLITE_MODE {
 
 namespace internal {
 
-#if KIMBERLITE_EXCEPTIONS
-using DefaultFailures = Throws;
-#else
-using DefaultFailures = Returns;
-#endif
-
 inline Result<std::vector<NewEvent>> parse_cloud_events(std::string_view json) {
   KmbPage *raw = nullptr;
   KmbDetail *detail = nullptr;

@@ -52,8 +52,8 @@ class Error : public std::exception {
   /// Depending on the code, the actual next offset, the byte offset in the statement, or the limit;
   /// otherwise 0.
   std::uint64_t value() const noexcept { return state_->more.value; }
-  /// If an append was sent and its outcome is unknown, the key that settles it; otherwise nothing.
-  /// Pass it to `append_with_key` with the same events.
+  /// If an append or a transaction was sent and its outcome is unknown, the key that settles it;
+  /// otherwise nothing. Pass it to `append_with_key` or `transact_with_key` with the same events.
   const std::optional<AppendKey> &append_key() const noexcept { return state_->more.append_key; }
 
   /// Creates an error from a code and a detail of the library, and frees the detail.
@@ -240,6 +240,16 @@ struct Returns {
     return result;
   }
 };
+
+namespace internal {
+
+#if KIMBERLITE_EXCEPTIONS
+using DefaultFailures = Throws;
+#else
+using DefaultFailures = Returns;
+#endif
+
+}  // namespace internal
 
 }  // namespace KIMBERLITE_MODE
 }  // namespace kimberlite

@@ -81,6 +81,9 @@ struct NewEvent {
 
 /// One event of a stream. Its data and attributes belong to its page, and are valid as long as
 /// that. A structured binding has three names: `const auto [offset, data, timestamp] = event`.
+///
+/// Events of a filter, a follower or a named reader also say where they are and who wrote them. For
+/// other events, the functions from `stream_id` to `purpose` return nothing.
 struct Event {
   /// Its offset in the stream.
   Offset offset = 0;
@@ -88,7 +91,7 @@ struct Event {
   ByteView data;
   /// When it was committed.
   Timestamp timestamp;
-  /// Where the functions below find its attributes.
+  /// Where the functions below find its attributes and its origin.
   internal::AttributeRow attribute_row{};
 
   /// What has happened.
@@ -108,6 +111,35 @@ struct Event {
   /// The text of a JSON object, exactly as it was appended.
   std::optional<std::string_view> metadata() const noexcept {
     return attribute_row.text(KMB_ATTRIBUTE_METADATA);
+  }
+
+  /// The id of its stream.
+  std::optional<StreamId> stream_id() const noexcept {
+    const std::optional<Place> place = place_after();
+    return place ? std::optional(place->stream_id) : std::nullopt;
+  }
+  /// The name of its stream.
+  std::optional<std::string_view> stream() const noexcept {
+    return attribute_row.source_text(internal::SourceText::Stream);
+  }
+  /// The position at which it was committed, which other events may share.
+  std::optional<Position> position() const noexcept {
+    const std::optional<Place> place = place_after();
+    return place ? std::optional(place->position) : std::nullopt;
+  }
+  /// The place from which `follow` continues with the next event.
+  std::optional<Place> place_after() const noexcept { return attribute_row.place_after(); }
+  /// The principal who wrote it, if that is known.
+  std::optional<std::string_view> written_by() const noexcept {
+    return attribute_row.source_text(internal::SourceText::WrittenBy);
+  }
+  /// The person for whom the writer acted, if any.
+  std::optional<std::string_view> acting_for() const noexcept {
+    return attribute_row.source_text(internal::SourceText::ActingFor);
+  }
+  /// The purpose that the writer gave, if any.
+  std::optional<std::string_view> purpose() const noexcept {
+    return attribute_row.source_text(internal::SourceText::Purpose);
   }
 
   /// For structured bindings: the offset, the data or the timestamp.

@@ -227,6 +227,14 @@ class ProducerExpiredError final : public Error {
   explicit ProducerExpiredError(Error error) : Error(std::move(error)) {}
 };
 
+/// The named reader has another owner, or was deleted. Open it again: that waits until the other
+/// owner has closed it or has been silent for seconds.
+class ReaderTakenError final : public Error {
+ public:
+  /// Made by the library, and by tests.
+  explicit ReaderTakenError(Error error) : Error(std::move(error)) {}
+};
+
 /// Throws an error as the class of its code; one that this version does not know as an Error.
 [[noreturn]] inline void raise(Error error) {
   switch (error.code()) {
@@ -259,6 +267,7 @@ class ProducerExpiredError final : public Error {
     case ErrorCode::VersionMismatch: throw VersionMismatchError(std::move(error));
     case ErrorCode::Corruption: throw CorruptionError(std::move(error));
     case ErrorCode::ProducerExpired: throw ProducerExpiredError(std::move(error));
+    case ErrorCode::ReaderTaken: throw ReaderTakenError(std::move(error));
   }
   throw error;
 }

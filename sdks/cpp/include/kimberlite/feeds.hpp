@@ -2,7 +2,6 @@
 
 #include <kimberlite-ffi.h>
 
-#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -12,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "call_options.hpp"
 #include "error.hpp"
 #include "page.hpp"
 #include "rows.hpp"
@@ -30,13 +30,6 @@ struct Closed {
     static_cast<void>(Close(handle, nullptr));
   }
 };
-
-/// Converts a duration for the library: negative ones become 0, and the longest means no limit.
-inline std::uint64_t milliseconds(std::chrono::milliseconds duration) noexcept {
-  return duration == forever
-             ? KMB_FOREVER
-             : static_cast<std::uint64_t>(std::max<std::int64_t>(0, duration.count()));
-}
 
 /// Returns the result of a function, or its error.
 template <typename T, typename Raw>
@@ -125,6 +118,12 @@ class Feed {
     return rest && !rest->empty() ? std::move(rest) : std::nullopt;
   }
 
+  /// Returns a loop's last item if its batch has further ones.
+  std::optional<Item> last_before_rest() const {
+    return batch_ && next_ < batch_->size() ? std::optional<Item>((*batch_)[next_ - 1])
+                                            : std::nullopt;
+  }
+
  private:
   bool advance() {
     error_.reset();
@@ -152,7 +151,8 @@ class Feed {
   std::optional<Error> error_;
 };
 
-/// The events of a stream up to its end, read page by page. Created by `events`.
+/// The events of a stream up to its end, read page by page. Created by `events` and
+/// `events_filtered`.
 template <typename Failures>
 class BasicEvents : public Feed<Failures, BasicEvents<Failures>, Page> {
  public:
@@ -181,8 +181,8 @@ class BasicEvents : public Feed<Failures, BasicEvents<Failures>, Page> {
   std::unique_ptr<KmbReader, internal::Closed<kmb_reader_close>> reader_;
 };
 
-/// The events of a stream from an offset on, then each new event as it is committed. Created by
-/// `subscribe`.
+/// The events that are there, then each new event as it is committed: those of one stream from
+/// `subscribe` and `subscribe_filtered`, and those of many from `follow`.
 ///
 /// It survives reconnects, and neither skips nor repeats an event.
 template <typename Failures>
@@ -197,6 +197,25 @@ class BasicSubscription : public Feed<Failures, BasicSubscription<Failures>, Pag
       std::chrono::milliseconds timeout = forever) {
     std::optional<Page> rest = this->rest();
     return Failures::give(rest ? Result<std::optional<Page>>(std::move(rest)) : fetch(timeout));
+  }
+
+  /// The place after the last event that a loop or `next` has given, from which `follow` continues.
+  /// While a call waits, it moves past events that do not pass the filter. For one stream, only its
+  /// offset counts. After `close` the error is CLOSED.
+  typename Failures::template Returned<Place> place() const {
+    KmbPlace raw{};
+    KmbDetail *detail = nullptr;
+    const KmbError error = kmb_subscription_place(subscription_.get(), &raw, &detail);
+    if (error != KMB_OK) {
+      return Failures::give(Result<Place>(Error::take(error, detail)));
+    }
+    Place found{raw.position, StreamId{raw.stream_id}, raw.offset};
+    // The library counts the whole page as given.
+    if (const std::optional<Event> last = this->last_before_rest()) {
+      found.offset = last->offset + 1;
+      found = last->place_after().value_or(found);
+    }
+    return Failures::give(Result<Place>(found));
   }
 
   /// Ends the subscription, from any thread; a waiting call fails with CLOSED. Closing it again

@@ -168,6 +168,9 @@ enum class ErrorCode : std::uint32_t {
   /// The producer of this append has expired, so the outcome can no longer be determined. Read the
   /// stream to see whether the events are there.
   ProducerExpired = 29,
+  /// The named reader has another owner, or was deleted. Open it again: that waits until the other
+  /// owner has closed it or has been silent for seconds.
+  ReaderTaken = 30,
 };
 
 /// The limits of every database.
@@ -179,10 +182,17 @@ inline constexpr std::uint64_t event_bytes = 8388608;
 inline constexpr std::uint64_t batch_events = 65536;
 /// Bytes of data and attributes in one append.
 inline constexpr std::uint64_t batch_bytes = 16777216;
-/// Bytes of UTF-8 in an event's type, subject or id.
+/// Bytes of UTF-8 in an event's type, subject or id, an actor's name or purpose, and a reader's
+/// name.
 inline constexpr std::uint64_t attribute_bytes = 255;
 /// Bytes of JSON in an event's metadata.
 inline constexpr std::uint64_t metadata_bytes = 16384;
+/// Appends and conditions of one transaction. Its events together have the limits of one append.
+inline constexpr std::uint64_t transaction_streams = 256;
+/// Types of one filter; the same for its subjects.
+inline constexpr std::uint64_t filter_values = 256;
+/// Named readers of one tenant.
+inline constexpr std::uint64_t readers_per_tenant = 1024;
 /// Bytes of event data and attributes in one read result, unless its one event is larger; a read
 /// that asks for more gets this.
 inline constexpr std::uint64_t read_bytes = 16777216;

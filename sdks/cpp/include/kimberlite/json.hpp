@@ -63,8 +63,8 @@ void to_json(Json &json, const Row &row) {
   json = std::move(object);
 }
 
-/// Converts an event to an object of nlohmann::json, with the attributes that it has; a Page
-/// becomes an array of these. Metadata remains text, like the data.
+/// Converts an event to an object of nlohmann::json, with the attributes and the origin that it
+/// has; a Page becomes an array of these. Metadata remains text, like the data.
 template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
 void to_json(Json &json, const Event &event) {
   json = Json{{"offset", event.offset},
@@ -72,10 +72,16 @@ void to_json(Json &json, const Event &event) {
               {"data", event.data.string()}};
   for (const auto &[name, text] :
        {std::pair("type", event.type()), std::pair("subject", event.subject()),
-        std::pair("event_id", event.event_id()), std::pair("metadata", event.metadata())}) {
+        std::pair("event_id", event.event_id()), std::pair("metadata", event.metadata()),
+        std::pair("stream", event.stream()), std::pair("written_by", event.written_by()),
+        std::pair("acting_for", event.acting_for()), std::pair("purpose", event.purpose())}) {
     if (text) {
       json[name] = std::string(*text);
     }
+  }
+  if (const std::optional<Place> place = event.place_after()) {
+    json["stream_id"] = place->stream_id.value;
+    json["position"] = place->position;
   }
   if (const std::optional<Timestamp> time = event.time()) {
     json["time"] = internal::iso(internal::parts_of(*time));

@@ -99,7 +99,7 @@ class Page {
     }
     const std::size_t at = skipped_ + index;
     const std::uint32_t length = page_->lens[at];
-    return {page_->first_offset + at,
+    return {offset_at(at),
             {page_->data + (page_->ends[at] - length), length},
             internal::time_of(page_->timestamps[at]),
             {columns_.get(), at}};
@@ -109,9 +109,10 @@ class Page {
   /// The position after the last event.
   Iterator end() const noexcept { return {this, size()}; }
 
-  /// The offset of the first event.
-  Offset first_offset() const noexcept { return page_ ? page_->first_offset + skipped_ : 0; }
-  /// The offset after the last event, where the next read continues.
+  /// The offset of the first event. Those of a filter or a follower have gaps: ask each event.
+  Offset first_offset() const noexcept { return empty() ? next_offset() : offset_at(skipped_); }
+  /// Where the next read continues: after the last event, and after those that a filter left out
+  /// behind it. It means nothing in a page of a follower.
   Offset next_offset() const noexcept { return page_ ? page_->next_offset : 0; }
   /// The stream's next offset at the time of the read.
   Offset end_offset() const noexcept { return page_ ? page_->end_offset : 0; }
@@ -136,6 +137,11 @@ class Page {
   const KmbPage *get() const noexcept { return page_.get(); }
 
  private:
+  Offset offset_at(std::size_t at) const noexcept {
+    const bool has_gaps = columns_ != nullptr && columns_->origins.count != 0;
+    return has_gaps ? columns_->origins.offsets[at] : page_->first_offset + at;
+  }
+
   [[noreturn]] void missing(std::size_t index) const {
 #if KIMBERLITE_EXCEPTIONS
     raise({ErrorCode::InvalidArgument, "the page has " + std::to_string(size()) +

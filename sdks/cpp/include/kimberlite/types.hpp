@@ -12,6 +12,7 @@
 #include <ostream>
 #include <ratio>
 #include <string>
+#include <tuple>
 
 #include "generated.hpp"
 
@@ -45,6 +46,35 @@ using Offset = std::uint64_t;
 
 /// A point in the database's history: an opaque number that only grows.
 using Position = std::uint64_t;
+
+/// A point in the order of a tenant's events, which is by position, stream and offset. The events
+/// from it on come next: `Place{}` is the start, and `Place{position}` is before all of a position.
+struct Place {
+  /// A position.
+  Position position = 0;
+  /// A stream within that position.
+  StreamId stream_id{};
+  /// An offset of that stream.
+  Offset offset = 0;
+
+  /// The place from which to follow only what is committed from now on.
+  static constexpr Place now() noexcept { return {KMB_FROM_NOW}; }
+
+  /// Whether both are the same place.
+  friend constexpr bool operator==(const Place &left, const Place &right) noexcept {
+    return left.position == right.position && left.stream_id == right.stream_id &&
+           left.offset == right.offset;
+  }
+  /// Whether they differ.
+  friend constexpr bool operator!=(const Place &left, const Place &right) noexcept {
+    return !(left == right);
+  }
+  /// The order of the events.
+  friend constexpr bool operator<(const Place &left, const Place &right) noexcept {
+    return std::tie(left.position, left.stream_id, left.offset) <
+           std::tie(right.position, right.stream_id, right.offset);
+  }
+};
 
 /// A time in nanoseconds since the Unix epoch.
 using Timestamp = std::chrono::time_point<std::chrono::system_clock, std::chrono::nanoseconds>;

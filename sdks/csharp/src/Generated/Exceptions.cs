@@ -459,6 +459,22 @@ namespace Kimberlite.Client
             "The producer of this append has expired, so the outcome can no longer be determined.";
     }
 
+    /// <summary>The named reader has another owner, or was deleted. Open it again: that waits until
+    /// the other owner has closed it or has been silent for seconds.</summary>
+    public sealed class ReaderTakenException : KimberliteException
+    {
+        /// <summary>Makes one, for tests of programs that handle it.</summary>
+        /// <param name="detail">What was wrong with which field or bound.</param>
+        public ReaderTakenException(string detail)
+            : this(Failure.Of(30, false, detail)) { }
+
+        internal ReaderTakenException(Failure failure)
+            : base(failure, "READER_TAKEN", Meaning) { }
+
+        private const string Meaning =
+            "The named reader has another owner, or was deleted.";
+    }
+
     /// <summary>The exceptions by their numbers.</summary>
     internal static class Failures
     {
@@ -494,6 +510,7 @@ namespace Kimberlite.Client
                 case 27: return new VersionMismatchException(failure);
                 case 28: return new CorruptionException(failure);
                 case 29: return new ProducerExpiredException(failure);
+                case 30: return new ReaderTakenException(failure);
                 default: return new UnknownException(failure);
             }
         }

@@ -22,6 +22,13 @@ namespace Kimberlite.Client
         /// subscription.</summary>
         internal const ulong Forever = ulong.MaxValue;
 
+        /// <summary>The position from which to follow only what is committed from now on.</summary>
+        internal const ulong FromNow = ulong.MaxValue;
+
+        /// <summary>How long the owner of a named reader may be silent before another can take
+        /// over.</summary>
+        internal const ulong ReaderLeaseMs = 4000;
+
         /// <summary>Bytes of a hash.</summary>
         internal const int HashBytes = 32;
 
@@ -154,10 +161,11 @@ namespace Kimberlite.Client
         /// position, timestamp_ns.</summary>
         internal const uint CompletionAppend = 3;
 
-        /// <summary>kmb_submit_read_page; result: KmbPage.</summary>
+        /// <summary>kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage.</summary>
         internal const uint CompletionReadPage = 4;
 
-        /// <summary>kmb_submit_subscribe; result: KmbSubscription.</summary>
+        /// <summary>kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and
+        /// kmb_submit_named_reader_open; result: KmbSubscription.</summary>
         internal const uint CompletionSubscribe = 5;
 
         /// <summary>kmb_submit_query; result: KmbQueryResult.</summary>
@@ -185,6 +193,18 @@ namespace Kimberlite.Client
 
         /// <summary>kmb_submit_list_tenants; result: KmbTenantList.</summary>
         internal const uint CompletionListTenants = 13;
+
+        /// <summary>kmb_submit_transact; result: KmbTransacted.</summary>
+        internal const uint CompletionTransact = 17;
+
+        /// <summary>kmb_submit_named_reader_commit.</summary>
+        internal const uint CompletionCommitReader = 21;
+
+        /// <summary>kmb_submit_list_readers; result: KmbReaderList.</summary>
+        internal const uint CompletionListReaders = 22;
+
+        /// <summary>kmb_submit_delete_reader.</summary>
+        internal const uint CompletionDeleteReader = 23;
 
         /// <summary>kmb_submit_read_blocks; result: KmbBlocks.</summary>
         internal const uint CompletionReadBlocks = 64;
@@ -342,8 +362,45 @@ namespace Kimberlite.Client
         internal UIntPtr DataLen;
     }
 
-    /// <summary>A packed page of events. Event i is at offset first_offset + i; its data are the
-    /// <c>lens[i]</c> bytes that end before <c>data[ends[i]]</c>.</summary>
+    /// <summary>Which events are wanted: those that pass all four tests. Functions copy it before
+    /// they return; NULL instead of a pointer to it, or a struct of zeros, lets all pass.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbFilter
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 40;
+
+        internal byte* Text;
+        internal UIntPtr TextLen;
+        internal uint* Lens;
+        internal uint PrefixLen;
+        internal uint TypeCount;
+        internal uint SubjectCount;
+        internal uint DataClasses;
+    }
+
+    /// <summary>Where the events of a page are and who wrote them. The pointers are valid as long
+    /// as the page, and not NULL.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbOrigins
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 72;
+
+        internal UIntPtr Count;
+        internal ulong* Offsets;
+        internal ulong* Positions;
+        internal uint* Sources;
+        internal UIntPtr SourceCount;
+        internal ulong* StreamIds;
+        internal byte* Text;
+        internal UIntPtr TextLen;
+        internal uint* TextEnds;
+    }
+
+    /// <summary>A packed page of events. The data of event i are the <c>lens[i]</c> bytes that end
+    /// before <c>data[ends[i]]</c>. It is at offset first_offset + i, unless the page is from a
+    /// filter or a follower: then kmb_page_origins says where.</summary>
     [StructLayout(LayoutKind.Sequential)]
     internal unsafe struct KmbPage
     {
@@ -379,6 +436,20 @@ namespace Kimberlite.Client
         internal byte Boolean;
         [FieldOffset(0)]
         internal double F64;
+    }
+
+    /// <summary>A point in the order of a tenant's events, which is by position, stream id and
+    /// offset. The events from it on come next; with a stream_id and offset of 0 those are all of
+    /// the position.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbPlace
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 24;
+
+        internal ulong Position;
+        internal ulong StreamId;
+        internal ulong Offset;
     }
 
     /// <summary>A parameter of a statement, for <c>?</c> in order or <c>?1</c> by number. The call
@@ -435,6 +506,37 @@ namespace Kimberlite.Client
         internal UIntPtr EventCount;
     }
 
+    /// <summary>A named reader's description.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbReaderInfo
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 80;
+
+        internal byte* Name;
+        internal UIntPtr NameLen;
+        internal byte* Principal;
+        internal UIntPtr PrincipalLen;
+        internal ulong Position;
+        internal ulong StreamId;
+        internal ulong Offset;
+        internal ulong LagEvents;
+        internal ulong LagMs;
+        internal uint IsActive;
+        internal uint Reserved;
+    }
+
+    /// <summary>Named readers by name.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbReaderList
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 16;
+
+        internal KmbReaderInfo* Readers;
+        internal UIntPtr Count;
+    }
+
     /// <summary>A stream's description.</summary>
     [StructLayout(LayoutKind.Sequential)]
     internal unsafe struct KmbStreamInfo
@@ -465,6 +567,18 @@ namespace Kimberlite.Client
         internal UIntPtr Count;
     }
 
+    /// <summary>An append or a condition of a transaction.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbStreamPart
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 24;
+
+        internal ulong StreamId;
+        internal ulong Offset;
+        internal ulong Count;
+    }
+
     /// <summary>Tenants by id.</summary>
     [StructLayout(LayoutKind.Sequential)]
     internal unsafe struct KmbTenantList
@@ -474,6 +588,19 @@ namespace Kimberlite.Client
 
         internal ulong* TenantIds;
         internal UIntPtr Count;
+    }
+
+    /// <summary>Where a transaction landed.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbTransacted
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 32;
+
+        internal ulong* FirstOffsets;
+        internal UIntPtr Count;
+        internal ulong Position;
+        internal ulong TimestampNs;
     }
 
     /// <summary>The result of verifying a stream's hash chain.</summary>
@@ -513,6 +640,19 @@ namespace Kimberlite.Client
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern uint kmb_cancel(
             ulong @operation,
+            KmbDetail** @detailOut);
+
+        /// <summary>The same client on behalf of a person, whose name and purpose are recorded with
+        /// what it writes and in <c>_audit</c> with what it reads. It sends nothing and shares the
+        /// connections, so it is cheap to make for each request of a service.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_client_acting_for(
+            IntPtr @client,
+            byte* @user,
+            UIntPtr @userLen,
+            byte* @purpose,
+            UIntPtr @purposeLen,
+            IntPtr* @clientOut,
             KmbDetail** @detailOut);
 
         /// <summary>Closes a client. Pending calls, readers, cursors and subscriptions end with
@@ -682,6 +822,14 @@ namespace Kimberlite.Client
         internal static extern void kmb_page_free(
             KmbPage* @page);
 
+        /// <summary>Gives where the events of a page are and who wrote them, without copying
+        /// that.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_page_origins(
+            KmbPage* @page,
+            KmbOrigins* @originsOut,
+            KmbDetail** @detailOut);
+
         /// <summary>Every cell at once, for languages in which a call per cell costs too much:
         /// three copies of memory give them the whole result.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
@@ -847,6 +995,11 @@ namespace Kimberlite.Client
             IntPtr @reader,
             KmbDetail** @detailOut);
 
+        /// <summary>Frees a list of named readers once; NULL is harmless.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern void kmb_reader_list_free(
+            KmbReaderList* @list);
+
         /// <summary>Makes a reader of a stream. This sends no request yet, so an error about the
         /// stream or the offset comes with the first page.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
@@ -854,6 +1007,19 @@ namespace Kimberlite.Client
             IntPtr @client,
             ulong @streamId,
             ulong @fromOffset,
+            ulong @pageEvents,
+            KmbCallOptions* @call,
+            IntPtr* @readerOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>kmb_reader_new for the events that pass a filter, whose pages are those of
+        /// kmb_read_filtered.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_reader_new_filtered(
+            IntPtr @client,
+            ulong @streamId,
+            ulong @fromOffset,
+            KmbFilter* @filter,
             ulong @pageEvents,
             KmbCallOptions* @call,
             IntPtr* @readerOut,
@@ -1005,12 +1171,46 @@ namespace Kimberlite.Client
             ulong* @operationOut,
             KmbDetail** @detailOut);
 
+        /// <summary>Submits kmb_delete_reader.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_delete_reader(
+            IntPtr @client,
+            IntPtr @queue,
+            byte* @name,
+            UIntPtr @nameLen,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
         /// <summary>Submits kmb_delete_tenant.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern uint kmb_submit_delete_tenant(
             IntPtr @client,
             IntPtr @queue,
             ulong @tenantId,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Submits kmb_follow. The completion's result: the KmbSubscription.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_follow(
+            IntPtr @client,
+            IntPtr @queue,
+            KmbPlace* @from,
+            KmbFilter* @filter,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Submits kmb_list_readers. The completion's result: the KmbReaderList.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_list_readers(
+            IntPtr @client,
+            IntPtr @queue,
             KmbCallOptions* @call,
             ulong @tag,
             ulong* @operationOut,
@@ -1031,6 +1231,32 @@ namespace Kimberlite.Client
         internal static extern uint kmb_submit_list_tenants(
             IntPtr @client,
             IntPtr @queue,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Submits kmb_named_reader_commit.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_named_reader_commit(
+            IntPtr @subscription,
+            IntPtr @queue,
+            KmbPlace* @place,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Submits kmb_named_reader_open. The completion's result: the
+        /// KmbSubscription.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_named_reader_open(
+            IntPtr @client,
+            IntPtr @queue,
+            byte* @name,
+            UIntPtr @nameLen,
+            ulong @fromPosition,
+            KmbFilter* @filter,
             KmbCallOptions* @call,
             ulong @tag,
             ulong* @operationOut,
@@ -1086,6 +1312,21 @@ namespace Kimberlite.Client
             IntPtr @queue,
             ulong @streamId,
             ulong @fromOffset,
+            ulong @maxEvents,
+            ulong @maxBytes,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Submits kmb_read_filtered. The completion's result: the KmbPage.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_read_filtered(
+            IntPtr @client,
+            IntPtr @queue,
+            ulong @streamId,
+            ulong @fromOffset,
+            KmbFilter* @filter,
             ulong @maxEvents,
             ulong @maxBytes,
             KmbCallOptions* @call,
@@ -1154,6 +1395,20 @@ namespace Kimberlite.Client
             ulong* @operationOut,
             KmbDetail** @detailOut);
 
+        /// <summary>Submits kmb_subscribe_filtered. The completion's result: the
+        /// KmbSubscription.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_subscribe_filtered(
+            IntPtr @client,
+            IntPtr @queue,
+            ulong @streamId,
+            ulong @fromOffset,
+            KmbFilter* @filter,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
         /// <summary>Submits kmb_subscription_next. The completion's result: the KmbPage, NULL if
         /// none came in time.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
@@ -1161,6 +1416,25 @@ namespace Kimberlite.Client
             IntPtr @subscription,
             IntPtr @queue,
             ulong @timeoutMs,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Submits kmb_transact. The completion's result: the KmbTransacted.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_transact(
+            IntPtr @client,
+            IntPtr @queue,
+            ulong @keyProducerId,
+            ulong @keySequence,
+            KmbStreamPart* @parts,
+            UIntPtr @appendCount,
+            UIntPtr @unchangedCount,
+            byte* @data,
+            UIntPtr @dataLen,
+            uint* @lens,
+            uint @attributes,
+            KmbCallOptions* @call,
             ulong @tag,
             ulong* @operationOut,
             KmbDetail** @detailOut);
@@ -1196,6 +1470,15 @@ namespace Kimberlite.Client
             IntPtr @subscription,
             KmbDetail** @detailOut);
 
+        /// <summary>The place after the last page that was taken, from which kmb_follow can go on.
+        /// While a call waits for a page, it moves past events that do not pass. Of one stream only
+        /// the offset counts.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_subscription_place(
+            IntPtr @subscription,
+            KmbPlace* @placeOut,
+            KmbDetail** @detailOut);
+
         /// <summary>Watches a subscription: posts a KMB_COMPLETION_SUBSCRIPTION_READY to the queue
         /// when it has pages or has ended, and another only after kmb_subscription_next gave no
         /// page. So after each of them, take pages with a timeout of 0 until there is none;
@@ -1228,6 +1511,11 @@ namespace Kimberlite.Client
             UIntPtr @sourceLen,
             KmbPage** @pageOut,
             KmbDetail** @detailOut);
+
+        /// <summary>Frees the result of a transaction once; NULL is harmless.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern void kmb_transacted_free(
+            KmbTransacted* @transacted);
 
         /// <summary>Frees a verification that a completion gave, once; NULL is harmless. Never pass
         /// one that kmb_verify or kmb_verify_locally wrote into your own memory.</summary>

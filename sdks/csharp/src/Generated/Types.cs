@@ -40,11 +40,22 @@ namespace Kimberlite.Client
         /// <summary>Bytes of data and attributes in one append.</summary>
         public const int BatchBytes = 16777216;
 
-        /// <summary>Bytes of UTF-8 in an event's type, subject or id.</summary>
+        /// <summary>Bytes of UTF-8 in an event's type, subject or id, an actor's name or purpose,
+        /// and a reader's name.</summary>
         public const int AttributeBytes = 255;
 
         /// <summary>Bytes of JSON in an event's metadata.</summary>
         public const int MetadataBytes = 16384;
+
+        /// <summary>Appends and conditions of one transaction. Its events together have the limits
+        /// of one append.</summary>
+        public const int TransactionStreams = 256;
+
+        /// <summary>Types of one filter; the same for its subjects.</summary>
+        public const int FilterValues = 256;
+
+        /// <summary>Named readers of one tenant.</summary>
+        public const int ReadersPerTenant = 1024;
 
         /// <summary>Bytes of event data and attributes in one read result, unless its one event is
         /// larger; a read that asks for more gets this.</summary>

@@ -11,7 +11,7 @@ namespace Kimberlite.Client.Tests.Scenarios
 {
     /// <summary>The operations of scenarios, performed through this SDK; each returns the fields of
     /// its result.</summary>
-    internal sealed class ScenarioOperations : IAsyncDisposable
+    internal sealed partial class ScenarioOperations : IAsyncDisposable
     {
         private static readonly Dictionary<string, DataClass> Classes = new Dictionary<string,
             DataClass>
@@ -40,6 +40,15 @@ namespace Kimberlite.Client.Tests.Scenarios
                 "open_producer" => OpenProducerAsync(arguments),
                 "read" => ReadAsync(arguments),
                 "read_all" => ReadAllAsync(arguments),
+                "read_filtered" => ReadFilteredAsync(arguments),
+                "acting_for" => Task.FromResult(ActingFor(arguments)),
+                "transact" => TransactAsync(arguments),
+                "follow" => FollowAsync(arguments),
+                "reader" => OpenReaderAsync(arguments),
+                "place" => Task.FromResult(PlaceOf(arguments)),
+                "commit" => CommitAsync(arguments),
+                "list_readers" => ListReadersAsync(arguments),
+                "delete_reader" => DeleteReaderAsync(arguments),
                 "subscribe" => SubscribeAsync(arguments),
                 "next" => NextAsync(arguments),
                 "from_cloud_events" => Task.FromResult(FromCloudEvents(arguments)),
@@ -71,13 +80,11 @@ namespace Kimberlite.Client.Tests.Scenarios
         }
 
         /// <summary>Returns a stream's id, given its name in this scenario or its number.</summary>
-        private StreamId Stream(ScenarioArguments arguments)
-        {
-            object? value = arguments.Need("stream");
-            return value is string name
-                ? Named(streams, name, "stream")
-                : new StreamId(ScenarioArguments.Number(value, "stream"));
-        }
+        private StreamId StreamOf(object? value) => value is string name
+            ? Named(streams, name, "stream")
+            : new StreamId(ScenarioArguments.Number(value, "stream"));
+
+        private StreamId Stream(ScenarioArguments arguments) => StreamOf(arguments.Need("stream"));
 
         private async Task<Result> ConnectAsync(ScenarioArguments arguments)
         {
@@ -133,30 +140,31 @@ namespace Kimberlite.Client.Tests.Scenarios
             return new Result { ["stream_id"] = Unsigned(stream.Value) };
         }
 
-        /// <summary>Takes the events: plain bytes, unless the step has attributes.</summary>
-        private static Events NewEvents(ScenarioArguments arguments)
+        /// <summary>Takes the events, and returns a function that gives a range of them: plain
+        /// bytes, unless the step has attributes.</summary>
+        private static Func<Range, Events> NewEvents(ScenarioArguments arguments)
         {
             byte[][] datas = arguments.List("events").Select(one => ((Blob)one!).Data).ToArray();
             var lists = new[] { "types", "subjects", "event_ids", "times", "metadata" }
                 .ToDictionary(key => key, key => (List<object?>?)arguments.Take(key));
             if (lists.Values.All(list => list == null))
             {
-                return datas;
+                return range => datas[range];
             }
-            return datas.Select((data, i) =>
+            return range => datas.Select((data, i) =>
             {
                 string? Text(string key) => (string?)lists[key]?.ElementAtOrDefault(i);
                 return new NewEvent(data, Text("types"), Text("subjects"), Text("event_ids"))
                     .WithTimeNs((long?)(BigInteger?)lists["times"]?.ElementAtOrDefault(i))
                     .WithMetadata(Text("metadata"));
-            }).ToArray();
+            }).ToArray()[range];
         }
 
         private async Task<Result> AppendAsync(ScenarioArguments arguments, bool withKey)
         {
             KimberliteClient client = Client(arguments);
             StreamId stream = Stream(arguments);
-            Events events = NewEvents(arguments);
+            Events events = NewEvents(arguments)(..);
             object? at = arguments.Take("expected_offset");
             long? expected =
                 at == null ? (long?)null : ScenarioArguments.Number(at, "expected_offset");
@@ -197,6 +205,12 @@ namespace Kimberlite.Client.Tests.Scenarios
             fields["offsets"] = events.Select(one => (object?)Unsigned(one.Offset)).ToList();
             fields["timestamps"] =
                 events.Select(one => (object?)Unsigned(one.TimestampNs)).ToList();
+            List<object?> Column(Func<Event, object?> value) => events.Select(value).ToList();
+            fields["streams"] = Column(one => one.Stream);
+            fields["positions"] = Column(one => (BigInteger?)one.Position);
+            fields["written_by"] = Column(one => one.WrittenBy);
+            fields["acting_for"] = Column(one => one.ActingFor);
+            fields["purposes"] = Column(one => one.Purpose);
             return fields;
         }
 
@@ -256,9 +270,13 @@ namespace Kimberlite.Client.Tests.Scenarios
             StreamId stream = Stream(arguments);
             long from = arguments.Number("from_offset", 0);
             long pageEvents = arguments.Number("page_events", (long)Abi.ReadEvents);
+            EventFilter filter = Filter(arguments);
             arguments.Done();
+            IAsyncEnumerable<Page> pages = filter == EventFilter.All
+                ? client.ReadPagesAsync(stream, from, pageEvents)
+                : client.ReadFilteredPagesAsync(stream, filter, from, pageEvents);
             var events = new List<Event>();
-            await foreach (Page page in client.ReadPagesAsync(stream, from, pageEvents))
+            await foreach (Page page in pages)
             {
                 events.AddRange(page);
             }
@@ -271,20 +289,22 @@ namespace Kimberlite.Client.Tests.Scenarios
             StreamId stream = Stream(arguments);
             long from = arguments.Number("from_offset", 0);
             string name = arguments.Text("subscription", "sub");
+            EventFilter filter = Filter(arguments);
             arguments.Done();
-            subscriptions[name] = await client.SubscribeAsync(stream, from);
+            subscriptions[name] = filter == EventFilter.All
+                ? await client.SubscribeAsync(stream, from)
+                : await client.SubscribeFilteredAsync(stream, filter, from);
             return new Result();
         }
 
         private async Task<Result> NextAsync(ScenarioArguments arguments)
         {
-            Subscription subscription =
-                Named(subscriptions, arguments.Text("subscription", "sub"), "subscription");
+            Subscription subscription = SubscriptionOf(arguments);
             long wanted = arguments.Number("wanted", 1);
             TimeSpan limit = TimeSpan.FromMilliseconds(arguments.Number("timeout_ms", 10_000));
             arguments.Done();
             var clock = Stopwatch.StartNew();
-            var events = new List<Event>();
+            List<Event> events = lastEvents[subscription] = new List<Event>();
             while (events.Count < wanted)
             {
                 TimeSpan left = limit - clock.Elapsed;

@@ -19,6 +19,10 @@ const (
 	NoOffset = 0xffffffffffffffff
 	// The timeout_ms of a wait without end, for kmb_queue_poll and the next page of a subscription.
 	Forever = 0xffffffffffffffff
+	// The position from which to follow only what is committed from now on.
+	FromNow = 0xffffffffffffffff
+	// How long the owner of a named reader may be silent before another can take over.
+	ReaderLeaseMS = 0xfa0
 	// Bytes of a hash.
 	HashBytes = 0x20
 	// A flag of KmbCallOptions: a read or query may be answered by a member that lags behind.
@@ -111,9 +115,9 @@ const (
 	CompletionCreateStream = 2
 	// kmb_submit_append and kmb_submit_append_with_key; values: first offset, position, timestamp_ns.
 	CompletionAppend = 3
-	// kmb_submit_read_page; result: KmbPage.
+	// kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage.
 	CompletionReadPage = 4
-	// kmb_submit_subscribe; result: KmbSubscription.
+	// kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and kmb_submit_named_reader_open; result: KmbSubscription.
 	CompletionSubscribe = 5
 	// kmb_submit_query; result: KmbQueryResult.
 	CompletionQuery = 6
@@ -131,6 +135,14 @@ const (
 	CompletionDeleteTenant = 12
 	// kmb_submit_list_tenants; result: KmbTenantList.
 	CompletionListTenants = 13
+	// kmb_submit_transact; result: KmbTransacted.
+	CompletionTransact = 17
+	// kmb_submit_named_reader_commit.
+	CompletionCommitReader = 21
+	// kmb_submit_list_readers; result: KmbReaderList.
+	CompletionListReaders = 22
+	// kmb_submit_delete_reader.
+	CompletionDeleteReader = 23
 	// kmb_submit_read_blocks; result: KmbBlocks.
 	CompletionReadBlocks = 64
 	// kmb_submit_query_cursor; result: KmbCursor.
@@ -213,7 +225,31 @@ type Detail struct {
 	MessageLen    uintptr
 }
 
-// Page is KmbPage: A packed page of events. Event i is at offset first_offset + i; its data are the `lens[i]` bytes that end before `data[ends[i]]`.
+// Filter is KmbFilter: Which events are wanted: those that pass all four tests. Functions copy it before they return; NULL instead of a pointer to it, or a struct of zeros, lets all pass.
+type Filter struct {
+	Text         uintptr
+	TextLen      uintptr
+	Lens         uintptr
+	PrefixLen    uint32
+	TypeCount    uint32
+	SubjectCount uint32
+	DataClasses  uint32
+}
+
+// Origins is KmbOrigins: Where the events of a page are and who wrote them. The pointers are valid as long as the page, and not NULL.
+type Origins struct {
+	Count       uintptr
+	Offsets     uintptr
+	Positions   uintptr
+	Sources     uintptr
+	SourceCount uintptr
+	StreamIDs   uintptr
+	Text        uintptr
+	TextLen     uintptr
+	TextEnds    uintptr
+}
+
+// Page is KmbPage: A packed page of events. The data of event i are the `lens[i]` bytes that end before `data[ends[i]]`. It is at offset first_offset + i, unless the page is from a filter or a follower: then kmb_page_origins says where.
 type Page struct {
 	Count       uintptr
 	FirstOffset uint64
@@ -225,6 +261,13 @@ type Page struct {
 	NextOffset  uint64
 	EndOffset   uint64
 	Position    uint64
+}
+
+// Place is KmbPlace: A point in the order of a tenant's events, which is by position, stream id and offset. The events from it on come next; with a stream_id and offset of 0 those are all of the position.
+type Place struct {
+	Position uint64
+	StreamID uint64
+	Offset   uint64
 }
 
 // QueryParam is KmbQueryParam: A parameter of a statement, for `?` in order or `?1` by number. The call copies it.
@@ -239,6 +282,27 @@ type QueryResult struct {
 	Internal    uintptr
 	RowCount    uintptr
 	ColumnCount uintptr
+}
+
+// ReaderInfo is KmbReaderInfo: A named reader's description.
+type ReaderInfo struct {
+	Name         uintptr
+	NameLen      uintptr
+	Principal    uintptr
+	PrincipalLen uintptr
+	Position     uint64
+	StreamID     uint64
+	Offset       uint64
+	LagEvents    uint64
+	LagMS        uint64
+	IsActive     uint32
+	Reserved     uint32
+}
+
+// ReaderList is KmbReaderList: Named readers by name.
+type ReaderList struct {
+	Readers uintptr
+	Count   uintptr
 }
 
 // StreamInfo is KmbStreamInfo: A stream's description.
@@ -261,10 +325,25 @@ type StreamList struct {
 	Count   uintptr
 }
 
+// StreamPart is KmbStreamPart: An append or a condition of a transaction.
+type StreamPart struct {
+	StreamID uint64
+	Offset   uint64
+	Count    uint64
+}
+
 // TenantList is KmbTenantList: Tenants by id.
 type TenantList struct {
 	TenantIDs uintptr
 	Count     uintptr
+}
+
+// Transacted is KmbTransacted: Where a transaction landed.
+type Transacted struct {
+	FirstOffsets uintptr
+	Count        uintptr
+	Position     uint64
+	TimestampNS  uint64
 }
 
 // Verification is KmbVerification: The result of verifying a stream's hash chain.
@@ -282,6 +361,8 @@ const (
 	inABIVersion = iota
 	inBlocksFree
 	inCancel
+	inClientActingFor
+	inClientClose
 	inCompletionFree
 	inCursorClose
 	inCursorSchema
@@ -302,6 +383,7 @@ const (
 	inOptionsSetU64
 	inPageAttributes
 	inPageFree
+	inPageOrigins
 	inQueryResultCells
 	inQueryResultColumnName
 	inQueryResultColumnType
@@ -321,7 +403,9 @@ const (
 	inQueuePoll
 	inQueueSetQuiet
 	inReaderClose
+	inReaderListFree
 	inReaderNew
+	inReaderNewFiltered
 	inStreamListFree
 	inSubmitAppend
 	inSubmitAppendEvents
@@ -333,25 +417,35 @@ const (
 	inSubmitCreateStream
 	inSubmitCreateTenant
 	inSubmitCursorNext
+	inSubmitDeleteReader
 	inSubmitDeleteTenant
+	inSubmitFollow
+	inSubmitListReaders
 	inSubmitListStreams
 	inSubmitListTenants
+	inSubmitNamedReaderCommit
+	inSubmitNamedReaderOpen
 	inSubmitOpenProducer
 	inSubmitQuery
 	inSubmitQueryCursor
 	inSubmitReadBlocks
+	inSubmitReadFiltered
 	inSubmitReadPage
 	inSubmitReaderNext
 	inSubmitStreamByName
 	inSubmitStreamInfo
 	inSubmitSubscribe
+	inSubmitSubscribeFiltered
 	inSubmitSubscriptionNext
+	inSubmitTransact
 	inSubmitVerify
 	inSubmitVerifyLocally
 	inSubscriptionClose
+	inSubscriptionPlace
 	inSubscriptionWatch
 	inTenantListFree
 	inToCloudEvents
+	inTransactedFree
 	inVerificationFree
 	inVerifyBlocks
 	inVersion
@@ -362,6 +456,8 @@ var symbols = [...]string{
 	"kmb_abi_version",
 	"kmb_blocks_free",
 	"kmb_cancel",
+	"kmb_client_acting_for",
+	"kmb_client_close",
 	"kmb_completion_free",
 	"kmb_cursor_close",
 	"kmb_cursor_schema",
@@ -382,6 +478,7 @@ var symbols = [...]string{
 	"kmb_options_set_u64",
 	"kmb_page_attributes",
 	"kmb_page_free",
+	"kmb_page_origins",
 	"kmb_query_result_cells",
 	"kmb_query_result_column_name",
 	"kmb_query_result_column_type",
@@ -401,7 +498,9 @@ var symbols = [...]string{
 	"kmb_queue_poll",
 	"kmb_queue_set_quiet",
 	"kmb_reader_close",
+	"kmb_reader_list_free",
 	"kmb_reader_new",
+	"kmb_reader_new_filtered",
 	"kmb_stream_list_free",
 	"kmb_submit_append",
 	"kmb_submit_append_events",
@@ -413,25 +512,35 @@ var symbols = [...]string{
 	"kmb_submit_create_stream",
 	"kmb_submit_create_tenant",
 	"kmb_submit_cursor_next",
+	"kmb_submit_delete_reader",
 	"kmb_submit_delete_tenant",
+	"kmb_submit_follow",
+	"kmb_submit_list_readers",
 	"kmb_submit_list_streams",
 	"kmb_submit_list_tenants",
+	"kmb_submit_named_reader_commit",
+	"kmb_submit_named_reader_open",
 	"kmb_submit_open_producer",
 	"kmb_submit_query",
 	"kmb_submit_query_cursor",
 	"kmb_submit_read_blocks",
+	"kmb_submit_read_filtered",
 	"kmb_submit_read_page",
 	"kmb_submit_reader_next",
 	"kmb_submit_stream_by_name",
 	"kmb_submit_stream_info",
 	"kmb_submit_subscribe",
+	"kmb_submit_subscribe_filtered",
 	"kmb_submit_subscription_next",
+	"kmb_submit_transact",
 	"kmb_submit_verify",
 	"kmb_submit_verify_locally",
 	"kmb_subscription_close",
+	"kmb_subscription_place",
 	"kmb_subscription_watch",
 	"kmb_tenant_list_free",
 	"kmb_to_cloud_events",
+	"kmb_transacted_free",
 	"kmb_verification_free",
 	"kmb_verify_blocks",
 	"kmb_version",
@@ -454,6 +563,18 @@ func BlocksFree(blocks uintptr) {
 // Cancel is kmb_cancel: Cancels an operation: it completes with CANCELLED unless it has ended already. This does not wait for the completion, which comes through the queue. Where an append had been sent, the completion's detail carries the key that settles it. An unknown or finished operation is harmless.
 func Cancel(operation uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inCancel], uintptr(operation), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// ClientActingFor is kmb_client_acting_for: The same client on behalf of a person, whose name and purpose are recorded with what it writes and in `_audit` with what it reads. It sends nothing and shares the connections, so it is cheap to make for each request of a service.
+func ClientActingFor(client uintptr, user *byte, userLen uintptr, purpose *byte, purposeLen uintptr, clientOut *uintptr, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inClientActingFor], client, uintptr(unsafe.Pointer(user)), userLen, uintptr(unsafe.Pointer(purpose)), purposeLen, uintptr(unsafe.Pointer(clientOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// ClientClose is kmb_client_close: Closes a client. Pending calls, readers, cursors and subscriptions end with CLOSED. Waits at most timeout_ms until the connections are closed and every completion was posted and, for the last client of an embedded database, until the database is closed. TIMEOUT if that takes longer; the close then goes on in the background. Returns after the last callback, except from within one. A second close is harmless and gives OK.
+func ClientClose(client uintptr, timeoutMS uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inClientClose], client, uintptr(timeoutMS), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
@@ -573,6 +694,12 @@ func PageFree(page uintptr) {
 	purego.SyscallN(addresses[inPageFree], page)
 }
 
+// PageOrigins is kmb_page_origins: Gives where the events of a page are and who wrote them, without copying that.
+func PageOrigins(page uintptr, originsOut *Origins, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inPageOrigins], page, uintptr(unsafe.Pointer(originsOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
 // QueryResultCells is kmb_query_result_cells: Every cell at once, for languages in which a call per cell costs too much: three copies of memory give them the whole result.
 func QueryResultCells(result uintptr, cellsOut *Cells, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inQueryResultCells], result, uintptr(unsafe.Pointer(cellsOut)), uintptr(unsafe.Pointer(detailOut)))
@@ -686,9 +813,20 @@ func ReaderClose(reader uintptr, detailOut *uintptr) uint32 {
 	return uint32(r)
 }
 
+// ReaderListFree is kmb_reader_list_free: Frees a list of named readers once; NULL is harmless.
+func ReaderListFree(list uintptr) {
+	purego.SyscallN(addresses[inReaderListFree], list)
+}
+
 // ReaderNew is kmb_reader_new: Makes a reader of a stream. This sends no request yet, so an error about the stream or the offset comes with the first page.
 func ReaderNew(client uintptr, streamID uint64, fromOffset uint64, pageEvents uint64, call *CallOptions, readerOut *uintptr, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inReaderNew], client, uintptr(streamID), uintptr(fromOffset), uintptr(pageEvents), uintptr(unsafe.Pointer(call)), uintptr(unsafe.Pointer(readerOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// ReaderNewFiltered is kmb_reader_new_filtered: kmb_reader_new for the events that pass a filter, whose pages are those of kmb_read_filtered.
+func ReaderNewFiltered(client uintptr, streamID uint64, fromOffset uint64, filter *Filter, pageEvents uint64, call *CallOptions, readerOut *uintptr, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inReaderNewFiltered], client, uintptr(streamID), uintptr(fromOffset), uintptr(unsafe.Pointer(filter)), uintptr(pageEvents), uintptr(unsafe.Pointer(call)), uintptr(unsafe.Pointer(readerOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
@@ -757,9 +895,27 @@ func SubmitCursorNext(cursor uintptr, queue uintptr, tag uint64, operationOut *u
 	return uint32(r)
 }
 
+// SubmitDeleteReader is kmb_submit_delete_reader: Submits kmb_delete_reader.
+func SubmitDeleteReader(client uintptr, queue uintptr, name *byte, nameLen uintptr, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitDeleteReader], client, queue, uintptr(unsafe.Pointer(name)), nameLen, uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
 // SubmitDeleteTenant is kmb_submit_delete_tenant: Submits kmb_delete_tenant.
 func SubmitDeleteTenant(client uintptr, queue uintptr, tenantID uint64, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitDeleteTenant], client, queue, uintptr(tenantID), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// SubmitFollow is kmb_submit_follow: Submits kmb_follow. The completion's result: the KmbSubscription.
+func SubmitFollow(client uintptr, queue uintptr, from *Place, filter *Filter, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitFollow], client, queue, uintptr(unsafe.Pointer(from)), uintptr(unsafe.Pointer(filter)), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// SubmitListReaders is kmb_submit_list_readers: Submits kmb_list_readers. The completion's result: the KmbReaderList.
+func SubmitListReaders(client uintptr, queue uintptr, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitListReaders], client, queue, uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
@@ -772,6 +928,18 @@ func SubmitListStreams(client uintptr, queue uintptr, call *CallOptions, tag uin
 // SubmitListTenants is kmb_submit_list_tenants: Submits kmb_list_tenants. The completion's result: the KmbTenantList.
 func SubmitListTenants(client uintptr, queue uintptr, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitListTenants], client, queue, uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// SubmitNamedReaderCommit is kmb_submit_named_reader_commit: Submits kmb_named_reader_commit.
+func SubmitNamedReaderCommit(subscription uintptr, queue uintptr, place *Place, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitNamedReaderCommit], subscription, queue, uintptr(unsafe.Pointer(place)), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// SubmitNamedReaderOpen is kmb_submit_named_reader_open: Submits kmb_named_reader_open. The completion's result: the KmbSubscription.
+func SubmitNamedReaderOpen(client uintptr, queue uintptr, name *byte, nameLen uintptr, fromPosition uint64, filter *Filter, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitNamedReaderOpen], client, queue, uintptr(unsafe.Pointer(name)), nameLen, uintptr(fromPosition), uintptr(unsafe.Pointer(filter)), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
@@ -796,6 +964,12 @@ func SubmitQueryCursor(client uintptr, queue uintptr, sql *byte, sqlLen uintptr,
 // SubmitReadBlocks is kmb_submit_read_blocks: Submits kmb_read_blocks. The completion's result: the KmbBlocks.
 func SubmitReadBlocks(client uintptr, queue uintptr, streamID uint64, fromOffset uint64, maxEvents uint64, maxBytes uint64, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitReadBlocks], client, queue, uintptr(streamID), uintptr(fromOffset), uintptr(maxEvents), uintptr(maxBytes), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// SubmitReadFiltered is kmb_submit_read_filtered: Submits kmb_read_filtered. The completion's result: the KmbPage.
+func SubmitReadFiltered(client uintptr, queue uintptr, streamID uint64, fromOffset uint64, filter *Filter, maxEvents uint64, maxBytes uint64, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitReadFiltered], client, queue, uintptr(streamID), uintptr(fromOffset), uintptr(unsafe.Pointer(filter)), uintptr(maxEvents), uintptr(maxBytes), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
@@ -829,9 +1003,21 @@ func SubmitSubscribe(client uintptr, queue uintptr, streamID uint64, fromOffset 
 	return uint32(r)
 }
 
+// SubmitSubscribeFiltered is kmb_submit_subscribe_filtered: Submits kmb_subscribe_filtered. The completion's result: the KmbSubscription.
+func SubmitSubscribeFiltered(client uintptr, queue uintptr, streamID uint64, fromOffset uint64, filter *Filter, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitSubscribeFiltered], client, queue, uintptr(streamID), uintptr(fromOffset), uintptr(unsafe.Pointer(filter)), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
 // SubmitSubscriptionNext is kmb_submit_subscription_next: Submits kmb_subscription_next. The completion's result: the KmbPage, NULL if none came in time.
 func SubmitSubscriptionNext(subscription uintptr, queue uintptr, timeoutMS uint64, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitSubscriptionNext], subscription, queue, uintptr(timeoutMS), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// SubmitTransact is kmb_submit_transact: Submits kmb_transact. The completion's result: the KmbTransacted.
+func SubmitTransact(client uintptr, queue uintptr, keyProducerID uint64, keySequence uint64, parts *StreamPart, appendCount uintptr, unchangedCount uintptr, data *byte, dataLen uintptr, lens *uint32, attributes uint32, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitTransact], client, queue, uintptr(keyProducerID), uintptr(keySequence), uintptr(unsafe.Pointer(parts)), appendCount, unchangedCount, uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), uintptr(attributes), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
@@ -853,6 +1039,12 @@ func SubscriptionClose(subscription uintptr, detailOut *uintptr) uint32 {
 	return uint32(r)
 }
 
+// SubscriptionPlace is kmb_subscription_place: The place after the last page that was taken, from which kmb_follow can go on. While a call waits for a page, it moves past events that do not pass. Of one stream only the offset counts.
+func SubscriptionPlace(subscription uintptr, placeOut *Place, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubscriptionPlace], subscription, uintptr(unsafe.Pointer(placeOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
 // SubscriptionWatch is kmb_subscription_watch: Watches a subscription: posts a KMB_COMPLETION_SUBSCRIPTION_READY to the queue when it has pages or has ended, and another only after kmb_subscription_next gave no page. So after each of them, take pages with a timeout of 0 until there is none; sometimes there is none at once. Each carries this operation's id and tag. kmb_cancel ends the watch with a last completion, whose error is CANCELLED. A subscription has one watch at a time, else INVALID_ARGUMENT.
 func SubscriptionWatch(subscription uintptr, queue uintptr, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubscriptionWatch], subscription, queue, uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
@@ -868,6 +1060,11 @@ func TenantListFree(list uintptr) {
 func ToCloudEvents(data *byte, dataLen uintptr, lens *uint32, count uintptr, attributes uint32, firstOffset uint64, source *byte, sourceLen uintptr, pageOut *uintptr, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inToCloudEvents], uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, uintptr(attributes), uintptr(firstOffset), uintptr(unsafe.Pointer(source)), sourceLen, uintptr(unsafe.Pointer(pageOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
+}
+
+// TransactedFree is kmb_transacted_free: Frees the result of a transaction once; NULL is harmless.
+func TransactedFree(transacted uintptr) {
+	purego.SyscallN(addresses[inTransactedFree], transacted)
 }
 
 // VerificationFree is kmb_verification_free: Frees a verification that a completion gave, once; NULL is harmless. Never pass one that kmb_verify or kmb_verify_locally wrote into your own memory.

@@ -13,7 +13,11 @@ import (
 func built(t *testing.T) []byte {
 	t.Helper()
 	if len(embedded) > 0 {
-		return embedded
+		library, err := decompress(embedded)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return library
 	}
 	library, err := os.ReadFile(os.Getenv(Variable))
 	if err != nil {

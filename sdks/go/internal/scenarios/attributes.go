@@ -34,20 +34,22 @@ func withAttributes(data [][]byte, args arguments) []kimberlite.NewEvent {
 	return events
 }
 
+// optional returns nil for an empty text.
+func optional(text string) any {
+	if text == "" {
+		return nil
+	}
+	return text
+}
+
 // addAttributes adds a list for each attribute to a result, with nil where an event lacks it.
 func addAttributes(to result, events []kimberlite.Event) {
-	text := func(value string) any {
-		if value == "" {
-			return nil
-		}
-		return value
-	}
 	types, subjects, ids, times, metadata := []any{}, []any{}, []any{}, []any{}, []any{}
 	for _, event := range events {
-		types = append(types, text(event.Type()))
-		subjects = append(subjects, text(event.Subject()))
-		ids = append(ids, text(event.EventID()))
-		metadata = append(metadata, text(event.Metadata()))
+		types = append(types, optional(event.Type()))
+		subjects = append(subjects, optional(event.Subject()))
+		ids = append(ids, optional(event.EventID()))
+		metadata = append(metadata, optional(event.Metadata()))
 		var ns any
 		if !event.Time().IsZero() {
 			ns = number(event.Time().UnixNano())

@@ -16,6 +16,7 @@ type run struct {
 	counts        *counts
 	clients       map[string]*kimberlite.Client
 	subscriptions map[string]*kimberlite.Subscription
+	lastEvents    map[string][]kimberlite.Event
 	streams       map[string]any
 	saved         map[string]any
 }
@@ -25,6 +26,7 @@ func newRun(counts *counts) *run {
 		counts:        counts,
 		clients:       map[string]*kimberlite.Client{},
 		subscriptions: map[string]*kimberlite.Subscription{},
+		lastEvents:    map[string][]kimberlite.Event{},
 		streams:       map[string]any{},
 		saved:         map[string]any{},
 	}
@@ -89,7 +91,10 @@ func (r *run) call(o operation, args arguments) (result, error) {
 
 // stream returns a stream's id, given its name in this scenario or its number.
 func (r *run) stream(args arguments) (kimberlite.StreamID, error) {
-	value := args["stream"]
+	return r.streamOf(args["stream"])
+}
+
+func (r *run) streamOf(value any) (kimberlite.StreamID, error) {
 	if name, ok := value.(string); ok {
 		if value = r.streams[name]; value == nil {
 			return 0, fmt.Errorf("there is no stream %s", name)
@@ -127,9 +132,39 @@ func (a arguments) count(name string, usual uint64) int {
 	return -1
 }
 
+func (a arguments) key() kimberlite.AppendKey {
+	return kimberlite.AppendKey{
+		ProducerID: a.number("producer_id", 0), Sequence: a.number("sequence", 0),
+	}
+}
+
+func (a arguments) list(name string) []any {
+	list, _ := a[name].([]any)
+	return list
+}
+
+// texts returns a list of texts; nil if there is none.
+func (a arguments) texts(name string) (texts []string) {
+	for _, text := range a.list(name) {
+		texts = append(texts, fmt.Sprint(text))
+	}
+	return texts
+}
+
+// element returns the element at an index of each list that is long enough.
+func (a arguments) element(index int) arguments {
+	elements := arguments{}
+	for name := range a {
+		if list := a.list(name); index < len(list) {
+			elements[name] = list[index]
+		}
+	}
+	return elements
+}
+
 // data returns the text and bytes of a list.
 func (a arguments) data(name string) ([][]byte, error) {
-	list, _ := a[name].([]any)
+	list := a.list(name)
 	all := make([][]byte, len(list))
 	for i, one := range list {
 		value, ok := one.(blob)

@@ -20,9 +20,18 @@ var operations = map[string]operation{
 	"append_with_key":   {appendKeys + " producer_id! sequence!", appending},
 	"open_producer":     {"", openProducer},
 	"read":              {"stream! from_offset max_events max_bytes min_position", reading},
-	"read_all":          {"stream! from_offset page_events", readAll},
-	"subscribe":         {"stream! from_offset subscription", subscribe},
+	"read_all":          {"stream! from_offset page_events " + filterKeys, readAll},
+	"subscribe":         {"stream! from_offset subscription " + filterKeys, subscribe},
 	"next":              {"subscription wanted", next},
+	"read_filtered":     {"stream! from_offset max_events " + filterKeys, readFiltered},
+	"follow":            {followKeys + " from_stream from_offset", follow},
+	"place":             {"subscription", place},
+	"reader":            {followKeys + " name!", reader},
+	"commit":            {"subscription event!", commit},
+	"list_readers":      {"", listReaders},
+	"delete_reader":     {"name!", deleteReader},
+	"transact":          {transactKeys, transact},
+	"acting_for":        {"user! purpose as!", actingFor},
 	"from_cloud_events": {"json!", fromCloudEvents},
 	"to_cloud_events":   {"stream! source!", toCloudEvents},
 	"query":             {"sql! params times at_position at_timestamp_ns min_position", query},
@@ -85,15 +94,23 @@ func closing(
 	return result{}, client.Close()
 }
 
+func dataClass(name string) (kimberlite.DataClass, error) {
+	for class := range kimberlite.DataClassDeidentified + 1 {
+		if class.String() == name {
+			return class, nil
+		}
+	}
+	return 0, fmt.Errorf("there is no data class %s", name)
+}
+
 func createStream(
 	_ *run, ctx context.Context, client *kimberlite.Client, args arguments,
 ) (result, error) {
 	class := kimberlite.DataClass(args.number("data_class", 0))
 	if name, ok := args["data_class"].(string); ok {
-		for class = 0; class.String() != name; class++ {
-			if class > kimberlite.DataClassDeidentified {
-				return nil, fmt.Errorf("there is no data class %s", name)
-			}
+		var err error
+		if class, err = dataClass(name); err != nil {
+			return nil, err
 		}
 	}
 	id, err := client.CreateStream(ctx, args.text("name", ""), class)
@@ -117,9 +134,7 @@ func appending(
 		options = append(options, kimberlite.ExpectedOffset(expected))
 	}
 	var done kimberlite.AppendResult
-	key := kimberlite.AppendKey{
-		ProducerID: args.number("producer_id", 0), Sequence: args.number("sequence", 0),
-	}
+	key := args.key()
 	switch full, hasKey := withAttributes(events, args), args["producer_id"] != nil; {
 	case full != nil && hasKey:
 		done, err = client.AppendEventsWithKey(ctx, key, stream, full, options...)
@@ -163,6 +178,7 @@ func eventsResult(events []kimberlite.Event) result {
 		"count": number(len(events)), "offsets": offsets, "events": data, "timestamps": timestamps,
 	}
 	addAttributes(found, events)
+	addSources(found, events)
 	return found
 }
 
@@ -189,11 +205,16 @@ func readAll(
 	if err != nil {
 		return nil, err
 	}
-	var events []kimberlite.Event
-	for event, err := range client.Events(ctx, stream, kimberlite.IterOptions{
+	options := kimberlite.IterOptions{
 		FromOffset: kimberlite.Offset(args.number("from_offset", 0)),
 		PageEvents: args.count("page_events", 1000),
-	}) {
+	}
+	all := client.Events(ctx, stream, options)
+	if filter, has := args.filter(); has {
+		all = client.EventsFiltered(ctx, stream, filter, options)
+	}
+	var events []kimberlite.Event
+	for event, err := range all {
 		if err != nil {
 			return nil, err
 		}
@@ -210,7 +231,12 @@ func subscribe(
 		return nil, err
 	}
 	from := kimberlite.Offset(args.number("from_offset", 0))
-	subscription, err := client.Subscribe(ctx, stream, from)
+	var subscription *kimberlite.Subscription
+	if filter, has := args.filter(); has {
+		subscription, err = client.SubscribeFiltered(ctx, stream, from, filter)
+	} else {
+		subscription, err = client.Subscribe(ctx, stream, from)
+	}
 	if err == nil {
 		r.subscriptions[args.text("subscription", "sub")] = subscription
 	}
@@ -235,6 +261,7 @@ func next(r *run, ctx context.Context, _ *kimberlite.Client, args arguments) (re
 		}
 		events = append(events, more...)
 	}
+	r.lastEvents[args.text("subscription", "sub")] = events
 	return eventsResult(events), nil
 }
 

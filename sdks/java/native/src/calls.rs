@@ -54,6 +54,7 @@ calls! {
     Java_com_kimberlite_Native_createTenant(tenant) is kmb_submit_create_tenant;
     Java_com_kimberlite_Native_deleteTenant(tenant) is kmb_submit_delete_tenant;
     Java_com_kimberlite_Native_listTenants() is kmb_submit_list_tenants;
+    Java_com_kimberlite_Native_listReaders() is kmb_submit_list_readers;
     Java_com_kimberlite_Native_verify(stream) is kmb_submit_verify;
     Java_com_kimberlite_Native_verifyLocally(stream) is kmb_submit_verify_locally;
     Java_com_kimberlite_Native_subscribe(stream, from_offset) is kmb_submit_subscribe;
@@ -143,35 +144,86 @@ pub extern "system" fn Java_com_kimberlite_Native_createStream(
     })
 }
 
+/// Calls whose own argument is a name.
+macro_rules! by_name {
+    ($($method:ident is $function:ident;)*) => {$(
+        #[unsafe(no_mangle)]
+        pub extern "system" fn $method(
+            env: *mut JNIEnv,
+            _: jclass,
+            client: jlong,
+            queue: jlong,
+            tag: jlong,
+            timeout_ms: jlong,
+            min_position: jlong,
+            flags: jint,
+            name: jbyteArray,
+        ) -> jlong {
+            call_library(|operation, detail| {
+                let name = Env::new(env).all_bytes(name);
+                let call = options(timeout_ms, min_position, flags);
+                // SAFETY: client and queue are handles, and the text has its length.
+                unsafe {
+                    $function(
+                        client as *mut KmbClient,
+                        queue as *mut KmbQueue,
+                        name.as_ptr().cast(),
+                        name.len(),
+                        &call,
+                        tag as u64,
+                        operation,
+                        detail,
+                    )
+                }
+            })
+        }
+    )*};
+}
+
+by_name! {
+    Java_com_kimberlite_Native_streamByName is kmb_submit_stream_by_name;
+    Java_com_kimberlite_Native_deleteReader is kmb_submit_delete_reader;
+}
+
+/// Makes a client that acts for a person, and returns its handle.
 #[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_streamByName(
+pub extern "system" fn Java_com_kimberlite_Native_actingFor(
     env: *mut JNIEnv,
     _: jclass,
     client: jlong,
-    queue: jlong,
-    tag: jlong,
-    timeout_ms: jlong,
-    min_position: jlong,
-    flags: jint,
-    name: jbyteArray,
+    user: jbyteArray,
+    purpose: jbyteArray,
 ) -> jlong {
-    call_library(|operation, detail| {
-        let name = Env::new(env).all_bytes(name);
-        let call = options(timeout_ms, min_position, flags);
-        // SAFETY: client and queue are handles, and the text has its length.
-        unsafe {
-            kmb_submit_stream_by_name(
+    call_library(|acting, detail| {
+        let env = Env::new(env);
+        let (user, purpose) = (env.all_bytes(user), env.all_bytes(purpose));
+        let mut made = std::ptr::null_mut();
+        // SAFETY: client is a handle, each text has its length, and the outputs are valid.
+        let code = unsafe {
+            kmb_client_acting_for(
                 client as *mut KmbClient,
-                queue as *mut KmbQueue,
-                name.as_ptr().cast(),
-                name.len(),
-                &call,
-                tag as u64,
-                operation,
+                user.as_ptr().cast(),
+                user.len(),
+                purpose.as_ptr().cast(),
+                purpose.len(),
+                &mut made,
                 detail,
             )
-        }
+        };
+        *acting = made as u64;
+        code
     })
+}
+
+/// Closes a client that acts for a person, which never waits.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_actingClose(
+    _: *mut JNIEnv,
+    _: jclass,
+    client: jlong,
+) {
+    // SAFETY: client is a handle.
+    unsafe { kmb_client_close(client as *mut KmbClient, 0, std::ptr::null_mut()) };
 }
 
 /// Makes a reader and returns its handle.

@@ -1,4 +1,4 @@
-//! What takes packed events or makes them: appends, and CloudEvents in both directions.
+//! What takes packed events or makes them: appends, transactions, and CloudEvents.
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jintArray, jlong, jlongArray};
 use kimberlite_ffi::*;
@@ -147,6 +147,55 @@ pub extern "system" fn Java_com_kimberlite_Native_appendEventsHere(
         let numbers = [appended.first_offset, appended.position, appended.timestamp_ns];
         Env::new(env).put_longs(out, &numbers);
         code
+    })
+}
+
+/// `parts` has a stream, an offset and a count for each append, then for each condition.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_transact(
+    env: *mut JNIEnv,
+    _: jclass,
+    client: jlong,
+    queue: jlong,
+    tag: jlong,
+    timeout_ms: jlong,
+    min_position: jlong,
+    flags: jint,
+    parts: jlongArray,
+    append_count: jint,
+    unchanged_count: jint,
+    data: jbyteArray,
+    lens: jintArray,
+    attributes: jint,
+    producer: jlong,
+    sequence: jlong,
+) -> jlong {
+    call_library(|operation, detail| {
+        let events = Events::new(env, data, lens, attributes);
+        let (append_count, unchanged_count) = (append_count as usize, unchanged_count as usize);
+        let numbers = Env::new(env).longs(parts, 3 * (append_count + unchanged_count));
+        let part = |n: &[u64]| KmbStreamPart { stream_id: n[0], offset: n[1], count: n[2] };
+        let parts = Vec::from_iter(numbers.chunks_exact(3).map(part));
+        // SAFETY: client and queue are handles, and the events are as many as the parts count.
+        unsafe {
+            kmb_submit_transact(
+                client as *mut KmbClient,
+                queue as *mut KmbQueue,
+                producer as u64,
+                sequence as u64,
+                parts.as_ptr(),
+                append_count,
+                unchanged_count,
+                events.data.as_ptr(),
+                events.data.len(),
+                events.lens.as_ptr(),
+                events.attributes,
+                &options(timeout_ms, min_position, flags),
+                tag as u64,
+                operation,
+                detail,
+            )
+        }
     })
 }
 

@@ -20,6 +20,7 @@ mod calls;
 mod detail;
 mod environment;
 mod events;
+mod following;
 mod log;
 mod options;
 mod queue;

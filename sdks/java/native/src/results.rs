@@ -8,7 +8,8 @@ use crate::environment::{Env, call_library, guard, slice_of};
 
 /// A page's numbers: events, first offset, bytes, next offset, the stream's end, position, and the
 /// addresses of its columns data, ends and timestamps. Then those of its attributes: their set,
-/// their bytes, and the addresses of their data and ends.
+/// their bytes, and the addresses of their data and ends. Then those of its origins: their events,
+/// their sources and the bytes of their texts.
 #[unsafe(no_mangle)]
 pub extern "system" fn Java_com_kimberlite_Native_pageNumbers(
     env: *mut JNIEnv,
@@ -19,6 +20,11 @@ pub extern "system" fn Java_com_kimberlite_Native_pageNumbers(
     call_library(|_, detail| {
         let page = page as *const KmbPage;
         // SAFETY: Java gives a page that was not freed yet.
+        let origins = match unsafe { origins(page, detail) } {
+            Ok(origins) => origins,
+            Err(code) => return code,
+        };
+        // SAFETY: as above.
         let (page, attributes) = match unsafe { (&*page, attributes(page, detail)) } {
             (page, Ok(attributes)) => (page, attributes),
             (_, Err(code)) => return code,
@@ -37,6 +43,9 @@ pub extern "system" fn Java_com_kimberlite_Native_pageNumbers(
             attributes.data_len as u64,
             attributes.data as u64,
             attributes.ends as u64,
+            origins.count as u64,
+            origins.source_count as u64,
+            origins.text_len as u64,
         ];
         Env::new(env).put_longs(out, &numbers);
         KMB_OK
@@ -78,6 +87,57 @@ pub extern "system" fn Java_com_kimberlite_Native_pageAttributes(
                     let count = (*page).count * found.columns as usize;
                     env.put_bytes(data, slice_of(found.data, found.data_len));
                     env.put_ints(ends, slice_of(found.ends, count));
+                    KMB_OK
+                }
+            }
+        }
+    })
+}
+
+/// # Safety
+/// The page must not be freed yet.
+unsafe fn origins(
+    page: *const KmbPage,
+    detail: &mut *mut KmbDetail,
+) -> Result<KmbOrigins, KmbError> {
+    let mut origins = std::mem::MaybeUninit::uninit();
+    // SAFETY: the caller's promise; a success fills the origins.
+    unsafe {
+        match kmb_page_origins(page, origins.as_mut_ptr(), detail) {
+            KMB_OK => Ok(origins.assume_init()),
+            code => Err(code),
+        }
+    }
+}
+
+/// Copies the columns that say where a page's events are and who wrote them.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_pageOrigins(
+    env: *mut JNIEnv,
+    _: jclass,
+    page: jlong,
+    offsets: jlongArray,
+    positions: jlongArray,
+    sources: jintArray,
+    stream_ids: jlongArray,
+    text: jbyteArray,
+    text_ends: jintArray,
+) -> jlong {
+    const TEXTS_OF_A_SOURCE: usize = 4;
+    call_library(|_, detail| {
+        let env = Env::new(env);
+        // SAFETY: Java gives a page that was not freed yet, whose columns are as long as it says.
+        unsafe {
+            match origins(page as *const KmbPage, detail) {
+                Err(code) => code,
+                Ok(found) => {
+                    let texts = found.source_count * TEXTS_OF_A_SOURCE;
+                    env.put_longs(offsets, slice_of(found.offsets, found.count));
+                    env.put_longs(positions, slice_of(found.positions, found.count));
+                    env.put_ints(sources, slice_of(found.sources, found.count));
+                    env.put_longs(stream_ids, slice_of(found.stream_ids, found.source_count));
+                    env.put_bytes(text, slice_of(found.text, found.text_len));
+                    env.put_ints(text_ends, slice_of(found.text_ends, texts));
                     KMB_OK
                 }
             }
@@ -318,4 +378,66 @@ pub extern "system" fn Java_com_kimberlite_Native_tenants(
             Env::new(env).put_longs(out, slice_of(list.tenant_ids, list.count));
         }
     });
+}
+
+/// A transaction's position and time, then the first offset of each append.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_transacted(
+    env: *mut JNIEnv,
+    _: jclass,
+    transacted: jlong,
+    out: jlongArray,
+) {
+    guard((), || {
+        // SAFETY: Java gives one that was not freed yet, whose offsets are as many as it says.
+        let numbers = unsafe {
+            let found = &*(transacted as *const KmbTransacted);
+            let offsets = slice_of(found.first_offsets, found.count);
+            [&[found.position, found.timestamp_ns], offsets].concat()
+        };
+        Env::new(env).put_longs(out, &numbers);
+    });
+}
+
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_namedReaderCount(
+    _: *mut JNIEnv,
+    _: jclass,
+    list: jlong,
+) -> jint {
+    // SAFETY: Java gives a list that was not freed yet.
+    unsafe { (*(list as *const KmbReaderList)).count as jint }
+}
+
+/// Returns the name and the principal of a named reader in a list, concatenated. The name's length,
+/// the place, the lag in events and in milliseconds, and whether it is active go to `out`.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_namedReader(
+    env: *mut JNIEnv,
+    _: jclass,
+    list: jlong,
+    index: jint,
+    out: jlongArray,
+) -> jbyteArray {
+    guard(std::ptr::null_mut(), || {
+        let env = Env::new(env);
+        // SAFETY: Java gives a list that was not freed yet, whose texts have their lengths.
+        let (reader, name, principal) = unsafe {
+            let list = &*(list as *const KmbReaderList);
+            let reader = &slice_of(list.readers, list.count)[index as usize];
+            let name = slice_of(reader.name.cast::<u8>(), reader.name_len);
+            (reader, name, slice_of(reader.principal.cast(), reader.principal_len))
+        };
+        let numbers = [
+            name.len() as u64,
+            reader.position,
+            reader.stream_id,
+            reader.offset,
+            reader.lag_events,
+            reader.lag_ms,
+            u64::from(reader.is_active),
+        ];
+        env.put_longs(out, &numbers);
+        env.new_bytes(&[name, principal].concat())
+    })
 }

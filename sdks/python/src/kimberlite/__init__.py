@@ -23,7 +23,7 @@ from kimberlite._generated import ClientOptions
 from kimberlite._logging import enable_logging
 from kimberlite._progress import Progress
 from kimberlite._transfers import Transferred
-from kimberlite.client import Client, Cursor, Subscription, version
+from kimberlite.client import Client, Cursor, Follower, NamedReader, Subscription, version
 from kimberlite.errors import (
     AppendKey,
     AuthFailedError,
@@ -49,6 +49,7 @@ from kimberlite.errors import (
     ProtocolError,
     QueryExecutionError,
     QuerySyntaxError,
+    ReaderTakenError,
     StorageError,
     StreamExistsError,
     StreamNotFoundError,
@@ -58,6 +59,7 @@ from kimberlite.errors import (
     VersionMismatchError,
 )
 from kimberlite.types import (
+    Append,
     AppendResult,
     AtKind,
     Column,
@@ -69,23 +71,33 @@ from kimberlite.types import (
     Offset,
     Page,
     Param,
+    Place,
     Position,
     QueryResult,
+    ReaderInfo,
     Role,
     Row,
+    SourcedEvent,
     StreamId,
     StreamInfo,
+    TransactResult,
     Value,
     Verification,
 )
 
 if TYPE_CHECKING:
-    from kimberlite.aio import AsyncClient, AsyncCursor, AsyncSubscription
+    from kimberlite.aio import (
+        AsyncClient,
+        AsyncCursor,
+        AsyncFollower,
+        AsyncNamedReader,
+        AsyncSubscription,
+    )
 else:
 
     def __getattr__(name: str) -> object:
         """Loads asyncio, and with it OpenSSL, only in programs that use them."""
-        if name not in ("AsyncClient", "AsyncCursor", "AsyncSubscription"):
+        if not (name.startswith("Async") and name in __all__):
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         from kimberlite import aio  # noqa: PLC0415
 
@@ -99,11 +111,14 @@ else:
 __version__ = version()
 
 __all__ = [
+    "Append",
     "AppendKey",
     "AppendResult",
     "AsyncClient",
     "AsyncCursor",
     "AsyncEventTable",
+    "AsyncFollower",
+    "AsyncNamedReader",
     "AsyncSubscription",
     "AtKind",
     "AuthFailedError",
@@ -119,6 +134,7 @@ __all__ = [
     "DataClass",
     "Event",
     "EventTable",
+    "Follower",
     "ForkedError",
     "InternalError",
     "InvalidArgumentError",
@@ -127,6 +143,7 @@ __all__ = [
     "KimberliteError",
     "LimitExceededError",
     "LogLevel",
+    "NamedReader",
     "NewEvent",
     "NullPointerError",
     "Offset",
@@ -137,6 +154,7 @@ __all__ = [
     "PanicError",
     "Param",
     "PermissionDeniedError",
+    "Place",
     "Position",
     "ProducerExpiredError",
     "Progress",
@@ -144,8 +162,11 @@ __all__ = [
     "QueryExecutionError",
     "QueryResult",
     "QuerySyntaxError",
+    "ReaderInfo",
+    "ReaderTakenError",
     "Role",
     "Row",
+    "SourcedEvent",
     "StorageError",
     "StreamExistsError",
     "StreamId",
@@ -154,6 +175,7 @@ __all__ = [
     "Subscription",
     "TenantNotFoundError",
     "TimedOutError",
+    "TransactResult",
     "Transferred",
     "UnknownError",
     "Value",

@@ -15,6 +15,10 @@ NO_OFFSET: Final = 18446744073709551615
 """Stands for no offset: first_bad_offset of a verification without errors."""
 FOREVER: Final = 18446744073709551615
 """The timeout_ms of a wait without end, for kmb_queue_poll and the next page of a subscription."""
+FROM_NOW: Final = 18446744073709551615
+"""The position from which to follow only what is committed from now on."""
+READER_LEASE_MS: Final = 4000
+"""How long the owner of a named reader may be silent before another can take over."""
 HASH_BYTES: Final = 32
 """Bytes of a hash."""
 CALL_STALE: Final = 1
@@ -59,8 +63,14 @@ DETAIL: Final = Struct("=IIIIQQQQQ")
 """KmbDetail: code, flags, retry_after_ms, reserved, value, key_producer_id, key_sequence, message, message_len."""
 EVENT: Final = Struct("=QQQ")
 """KmbEvent: offset, data, data_len."""
+FILTER: Final = Struct("=QQQIIII")
+"""KmbFilter: text, text_len, lens, prefix_len, type_count, subject_count, data_classes."""
+ORIGINS: Final = Struct("=QQQQQQQQQ")
+"""KmbOrigins: count, offsets, positions, sources, source_count, stream_ids, text, text_len, text_ends."""
 PAGE: Final = Struct("=QQQQQQQQQQ")
 """KmbPage: count, first_offset, data, data_len, ends, lens, timestamps, next_offset, end_offset, position."""
+PLACE: Final = Struct("=QQQ")
+"""KmbPlace: position, stream_id, offset."""
 QUERY_PARAM_I64: Final = Struct("=I4xq8x")
 """KmbQueryParam, its value a i64."""
 QUERY_PARAM_STR: Final = Struct("=I4xQ8x")
@@ -77,12 +87,20 @@ READ_INTO: Final = Struct("=QQQQQII")
 """KmbReadInto: first_offset, next_offset, end_offset, position, data_len, count, reserved."""
 READ_RESULT: Final = Struct("=QQ")
 """KmbReadResult: events, event_count."""
+READER_INFO: Final = Struct("=QQQQQQQQQII")
+"""KmbReaderInfo: name, name_len, principal, principal_len, position, stream_id, offset, lag_events, lag_ms, is_active, reserved."""
+READER_LIST: Final = Struct("=QQ")
+"""KmbReaderList: readers, count."""
 STREAM_INFO: Final = Struct("=QQQQQQQB7x32s")
 """KmbStreamInfo: stream_id, next_offset, created_ns, last_timestamp_ns, data_bytes, name, name_len, data_class, head."""
 STREAM_LIST: Final = Struct("=QQ")
 """KmbStreamList: streams, count."""
+STREAM_PART: Final = Struct("=QQQ")
+"""KmbStreamPart: stream_id, offset, count."""
 TENANT_LIST: Final = Struct("=QQ")
 """KmbTenantList: tenant_ids, count."""
+TRANSACTED: Final = Struct("=QQQQ")
+"""KmbTransacted: first_offsets, count, position, timestamp_ns."""
 VERIFICATION: Final = Struct("=QQQB7x32s")
 """KmbVerification: count, first_bad_offset, position, valid, head."""
 COMPLETION_FIELDS: Final[tuple[tuple[str, Any], ...]] = (
@@ -174,6 +192,11 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_blocks_free", None, (c_void_p,)),
     ("kmb_cancel", c_uint32, (c_uint64, c_void_p)),
     (
+        "kmb_client_acting_for",
+        c_uint32,
+        (c_void_p, c_void_p, c_size_t, c_void_p, c_size_t, c_void_p, c_void_p),
+    ),
+    (
         "kmb_client_append",
         c_uint32,
         (c_void_p, c_uint64, c_uint64, c_void_p, c_void_p, c_size_t, c_void_p),
@@ -202,12 +225,14 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_cursor_close", c_uint32, (c_void_p, c_void_p)),
     ("kmb_cursor_next", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_cursor_schema", c_uint32, (c_void_p, c_void_p, c_void_p)),
+    ("kmb_delete_reader", c_uint32, (c_void_p, c_void_p, c_size_t, c_void_p, c_void_p)),
     ("kmb_delete_tenant", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p)),
     ("kmb_detail_free", None, (c_void_p,)),
     ("kmb_error_is_retryable", c_bool, (c_uint32,)),
     ("kmb_error_message", c_char_p, (c_uint32,)),
     ("kmb_error_name", c_char_p, (c_uint32,)),
     ("kmb_error_remedy", c_char_p, (c_uint32,)),
+    ("kmb_follow", c_uint32, (c_void_p, c_void_p, c_void_p, c_void_p, c_void_p, c_void_p)),
     ("kmb_from_cloud_events", c_uint32, (c_void_p, c_size_t, c_void_p, c_void_p)),
     (
         "kmb_genesis_hash",
@@ -215,9 +240,16 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         (c_uint64, c_uint64, c_void_p, c_size_t, c_uint8, c_void_p, c_void_p),
     ),
     ("kmb_last_error_detail", c_void_p, ()),
+    ("kmb_list_readers", c_uint32, (c_void_p, c_void_p, c_void_p, c_void_p)),
     ("kmb_list_streams", c_uint32, (c_void_p, c_void_p, c_void_p, c_void_p)),
     ("kmb_list_tenants", c_uint32, (c_void_p, c_void_p, c_void_p, c_void_p)),
     ("kmb_log_set_callback", c_uint32, (c_void_p, c_void_p, c_uint32, c_void_p)),
+    ("kmb_named_reader_commit", c_uint32, (c_void_p, c_void_p, c_void_p, c_void_p)),
+    (
+        "kmb_named_reader_open",
+        c_uint32,
+        (c_void_p, c_void_p, c_size_t, c_uint64, c_void_p, c_void_p, c_void_p, c_void_p),
+    ),
     ("kmb_open_producer", c_uint32, (c_void_p, c_void_p, c_void_p, c_void_p)),
     ("kmb_options_add_address", c_uint32, (c_void_p, c_void_p, c_size_t, c_void_p)),
     ("kmb_options_free", None, (c_void_p,)),
@@ -233,6 +265,7 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_page_arrow", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_page_attributes", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_page_free", None, (c_void_p,)),
+    ("kmb_page_origins", c_uint32, (c_void_p, c_void_p, c_void_p)),
     (
         "kmb_query",
         c_uint32,
@@ -298,6 +331,11 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         (c_void_p, c_uint64, c_uint64, c_uint64, c_uint64, c_void_p, c_void_p, c_void_p),
     ),
     (
+        "kmb_read_filtered",
+        c_uint32,
+        (c_void_p, c_uint64, c_uint64, c_void_p, c_uint64, c_uint64, c_void_p, c_void_p, c_void_p),
+    ),
+    (
         "kmb_read_into",
         c_uint32,
         (c_void_p, c_uint64, c_uint64, c_uint64, c_void_p, c_void_p, c_size_t, c_void_p, c_void_p),
@@ -310,10 +348,16 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_read_result_free", None, (c_void_p,)),
     ("kmb_reader_arrow", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_reader_close", c_uint32, (c_void_p, c_void_p)),
+    ("kmb_reader_list_free", None, (c_void_p,)),
     (
         "kmb_reader_new",
         c_uint32,
         (c_void_p, c_uint64, c_uint64, c_uint64, c_void_p, c_void_p, c_void_p),
+    ),
+    (
+        "kmb_reader_new_filtered",
+        c_uint32,
+        (c_void_p, c_uint64, c_uint64, c_void_p, c_uint64, c_void_p, c_void_p, c_void_p),
     ),
     ("kmb_reader_next", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_shutdown", c_uint32, (c_uint64, c_void_p)),
@@ -413,9 +457,24 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ),
     ("kmb_submit_cursor_next", c_uint32, (c_void_p, c_void_p, c_uint64, c_void_p, c_void_p)),
     (
+        "kmb_submit_delete_reader",
+        c_uint32,
+        (c_void_p, c_void_p, c_void_p, c_size_t, c_void_p, c_uint64, c_void_p, c_void_p),
+    ),
+    (
         "kmb_submit_delete_tenant",
         c_uint32,
         (c_void_p, c_void_p, c_uint64, c_void_p, c_uint64, c_void_p, c_void_p),
+    ),
+    (
+        "kmb_submit_follow",
+        c_uint32,
+        (c_void_p, c_void_p, c_void_p, c_void_p, c_void_p, c_uint64, c_void_p, c_void_p),
+    ),
+    (
+        "kmb_submit_list_readers",
+        c_uint32,
+        (c_void_p, c_void_p, c_void_p, c_uint64, c_void_p, c_void_p),
     ),
     (
         "kmb_submit_list_streams",
@@ -426,6 +485,27 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         "kmb_submit_list_tenants",
         c_uint32,
         (c_void_p, c_void_p, c_void_p, c_uint64, c_void_p, c_void_p),
+    ),
+    (
+        "kmb_submit_named_reader_commit",
+        c_uint32,
+        (c_void_p, c_void_p, c_void_p, c_void_p, c_uint64, c_void_p, c_void_p),
+    ),
+    (
+        "kmb_submit_named_reader_open",
+        c_uint32,
+        (
+            c_void_p,
+            c_void_p,
+            c_void_p,
+            c_size_t,
+            c_uint64,
+            c_void_p,
+            c_void_p,
+            c_uint64,
+            c_void_p,
+            c_void_p,
+        ),
     ),
     (
         "kmb_submit_open_producer",
@@ -485,6 +565,23 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         ),
     ),
     (
+        "kmb_submit_read_filtered",
+        c_uint32,
+        (
+            c_void_p,
+            c_void_p,
+            c_uint64,
+            c_uint64,
+            c_void_p,
+            c_uint64,
+            c_uint64,
+            c_void_p,
+            c_uint64,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
+    (
         "kmb_submit_read_page",
         c_uint32,
         (
@@ -517,9 +614,35 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         (c_void_p, c_void_p, c_uint64, c_uint64, c_void_p, c_uint64, c_void_p, c_void_p),
     ),
     (
+        "kmb_submit_subscribe_filtered",
+        c_uint32,
+        (c_void_p, c_void_p, c_uint64, c_uint64, c_void_p, c_void_p, c_uint64, c_void_p, c_void_p),
+    ),
+    (
         "kmb_submit_subscription_next",
         c_uint32,
         (c_void_p, c_void_p, c_uint64, c_uint64, c_void_p, c_void_p),
+    ),
+    (
+        "kmb_submit_transact",
+        c_uint32,
+        (
+            c_void_p,
+            c_void_p,
+            c_uint64,
+            c_uint64,
+            c_void_p,
+            c_size_t,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_uint32,
+            c_void_p,
+            c_uint64,
+            c_void_p,
+            c_void_p,
+        ),
     ),
     (
         "kmb_submit_verify",
@@ -532,8 +655,14 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         (c_void_p, c_void_p, c_uint64, c_void_p, c_uint64, c_void_p, c_void_p),
     ),
     ("kmb_subscribe", c_uint32, (c_void_p, c_uint64, c_uint64, c_void_p, c_void_p, c_void_p)),
+    (
+        "kmb_subscribe_filtered",
+        c_uint32,
+        (c_void_p, c_uint64, c_uint64, c_void_p, c_void_p, c_void_p, c_void_p),
+    ),
     ("kmb_subscription_close", c_uint32, (c_void_p, c_void_p)),
     ("kmb_subscription_next", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p)),
+    ("kmb_subscription_place", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_subscription_watch", c_uint32, (c_void_p, c_void_p, c_uint64, c_void_p, c_void_p)),
     ("kmb_tenant_list_free", None, (c_void_p,)),
     (
@@ -552,6 +681,26 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
             c_void_p,
         ),
     ),
+    (
+        "kmb_transact",
+        c_uint32,
+        (
+            c_void_p,
+            c_uint64,
+            c_uint64,
+            c_void_p,
+            c_size_t,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_uint32,
+            c_void_p,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
+    ("kmb_transacted_free", None, (c_void_p,)),
     ("kmb_verification_free", None, (c_void_p,)),
     ("kmb_verify", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p, c_void_p)),
     ("kmb_verify_blocks", c_uint32, (c_void_p, c_size_t, c_void_p, c_void_p, c_void_p)),

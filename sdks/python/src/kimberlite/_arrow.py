@@ -9,6 +9,7 @@ from __future__ import annotations
 import ctypes
 import importlib
 import sys
+from collections.abc import Sequence
 from functools import partial
 from typing import Any, Callable, Final
 
@@ -108,6 +109,18 @@ def page_capsule(
     )  # fmt: skip
     # This copies the events; other Python threads may run meanwhile.
     return capsule(lambda stream, detail: waiting.kmb_page_arrow(page, stream, detail))
+
+
+def with_offsets(stream: object, offsets: Sequence[int]) -> object:
+    """Replaces the offsets in a page's stream, which the library counts up without gaps."""
+    pa = imported("pyarrow", "converting a page with gaps to columns")
+    table = _table(_Columns(lambda _schema: stream))
+    field = table.field("offset")
+    table = table.set_column(
+        table.schema.names.index("offset"), field, pa.array(offsets, field.type)
+    )
+    replaced: object = table.__arrow_c_stream__()
+    return replaced
 
 
 def imported(name: str, needed_for: str) -> Any:
@@ -277,4 +290,5 @@ __all__ = [
     "imported",
     "page_capsule",
     "schema_address",
+    "with_offsets",
 ]

@@ -11,7 +11,8 @@ class AppendKey(NamedTuple):
     """Identifies an append whose outcome is unknown.
 
     Pass it to ``append_with_key`` with the same stream and events, which returns the outcome of the
-    first attempt, or appends the events now, but never twice.
+    first attempt, or appends the events now, but never twice. ``transact_with_key`` does the same
+    for a transaction.
     """
 
     producer_id: int

@@ -40,7 +40,7 @@ class Role(enum.IntEnum):
     """Also create and delete tenants and query `_audit`."""
 
     AUDITOR = 4
-    """Query and verify `_audit`, of a deleted tenant too, and nothing else."""
+    """Query `_audit`, of a deleted tenant too; verify and list, but get no events."""
 
 
 class ValueType(enum.IntEnum):
@@ -151,10 +151,10 @@ class CompletionKind(enum.IntEnum):
     """kmb_submit_append and kmb_submit_append_with_key; values: first offset, position, timestamp_ns."""
 
     READ_PAGE = 4
-    """kmb_submit_read_page; result: KmbPage."""
+    """kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage."""
 
     SUBSCRIBE = 5
-    """kmb_submit_subscribe; result: KmbSubscription."""
+    """kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and kmb_submit_named_reader_open; result: KmbSubscription."""
 
     QUERY = 6
     """kmb_submit_query; result: KmbQueryResult."""
@@ -179,6 +179,18 @@ class CompletionKind(enum.IntEnum):
 
     LIST_TENANTS = 13
     """kmb_submit_list_tenants; result: KmbTenantList."""
+
+    TRANSACT = 17
+    """kmb_submit_transact; result: KmbTransacted."""
+
+    COMMIT_READER = 21
+    """kmb_submit_named_reader_commit."""
+
+    LIST_READERS = 22
+    """kmb_submit_list_readers; result: KmbReaderList."""
+
+    DELETE_READER = 23
+    """kmb_submit_delete_reader."""
 
     READ_BLOCKS = 64
     """kmb_submit_read_blocks; result: KmbBlocks."""
@@ -550,6 +562,18 @@ class ProducerExpiredError(KimberliteError):
     retryable = False
 
 
+class ReaderTakenError(KimberliteError):
+    """The named reader has another owner, or was deleted.
+
+    Open it again: that waits until the other owner has closed it or has been silent for seconds.
+    """
+
+    code = 30
+    name = "READER_TAKEN"
+    message = "The named reader has another owner, or was deleted."
+    retryable = False
+
+
 ERROR_CLASSES: Final[dict[int, type[KimberliteError]]] = {
     1: NullPointerError,
     2: InvalidUtf8Error,
@@ -580,6 +604,7 @@ ERROR_CLASSES: Final[dict[int, type[KimberliteError]]] = {
     27: VersionMismatchError,
     28: CorruptionError,
     29: ProducerExpiredError,
+    30: ReaderTakenError,
 }
 
 
@@ -596,10 +621,19 @@ class Limit:
     """Bytes of data and attributes in one append."""
 
     ATTRIBUTE_BYTES: Final = 255
-    """Bytes of UTF-8 in an event's type, subject or id."""
+    """Bytes of UTF-8 in an event's type, subject or id, an actor's name or purpose, and a reader's name."""
 
     METADATA_BYTES: Final = 16384
     """Bytes of JSON in an event's metadata."""
+
+    TRANSACTION_STREAMS: Final = 256
+    """Appends and conditions of one transaction. Its events together have the limits of one append."""
+
+    FILTER_VALUES: Final = 256
+    """Types of one filter; the same for its subjects."""
+
+    READERS_PER_TENANT: Final = 1024
+    """Named readers of one tenant."""
 
     READ_BYTES: Final = 16777216
     """Bytes of event data and attributes in one read result, unless its one event is larger; a read that asks for more gets this."""
@@ -743,6 +777,7 @@ __all__ = [
     "ProtocolError",
     "QueryExecutionError",
     "QuerySyntaxError",
+    "ReaderTakenError",
     "Role",
     "StorageError",
     "StreamExistsError",

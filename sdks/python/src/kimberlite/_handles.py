@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
+import ctypes
 import warnings
-from typing import Any, ClassVar, NoReturn
+from typing import TYPE_CHECKING, Any, ClassVar, NoReturn
 from weakref import WeakSet
 
+from kimberlite._abi import CLOSE_TIMEOUT_MS
 from kimberlite._completions import discard_client
-from kimberlite._feeds import Feed, RowFeed
-from kimberlite._native import quick
+from kimberlite._feeds import EventFeed, Feed, RowFeed
+from kimberlite._following import place_of
+from kimberlite._generated import ClosedError
+from kimberlite._native import check, quick, utf8
 from kimberlite._queries import cursor_arrow, cursor_schema
-from kimberlite.types import Column, Position
+from kimberlite.types import Column, Page, Place, Position
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
 
 
 class HandleOwner:
@@ -33,8 +40,28 @@ class HandleOwner:
         return f"<kimberlite.{type(self).__name__} {details}{state}>"
 
 
+class _Acting:
+    """Owns the handle that acts for a person, and keeps the connected client alive."""
+
+    __slots__ = ("connected", "handle")
+
+    def __init__(self, connected: AnyClient) -> None:
+        self.handle = ctypes.c_void_p()
+        self.connected = connected
+
+    def close(self, _close: Any = quick.kmb_client_close, _ms: int = CLOSE_TIMEOUT_MS) -> None:
+        """Releases the handle, which never waits; calling it again does nothing."""
+        if self.handle:
+            _close(self.handle, _ms, None)
+
+    __del__ = close
+
+
 class AnyClient(HandleOwner):
     """A client, which waits in its own way."""
+
+    # Only a client from acting_for has this; it owns nothing else.
+    _acting: _Acting | None = None
 
     def __init__(self, handle: int, tenant_id: int) -> None:
         """Takes ownership of a connected client's handle."""
@@ -44,12 +71,40 @@ class AnyClient(HandleOwner):
         self.tenant_id = tenant_id
         """The tenant whose data this client accesses."""
 
+    def acting_for(self, user: str, *, purpose: str | None = None) -> Self:
+        """Returns this client on behalf of a person, such as the user of a web request.
+
+        The name and the purpose are recorded with what it writes, and in ``_audit`` with what it
+        reads. It sends nothing and shares this client's connections, so make one for each request.
+        It need not be closed; closing it ends nothing else, not even its subscriptions::
+
+            doctor = client.acting_for("dr-lee", purpose="treatment")
+        """
+        name, why = utf8(user, "user"), b"" if purpose is None else utf8(purpose, "purpose")
+        acting = _Acting(self if self._acting is None else self._acting.connected)
+        detail = ctypes.c_void_p()
+        outputs = ctypes.byref(acting.handle), ctypes.byref(detail)
+        code = quick.kmb_client_acting_for(self._handle, name, len(name), why, len(why), *outputs)
+        check(code, detail)
+        client = object.__new__(type(self))
+        # This is one step, so that an interrupt cannot leave two owners of this client's handle.
+        client.__dict__ = {**vars(self), "_handle": acting.handle.value, "_acting": acting}
+        return client
+
+    def _close_acting(self) -> bool:
+        """Closes a client from ``acting_for``; returns whether it is one."""
+        if self._acting is None:
+            return False
+        self._closed = True
+        self._acting.close()
+        return True
+
     def _clear_feeds(self) -> None:
         for feed in list(self._feeds):
             feed.clear()
 
     def __del__(self, _warn: Any = warnings.warn, _discard: Any = discard_client) -> None:
-        if not self._closed:
+        if not self._closed and self._acting is None:
             warning = f"unclosed {self!r}"
             self._closed = True
             _discard(self._handle)
@@ -94,6 +149,36 @@ class AnySubscription(HandleOwner):
         return self._described()
 
 
+class AnyEventSubscription(AnySubscription):
+    """A subscription to events."""
+
+    _feed: EventFeed
+
+    def __init__(self, client: AnyClient, handle: int, filtered: bool = False) -> None:
+        """Created by a client."""
+        start = place_of(handle)
+        if start is None:
+            raise ClosedError("the subscription is closed")
+        super().__init__(client, handle, EventFeed(start, filtered))
+
+    @property
+    def place(self) -> Place:
+        """The place after the last event that was delivered, also after a close.
+
+        ``follow`` continues from there; of a subscription to one stream only the offset counts.
+        When ``next_page`` returns None, it has also moved past the events that did not pass. If
+        several threads or tasks take events, another one may not have got an earlier event yet.
+        """
+        return self._feed.place
+
+    def _delivered(self, page: Page | None) -> Page | None:
+        """Moves the place behind what ``next_page`` returns."""
+        if page is None:
+            self._feed.skip_to(place_of(self._handle))
+            return None
+        return self._feed.delivered(page)
+
+
 class AnyCursor(AnySubscription):
     """A cursor."""
 
@@ -125,4 +210,4 @@ class AnyCursor(AnySubscription):
         return self._described(f"columns=[{names}] ")
 
 
-__all__ = ["AnyClient", "AnyCursor", "AnySubscription"]
+__all__ = ["AnyClient", "AnyCursor", "AnyEventSubscription"]

@@ -107,6 +107,17 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_client_acting_for(
+        self,
+        client: Any,
+        user: Any,
+        user_len: int,
+        purpose: Any,
+        purpose_len: int,
+        client_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_client_append(
         self,
         client: Any,
@@ -245,6 +256,15 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_delete_reader(
+        self,
+        client: Any,
+        name: Any,
+        name_len: int,
+        call: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_delete_tenant(
         self,
         client: Any,
@@ -278,6 +298,16 @@ class Functions:
         error: int,
         /,
     ) -> bytes: ...
+    def kmb_follow(
+        self,
+        client: Any,
+        from_: Any,
+        filter: Any,
+        call: Any,
+        subscription_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_from_cloud_events(
         self,
         json: Any,
@@ -300,6 +330,14 @@ class Functions:
     def kmb_last_error_detail(
         self,
     ) -> Any: ...
+    def kmb_list_readers(
+        self,
+        client: Any,
+        call: Any,
+        list_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_list_streams(
         self,
         client: Any,
@@ -321,6 +359,26 @@ class Functions:
         callback: Any,
         user_data: Any,
         max_level: int,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_named_reader_commit(
+        self,
+        subscription: Any,
+        place: Any,
+        call: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_named_reader_open(
+        self,
+        client: Any,
+        name: Any,
+        name_len: int,
+        from_position: int,
+        filter: Any,
+        call: Any,
+        subscription_out: Any,
         detail_out: Any,
         /,
     ) -> int: ...
@@ -404,6 +462,13 @@ class Functions:
         page: Any,
         /,
     ) -> None: ...
+    def kmb_page_origins(
+        self,
+        page: Any,
+        origins_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_query(
         self,
         client: Any,
@@ -598,6 +663,19 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_read_filtered(
+        self,
+        client: Any,
+        stream_id: int,
+        from_offset: int,
+        filter: Any,
+        max_events: int,
+        max_bytes: int,
+        call: Any,
+        page_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_read_into(
         self,
         client: Any,
@@ -641,11 +719,28 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_reader_list_free(
+        self,
+        list: Any,
+        /,
+    ) -> None: ...
     def kmb_reader_new(
         self,
         client: Any,
         stream_id: int,
         from_offset: int,
+        page_events: int,
+        call: Any,
+        reader_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_reader_new_filtered(
+        self,
+        client: Any,
+        stream_id: int,
+        from_offset: int,
+        filter: Any,
         page_events: int,
         call: Any,
         reader_out: Any,
@@ -819,11 +914,45 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_submit_delete_reader(
+        self,
+        client: Any,
+        queue: Any,
+        name: Any,
+        name_len: int,
+        call: Any,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_submit_delete_tenant(
         self,
         client: Any,
         queue: Any,
         tenant_id: int,
+        call: Any,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_submit_follow(
+        self,
+        client: Any,
+        queue: Any,
+        from_: Any,
+        filter: Any,
+        call: Any,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_submit_list_readers(
+        self,
+        client: Any,
+        queue: Any,
         call: Any,
         tag: int,
         operation_out: Any,
@@ -844,6 +973,31 @@ class Functions:
         self,
         client: Any,
         queue: Any,
+        call: Any,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_submit_named_reader_commit(
+        self,
+        subscription: Any,
+        queue: Any,
+        place: Any,
+        call: Any,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_submit_named_reader_open(
+        self,
+        client: Any,
+        queue: Any,
+        name: Any,
+        name_len: int,
+        from_position: int,
+        filter: Any,
         call: Any,
         tag: int,
         operation_out: Any,
@@ -898,6 +1052,21 @@ class Functions:
         queue: Any,
         stream_id: int,
         from_offset: int,
+        max_events: int,
+        max_bytes: int,
+        call: Any,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_submit_read_filtered(
+        self,
+        client: Any,
+        queue: Any,
+        stream_id: int,
+        from_offset: int,
+        filter: Any,
         max_events: int,
         max_bytes: int,
         call: Any,
@@ -964,11 +1133,43 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_submit_subscribe_filtered(
+        self,
+        client: Any,
+        queue: Any,
+        stream_id: int,
+        from_offset: int,
+        filter: Any,
+        call: Any,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_submit_subscription_next(
         self,
         subscription: Any,
         queue: Any,
         timeout_ms: int,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_submit_transact(
+        self,
+        client: Any,
+        queue: Any,
+        key_producer_id: int,
+        key_sequence: int,
+        parts: Any,
+        append_count: int,
+        unchanged_count: int,
+        data: Any,
+        data_len: int,
+        lens: Any,
+        attributes: int,
+        call: Any,
         tag: int,
         operation_out: Any,
         detail_out: Any,
@@ -1006,6 +1207,17 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_subscribe_filtered(
+        self,
+        client: Any,
+        stream_id: int,
+        from_offset: int,
+        filter: Any,
+        call: Any,
+        subscription_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_subscription_close(
         self,
         subscription: Any,
@@ -1017,6 +1229,13 @@ class Functions:
         subscription: Any,
         timeout_ms: int,
         page_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_subscription_place(
+        self,
+        subscription: Any,
+        place_out: Any,
         detail_out: Any,
         /,
     ) -> int: ...
@@ -1048,6 +1267,28 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_transact(
+        self,
+        client: Any,
+        key_producer_id: int,
+        key_sequence: int,
+        parts: Any,
+        append_count: int,
+        unchanged_count: int,
+        data: Any,
+        data_len: int,
+        lens: Any,
+        attributes: int,
+        call: Any,
+        transacted_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_transacted_free(
+        self,
+        transacted: Any,
+        /,
+    ) -> None: ...
     def kmb_verification_free(
         self,
         verification: Any,

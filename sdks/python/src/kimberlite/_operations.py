@@ -1,7 +1,7 @@
 """Every operation: what it submits to the library, and how its completion becomes a value.
 
 The synchronous and the asyncio client run the same operations; they differ only in how they wait.
-Queries are in ``_queries``.
+Queries, transactions and followers have modules of their own.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ from kimberlite._abi import (
 )
 from kimberlite._attributes import BITS, Appendable, AttributeColumns, NewEvent, values_of
 from kimberlite._completions import Completion, Operation, adopted
+from kimberlite._filters import Filter
 from kimberlite._generated import (
     OPTION_DEFAULTS,
     DataClass,
@@ -39,6 +40,7 @@ from kimberlite._generated import (
     LimitExceededError,
 )
 from kimberlite._native import check, error_from_detail, quick, string_at, u64, utf8, waiting
+from kimberlite._origins import origins_of
 from kimberlite.types import (
     AppendKey,
     AppendResult,
@@ -77,8 +79,8 @@ def call_options(
     return CALL_OPTIONS.pack(timeout_ms or 0, u64(min_position, "min_position"), flags, 0, 0)
 
 
-def _nothing(_completion: Completion) -> None:
-    return None
+def nothing(_completion: Completion) -> None:
+    """Decodes a completion that has no value."""
 
 
 # Streams and tenants.
@@ -154,7 +156,7 @@ def create_tenant(client: int, tenant_id: int, timeout_ms: int | None) -> Operat
 
 def delete_tenant(client: int, tenant_id: int, timeout_ms: int | None) -> Operation[None]:
     arguments = u64(tenant_id, "tenant_id"), call_options(timeout_ms)
-    return Operation(quick.kmb_submit_delete_tenant, client, arguments, _nothing)
+    return Operation(quick.kmb_submit_delete_tenant, client, arguments, nothing)
 
 
 def _decode_tenants(completion: Completion) -> list[int]:
@@ -171,14 +173,17 @@ def list_tenants(client: int, timeout_ms: int | None) -> Operation[list[int]]:
 # Appending.
 
 
+def listed(events: Iterable[Appendable], name: str) -> Sequence[Appendable]:
+    """Returns a batch as a list, and refuses a single event."""
+    if isinstance(events, _SINGLE) or not isinstance(events, Iterable):
+        raise TypeError(f"{name} must be a list of bytes or NewEvent, not {type(events).__name__}")
+    return list(events)
+
+
 def packed(events: Iterable[Appendable]) -> tuple[bytes, bytes, int, int]:
     """Returns a batch as the library takes it: data, lens, count and the set of attributes."""
     if not isinstance(events, (list, tuple)):
-        if isinstance(events, _SINGLE) or not isinstance(events, Iterable):
-            raise TypeError(
-                f"events must be a list of bytes or NewEvent, not {type(events).__name__}"
-            )
-        events = list(events)
+        events = listed(events, "events")
     try:
         data, lens, count = _joined(events)
     except TypeError:
@@ -246,6 +251,20 @@ def append_key(key: AppendKey) -> AppendKey:
     return AppendKey(u64(key.producer_id, "key.producer_id"), u64(key.sequence, "key.sequence"))
 
 
+def expected(offset: int | None, name: str) -> int:
+    """Returns an expected offset as the library takes it."""
+    if offset is None:
+        return ANY_OFFSET
+    if u64(offset, name) == ANY_OFFSET:
+        raise InvalidArgumentError(f"{name} is 2**64 - 1, but no stream is that long")
+    return offset
+
+
+def library_for(data: bytes) -> Any:
+    """Returns the library that lets other threads run only while it copies much data."""
+    return waiting if len(data) > _LARGE_BYTES else quick
+
+
 def append(
     client: int,
     stream_id: int,
@@ -256,12 +275,10 @@ def append(
 ) -> Operation[AppendResult]:
     data, lens, count, attributes = packed(events)
     u64(stream_id, "stream_id")
-    expected = ANY_OFFSET if expected_offset is None else u64(expected_offset, "expected_offset")
-    if expected_offset == ANY_OFFSET:
-        raise InvalidArgumentError("expected_offset is 2**64 - 1, but no stream is that long")
-    library = waiting if len(data) > _LARGE_BYTES else quick
+    offset = expected(expected_offset, "expected_offset")
+    library = library_for(data)
     call = call_options(timeout_ms)
-    arguments = stream_id, expected, data, len(data), lens, count, attributes, call
+    arguments = stream_id, offset, data, len(data), lens, count, attributes, call
 
     def decode(completion: Completion) -> AppendResult:
         return AppendResult(
@@ -314,11 +331,12 @@ def _attribute_columns(page: int, count: int) -> AttributeColumns | None:
     return AttributeColumns(attributes, count, *copies)
 
 
-def _decode_page(completion: Completion, *, copy: bool = False) -> Page:
+def _decode_page(completion: Completion, *, copy: bool = False, filtered: bool = False) -> Page:
     """Returns a page: a large one in place, a small one as a copy, which is faster."""
     fields = PAGE.unpack(string_at(completion.result, PAGE.size))
-    (count, first, data, data_len, _, lens_at, timestamps_at, _, end_offset, position) = fields
+    (count, first, data, data_len, _, lens_at, timestamps_at, go_on, end_offset, position) = fields
     attributes = _attribute_columns(completion.result, count)
+    origins = origins_of(completion.result, go_on) if filtered else None
     base = min(data, lens_at, timestamps_at)
     if (
         copy
@@ -338,9 +356,8 @@ def _decode_page(completion: Completion, *, copy: bool = False) -> Page:
         payload = memory[data - base :][:data_len]
         lens = memory[lens_at - base :][: count * 4]
         timestamps = memory[timestamps_at - base :][: count * 8]
-    return Page(
-        first, payload, lens.cast("I"), timestamps.cast("Q"), end_offset, position, attributes
-    )
+    columns = payload, lens.cast("I"), timestamps.cast("Q")
+    return Page(first, *columns, end_offset, position, attributes, origins)
 
 
 def copied_page(address: int) -> Page:
@@ -348,8 +365,8 @@ def copied_page(address: int) -> Page:
     return _decode_page(Completion(result=address), copy=True)
 
 
-def _decode_optional_page(completion: Completion) -> Page | None:
-    return _decode_page(completion) if completion.result else None
+def _decode_optional_page(filtered: bool, completion: Completion) -> Page | None:
+    return _decode_page(completion, filtered=filtered) if completion.result else None
 
 
 def read(
@@ -361,15 +378,18 @@ def read(
     timeout_ms: int | None,
     min_position: int = 0,
     stale: bool = False,
+    wanted: Filter = None,
 ) -> Operation[Page]:
-    arguments = (
-        u64(stream_id, "stream_id"),
-        u64(from_offset, "from_offset"),
+    start = u64(stream_id, "stream_id"), u64(from_offset, "from_offset")
+    bounds = (
         u64(max_events, "max_events"),
         u64(max_bytes, "max_bytes"),
         call_options(timeout_ms, min_position, stale),
     )
-    return Operation(quick.kmb_submit_read_page, client, arguments, _decode_page)
+    if wanted is None:
+        return Operation(quick.kmb_submit_read_page, client, start + bounds, _decode_page)
+    decode = partial(_decode_page, filtered=True)
+    return Operation(quick.kmb_submit_read_filtered, client, (*start, wanted, *bounds), decode)
 
 
 class Reader:
@@ -382,26 +402,28 @@ class Reader:
         from_offset: int,
         page_events: int,
         timeout_ms: int | None,
+        wanted: Filter = None,
     ) -> None:
         """Creates the reader, without sending a request yet."""
         self._handle = ctypes.c_void_p()
         detail = ctypes.c_void_p()
-        code = quick.kmb_reader_new(
-            client,
-            u64(stream_id, "stream_id"),
-            u64(from_offset, "from_offset"),
+        self._decode = partial(_decode_optional_page, wanted is not None)
+        start = client, u64(stream_id, "stream_id"), u64(from_offset, "from_offset")
+        rest = (
             u64(page_events, "page_events"),
             call_options(timeout_ms),
             ctypes.byref(self._handle),
             ctypes.byref(detail),
         )
+        if wanted is None:
+            code = quick.kmb_reader_new(*(start + rest))
+        else:
+            code = quick.kmb_reader_new_filtered(*(*start, wanted, *rest))
         check(code, detail)
 
     def next(self) -> Operation[Page | None]:
         """Reads the next page; None at the end."""
-        return Operation(
-            quick.kmb_submit_reader_next, self._handle, (), _decode_optional_page, keep=self
-        )
+        return Operation(quick.kmb_submit_reader_next, self._handle, (), self._decode, keep=self)
 
     @property
     def handle(self) -> int | None:
@@ -424,21 +446,23 @@ def subscribe(
     client: int,
     stream_id: int,
     from_offset: int,
+    wanted: Filter,
     timeout_ms: int | None,
     adopt: Callable[[int], T],
 ) -> Operation[T]:
-    arguments = (
-        u64(stream_id, "stream_id"), u64(from_offset, "from_offset"), call_options(timeout_ms),
-    )  # fmt: skip
-    return Operation(quick.kmb_submit_subscribe, client, arguments, partial(adopted, adopt))
+    start = u64(stream_id, "stream_id"), u64(from_offset, "from_offset")
+    call, decode = call_options(timeout_ms), partial(adopted, adopt)
+    if wanted is None:
+        return Operation(quick.kmb_submit_subscribe, client, (*start, call), decode)
+    return Operation(quick.kmb_submit_subscribe_filtered, client, (*start, wanted, call), decode)
 
 
 def subscription_next(
-    subscription: int, timeout_ms: int | None, arrived: deque[Page]
+    subscription: int, timeout_ms: int | None, arrived: deque[Page], filtered: bool
 ) -> Operation[Page | None]:
     limit = FOREVER if timeout_ms is None else u64(timeout_ms, "timeout_ms")
     # A subscription's page is always copied and freed, so that more can arrive.
-    page_of = partial(_decode_page, copy=True)
+    page_of = partial(_decode_page, copy=True, filtered=filtered)
     return next_item(quick.kmb_submit_subscription_next, subscription, (limit,), page_of, arrived)
 
 
@@ -548,4 +572,4 @@ def connect(options: Options, adopt: Callable[[int], T]) -> Operation[T]:
 
 
 def close(client: int, timeout_ms: int) -> Operation[None]:
-    return Operation(quick.kmb_submit_close, client, (u64(timeout_ms, "timeout_ms"),), _nothing)
+    return Operation(quick.kmb_submit_close, client, (u64(timeout_ms, "timeout_ms"),), nothing)

@@ -4,17 +4,21 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Iterable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Callable, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
 
+from kimberlite import _following as following
 from kimberlite import _operations as operations
 from kimberlite import _queries as queries
+from kimberlite import _transactions as transactions
 from kimberlite import _transfers as transfers
 from kimberlite._abi import CLOSE_TIMEOUT_MS, PAGE_EVENTS, READ_EVENTS
 from kimberlite._arrow import AsyncArrowSource, AsyncEventTable
+from kimberlite._async_subscriptions import AsyncFollower, AsyncNamedReader, AsyncSubscription
 from kimberlite._completions import Operation, discard_client
-from kimberlite._feeds import EventFeed, drained
+from kimberlite._feeds import drained
+from kimberlite._filters import Classes, Texts, packed_filter
 from kimberlite._generated import DataClass
-from kimberlite._handles import AnyClient, AnyCursor, AnySubscription
+from kimberlite._handles import AnyClient, AnyCursor
 from kimberlite._loops import LoopQueue, loop_queue
 from kimberlite._native import quick
 from kimberlite._steps import in_thread
@@ -26,10 +30,13 @@ from kimberlite.types import (
     Offset,
     Page,
     Param,
+    Place,
     QueryResult,
+    ReaderInfo,
     Row,
     StreamId,
     StreamInfo,
+    TransactResult,
     Verification,
 )
 
@@ -44,6 +51,7 @@ if TYPE_CHECKING:
     from kimberlite._attributes import Appendable
     from kimberlite._generated import ClientOptions
     from kimberlite._progress import ProgressChoice
+    from kimberlite._transactions import Appends, Conditions
     from kimberlite._transfers import AsyncSource, PathOrFile, Transferred
 
 RowT = TypeVar("RowT")
@@ -210,6 +218,41 @@ class AsyncClient(AnyClient):
             )
         )
 
+    async def transact(
+        self, appends: Appends, *, unchanged: Conditions = (), timeout_ms: int | None = None
+    ) -> TransactResult:
+        """Appends to several streams, all or nothing, at one position.
+
+        Each append is an ``Append`` or a tuple of its fields, each to another stream. ``unchanged``
+        names further streams with the next offset that they must still have::
+
+            await client.transact(
+                [Append(stock, [b"-1"], expected_offset=4), Append(orders, [b"one lamp"])],
+                unchanged=[(prices, 17)],
+            )
+
+        OffsetMismatchError names the stream that has changed. All events together have the limits
+        of one append. If the outcome remains unknown, the error has an ``append_key``, with which
+        ``transact_with_key`` settles the transaction.
+        """
+        return await self._queue.run(
+            transactions.transact(self._handle, appends, unchanged, timeout_ms)
+        )
+
+    async def transact_with_key(
+        self,
+        key: AppendKey,
+        appends: Appends,
+        *,
+        unchanged: Conditions = (),
+        timeout_ms: int | None = None,
+    ) -> TransactResult:
+        """Settles a transaction whose outcome is unknown, as ``append_with_key`` does an append."""
+        checked = transactions.transact_key(key)
+        return await self._queue.run(
+            transactions.transact(self._handle, appends, unchanged, timeout_ms, checked)
+        )
+
     async def open_producer(self, *, timeout_ms: int | None = None) -> int:
         """Opens a producer for ``append_with_key``.
 
@@ -261,6 +304,8 @@ class AsyncClient(AnyClient):
         from_offset: int = 0,
         max_events: int = READ_EVENTS,
         *,
+        types: Texts = None,
+        subjects: Texts = None,
         max_bytes: int = 0,
         min_position: int = 0,
         stale: bool = False,
@@ -272,11 +317,14 @@ class AsyncClient(AnyClient):
         of 16 MiB), but at least one event. To read more than one page, use ``events`` or ``pages``.
         Raises OffsetOutOfRangeError if ``from_offset`` is beyond the end.
 
+        With ``types`` or ``subjects``, each a text or a list that is not empty, it reads only
+        events that have one of each, as ``SourcedEvent``. Continue at the page's ``end_offset``.
+
         A read sees every append that was acknowledged before it began. ``min_position`` waits for a
         position that another call returned; ``stale`` allows older data from a member that lags
         behind.
         """
-        call = timeout_ms, min_position, stale
+        call = timeout_ms, min_position, stale, packed_filter(types, subjects)
         return await self._queue.run(
             operations.read(self._handle, stream_id, from_offset, max_events, max_bytes, *call)
         )
@@ -286,11 +334,23 @@ class AsyncClient(AnyClient):
         stream_id: StreamId,
         from_offset: int = 0,
         *,
+        types: Texts = None,
+        subjects: Texts = None,
         page_events: int = PAGE_EVENTS,
         timeout_ms: int | None = None,
     ) -> AsyncGenerator[Event, None]:
-        """Iterates over the events from an offset to the end of the stream, page by page."""
-        pages = self.pages(stream_id, from_offset, page_events=page_events, timeout_ms=timeout_ms)
+        """Iterates over the events from an offset to the end of the stream, page by page.
+
+        ``types`` and ``subjects`` are as in ``read``, also for ``pages`` and ``event_table``.
+        """
+        pages = self.pages(
+            stream_id,
+            from_offset,
+            types=types,
+            subjects=subjects,
+            page_events=page_events,
+            timeout_ms=timeout_ms,
+        )
         try:
             async for page in pages:
                 for event in page:
@@ -305,11 +365,16 @@ class AsyncClient(AnyClient):
         stream_id: StreamId,
         from_offset: int = 0,
         *,
+        types: Texts = None,
+        subjects: Texts = None,
         page_events: int = PAGE_EVENTS,
         timeout_ms: int | None = None,
     ) -> AsyncGenerator[Page, None]:
         """Iterates over the pages from an offset to the end of the stream."""
-        reader = operations.Reader(self._handle, stream_id, from_offset, page_events, timeout_ms)
+        wanted = packed_filter(types, subjects)
+        reader = operations.Reader(
+            self._handle, stream_id, from_offset, page_events, timeout_ms, wanted
+        )
         try:
             while (page := await self._queue.run(reader.next())) is not None:
                 yield page
@@ -321,6 +386,8 @@ class AsyncClient(AnyClient):
         stream_id: StreamId,
         from_offset: int = 0,
         *,
+        types: Texts = None,
+        subjects: Texts = None,
         page_events: int = PAGE_EVENTS,
         timeout_ms: int | None = None,
     ) -> AsyncEventTable:
@@ -331,9 +398,8 @@ class AsyncClient(AnyClient):
 
             frame = await client.event_table(visits).to_polars()
         """
-        return AsyncEventTable(
-            lambda: operations.Reader(self._handle, stream_id, from_offset, page_events, timeout_ms)
-        )
+        arguments = stream_id, from_offset, page_events, timeout_ms, packed_filter(types, subjects)
+        return AsyncEventTable(lambda: operations.Reader(self._handle, *arguments))
 
     async def export_events(
         self,
@@ -369,20 +435,92 @@ class AsyncClient(AnyClient):
         return await work
 
     async def subscribe(
-        self, stream_id: StreamId, from_offset: int = 0, *, timeout_ms: int | None = None
+        self,
+        stream_id: StreamId,
+        from_offset: int = 0,
+        *,
+        types: Texts = None,
+        subjects: Texts = None,
+        timeout_ms: int | None = None,
     ) -> AsyncSubscription:
         """Delivers the events from an offset on, then each new event as it is committed.
 
-        Iterate over it, or call its ``next_page``::
+        ``types`` and ``subjects`` are as in ``read``. Iterate over it, or call its ``next_page``::
 
             async with await client.subscribe(visits) as subscription:
                 async for event in subscription:
                     print(event.offset, event.data)
         """
-        opened = partial(AsyncSubscription, self, self._queue)
+        wanted = packed_filter(types, subjects)
+        opened = partial(AsyncSubscription, self, self._queue, filtered=wanted is not None)
         return await self._queue.run(
-            operations.subscribe(self._handle, stream_id, from_offset, timeout_ms, opened)
+            operations.subscribe(self._handle, stream_id, from_offset, wanted, timeout_ms, opened)
         )
+
+    # Following all streams.
+
+    async def follow(
+        self,
+        start: int | Place | Literal["now"] = 0,
+        *,
+        prefix: str = "",
+        data_classes: Classes = None,
+        types: Texts = None,
+        subjects: Texts = None,
+        timeout_ms: int | None = None,
+    ) -> AsyncFollower:
+        """Delivers the events of all streams, also of those created later, in one order.
+
+        ``start`` is a position whose events come first (0 for all), a ``Place``, or ``"now"`` for
+        new events only. A stream's name must begin with ``prefix``, whatever the case of ASCII
+        letters, and it must have one of the ``data_classes``. ``types`` and ``subjects`` are as in
+        ``read``::
+
+            async with await client.follow(prefix="account-") as follower:
+                async for event in follower:
+                    print(event.stream, event.offset, event.type)
+        """
+        wanted = packed_filter(types, subjects, prefix, data_classes)
+        opened = partial(AsyncFollower, self, self._queue, filtered=True)
+        return await self._queue.run(
+            following.follow(self._handle, start, wanted, timeout_ms, opened)
+        )
+
+    async def reader(
+        self,
+        name: str,
+        start: int | Literal["now"] = 0,
+        *,
+        prefix: str = "",
+        data_classes: Classes = None,
+        types: Texts = None,
+        subjects: Texts = None,
+        timeout_ms: int | None = None,
+    ) -> AsyncNamedReader:
+        """Follows from the place that the database keeps under a name, which ``commit`` moves.
+
+        Only a new reader begins at ``start``; the filters are those of ``follow``. A reader has one
+        owner at a time: this waits until another has closed it or has been silent for seconds, and
+        raises ReaderTakenError at the deadline::
+
+            async with await client.reader("billing") as reader:
+                async for event in reader:
+                    handle(event)
+                    await reader.commit(event)
+        """
+        wanted = packed_filter(types, subjects, prefix, data_classes)
+        opened = partial(AsyncNamedReader, self, self._queue, filtered=True)
+        return await self._queue.run(
+            following.open_reader(self._handle, name, start, wanted, timeout_ms, opened)
+        )
+
+    async def list_readers(self, *, timeout_ms: int | None = None) -> list[ReaderInfo]:
+        """Lists the tenant's named readers by name, with how far each is behind."""
+        return await self._queue.run(following.list_readers(self._handle, timeout_ms))
+
+    async def delete_reader(self, name: str, *, timeout_ms: int | None = None) -> None:
+        """Forgets a named reader, if there is one. Its owner gets ReaderTakenError."""
+        await self._queue.run(following.delete_reader(self._handle, name, timeout_ms))
 
     # Queries.
 
@@ -519,10 +657,10 @@ class AsyncClient(AnyClient):
     async def close(self, timeout_ms: int = CLOSE_TIMEOUT_MS) -> None:
         """Ends every pending call with ClosedError and closes the client.
 
-        Closing it again does nothing. Raises TimedOutError if the
-        database needs longer; it then finishes in the background.
+        Closing it again does nothing. Raises TimedOutError if the database needs longer; it then
+        finishes in the background. A client from ``acting_for`` only refuses further calls.
         """
-        if not self._closed:
+        if not (self._close_acting() or self._closed):
             operation = operations.close(self._handle, timeout_ms)
             self._closed = True
             try:
@@ -547,50 +685,9 @@ class AsyncClient(AnyClient):
         await self.close()
 
     def __del__(self, *_: Any) -> None:
-        if not self._closed:
+        if not self._closed and self._acting is None:
             self._queue.release_from_anywhere()
         super().__del__()
-
-
-class AsyncSubscription(AnySubscription):
-    """A stream's events, delivered as they are committed.
-
-    Iterate over it; closing it, from any thread, ends the iteration.
-
-    It survives reconnects, and neither skips nor repeats an event: after a loop that was left
-    early, or a call that was cancelled, the next one continues at the same point.
-    """
-
-    _feed: EventFeed
-
-    def __init__(self, client: AsyncClient, queue: LoopQueue, handle: int) -> None:
-        """Created by ``AsyncClient.subscribe``."""
-        super().__init__(client, handle, EventFeed())
-        self._queue = queue
-
-    async def next_page(self, timeout_ms: int | None = None) -> Page | None:
-        """Returns the next events as soon as there are any, or None if none arrive in time."""
-        await self._queue.settle(self._handle)
-        waiting_page = self._feed.take()
-        if waiting_page is not None:
-            return waiting_page
-        return await self._queue.run(
-            operations.subscription_next(self._handle, timeout_ms, self._feed.batches)
-        )
-
-    async def __aiter__(self) -> AsyncGenerator[Event, None]:
-        while True:
-            for event in drained(self._feed.items):
-                yield event
-            page = await self.next_page()
-            if page is not None:
-                self._feed.iterate(page)
-
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        self.close()
 
 
 class AsyncCursor(AnyCursor, AsyncArrowSource):
@@ -635,4 +732,4 @@ class AsyncCursor(AnyCursor, AsyncArrowSource):
         self.close()
 
 
-__all__ = ["AsyncClient", "AsyncCursor", "AsyncSubscription"]
+__all__ = ["AsyncClient", "AsyncCursor", "AsyncFollower", "AsyncNamedReader", "AsyncSubscription"]

@@ -4,20 +4,24 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterable, Iterable, Iterator, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
 
+from kimberlite import _following as following
 from kimberlite import _operations as operations
 from kimberlite import _queries as queries
+from kimberlite import _transactions as transactions
 from kimberlite import _transfers as transfers
 from kimberlite._abi import CLOSE_TIMEOUT_MS, PAGE_EVENTS, READ_EVENTS
 from kimberlite._arrow import ArrowSource
 from kimberlite._completions import discard_client
-from kimberlite._feeds import EventFeed, drained
+from kimberlite._feeds import drained
+from kimberlite._filters import Classes, Texts, packed_filter
 from kimberlite._generated import DataClass
-from kimberlite._handles import AnyClient, AnyCursor, AnySubscription
+from kimberlite._handles import AnyClient, AnyCursor
 from kimberlite._native import quick
 from kimberlite._queues import run
 from kimberlite._steps import finish, step_here
+from kimberlite._subscriptions import Follower, NamedReader, Subscription
 from kimberlite.types import (
     AppendKey,
     AppendResult,
@@ -27,10 +31,13 @@ from kimberlite.types import (
     Offset,
     Page,
     Param,
+    Place,
     QueryResult,
+    ReaderInfo,
     Row,
     StreamId,
     StreamInfo,
+    TransactResult,
     Verification,
     index_by_name,
     into,
@@ -45,6 +52,7 @@ if TYPE_CHECKING:
     from kimberlite._attributes import Appendable
     from kimberlite._generated import ClientOptions
     from kimberlite._progress import ProgressChoice
+    from kimberlite._transactions import Appends, Conditions
     from kimberlite._transfers import PathOrFile, Source, Transferred
 
 T = TypeVar("T")
@@ -210,6 +218,37 @@ class Client(AnyClient):
             )
         )
 
+    def transact(
+        self, appends: Appends, *, unchanged: Conditions = (), timeout_ms: int | None = None
+    ) -> TransactResult:
+        """Appends to several streams, all or nothing, at one position.
+
+        Each append is an ``Append`` or a tuple of its fields, each to another stream. ``unchanged``
+        names further streams with the next offset that they must still have::
+
+            client.transact(
+                [Append(stock, [b"-1"], expected_offset=4), Append(orders, [b"one lamp"])],
+                unchanged=[(prices, 17)],
+            )
+
+        OffsetMismatchError names the stream that has changed. All events together have the limits
+        of one append. If the outcome remains unknown, the error has an ``append_key``, with which
+        ``transact_with_key`` settles the transaction.
+        """
+        return run(transactions.transact(self._handle, appends, unchanged, timeout_ms))
+
+    def transact_with_key(
+        self,
+        key: AppendKey,
+        appends: Appends,
+        *,
+        unchanged: Conditions = (),
+        timeout_ms: int | None = None,
+    ) -> TransactResult:
+        """Settles a transaction whose outcome is unknown, as ``append_with_key`` does an append."""
+        checked = transactions.transact_key(key)
+        return run(transactions.transact(self._handle, appends, unchanged, timeout_ms, checked))
+
     def open_producer(self, *, timeout_ms: int | None = None) -> int:
         """Opens a producer for ``append_with_key``.
 
@@ -263,6 +302,8 @@ class Client(AnyClient):
         from_offset: int = 0,
         max_events: int = READ_EVENTS,
         *,
+        types: Texts = None,
+        subjects: Texts = None,
         max_bytes: int = 0,
         min_position: int = 0,
         stale: bool = False,
@@ -274,11 +315,14 @@ class Client(AnyClient):
         of 16 MiB), but at least one event. To read more than one page, use ``events`` or ``pages``.
         Raises OffsetOutOfRangeError if ``from_offset`` is beyond the end.
 
+        With ``types`` or ``subjects``, each a text or a list that is not empty, it reads only
+        events that have one of each, as ``SourcedEvent``. Continue at the page's ``end_offset``.
+
         A read sees every append that was acknowledged before it began. ``min_position`` waits for a
         position that another call returned; ``stale`` allows older data from a member that lags
         behind.
         """
-        call = timeout_ms, min_position, stale
+        call = timeout_ms, min_position, stale, packed_filter(types, subjects)
         return run(
             operations.read(self._handle, stream_id, from_offset, max_events, max_bytes, *call)
         )
@@ -288,12 +332,22 @@ class Client(AnyClient):
         stream_id: StreamId,
         from_offset: int = 0,
         *,
+        types: Texts = None,
+        subjects: Texts = None,
         page_events: int = PAGE_EVENTS,
         timeout_ms: int | None = None,
     ) -> Iterator[Event]:
-        """Iterates over the events from an offset to the end of the stream, page by page."""
+        """Iterates over the events from an offset to the end of the stream, page by page.
+
+        ``types`` and ``subjects`` are as in ``read``, also for ``pages`` and ``event_table``.
+        """
         for page in self.pages(
-            stream_id, from_offset, page_events=page_events, timeout_ms=timeout_ms
+            stream_id,
+            from_offset,
+            types=types,
+            subjects=subjects,
+            page_events=page_events,
+            timeout_ms=timeout_ms,
         ):
             yield from page
 
@@ -302,11 +356,16 @@ class Client(AnyClient):
         stream_id: StreamId,
         from_offset: int = 0,
         *,
+        types: Texts = None,
+        subjects: Texts = None,
         page_events: int = PAGE_EVENTS,
         timeout_ms: int | None = None,
     ) -> Iterator[Page]:
         """Iterates over the pages from an offset to the end of the stream."""
-        reader = operations.Reader(self._handle, stream_id, from_offset, page_events, timeout_ms)
+        wanted = packed_filter(types, subjects)
+        reader = operations.Reader(
+            self._handle, stream_id, from_offset, page_events, timeout_ms, wanted
+        )
         try:
             while (page := run(reader.next())) is not None:
                 yield page
@@ -318,6 +377,8 @@ class Client(AnyClient):
         stream_id: StreamId,
         from_offset: int = 0,
         *,
+        types: Texts = None,
+        subjects: Texts = None,
         page_events: int = PAGE_EVENTS,
         timeout_ms: int | None = None,
     ) -> EventTable:
@@ -328,9 +389,8 @@ class Client(AnyClient):
 
             frame = client.event_table(visits).to_polars()
         """
-        return EventTable(
-            lambda: operations.Reader(self._handle, stream_id, from_offset, page_events, timeout_ms)
-        )
+        arguments = stream_id, from_offset, page_events, timeout_ms, packed_filter(types, subjects)
+        return EventTable(lambda: operations.Reader(self._handle, *arguments))
 
     def export_events(
         self,
@@ -366,18 +426,88 @@ class Client(AnyClient):
         return finish(work)
 
     def subscribe(
-        self, stream_id: StreamId, from_offset: int = 0, *, timeout_ms: int | None = None
+        self,
+        stream_id: StreamId,
+        from_offset: int = 0,
+        *,
+        types: Texts = None,
+        subjects: Texts = None,
+        timeout_ms: int | None = None,
     ) -> Subscription:
         """Delivers the events from an offset on, then each new event as it is committed.
 
-        Iterate over it, or call its ``next_page``::
+        ``types`` and ``subjects`` are as in ``read``. Iterate over it, or call its ``next_page``::
 
             with client.subscribe(visits) as subscription:
                 for event in subscription:
                     print(event.offset, event.data)
         """
-        opened = partial(Subscription, self)
-        return run(operations.subscribe(self._handle, stream_id, from_offset, timeout_ms, opened))
+        wanted = packed_filter(types, subjects)
+        opened = partial(Subscription, self, filtered=wanted is not None)
+        return run(
+            operations.subscribe(self._handle, stream_id, from_offset, wanted, timeout_ms, opened)
+        )
+
+    # Following all streams.
+
+    def follow(
+        self,
+        start: int | Place | Literal["now"] = 0,
+        *,
+        prefix: str = "",
+        data_classes: Classes = None,
+        types: Texts = None,
+        subjects: Texts = None,
+        timeout_ms: int | None = None,
+    ) -> Follower:
+        """Delivers the events of all streams, also of those created later, in one order.
+
+        ``start`` is a position whose events come first (0 for all), a ``Place``, or ``"now"`` for
+        new events only. A stream's name must begin with ``prefix``, whatever the case of ASCII
+        letters, and it must have one of the ``data_classes``. ``types`` and ``subjects`` are as in
+        ``read``::
+
+            with client.follow(prefix="account-") as follower:
+                for event in follower:
+                    print(event.stream, event.offset, event.type)
+        """
+        wanted = packed_filter(types, subjects, prefix, data_classes)
+        opened = partial(Follower, self, filtered=True)
+        return run(following.follow(self._handle, start, wanted, timeout_ms, opened))
+
+    def reader(
+        self,
+        name: str,
+        start: int | Literal["now"] = 0,
+        *,
+        prefix: str = "",
+        data_classes: Classes = None,
+        types: Texts = None,
+        subjects: Texts = None,
+        timeout_ms: int | None = None,
+    ) -> NamedReader:
+        """Follows from the place that the database keeps under a name, which ``commit`` moves.
+
+        Only a new reader begins at ``start``; the filters are those of ``follow``. A reader has one
+        owner at a time: this waits until another has closed it or has been silent for seconds, and
+        raises ReaderTakenError at the deadline::
+
+            with client.reader("billing") as reader:
+                for event in reader:
+                    handle(event)
+                    reader.commit(event)
+        """
+        wanted = packed_filter(types, subjects, prefix, data_classes)
+        opened = partial(NamedReader, self, filtered=True)
+        return run(following.open_reader(self._handle, name, start, wanted, timeout_ms, opened))
+
+    def list_readers(self, *, timeout_ms: int | None = None) -> list[ReaderInfo]:
+        """Lists the tenant's named readers by name, with how far each is behind."""
+        return run(following.list_readers(self._handle, timeout_ms))
+
+    def delete_reader(self, name: str, *, timeout_ms: int | None = None) -> None:
+        """Forgets a named reader, if there is one. Its owner gets ReaderTakenError."""
+        run(following.delete_reader(self._handle, name, timeout_ms))
 
     # Queries.
 
@@ -510,10 +640,10 @@ class Client(AnyClient):
     def close(self, timeout_ms: int = CLOSE_TIMEOUT_MS) -> None:
         """Ends every pending call with ClosedError and closes the client.
 
-        Closing it again does nothing. Raises TimedOutError if the
-        database needs longer; it then finishes in the background.
+        Closing it again does nothing. Raises TimedOutError if the database needs longer; it then
+        finishes in the background. A client from ``acting_for`` only refuses further calls.
         """
-        if not self._closed:
+        if not (self._close_acting() or self._closed):
             operation = operations.close(self._handle, timeout_ms)
             self._closed = True
             try:
@@ -534,42 +664,6 @@ class Client(AnyClient):
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
-        self.close()
-
-
-class Subscription(AnySubscription):
-    """A stream's events, delivered as they are committed.
-
-    Iterate over it; closing it, from any thread, ends the iteration.
-
-    It survives reconnects, and neither skips nor repeats an event: after a loop that was left
-    early, or a call that was interrupted, the next one continues at the same point.
-    """
-
-    _feed: EventFeed
-
-    def __init__(self, client: Client, handle: int) -> None:
-        """Created by ``Client.subscribe``."""
-        super().__init__(client, handle, EventFeed())
-
-    def next_page(self, timeout_ms: int | None = None) -> Page | None:
-        """Returns the next events as soon as there are any, or None if none arrive in time."""
-        waiting_page = self._feed.take()
-        if waiting_page is not None:
-            return waiting_page
-        return run(operations.subscription_next(self._handle, timeout_ms, self._feed.batches))
-
-    def __iter__(self) -> Iterator[Event]:
-        while True:
-            yield from drained(self._feed.items)
-            page = self.next_page()
-            if page is not None:
-                self._feed.iterate(page)
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
         self.close()
 
 
@@ -610,4 +704,4 @@ def version() -> str:
     return text.decode()
 
 
-__all__ = ["Client", "Cursor", "Subscription", "version"]
+__all__ = ["Client", "Cursor", "Follower", "NamedReader", "Subscription", "version"]

@@ -28,8 +28,10 @@ from typing import (
     overload,
 )
 
-from kimberlite._arrow import ArrowSource, EventTable, page_capsule
+from kimberlite._arrow import ArrowSource, EventTable, page_capsule, with_offsets
 from kimberlite._attributes import (
+    NO_VALUES,
+    Appendable,
     AttributeColumns,
     HasAttributes,
     NewEvent,
@@ -40,6 +42,7 @@ from kimberlite._attributes import (
 from kimberlite._error_base import AppendKey
 from kimberlite._fields import converters
 from kimberlite._generated import AtKind, DataClass, LogLevel, Role
+from kimberlite._origins import Origins, Source
 
 StreamId = NewType("StreamId", int)
 """A stream's id."""
@@ -76,6 +79,20 @@ Param = Union[
 RowT = TypeVar("RowT")
 
 
+class Place(NamedTuple):
+    """A point in the order of a tenant's events; the events from it on come next.
+
+    The order is by position, then stream id, then offset, and places compare in the same way.
+    """
+
+    position: Position
+    """A position."""
+    stream_id: StreamId
+    """A stream within that position."""
+    offset: Offset
+    """An offset of that stream."""
+
+
 class _EventFields(NamedTuple):
     offset: Offset
     """Its offset in the stream."""
@@ -89,7 +106,8 @@ class Event(_EventFields, HasAttributes):
     """One event of a stream.
 
     It is a named tuple of ``offset``, ``data`` and ``timestamp_ns``: only these are unpacked and
-    compared. Its attributes are properties, which are None if it lacks them.
+    compared. Its attributes are properties, which are None if it lacks them. Only the events of a
+    filter or a follower say where they are and who wrote them: see ``SourcedEvent``.
     """
 
     __slots__ = ()
@@ -98,6 +116,41 @@ class Event(_EventFields, HasAttributes):
     def timestamp(self) -> datetime.datetime:
         """When it was committed, in UTC, to the microsecond."""
         return utc(self.timestamp_ns)
+
+    @property
+    def stream_id(self) -> StreamId | None:
+        """Its stream, if it is a ``SourcedEvent``."""
+        return None
+
+    @property
+    def stream(self) -> str | None:
+        """The name of its stream, if it is a ``SourcedEvent``."""
+        return None
+
+    @property
+    def position(self) -> Position | None:
+        """The position of its append, if it is a ``SourcedEvent``."""
+        return None
+
+    @property
+    def written_by(self) -> str | None:
+        """The principal who wrote it, if it is a ``SourcedEvent``."""
+        return None
+
+    @property
+    def acting_for(self) -> str | None:
+        """The person for whom it was written, if it is a ``SourcedEvent``."""
+        return None
+
+    @property
+    def purpose(self) -> str | None:
+        """Why it was written, if it is a ``SourcedEvent``."""
+        return None
+
+    @property
+    def next_place(self) -> Place | None:
+        """The place right after it, if it is a ``SourcedEvent``."""
+        return None
 
     def to_new_event(self) -> NewEvent:
         """Returns its data and attributes, to append them to another stream."""
@@ -108,7 +161,9 @@ class _EventWithAttributes(Event):
     """An event with room for attributes, which makes it larger than those without."""
 
     def _replace(self, /, **fields: Any) -> Event:  # type: ignore[override]  # pyright: ignore[reportIncompatibleMethodOverride]
-        return _event_with(Event(*self)._replace(**fields), self._values)
+        event = tuple.__new__(type(self), Event(*self)._replace(**fields))
+        vars(event).update(vars(self))
+        return event
 
     __replace__ = _replace
 
@@ -116,9 +171,69 @@ class _EventWithAttributes(Event):
         return f"{repr(Event(*self))[:-1]}{self._shown_attributes()})"
 
 
+# Error messages name the class as programs know it.
+_EventWithAttributes.__name__ = "Event"
+
+
 def _event_with(fields: Iterable[object], values: Values) -> Event:
     event: Any = tuple.__new__(_EventWithAttributes, fields)
     event._values = values
+    return event  # type: ignore[no-any-return]
+
+
+class SourcedEvent(_EventWithAttributes):
+    """An event of a filter or a follower, which also says where it is and who wrote it.
+
+    As with every event, ``==`` compares only the offset, the data and the commit time.
+    """
+
+    _origin: Source
+    _position: Position
+
+    @property
+    def stream_id(self) -> StreamId:
+        """Its stream."""
+        return StreamId(self._origin.stream_id)
+
+    @property
+    def stream(self) -> str:
+        """The name of its stream."""
+        return self._origin.stream
+
+    @property
+    def position(self) -> Position:
+        """The position of its append, which other events may share."""
+        return self._position
+
+    @property
+    def written_by(self) -> str | None:
+        """The principal of the writer's token; None if the database did not record it."""
+        return self._origin.written_by
+
+    @property
+    def acting_for(self) -> str | None:
+        """The person for whom it was written, as the writer claims."""
+        return self._origin.acting_for
+
+    @property
+    def purpose(self) -> str | None:
+        """Why it was written, as the writer claims."""
+        return self._origin.purpose
+
+    @property
+    def next_place(self) -> Place:
+        """The place right after it, to follow from or to commit."""
+        return Place(self._position, self.stream_id, Offset(self.offset + 1))
+
+    def __repr__(self) -> str:
+        return f"Sourced{super().__repr__()[:-1]}, stream={self.stream!r})"
+
+
+def _sourced_event(
+    fields: Iterable[object], values: Values, position: int, source: Source
+) -> Event:
+    event: Any = tuple.__new__(SourcedEvent, fields)
+    event._values, event._position, event._origin = values, position, source
     return event  # type: ignore[no-any-return]
 
 
@@ -136,6 +251,10 @@ class Page(Sequence[Event], ArrowSource):
     ``lengths`` and ``timestamps_ns``, are views without copies, for functions such as
     ``numpy.frombuffer``; they keep the page's memory alive. Only the events have the attributes;
     neither these columns nor those for Arrow do.
+
+    The events of a filter or a follower are of the class ``SourcedEvent``, and their ``offsets``
+    may have gaps. A follower's are of many streams, so its ``end_offset`` and ``next_offset`` mean
+    nothing.
     """
 
     __slots__ = (
@@ -143,6 +262,7 @@ class Page(Sequence[Event], ArrowSource):
         "_data",
         "_ends",
         "_lens",
+        "_origins",
         "_timestamps",
         "first_offset",
         "next_offset",
@@ -158,7 +278,9 @@ class Page(Sequence[Event], ArrowSource):
         next_offset: int,
         position: int,
         attributes: AttributeColumns | list[Values] | None = None,
+        origins: Origins | None = None,
     ) -> None:
+        self._origins = origins
         self._attributes = attributes
         self._data = data
         self._lens = lens
@@ -173,8 +295,17 @@ class Page(Sequence[Event], ArrowSource):
 
     @property
     def end_offset(self) -> Offset:
-        """The offset after the page's last event, where the next read continues."""
+        """Where the next read continues: after the last event, and any that a filter left out."""
+        if self._origins is not None:
+            return Offset(self._origins.end_offset)
         return Offset(self.first_offset + len(self._lens))
+
+    @property
+    def offsets(self) -> Sequence[int]:
+        """The offset of each event."""
+        if self._origins is not None:
+            return tuple(self._origins.offsets)
+        return range(self.first_offset, self.end_offset)
 
     @property
     def data(self) -> memoryview:
@@ -192,8 +323,15 @@ class Page(Sequence[Event], ArrowSource):
         return self._timestamps
 
     def __arrow_c_stream__(self, requested_schema: object | None = None) -> object:
-        """Returns the events as a PyCapsule of Arrow's C stream interface, with a fixed schema."""
-        return page_capsule(self.first_offset, self.data, self._lens, self._timestamps)
+        """Returns the events as a PyCapsule of Arrow's C stream interface, with a fixed schema.
+
+        If the offsets have gaps, this requires pyarrow.
+        """
+        stream = page_capsule(self.first_offset, self.data, self._lens, self._timestamps)
+        counted = range(self.first_offset, self.first_offset + len(self))
+        if self._origins is None or self.offsets == tuple(counted):
+            return stream
+        return with_offsets(stream, self.offsets)
 
     def payloads(self) -> list[bytes]:
         """Returns the data of every event."""
@@ -227,8 +365,10 @@ class Page(Sequence[Event], ArrowSource):
 
     def __iter__(self) -> Iterator[Event]:
         # A map over three columns runs no Python code for each event.
-        offsets = range(self.first_offset, self.end_offset)
-        fields = zip(offsets, self.payloads(), self._timestamps)
+        fields = zip(self.offsets, self.payloads(), self._timestamps)
+        if (origins := self._origins) is not None:
+            values = self._attributes or repeat(NO_VALUES)
+            return map(_sourced_event, fields, values, origins.positions, origins.sources)
         if self._attributes is None:
             return map(_new_event, fields)
         return map(_event_with, fields, self._attributes)
@@ -252,6 +392,10 @@ class Page(Sequence[Event], ArrowSource):
             ends = self._ends = list(accumulate(self._lens))
         end = ends[i]
         data = bytes(self._data[end - self._lens[i] : end])
+        if (origins := self._origins) is not None:
+            fields = origins.offsets[i], data, self._timestamps[i]
+            values = NO_VALUES if self._attributes is None else self._attributes[i]
+            return _sourced_event(fields, values, origins.positions[i], origins.sources[i])
         event = Event(Offset(self.first_offset + i), data, self._timestamps[i])
         return event if self._attributes is None else _event_with(event, self._attributes[i])
 
@@ -264,7 +408,10 @@ class Page(Sequence[Event], ArrowSource):
 
     def __reduce__(self) -> tuple[Any, ...]:
         columns = (bytes(self._data), self._lens.tobytes(), self._timestamps.tobytes())
-        rest = () if self._attributes is None else (list(self._attributes),)
+        attributes = None if self._attributes is None else list(self._attributes)
+        rest: tuple[object, ...] = () if attributes is None else (attributes,)
+        if self._origins is not None:
+            rest = attributes, self._origins
         return _page_of, (self.first_offset, *columns, self.next_offset, self.position, *rest)
 
     def __repr__(self) -> str:
@@ -281,10 +428,11 @@ def _page_of(
     next_offset: int,
     position: int,
     attributes: list[Values] | None = None,
+    origins: Origins | None = None,
 ) -> Page:
     """Restores a pickled page."""
     columns = memoryview(lens).cast("I"), memoryview(timestamps).cast("Q")
-    return Page(first, data, *columns, next_offset, position, attributes)
+    return Page(first, data, *columns, next_offset, position, attributes, origins)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -299,6 +447,47 @@ class AppendResult:
     """When they were committed, in nanoseconds since the Unix epoch."""
     position: Position
     """The position of the append."""
+
+
+class Append(NamedTuple):
+    """One append of a transaction."""
+
+    stream_id: StreamId
+    """The stream."""
+    events: Iterable[Appendable]
+    """Its events, as for ``append``."""
+    expected_offset: int | None = None
+    """The next offset that the stream must have; None for any."""
+
+
+@dataclasses.dataclass(frozen=True)
+class TransactResult:
+    """The result of a transaction."""
+
+    first_offsets: tuple[Offset, ...]
+    """For each append, the offset of its first event."""
+    timestamp_ns: int
+    """When it was committed, in nanoseconds since the Unix epoch."""
+    position: Position
+    """Its position, which no other events have."""
+
+
+@dataclasses.dataclass(frozen=True)
+class ReaderInfo:
+    """Information about a named reader."""
+
+    name: str
+    """Its name."""
+    principal: str
+    """Whose it is."""
+    place: Place
+    """Where it continues."""
+    lag_events: int
+    """The number of events from there on in the streams that it follows, of any type or subject."""
+    lag_ms: int
+    """How long ago the first of them was committed; 0 without any."""
+    is_active: bool
+    """Whether it has an owner now."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -557,6 +746,7 @@ def into(
 
 
 __all__ = [
+    "Append",
     "AppendKey",
     "AppendResult",
     "AtKind",
@@ -569,12 +759,16 @@ __all__ = [
     "Offset",
     "Page",
     "Param",
+    "Place",
     "Position",
     "QueryResult",
+    "ReaderInfo",
     "Role",
     "Row",
+    "SourcedEvent",
     "StreamId",
     "StreamInfo",
+    "TransactResult",
     "Value",
     "Verification",
 ]

@@ -4,20 +4,22 @@
 use std::rc::Rc;
 
 use kimberlite_ffi::{
-    KMB_CALL_STALE, KMB_OK, KmbCallOptions, KmbClient, KmbCompletion, KmbOptions, kmb_cancel,
-    kmb_completion_free, kmb_options_add_address, kmb_options_free, kmb_options_new,
-    kmb_options_set_auth_token, kmb_options_set_string, kmb_options_set_tenant,
-    kmb_options_set_u64, kmb_submit_append_events, kmb_submit_append_events_with_key,
-    kmb_submit_close, kmb_submit_connect, kmb_submit_create_stream, kmb_submit_create_tenant,
-    kmb_submit_delete_tenant, kmb_submit_list_streams, kmb_submit_list_tenants,
-    kmb_submit_open_producer, kmb_submit_read_page, kmb_submit_stream_by_name,
-    kmb_submit_stream_info, kmb_submit_verify, kmb_submit_verify_locally,
+    KMB_CALL_STALE, KMB_OK, KmbCallOptions, KmbClient, KmbCompletion, KmbOptions, KmbStreamPart,
+    kmb_cancel, kmb_client_acting_for, kmb_client_close, kmb_completion_free,
+    kmb_options_add_address, kmb_options_free, kmb_options_new, kmb_options_set_auth_token,
+    kmb_options_set_string, kmb_options_set_tenant, kmb_options_set_u64, kmb_submit_append_events,
+    kmb_submit_append_events_with_key, kmb_submit_close, kmb_submit_connect,
+    kmb_submit_create_stream, kmb_submit_create_tenant, kmb_submit_delete_tenant,
+    kmb_submit_list_streams, kmb_submit_list_tenants, kmb_submit_open_producer,
+    kmb_submit_read_filtered, kmb_submit_read_page, kmb_submit_stream_by_name,
+    kmb_submit_stream_info, kmb_submit_transact, kmb_submit_verify, kmb_submit_verify_locally,
 };
 use napi::bindgen_prelude::{Either, Function, Object};
 use napi::{Env, Result};
 use napi_derive::napi;
 
 use crate::failure::{Failure, call};
+use crate::filters::Filter;
 use crate::js_thread::{JsThread, Started};
 use crate::numbers::U64;
 
@@ -178,6 +180,30 @@ impl Queue {
         unsafe { kmb_completion_free(&mut completion) };
     }
 
+    /// Makes a handle that acts for a person.
+    #[napi]
+    pub fn acting_for(&self, client: U64, user: String, purpose: String) -> Either<U64, Failure> {
+        let mut acting = std::ptr::null_mut();
+        let made = call(|detail| unsafe {
+            kmb_client_acting_for(
+                handle(client),
+                user.as_ptr().cast(),
+                user.len(),
+                purpose.as_ptr().cast(),
+                purpose.len(),
+                &mut acting,
+                detail,
+            )
+        });
+        made.map_or_else(Either::B, |()| Either::A(U64(acting.addr() as u64)))
+    }
+
+    /// Closes a handle that acts for a person. That never waits and ends nothing.
+    #[napi]
+    pub fn acting_close(&self, acting: U64) {
+        unsafe { kmb_client_close(handle(acting), 0, std::ptr::null_mut()) };
+    }
+
     /// Cancels an operation; it still completes.
     #[napi]
     pub fn cancel(&self, operation: U64) {
@@ -263,6 +289,45 @@ impl Queue {
         )
     }
 
+    /// Appends to several streams. Each part is a stream, an offset and a number of events; the
+    /// appends precede the conditions. A key of zeros is none.
+    #[napi]
+    pub fn transact(
+        &self,
+        client: U64,
+        key: (U64, U64),
+        parts: Vec<(U64, U64, U64)>,
+        append_count: u32,
+        data: &[u8],
+        lengths: &[u32],
+        attributes: u32,
+        timeout_ms: U64,
+        tag: u32,
+    ) -> Started {
+        let (U64(producer_id), U64(sequence)) = key;
+        let part =
+            |(U64(stream_id), U64(offset), U64(count))| KmbStreamPart { stream_id, offset, count };
+        let parts: Vec<KmbStreamPart> = parts.into_iter().map(part).collect();
+        let append_count = parts.len().min(append_count as usize);
+        start!(
+            self,
+            kmb_submit_transact(
+                client,
+                producer_id,
+                sequence,
+                parts.as_ptr(),
+                append_count,
+                parts.len() - append_count,
+                data.as_ptr(),
+                data.len(),
+                lengths.as_ptr(),
+                attributes
+            ),
+            deadline(timeout_ms),
+            tag
+        )
+    }
+
     /// Opens a producer.
     #[napi]
     pub fn open_producer(&self, client: U64, timeout_ms: U64, tag: u32) -> Started {
@@ -276,6 +341,7 @@ impl Queue {
         client: U64,
         stream_id: U64,
         from_offset: U64,
+        filter: Option<Filter>,
         max_events: U64,
         max_bytes: U64,
         min_position: U64,
@@ -283,12 +349,21 @@ impl Queue {
         timeout_ms: U64,
         tag: u32,
     ) -> Started {
-        start!(
-            self,
-            kmb_submit_read_page(client, stream_id.0, from_offset.0, max_events.0, max_bytes.0),
-            reading(timeout_ms, min_position, stale),
-            tag
-        )
+        let (stream, from, events, bytes) = (stream_id.0, from_offset.0, max_events.0, max_bytes.0);
+        let call = reading(timeout_ms, min_position, stale);
+        match filter {
+            None => {
+                start!(self, kmb_submit_read_page(client, stream, from, events, bytes), call, tag)
+            }
+            Some(filter) => filter.with_raw(|filter| {
+                start!(
+                    self,
+                    kmb_submit_read_filtered(client, stream, from, filter, events, bytes),
+                    call,
+                    tag
+                )
+            }),
+        }
     }
 
     /// Verifies a stream, in the database or in this process.

@@ -88,6 +88,6 @@ pub fn to_cloud_event(
                 detail,
             )
         },
-        |_, PageParts { parts: [_, _, _, line, _], .. }| String::from_utf8_lossy(line).into_owned(),
+        |_, PageParts { parts: [.., line, _], .. }| String::from_utf8_lossy(line).into_owned(),
     )
 }

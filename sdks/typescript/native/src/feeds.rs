@@ -2,8 +2,9 @@
 
 use kimberlite_ffi::{
     KmbQueryParam, kmb_cursor_close, kmb_cursor_schema, kmb_reader_close, kmb_reader_new,
-    kmb_submit_cursor_next, kmb_submit_query, kmb_submit_query_cursor, kmb_submit_reader_next,
-    kmb_submit_subscribe, kmb_submit_subscription_next, kmb_subscription_close,
+    kmb_reader_new_filtered, kmb_submit_cursor_next, kmb_submit_query, kmb_submit_query_cursor,
+    kmb_submit_reader_next, kmb_submit_subscribe, kmb_submit_subscribe_filtered,
+    kmb_submit_subscription_next, kmb_subscription_close,
 };
 use napi::Result;
 use napi::bindgen_prelude::{ArrayBuffer, Either};
@@ -11,6 +12,7 @@ use napi_derive::napi;
 
 use crate::calls::{Queue, deadline, handle, reading, start};
 use crate::failure::{Failure, call};
+use crate::filters::Filter;
 use crate::js_thread::Started;
 use crate::numbers::U64;
 use crate::params::Param;
@@ -86,20 +88,29 @@ impl Queue {
         client: U64,
         stream_id: U64,
         from_offset: U64,
+        filter: Option<Filter>,
         page_events: U64,
         timeout_ms: U64,
     ) -> Either<U64, Failure> {
         let (mut reader, options) = (std::ptr::null_mut(), deadline(timeout_ms));
-        let made = call(|detail| unsafe {
-            kmb_reader_new(
-                handle(client),
-                stream_id.0,
-                from_offset.0,
-                page_events.0,
-                &options,
-                &mut reader,
-                detail,
-            )
+        let (client, stream, from, events) =
+            (handle(client), stream_id.0, from_offset.0, page_events.0);
+        let made = call(|detail| match filter {
+            None => unsafe {
+                kmb_reader_new(client, stream, from, events, &options, &mut reader, detail)
+            },
+            Some(filter) => filter.with_raw(|filter| unsafe {
+                kmb_reader_new_filtered(
+                    client,
+                    stream,
+                    from,
+                    filter,
+                    events,
+                    &options,
+                    &mut reader,
+                    detail,
+                )
+            }),
         });
         made.map_or_else(Either::B, |()| Either::A(U64(reader.addr() as u64)))
     }
@@ -139,11 +150,17 @@ impl Queue {
         client: U64,
         stream_id: U64,
         from_offset: U64,
+        filter: Option<Filter>,
         timeout_ms: U64,
         tag: u32,
     ) -> Started {
-        let call = deadline(timeout_ms);
-        start!(self, kmb_submit_subscribe(client, stream_id.0, from_offset.0), call, tag)
+        let (stream, from, call) = (stream_id.0, from_offset.0, deadline(timeout_ms));
+        match filter {
+            None => start!(self, kmb_submit_subscribe(client, stream, from), call, tag),
+            Some(filter) => filter.with_raw(|filter| {
+                start!(self, kmb_submit_subscribe_filtered(client, stream, from, filter), call, tag)
+            }),
+        }
     }
 
     /// The next page of a subscription.

@@ -14,6 +14,8 @@ mod calls;
 mod cloud_events;
 mod failure;
 mod feeds;
+mod filters;
+mod following;
 mod js_thread;
 mod log;
 mod numbers;

@@ -1,16 +1,18 @@
-//! Completions as JavaScript gets them: numbers in a record of eight words, which needs no object,
+//! Completions as JavaScript gets them: numbers in a record of ten words, which needs no object,
 //! and a payload if there is more.
 
+use std::ffi::c_char;
 use std::ptr::null_mut;
 
 use kimberlite_ffi::{
     KMB_COMPLETION_APPEND, KMB_COMPLETION_CONNECT, KMB_COMPLETION_CREATE_STREAM,
-    KMB_COMPLETION_CREATE_TENANT, KMB_COMPLETION_CURSOR_NEXT, KMB_COMPLETION_LIST_STREAMS,
-    KMB_COMPLETION_LIST_TENANTS, KMB_COMPLETION_OPEN_PRODUCER, KMB_COMPLETION_QUERY,
-    KMB_COMPLETION_QUERY_CURSOR, KMB_COMPLETION_READ_PAGE, KMB_COMPLETION_READER_NEXT,
-    KMB_COMPLETION_STREAM_INFO, KMB_COMPLETION_SUBSCRIBE, KMB_COMPLETION_SUBSCRIPTION_NEXT,
-    KMB_COMPLETION_VERIFY, KMB_ERR_LIMIT_EXCEEDED, KmbCompletion, KmbStreamInfo, KmbStreamList,
-    KmbTenantList, KmbVerification,
+    KMB_COMPLETION_CREATE_TENANT, KMB_COMPLETION_CURSOR_NEXT, KMB_COMPLETION_LIST_READERS,
+    KMB_COMPLETION_LIST_STREAMS, KMB_COMPLETION_LIST_TENANTS, KMB_COMPLETION_OPEN_PRODUCER,
+    KMB_COMPLETION_QUERY, KMB_COMPLETION_QUERY_CURSOR, KMB_COMPLETION_READ_PAGE,
+    KMB_COMPLETION_READER_NEXT, KMB_COMPLETION_STREAM_INFO, KMB_COMPLETION_SUBSCRIBE,
+    KMB_COMPLETION_SUBSCRIPTION_NEXT, KMB_COMPLETION_TRANSACT, KMB_COMPLETION_VERIFY,
+    KMB_ERR_LIMIT_EXCEEDED, KmbCompletion, KmbPlace, KmbReaderInfo, KmbReaderList, KmbStreamInfo,
+    KmbStreamList, KmbTenantList, KmbTransacted, KmbVerification,
 };
 use napi::bindgen_prelude::ToNapiValue;
 use napi::{Result, check_status, sys};
@@ -18,13 +20,14 @@ use napi_derive::napi;
 
 use crate::buffers::Bytes;
 use crate::failure::Failure;
+use crate::filters::Place;
 use crate::numbers::U64;
 use crate::pages::page;
 use crate::query_rows;
 
-/// The words of a record: the tag, the error's number, and six numbers by kind.
+/// The words of a record: the tag, the error's number, and eight numbers by kind.
 #[napi]
-pub const RECORD_WORDS: u32 = 8;
+pub const RECORD_WORDS: u32 = 10;
 
 /// A stream's description.
 #[napi(object, object_from_js = false)]
@@ -45,6 +48,23 @@ pub struct StreamRecord {
     pub data_bytes: U64,
     /// The last hash of its chain, in a Buffer.
     pub head: Bytes,
+}
+
+/// A named reader's description.
+#[napi(object, object_from_js = false)]
+pub struct ReaderRecord {
+    /// Its name.
+    pub name: String,
+    /// Whose it is.
+    pub principal: String,
+    /// Where it goes on.
+    pub place: Place,
+    /// Whether an owner's lease lasts.
+    pub is_active: bool,
+    /// The events from its place on.
+    pub lag_events: U64,
+    /// How long ago the first of them was committed.
+    pub lag_ms: U64,
 }
 
 /// Reports a failure when JavaScript has no memory for a result, so that the caller does not wait
@@ -101,9 +121,22 @@ pub unsafe fn success(
                 KMB_COMPLETION_CURSOR_NEXT => query_rows::rows(env, given.cast(), numbers, false),
                 KMB_COMPLETION_VERIFY => verification(env, &*given.cast(), numbers),
                 KMB_COMPLETION_LIST_STREAMS | KMB_COMPLETION_STREAM_INFO => {
-                    streams(env, &*given.cast())
+                    let list: &KmbStreamList = &*given.cast();
+                    array(env, list.streams, list.count, stream)
                 }
-                KMB_COMPLETION_LIST_TENANTS => tenants(env, &*given.cast()),
+                KMB_COMPLETION_LIST_TENANTS => {
+                    let list: &KmbTenantList = &*given.cast();
+                    array(env, list.tenant_ids, list.count, |&id| U64(id))
+                }
+                KMB_COMPLETION_LIST_READERS => {
+                    let list: &KmbReaderList = &*given.cast();
+                    array(env, list.readers, list.count, reader)
+                }
+                KMB_COMPLETION_TRANSACT => {
+                    let done: &KmbTransacted = &*given.cast();
+                    numbers[..2].copy_from_slice(&[done.position, done.timestamp_ns]);
+                    array(env, done.first_offsets, done.count, |&offset| U64(offset))
+                }
                 _ => Ok(None),
             }
         },
@@ -124,25 +157,35 @@ unsafe fn verification(
     unsafe { Bytes::to_napi_value(env, Bytes(found.head.to_vec())) }.map(Some)
 }
 
+/// Converts the items of a list to an array.
+///
 /// # Safety
-/// The environment must be live, and the list not freed yet.
-unsafe fn streams(env: sys::napi_env, list: &KmbStreamList) -> Result<Option<sys::napi_value>> {
-    let records: Vec<StreamRecord> = if list.count == 0 {
-        Vec::new()
-    } else {
-        // SAFETY: the list has that many streams, each with its name.
-        unsafe { std::slice::from_raw_parts(list.streams, list.count).iter().map(stream).collect() }
-    };
+/// The environment must be live, and the list must have that many items.
+unsafe fn array<T, V: ToNapiValue>(
+    env: sys::napi_env,
+    items: *const T,
+    count: usize,
+    convert: impl FnMut(&T) -> V,
+) -> Result<Option<sys::napi_value>> {
+    // SAFETY: the caller's promise; only an empty list may be NULL.
+    unsafe {
+        let items = if count == 0 { &[] } else { std::slice::from_raw_parts(items, count) };
+        Vec::to_napi_value(env, items.iter().map(convert).collect()).map(Some)
+    }
+}
+
+/// # Safety
+/// The text must have that many bytes.
+unsafe fn text(text: *const c_char, length: usize) -> String {
     // SAFETY: the caller's promise.
-    unsafe { Vec::to_napi_value(env, records) }.map(Some)
+    String::from_utf8_lossy(unsafe { std::slice::from_raw_parts(text.cast(), length) }).into_owned()
 }
 
 fn stream(info: &KmbStreamInfo) -> StreamRecord {
-    // SAFETY: the name has that many bytes and lives as long as the list.
-    let name = unsafe { std::slice::from_raw_parts(info.name.cast::<u8>(), info.name_len) };
     StreamRecord {
         stream_id: U64(info.stream_id),
-        name: String::from_utf8_lossy(name).into_owned(),
+        // SAFETY: the name has that many bytes and lives as long as the list.
+        name: unsafe { text(info.name, info.name_len) },
         data_class: u32::from(info.data_class),
         next_offset: U64(info.next_offset),
         created_ns: U64(info.created_ns),
@@ -152,18 +195,17 @@ fn stream(info: &KmbStreamInfo) -> StreamRecord {
     }
 }
 
-/// # Safety
-/// The environment must be live, and the list not freed yet.
-unsafe fn tenants(env: sys::napi_env, list: &KmbTenantList) -> Result<Option<sys::napi_value>> {
-    let ids: Vec<U64> = if list.count == 0 {
-        Vec::new()
-    } else {
-        // SAFETY: the list has that many ids.
-        unsafe { std::slice::from_raw_parts(list.tenant_ids, list.count) }
-            .iter()
-            .map(|&id| U64(id))
-            .collect()
-    };
-    // SAFETY: the caller's promise.
-    unsafe { Vec::to_napi_value(env, ids) }.map(Some)
+fn reader(info: &KmbReaderInfo) -> ReaderRecord {
+    let KmbReaderInfo { position, stream_id, offset, .. } = *info;
+    // SAFETY: the texts have that many bytes and live as long as the list.
+    let (name, principal) =
+        unsafe { (text(info.name, info.name_len), text(info.principal, info.principal_len)) };
+    ReaderRecord {
+        name,
+        principal,
+        place: KmbPlace { position, stream_id, offset }.into(),
+        is_active: info.is_active != 0,
+        lag_events: U64(info.lag_events),
+        lag_ms: U64(info.lag_ms),
+    }
 }

@@ -1,14 +1,19 @@
 /** The operations of scenarios, performed through this SDK, with the keys that a step may have. */
 
 import {
+  type AppendKey,
   Client,
   type ClientOptions,
   DataClass,
+  type EventFilter,
+  type FollowedEvent,
   type Moment,
+  NamedReader,
   type NewEvent,
   type ParsedEvent,
   StreamId,
   type StreamEvent,
+  type StreamFilter,
   type Subscription,
   fromCloudEvents,
   toCloudEvent,
@@ -42,7 +47,7 @@ export class Arguments {
   }
 
   text(name: string, missing: string): string {
-    return this.has(name) ? (plain(this.json(name)) as string) : missing;
+    return this.has(name) ? textOf(this.json(name)) : missing;
   }
 
   number(name: string, missing: number): number | bigint;
@@ -54,6 +59,31 @@ export class Arguments {
   list(name: string): Json[] {
     const list = this.json(name);
     return Array.isArray(list) ? list : [];
+  }
+
+  /** Converts a list; undefined if the step does not give it. */
+  optionalList<T>(name: string, convert: (value: Json) => T): T[] | undefined {
+    return this.has(name) ? this.list(name).map(convert) : undefined;
+  }
+
+  get eventFilter(): EventFilter {
+    return {
+      types: this.optionalList('with_types', textOf),
+      subjects: this.optionalList('with_subjects', textOf),
+    };
+  }
+
+  get streamFilter(): StreamFilter {
+    const dataClasses = this.optionalList('data_classes', dataClassOf);
+    return { ...this.eventFilter, prefix: this.text('prefix', ''), dataClasses };
+  }
+
+  get from(): number | bigint | 'now' {
+    return this.json('from_now') === true ? 'now' : this.number('from_position', 0);
+  }
+
+  get key(): AppendKey {
+    return { producerId: this.number('producer_id', 0), sequence: this.number('sequence', 0) };
   }
 
   get call(): { timeoutMs: number | undefined } {
@@ -94,8 +124,14 @@ function contentsOf(events: readonly ParsedEvent[]): JsonObject {
 }
 
 function eventsResult(events: readonly StreamEvent[]): JsonObject {
+  const followed = events.filter((event): event is FollowedEvent => event.stream !== undefined);
   return {
     ...contentsOf(events),
+    streams: followed.map((event) => event.stream),
+    positions: followed.map((event) => integer(event.position)),
+    written_by: followed.map((event) => event.writtenBy ?? null),
+    acting_for: followed.map((event) => event.actingFor ?? null),
+    purposes: followed.map((event) => event.purpose ?? null),
     offsets: events.map((event) => integer(event.offset)),
     timestamps: events.map((event) => integer(event.timestampNs)),
   };
@@ -112,6 +148,8 @@ export class Operations {
   readonly clients = new Named<Client>('there is no client');
   readonly subscriptions = new Named<Subscription>('there is no subscription');
   readonly streams = new Named<StreamId>('there is no stream');
+  /** By subscription, the events that its last `next` gave. */
+  readonly lastEvents = new Named<readonly StreamEvent[]>('nothing has come from');
 
   client(given: Arguments): Client {
     return this.clients.named(given.text('client', 'main'));
@@ -119,7 +157,10 @@ export class Operations {
 
   /** Returns a stream's id, given its name in this scenario or its number. */
   stream(given: Arguments): StreamId {
-    const stream = given.json('stream');
+    return this.streamOf(given.json('stream'));
+  }
+
+  streamOf(stream: Json): StreamId {
     // The library accepts a bigint too, although the declared type does not.
     return typeof stream === 'string'
       ? this.streams.named(stream)
@@ -172,6 +213,8 @@ function dataClassOf(value: Json): DataClass {
 
 const APPEND = ['stream', 'events'];
 const ATTRIBUTES = ['types', 'subjects', 'event_ids', 'times', 'metadata'];
+const FILTER = ['with_types', 'with_subjects'];
+const FOLLOW = [...FILTER, 'subscription', 'prefix', 'data_classes', 'from_position', 'from_now'];
 
 const OPERATIONS: Readonly<Record<string, Operation>> = {
   connect: {
@@ -225,12 +268,8 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
     async run(given) {
       const events = newEvents(given);
       const options = { ...given.call, expectedOffset: given.number('expected_offset') as number };
-      const key = {
-        producerId: given.number('producer_id', 0),
-        sequence: given.number('sequence', 0),
-      };
       const stream = this.stream(given);
-      return appended(await this.client(given).appendWithKey(key, stream, events, options));
+      return appended(await this.client(given).appendWithKey(given.key, stream, events, options));
     },
   },
   open_producer: {
@@ -254,10 +293,11 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   },
   read_all: {
     required: ['stream'],
-    optional: ['from_offset', 'page_events'],
+    optional: ['from_offset', 'page_events', ...FILTER],
     async run(given) {
       const options = {
         ...given.call,
+        ...given.eventFilter,
         fromOffset: given.number('from_offset', 0) as number,
         pageEvents: given.number('page_events', 1000) as number,
       };
@@ -270,9 +310,13 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   },
   subscribe: {
     required: ['stream'],
-    optional: ['from_offset', 'subscription'],
+    optional: ['from_offset', 'subscription', ...FILTER],
     async run(given) {
-      const options = { ...given.call, fromOffset: given.number('from_offset', 0) as number };
+      const options = {
+        ...given.call,
+        ...given.eventFilter,
+        fromOffset: given.number('from_offset', 0) as number,
+      };
       const subscription = await this.client(given).subscribe(this.stream(given), options);
       this.subscriptions.set(given.text('subscription', 'sub'), subscription);
       return {};
@@ -293,7 +337,131 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
         }
         events.push(...more);
       }
+      this.lastEvents.set(given.text('subscription', 'sub'), events);
       return eventsResult(events);
+    },
+  },
+  read_filtered: {
+    required: ['stream'],
+    optional: ['from_offset', 'max_events', ...FILTER],
+    async run(given) {
+      const page = await this.client(given).readPage(this.stream(given), {
+        ...given.call,
+        ...given.eventFilter,
+        fromOffset: given.number('from_offset'),
+        maxEvents: given.number('max_events') as number,
+      });
+      return { ...eventsResult(page.events), next_offset: integer(page.nextOffset) };
+    },
+  },
+  follow: {
+    optional: [...FOLLOW, 'from_stream', 'from_offset'],
+    async run(given) {
+      const place = {
+        position: given.number('from_position', 0) as number,
+        streamId: this.streamOf(given.json('from_stream') ?? 0),
+        offset: given.number('from_offset', 0) as number,
+      };
+      const from = given.has('from_stream') || given.has('from_offset') ? place : given.from;
+      const options = { ...given.call, ...given.streamFilter, from };
+      const follower = await this.client(given).follow(options);
+      this.subscriptions.set(given.text('subscription', 'sub'), follower);
+      return {};
+    },
+  },
+  place: {
+    optional: ['subscription'],
+    run(given) {
+      const { place } = this.subscriptions.named(given.text('subscription', 'sub'));
+      const { position, streamId, offset } = place;
+      return Promise.resolve({ position, stream_id: streamId, next_offset: offset });
+    },
+  },
+  reader: {
+    required: ['name'],
+    optional: FOLLOW,
+    async run(given) {
+      const options = { ...given.call, ...given.streamFilter, from: given.from };
+      const reader = await this.client(given).reader(given.text('name', ''), options);
+      this.subscriptions.set(given.text('subscription', 'sub'), reader);
+      return {};
+    },
+  },
+  commit: {
+    required: ['event'],
+    optional: ['subscription'],
+    async run(given) {
+      const name = given.text('subscription', 'sub');
+      const reader = this.subscriptions.named(name);
+      const event = this.lastEvents.named(name)[Number(given.number('event'))];
+      if (!(reader instanceof NamedReader) || event === undefined) {
+        throw new ScenarioError(`${name} is not a named reader that has given this event`);
+      }
+      await reader.commit(event as FollowedEvent, given.call);
+      return {};
+    },
+  },
+  list_readers: {
+    async run(given) {
+      const readers = await this.client(given).readers(given.call);
+      return {
+        names: readers.map((reader) => reader.name),
+        active: readers.map((reader) => reader.isActive),
+        lag_events: readers.map((reader) => reader.lagEvents),
+      };
+    },
+  },
+  delete_reader: {
+    required: ['name'],
+    async run(given) {
+      await this.client(given).deleteReader(given.text('name', ''), given.call);
+      return {};
+    },
+  },
+  transact: {
+    required: ['streams', 'counts', 'events'],
+    optional: [
+      'offsets',
+      'types',
+      'subjects',
+      'producer_id',
+      'sequence',
+      'unchanged_streams',
+      'unchanged_offsets',
+    ],
+    async run(given) {
+      const events = newEvents(given);
+      const appends = given.list('streams').map((stream, index) => {
+        const offset = given.list('offsets')[index] ?? null;
+        return {
+          streamId: this.streamOf(stream),
+          events: events.splice(0, Number(given.list('counts')[index])),
+          expectedOffset: offset === null ? undefined : numberOf(offset),
+        };
+      });
+      const unchanged = given.list('unchanged_streams').map((stream, index) => ({
+        streamId: this.streamOf(stream),
+        expectedOffset: numberOf(given.list('unchanged_offsets')[index] ?? null),
+      }));
+      const [client, options] = [this.client(given), { ...given.call, unchanged }];
+      const result = await (given.has('producer_id')
+        ? client.transactWithKey(given.key, appends, options)
+        : client.transact(appends, options));
+      return {
+        first_offsets: result.firstOffsets.map(integer),
+        timestamp_ns: integer(result.timestampNs),
+        position: integer(result.position),
+      };
+    },
+  },
+  acting_for: {
+    required: ['user', 'as'],
+    optional: ['purpose'],
+    run(given) {
+      const options = { purpose: given.text('purpose', '') };
+      const acting = this.client(given).actingFor(given.text('user', ''), options);
+      this.clients.set(given.text('as', ''), acting);
+      return Promise.resolve({});
     },
   },
   from_cloud_events: {

@@ -61,6 +61,23 @@ void client.append(stream, [{ data: '', time: Date.now() }]);
 // @ts-expect-error -- text belongs in metadataJson.
 void client.append(stream, [{ data: '', metadata: '{}' }]);
 
+// Followers know where their events are; lists of a filter are arrays.
+const reader = await client.actingFor('ann').reader('billing', { from: 'now' });
+for await (const event of reader) {
+  expectType<string>()(event.stream);
+  void reader.commit(event);
+  void client.follow({ from: event.nextPlace });
+  void client.transact([{ streamId: event.streamId, events: [event] }]);
+}
+for (const event of await client.read(stream)) {
+  // @ts-expect-error -- an event of a plain read has no place.
+  void reader.commit(event);
+}
+// @ts-expect-error -- a single type is not a list.
+void client.read(stream, { types: 'visit.created' });
+// @ts-expect-error -- a condition needs an offset.
+void client.transact([], { unchanged: [{ streamId: stream }] });
+
 // A stream's id is not interchangeable with other numbers.
 void client.read(StreamId(7));
 // @ts-expect-error -- an offset is not the id of a stream.

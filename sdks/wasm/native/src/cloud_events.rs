@@ -2,9 +2,10 @@
 
 use kimberlite_client::{EventBatch, Page, from_cloud_events, to_cloud_event};
 
-use crate::calls::{batch, of_page};
 use crate::message::{Arguments, write};
 use crate::response::{CallResponse, CallResult};
+use crate::results::of_page;
+use crate::values::batch;
 
 /// Parses one CloudEvent or an array of them into a page.
 pub fn parse(a: &mut Arguments) -> CallResult {

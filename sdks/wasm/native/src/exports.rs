@@ -17,6 +17,7 @@ use crate::tasks;
 #[unsafe(no_mangle)]
 pub extern "C" fn start_up() {
     host::install(imports::host());
+    host::install_spawner(tasks::spawn);
     // After a panic JavaScript only sees that the module has ended, so the message is logged.
     std::panic::set_hook(Box::new(|panic| {
         imports::log(LogLevel::Error.number(), "panic", &panic.to_string())
@@ -66,6 +67,28 @@ pub unsafe extern "C" fn reader(address: *mut u8, bytes: usize) -> *const Respon
     // SAFETY: the caller's promise.
     let message = unsafe { take_message(address, bytes) };
     put_response(0, calls::reader(&mut Arguments::read(Bytes::from(message))))
+}
+
+/// Creates a client that acts for a person and returns it at once.
+///
+/// # Safety
+/// The message must be in memory from `allocate`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn acting_for(address: *mut u8, bytes: usize) -> *const ResponseRecord {
+    // SAFETY: the caller's promise.
+    let message = unsafe { take_message(address, bytes) };
+    put_response(0, calls::acting_for(&mut Arguments::read(Bytes::from(message))))
+}
+
+/// Returns the place of a subscription at once.
+///
+/// # Safety
+/// The message must be in memory from `allocate`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn place(address: *mut u8, bytes: usize) -> *const ResponseRecord {
+    // SAFETY: the caller's promise.
+    let message = unsafe { take_message(address, bytes) };
+    put_response(0, calls::subscription_place(&mut Arguments::read(Bytes::from(message))))
 }
 
 /// Parses CloudEvents and returns a page at once. It needs no `start_up`.

@@ -2,9 +2,9 @@
 //! everything else is the same code as for the other languages.
 //!
 //! Each module uses only those before it: `imports` (what JavaScript provides), `logging`,
-//! `message` (the format of arguments and payloads), `response`, `tasks` (the executor), `handles`
-//! (what JavaScript holds), `calls` (the operations), `cloud_events`, `exports` (what
-//! JavaScript calls).
+//! `message` (the format of arguments and payloads), `values`, `response`, `results`, `tasks` (the
+//! executor), `handles` (what JavaScript holds), `calls` (the operations), `cloud_events`,
+//! `exports` (what JavaScript calls).
 #![cfg(target_family = "wasm")]
 
 mod calls;
@@ -15,4 +15,6 @@ mod imports;
 mod logging;
 mod message;
 mod response;
+mod results;
 mod tasks;
+mod values;

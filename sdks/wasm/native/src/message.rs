@@ -43,6 +43,11 @@ impl Arguments {
         String::from_utf8(self.bytes().into())
             .map_err(|_| Error::new(kimberlite_wire::ErrorCode::InvalidUtf8, "a text is not UTF-8"))
     }
+
+    /// A number, and that many texts.
+    pub fn texts(&mut self) -> Result<Vec<String>, Error> {
+        (0..self.number()).map(|_| self.text()).collect()
+    }
 }
 
 /// Writes a message.

@@ -12,7 +12,7 @@ pub type CallResult = Result<CallResponse, Error>;
 /// The response to a call: numbers, and messages for more.
 #[derive(Default)]
 pub struct CallResponse {
-    numbers: [u64; 6],
+    numbers: [u64; 8],
     payload: Vec<u8>,
     pub more: Vec<u8>,
 }
@@ -25,12 +25,12 @@ impl CallResponse {
     }
 }
 
-/// A response as JavaScript reads it: eight words, and the addresses of the messages.
+/// A response as JavaScript reads it: ten words, and the addresses of the messages.
 #[repr(C)]
 pub struct ResponseRecord {
     tag: u64,
     error: u64,
-    numbers: [u64; 6],
+    numbers: [u64; 8],
     payload: *const u8,
     payload_length: usize,
     more: *const u8,

@@ -8,9 +8,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Wake, Waker};
 
 use kimberlite_client::Stop;
+use kimberlite_client::host::BackgroundTask;
 use kimberlite_wire::{Error, ErrorCode};
 
-use crate::response::CallResult;
+use crate::response::{CallResponse, CallResult};
 
 struct Task {
     future: Pin<Box<dyn Future<Output = CallResult>>>,
@@ -20,8 +21,10 @@ struct Task {
 
 #[derive(Default)]
 struct Tasks {
-    /// By the tags from JavaScript, which are unique among the running calls.
-    running: BTreeMap<u32, Task>,
+    /// By the tags from JavaScript, which are unique among the running calls. Tasks in the
+    /// background have tags beyond 32 bits.
+    running: BTreeMap<u64, Task>,
+    spawned: u64,
     done: VecDeque<(u32, CallResult)>,
 }
 
@@ -31,13 +34,13 @@ thread_local! {
 
 /// The tags of tasks that were woken. A waker must be `Send`, so this needs a lock although there
 /// is one thread.
-static WOKEN: Mutex<Vec<u32>> = Mutex::new(Vec::new());
+static WOKEN: Mutex<Vec<u64>> = Mutex::new(Vec::new());
 
-fn woken() -> std::sync::MutexGuard<'static, Vec<u32>> {
+fn woken() -> std::sync::MutexGuard<'static, Vec<u64>> {
     WOKEN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-struct TaskWaker(u32);
+struct TaskWaker(u64);
 
 impl Wake for TaskWaker {
     fn wake(self: Arc<Self>) {
@@ -51,10 +54,26 @@ pub fn start(
     stop: Option<Arc<Stop>>,
     future: impl Future<Output = CallResult> + 'static,
 ) {
-    let task = Task { future: Box::pin(future), stop };
+    add(tag.into(), Task { future: Box::pin(future), stop });
+    run();
+}
+
+/// Adds a task that JavaScript does not wait for, such as renewing a named reader's lease.
+pub fn spawn(task: BackgroundTask) {
+    let tag = TASKS.with_borrow_mut(|tasks| {
+        tasks.spawned += 1;
+        u64::from(u32::MAX) + tasks.spawned
+    });
+    let future = Box::pin(async move {
+        task.await;
+        Ok(CallResponse::default())
+    });
+    add(tag, Task { future, stop: None });
+}
+
+fn add(tag: u64, task: Task) {
     TASKS.with_borrow_mut(|tasks| tasks.running.insert(tag, task));
     woken().push(tag);
-    run();
 }
 
 /// Polls every task that was woken.
@@ -70,7 +89,7 @@ pub fn run() {
     }
 }
 
-fn poll(tag: u32) {
+fn poll(tag: u64) {
     // The task is taken out of the table meanwhile, because it may start or end others.
     let Some(mut task) = TASKS.with_borrow_mut(|tasks| tasks.running.remove(&tag)) else { return };
     let waker = Waker::from(Arc::new(TaskWaker(tag)));
@@ -82,13 +101,16 @@ fn poll(tag: u32) {
     }
 }
 
-fn end(tag: u32, task: Task, outcome: CallResult) {
+fn end(tag: u64, task: Task, outcome: CallResult) {
     drop(task);
-    TASKS.with_borrow_mut(|tasks| tasks.done.push_back((tag, outcome)));
+    if let Ok(tag) = u32::try_from(tag) {
+        TASKS.with_borrow_mut(|tasks| tasks.done.push_back((tag, outcome)));
+    }
 }
 
 /// Cancels a call, which ends with CANCELLED unless it has ended already.
 pub fn cancel(tag: u32) {
+    let tag = u64::from(tag);
     let stop = TASKS.with_borrow(|tasks| tasks.running.get(&tag).map(|task| task.stop.clone()));
     match stop {
         Some(Some(stop)) => stop.request(),

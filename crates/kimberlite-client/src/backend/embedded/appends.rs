@@ -1,17 +1,16 @@
-//! Appends to an embedded database. They are numbered like those to a server, so that an append
-//! whose result the caller did not wait for can be settled by its key.
+//! Appends and transactions of an embedded database. They are numbered like those to a server, so
+//! that one whose result the caller did not wait for can be settled by its key.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use kimberlite_engine::Caller;
 use kimberlite_wire::producer::{ProducerTable, Take};
 use kimberlite_wire::session::Answer;
-use kimberlite_wire::{
-    AppendKey, AppendRequest, Error, ErrorCode, OpenProducerRequest, Request, Response,
-};
+use kimberlite_wire::{AppendKey, Error, ErrorCode, OpenProducerRequest, Request, Response};
 use tokio::sync::{Mutex as FairMutex, Notify};
 
 use super::EmbeddedBackend;
@@ -61,22 +60,27 @@ impl EmbeddedBackend {
     /// Appends with the key that the request has, or with a new number.
     pub(super) async fn append(
         &self,
-        request: AppendRequest,
+        caller: &Arc<Caller>,
+        request: Request,
         payload: Bytes,
         deadline: &CallDeadline<'_>,
     ) -> Result<Answer, Error> {
         let _in_progress = self.numbers.begin();
-        if request.producer_id != 0 {
-            let AppendRequest { producer_id, sequence, .. } = request;
-            let key = AppendKey { producer_id, sequence };
+        if let Some(key) = request.append_key() {
             let acked_below = lock(&self.numbers.producers).acked_below(key);
-            return self.append_once(request, key, acked_below, payload, deadline).await;
+            return self.append_once(caller, request, key, acked_below, payload, deadline).await;
         }
         loop {
             let order = self.pending.bounded(self.numbers.order.lock(), deadline).await?;
             let (key, acked_below) = self.take_number(deadline).await?;
-            let append =
-                self.append_once(request.clone(), key, acked_below, payload.clone(), deadline);
+            let append = self.append_once(
+                caller,
+                request.clone(),
+                key,
+                acked_below,
+                payload.clone(),
+                deadline,
+            );
             let (mut order, mut append) = (Some(order), pin!(append));
             let appended = poll_fn(|context| {
                 let polled = append.as_mut().poll(context);
@@ -98,19 +102,18 @@ impl EmbeddedBackend {
 
     async fn append_once(
         &self,
-        mut request: AppendRequest,
+        caller: &Arc<Caller>,
+        mut request: Request,
         key: AppendKey,
         acked_below: u64,
         payload: Bytes,
         deadline: &CallDeadline<'_>,
     ) -> Result<Answer, Error> {
-        let is_repeat = request.producer_id != 0;
-        request.producer_id = key.producer_id;
-        request.sequence = key.sequence;
-        request.acked_below = acked_below;
+        let is_repeat = request.append_key().is_some();
+        request.set_append_key(key, acked_below);
         let mut number = UsedNumber { numbers: &self.numbers, key, settled: false };
         let timeout = Some(deadline.left());
-        match self.begin(Request::Append(request), payload, timeout, deadline).await {
+        match self.begin(caller, request, payload, timeout, deadline).await {
             Err(mut e) if !is_certain(&e, is_repeat) => {
                 e.outcome_unknown = Some(key);
                 Err(e)
@@ -143,7 +146,7 @@ impl EmbeddedBackend {
     async fn open_producer(&self, deadline: &CallDeadline<'_>) -> Result<(), Error> {
         let mut opening = ProducerOpening { numbers: &self.numbers, producer_id: None };
         let request = Request::OpenProducer(OpenProducerRequest {});
-        match self.request(request, Bytes::new(), deadline).await?.body {
+        match self.request(&self.caller, request, Bytes::new(), deadline).await?.body {
             Response::OpenProducer(body) => opening.producer_id = Some(body.producer_id),
             other => return Err(unexpected_response(&other)),
         }

@@ -12,9 +12,9 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kimberlite_engine::{Caller, Engine, PayloadStream};
+use kimberlite_engine::{Caller, Engine, LOCAL_PRINCIPAL, PayloadStream};
 use kimberlite_wire::session::{Answer, CollectedPayload};
-use kimberlite_wire::{Error, ErrorCode, Request, Response, Role};
+use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role};
 
 use self::appends::AppendNumbers;
 use self::pending_calls::{CallDeadline, PendingCall, PendingCalls};
@@ -62,7 +62,7 @@ impl EmbeddedBackend {
             engine.ensure_tenant(tenant_id).map_err(|e| as_missing_tenant(tenant_id, e))?;
             Ok(Arc::new(EmbeddedBackend {
                 log_id: engine.log_id(),
-                caller: engine.caller("local", tenant_id, Role::Admin, true),
+                caller: engine.caller(LOCAL_PRINCIPAL, tenant_id, Role::Admin, true),
                 max_response_bytes,
                 pending: Arc::new(PendingCalls::new(closed)),
                 numbers: AppendNumbers::default(),
@@ -80,6 +80,10 @@ impl EmbeddedBackend {
         lock(&self.lease).as_ref().map(|lease| lease.engine().clone()).ok_or_else(client_closed)
     }
 
+    fn caller_for(&self, actor: Option<Arc<Actor>>) -> Result<Arc<Caller>, Error> {
+        actor.map_or_else(|| Ok(Arc::clone(&self.caller)), |actor| self.caller.acting_for(actor))
+    }
+
     pub(crate) fn log_id(&self) -> [u8; 16] {
         self.log_id
     }
@@ -87,16 +91,19 @@ impl EmbeddedBackend {
     /// Sends a request and returns the whole response.
     pub(crate) async fn call(
         &self,
+        actor: Option<Arc<Actor>>,
         request: Request,
         payload: Bytes,
         timeout: Duration,
         stop: Option<&Stop>,
     ) -> Result<Answer, Error> {
         let deadline = CallDeadline::new(request.operation().name(), timeout, stop);
+        let caller = &self.caller_for(actor)?;
         loop {
-            let result = match request.clone() {
-                Request::Append(append) => self.append(append, payload.clone(), &deadline).await,
-                other => self.request(other, payload.clone(), &deadline).await,
+            let (request, payload) = (request.clone(), payload.clone());
+            let result = match request.operation().has_events() {
+                true => self.append(caller, request, payload, &deadline).await,
+                false => self.request(caller, request, payload, &deadline).await,
             };
             match result {
                 Err(e) if e.is_retryable() => self.pause(e, &deadline).await?,
@@ -117,12 +124,13 @@ impl EmbeddedBackend {
     /// Sends a request once and collects the response.
     async fn request(
         &self,
+        caller: &Arc<Caller>,
         request: Request,
         payload: Bytes,
         deadline: &CallDeadline<'_>,
     ) -> Result<Answer, Error> {
         let timeout = Some(deadline.left());
-        let (body, stream) = self.begin(request, payload, timeout, deadline).await?;
+        let (body, stream) = self.begin(caller, request, payload, timeout, deadline).await?;
         let Some(mut stream) = stream else {
             return Ok(Answer { body, payload: Vec::new(), cut: false });
         };
@@ -146,15 +154,15 @@ impl EmbeddedBackend {
     /// Waits for the body of a response. `timeout` is the engine's, for the whole response.
     async fn begin(
         &self,
+        caller: &Arc<Caller>,
         request: Request,
         payload: Bytes,
         timeout: Option<Duration>,
         deadline: &CallDeadline<'_>,
     ) -> Result<(Response, Option<Box<dyn PayloadStream>>), Error> {
-        let is_single = matches!(request, Request::Append(_)) && self.numbers.is_single();
+        let is_single = request.operation().has_events() && self.numbers.is_single();
         let may_block = is_single && in_blocking_wait();
-        let future =
-            self.engine()?.handle_blocking(&self.caller, request, payload, timeout, may_block);
+        let future = self.engine()?.handle_blocking(caller, request, payload, timeout, may_block);
         let response = self.pending.bounded(future, deadline).await??;
         Ok((response.body, response.payload))
     }
@@ -163,13 +171,15 @@ impl EmbeddedBackend {
     /// body; after that only the database's own limit bounds a query, as on a server.
     pub(crate) async fn stream(
         &self,
+        actor: Option<Arc<Actor>>,
         request: Request,
         timeout: Duration,
     ) -> Result<(Response, EmbeddedResponseStream), Error> {
         let deadline = CallDeadline::new(request.operation().name(), timeout, None);
+        let caller = &self.caller_for(actor)?;
         loop {
             let timeout = (!matches!(request, Request::Query(_))).then(|| deadline.left());
-            match self.begin(request.clone(), Bytes::new(), timeout, &deadline).await {
+            match self.begin(caller, request.clone(), Bytes::new(), timeout, &deadline).await {
                 Err(e) if e.is_retryable() => self.pause(e, &deadline).await?,
                 result => {
                     let (body, payload) = result?;

@@ -43,7 +43,10 @@ pub(super) async fn dial(
 
 /// Whether the other side closed the connection without a message.
 fn is_disconnect(e: &io::Error) -> bool {
-    matches!(e.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset)
+    use io::ErrorKind::{ConnectionAborted, ConnectionReset, UnexpectedEof};
+    // Windows reports a reset that answers this side's own bytes as an abort.
+    matches!(e.kind(), UnexpectedEof | ConnectionReset)
+        || (cfg!(windows) && e.kind() == ConnectionAborted)
 }
 
 /// CONNECTION_FAILED: why the TLS handshake failed, and what to do.

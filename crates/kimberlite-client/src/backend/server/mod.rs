@@ -30,7 +30,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_wire::session::{Answer, Call, CallId, CallKind, SessionConfig};
-use kimberlite_wire::{Error, ErrorCode, Request, Response};
+use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response};
 
 pub(crate) use self::driver::SessionDriver;
 use self::response_buffer::ResponseBuffer;
@@ -76,6 +76,7 @@ impl ServerBackend {
     /// Sends a request and returns the whole response.
     pub(crate) async fn call(
         &self,
+        actor: Option<Arc<Actor>>,
         request: Request,
         payload: Bytes,
         timeout: Duration,
@@ -83,7 +84,7 @@ impl ServerBackend {
     ) -> Result<Answer, Error> {
         let call = self.begin(|calls, response, now_ms| {
             let (deadline_ms, kind) = (deadline_ms(now_ms, timeout), CallKind::Collect);
-            calls.call(response, Call { request, payload, deadline_ms, kind }, now_ms)
+            calls.call(response, actor, Call { request, payload, deadline_ms, kind }, now_ms)
         });
         let answer = call.result(stop).await?;
         answer.ok_or_else(|| Error::protocol("the response ended without a body"))
@@ -93,13 +94,19 @@ impl ServerBackend {
     /// body. The session gets no deadline, because it would apply to the whole response.
     pub(crate) async fn stream(
         &self,
+        actor: Option<Arc<Actor>>,
         request: Request,
         timeout: Duration,
     ) -> Result<(Response, ServerResponseStream), Error> {
         let operation = request.operation().name();
         let mut call = self.begin(|calls, response, now_ms| {
             let (payload, kind) = (Bytes::new(), CallKind::Stream);
-            calls.call(response, Call { request, payload, deadline_ms: u64::MAX, kind }, now_ms)
+            calls.call(
+                response,
+                actor,
+                Call { request, payload, deadline_ms: u64::MAX, kind },
+                now_ms,
+            )
         });
         let response = Arc::clone(&call.response);
         let mut timer = Timer::after(timeout);

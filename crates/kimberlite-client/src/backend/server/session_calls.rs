@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::task::Waker;
 
+use kimberlite_wire::Actor;
 use kimberlite_wire::session::{Action, Call, CallId, Session};
 
 use super::response_buffer::ResponseBuffer;
@@ -32,12 +33,13 @@ impl SessionCalls {
     pub(super) fn call(
         &mut self,
         response: Arc<ResponseBuffer>,
+        actor: Option<Arc<Actor>>,
         call: Call,
         now_ms: u64,
     ) -> CallId {
         let is_alone = self.responses.is_empty();
         self.sequential_calls = if is_alone { self.sequential_calls.saturating_add(1) } else { 0 };
-        let id = self.session.call(call, now_ms);
+        let id = self.session.call_for(actor, call, now_ms);
         self.responses.insert(id, response);
         id
     }

@@ -1,15 +1,18 @@
 //! Space on the disk for what queries sort and keep beyond their memory.
 //!
 //! The files are in the database's folder but have no name, so that they go with the statement or
-//! the process. They never take what the log needs: with limits for each query and for all, and a
-//! reserve on the disk, it is a query that fails, not the log.
+//! the process; on Windows they have a name until they are closed, when the system removes them.
+//!
+//! They never take what the log needs: with limits for each query and for all, and a reserve on the
+//! disk, it is a query that fails, not the log.
 
 use std::fs::File;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use kimberlite_log::os::disk_space;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::errors::overloaded;
@@ -68,7 +71,7 @@ impl TemporarySpace {
 
     /// STORAGE if the disk would have less than the log's reserve after a file has taken so much.
     fn check_disk(&self, bytes: u64) -> Result<(), Error> {
-        let free = free_bytes(&self.folder).unwrap_or(u64::MAX);
+        let free = disk_space(&self.folder).map_or(u64::MAX, |disk| disk.free_bytes);
         if free >= self.reserved_bytes.saturating_add(bytes) {
             return Ok(());
         }
@@ -83,18 +86,6 @@ impl TemporarySpace {
     fn give(&self, bytes: u64) {
         self.used.fetch_sub(bytes, Ordering::Relaxed);
     }
-}
-
-/// The free bytes on the folder's disk; `None` if the system does not tell.
-#[cfg(unix)]
-fn free_bytes(folder: &Path) -> Option<u64> {
-    let disk = rustix::fs::statvfs(folder).ok()?;
-    Some(disk.f_bavail.saturating_mul(disk.f_frsize))
-}
-
-#[cfg(not(unix))]
-fn free_bytes(_folder: &Path) -> Option<u64> {
-    None
 }
 
 /// The temporary files of one query.
@@ -243,7 +234,8 @@ mod tests {
         let space = TemporarySpace::new(folder.path(), 3 << 20);
         let (one, two) = (QuerySpace::new(&space), QuerySpace::new(&space));
         let mut file = one.open().unwrap();
-        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
+        let names = || std::fs::read_dir(folder.path()).unwrap().count();
+        assert_eq!(names(), usize::from(cfg!(windows)));
         file.write_at(5, b"abc").unwrap();
         let mut buffer = [9; 10];
         assert_eq!(file.read_at(0, &mut buffer).unwrap(), 8);
@@ -256,7 +248,7 @@ mod tests {
         let third = QuerySpace::new(&space).open().unwrap().write_at(0, b"x").unwrap_err();
         assert_eq!((third.code, third.is_retryable()), (ErrorCode::Overloaded, true));
         drop((file, other));
-        assert_eq!(space.used(), 0);
+        assert_eq!((space.used(), names()), (0, 0));
         let full = TemporarySpace::with_reserve(folder.path().into(), 3 << 20, u64::MAX);
         assert!(QuerySpace::new(&full).open().is_err());
     }

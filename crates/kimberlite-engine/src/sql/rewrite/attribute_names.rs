@@ -4,7 +4,8 @@
 //! tables have them behind a prefix, which a name gets once SQLite misses a column. It gets it in the
 //! whole statement, aliases included, and so follows the rules of any column. Only a name that
 //! cannot be changed everywhere, such as the `type` of `json_each`, gets it just where it is missed.
-//! Invariant: a statement that compiles as it was written remains as it is.
+//! Invariant: a statement that compiles as it was written remains as it is, unless it makes no sense
+//! that way (see `attribute_scopes`).
 
 use std::borrow::Cow;
 
@@ -17,8 +18,9 @@ use crate::sql::tables::{ATTRIBUTE_NAMES, ATTRIBUTE_PREFIX};
 /// is compiled again for each.
 const MAX_CLAUSES: u64 = 128;
 
-/// In how many ways the first four letters of a name can be written, in upper and lower case.
-const SPELLINGS: usize = 16;
+/// In how many ways the first three characters of a name can be written, in upper and lower case.
+/// They are letters in every name.
+const SPELLINGS: usize = 8;
 
 /// Compiles a text, and returns SQLite's message if it is invalid.
 type TryCompile<'a> = dyn FnMut(&str) -> Result<Option<String>, Error> + 'a;
@@ -41,6 +43,51 @@ impl<'a> AttributeNames<'a> {
     /// Takes names for attributes until SQLite misses none of them. Its other errors are left to
     /// whoever compiles [`AttributeNames::text`].
     pub(crate) fn resolve(&mut self, compile: &mut TryCompile<'_>) -> Result<(), Error> {
+        self.take_missing(compile)?;
+        if self.take_claimed()? {
+            self.take_missing(compile)?;
+        }
+        // Under its longer name, the attribute would silently be left out of the join.
+        let is_apart = |place: &Place| place.is_contested && !place.can_be_renamed;
+        match self.attributes().find(|place| is_apart(place) && place.may_join) {
+            Some(place) => Err(self.unclear_join(place)),
+            None => Ok(()),
+        }
+    }
+
+    /// Gives attributes the names that they have a claim to, once the statement shows that it knows
+    /// of attributes. Returns whether there were any.
+    fn take_claimed(&mut self) -> Result<bool, Error> {
+        let claimed = || self.open_places().filter_map(|place| Some((place, place.claim?)));
+        if self.attributes().next().is_none() && !claimed().any(|(_, claim)| claim.is_evident) {
+            return Ok(false);
+        }
+        // Whoever has written `visits.type` beside `type` tells the two apart.
+        let mut is_used = [false; ATTRIBUTE_NAMES.len()];
+        self.attributes().for_each(|place| is_used[place.name] = true);
+        let claimed = || {
+            claimed().filter(|(place, claim)| {
+                !claim.is_ambiguous || claim.is_evident || !is_used[place.name]
+            })
+        };
+        if let Some((place, _)) = claimed().find(|(_, claim)| claim.is_ambiguous) {
+            let name = ATTRIBUTE_NAMES[place.name];
+            let at = self.byte_of(place);
+            let detail = format!(
+                "ambiguous column name: {name} (at byte {at} of the statement); write its table too"
+            );
+            return Err(Error::new(ErrorCode::QuerySyntax, detail).with_value(at as u64));
+        }
+        let mut is_renamed = [false; ATTRIBUTE_NAMES.len()];
+        claimed().for_each(|(place, _)| is_renamed[place.name] = place.can_be_renamed);
+        let others = self.open_places().filter(|p| is_renamed[p.name] || !p.is_contested);
+        let taken = claimed().map(|(place, _)| place).chain(others);
+        let groups: Vec<usize> = taken.map(|place| place.group).collect();
+        groups.iter().for_each(|group| self.is_attribute[*group] = true);
+        Ok(!groups.is_empty())
+    }
+
+    fn take_missing(&mut self, compile: &mut TryCompile<'_>) -> Result<(), Error> {
         let mut clauses = 0;
         while self.open_places().next().is_some() {
             let Some(message) = compile(&self.text())? else { break };
@@ -57,12 +104,7 @@ impl<'a> AttributeNames<'a> {
                 self.is_attribute[group] = true;
             }
         }
-        // Under its longer name, the attribute would silently be left out of the join.
-        let is_apart = |place: &Place| place.is_contested && !place.can_be_renamed;
-        match self.attributes().find(|place| is_apart(place) && place.may_join) {
-            Some(place) => Err(self.unclear_join(place)),
-            None => Ok(()),
-        }
+        Ok(())
     }
 
     /// The statement for SQLite.
@@ -163,10 +205,14 @@ impl<'a> AttributeNames<'a> {
         text + &self.sql[done..]
     }
 
-    fn unclear_join(&self, place: &Place) -> Error {
-        let name = ATTRIBUTE_NAMES[place.name];
+    /// Where a place is in [`AttributeNames::text`].
+    fn byte_of(&self, place: &Place) -> usize {
         let earlier = self.attributes().filter(|other| other.at < place.at).count();
-        let at = place.at + earlier * ATTRIBUTE_PREFIX.len();
+        place.at + earlier * ATTRIBUTE_PREFIX.len()
+    }
+
+    fn unclear_join(&self, place: &Place) -> Error {
+        let (name, at) = (ATTRIBUTE_NAMES[place.name], self.byte_of(place));
         let detail = format!(
             "a NATURAL join keeps the attribute {name} (at byte {at} of the statement) apart from \
              the statement's own column of that name; write `{name} AS {name}`, or join with ON"

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 
 use kimberlite_wire::Attribute;
 
+use super::attribute_scopes::{Claim, Position, Selects};
 use super::comparisons::TABLES;
 use super::operands::StatementTokens;
 use crate::sql::tables::ATTRIBUTE_NAMES;
@@ -40,11 +41,15 @@ pub(super) struct Place {
     pub(super) order_term: Option<usize>,
     /// Whether it may be the column of a subquery by which a NATURAL join goes.
     pub(super) may_join: bool,
+    /// Set if a stream of its own SELECT has the attribute.
+    pub(super) claim: Option<Claim>,
 }
 
 /// What is known of the tokens within a pair of brackets, or outside all.
 #[derive(Clone, Copy, Default)]
 struct Scope {
+    /// The token that began the SELECT.
+    select: usize,
     /// The token that began the clause.
     clause: usize,
     lists_tables: bool,
@@ -70,11 +75,12 @@ pub(super) fn find_places(sql: &str) -> Vec<Place> {
     let (mut scope, mut outer) = (Scope::default(), Vec::new());
     let mut is_contested = [false; ATTRIBUTE_NAMES.len()];
     // Comparisons are rewritten by name, so a time needs another one than a subquery's own column.
-    let is_time = |name: &str| name.starts_with(Attribute::Time.column());
+    let is_time = |name: &str| name == Attribute::Time.column() || name.ends_with("_ns");
     let mut can_be_renamed =
         ATTRIBUTE_NAMES.map(|name| statement.reads_tables_only || !is_time(name));
-    let mut found = Vec::new();
+    let (mut found, mut selects) = (Vec::new(), Selects::default());
     for at in 0..statement.tokens.len() {
+        selects.note(&statement, at, scope.position(), scope.begins_table(&statement, at));
         scope.advance(&statement, at, &mut outer);
         let Some(text) = name_or_text(&statement, at) else { continue };
         // The tables of JSON have a column `type`.
@@ -90,6 +96,9 @@ pub(super) fn find_places(sql: &str) -> Vec<Place> {
         }
         let is_use = !scope.names_columns && is_use(&statement, at);
         is_contested[name] |= !is_use;
+        if !is_use && !scope.names_columns {
+            selects.note_alias(&statement, at, scope.position(), name);
+        }
         if statement.tokens[at].kind == TokenKind::Text {
             can_be_renamed[name] &= is_use;
         } else {
@@ -97,24 +106,39 @@ pub(super) fn find_places(sql: &str) -> Vec<Place> {
                 && (statement.is(at + 1, ",") || statement.is_word(at + 1, "FROM"));
             let may_join = is_natural && is_result && !outer.is_empty();
             let clause = if is_use { scope.clause } else { at };
-            found.push((name, at, clause, scope.order_term, may_join));
+            let position = (is_use && scope.order_term.is_none()).then(|| scope.position());
+            found.push((name, at, clause, scope.order_term, may_join, position));
         }
     }
     let mut groups = HashMap::new();
     let mut places = Vec::with_capacity(found.len());
-    for (name, at, clause, order_term, may_join) in found {
+    for (name, at, clause, order_term, may_join, position) in found {
+        let claim = position.and_then(|position| selects.claim(&statement, at, position));
         let is_contested = is_contested[name];
         let meaning = (name, is_contested.then(|| (clause, qualifier(&statement, at))));
         let group = *groups.entry(meaning).or_insert(places.len());
         let token = &statement.tokens[at];
         let at = token.span.start + usize::from(token.kind == TokenKind::QuotedName);
         let can_be_renamed = can_be_renamed[name];
-        places.push(Place { name, at, group, is_contested, can_be_renamed, order_term, may_join });
+        places.push(Place {
+            name,
+            at,
+            group,
+            is_contested,
+            can_be_renamed,
+            order_term,
+            may_join,
+            claim,
+        });
     }
     places
 }
 
 impl Scope {
+    const fn position(&self) -> Position {
+        Position { select: self.select, clause: self.clause }
+    }
+
     /// Goes to the next token. `outer` has the scopes around this one.
     fn advance(&mut self, statement: &StatementTokens<'_>, at: usize, outer: &mut Vec<Scope>) {
         let is = |word: &str| statement.is_word(at, word);
@@ -131,6 +155,9 @@ impl Scope {
             self.is_compound = true;
         } else if CLAUSES.into_iter().any(is) && !is_distinct_from(statement, at) {
             self.clause = at;
+            if is("SELECT") || is("VALUES") {
+                self.select = at;
+            }
             self.lists_tables = ["FROM", "JOIN", "ON", "USING"].into_iter().any(is);
             self.order_term = (self.is_compound && is("ORDER")).then_some(1);
         }

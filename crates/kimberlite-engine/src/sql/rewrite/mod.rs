@@ -7,6 +7,7 @@
 
 mod attribute_names;
 mod attribute_places;
+mod attribute_scopes;
 mod attribute_times;
 mod comparisons;
 mod edits;
@@ -15,6 +16,7 @@ mod modifiers;
 mod operands;
 mod paths;
 mod rewriter;
+mod subjects;
 mod times;
 
 use kimberlite_wire::{Error, Value};
@@ -25,6 +27,7 @@ pub(crate) use self::edits::Rewritten;
 use self::edits::{Edits, apply};
 use self::grouping::Grouping;
 use self::operands::{StatementTokens, number_of_param};
+pub(crate) use self::subjects::confining_subjects;
 use crate::sql::tables::ATTRIBUTE_PREFIX;
 use crate::sql::values::TimeForm;
 

@@ -8,7 +8,9 @@ use kimberlite_wire::Value;
 
 use crate::sql::STREAM_LIST;
 use crate::sql::tables::virtual_table::VirtualTable;
-use crate::sql::tables::{ATTRIBUTE_PREFIX, StreamListTable, StreamTable};
+use crate::sql::tables::{
+    ATTRIBUTE_PREFIX, AUDIT_FIELDS, AuditTable, INTEGER, NANOS, StreamListTable, StreamTable,
+};
 use crate::sql::tokens::{Token, TokenKind, tokens};
 use crate::sql::values::{ParsedTime, number_of};
 
@@ -285,8 +287,19 @@ impl<'a> StatementTokens<'a> {
 
     /// Whether the tables of the statement have a column with this name.
     fn is_column(&self, name: &str) -> bool {
-        let schema = if self.lists_streams { StreamListTable::SCHEMA } else { StreamTable::SCHEMA };
-        names_of(schema).any(|column| column.eq_ignore_ascii_case(name))
+        let has = |schema| names_of(schema).any(|column| column.eq_ignore_ascii_case(name));
+        match self.lists_streams {
+            true => has(StreamListTable::schema()),
+            false => has(StreamTable::schema()) || has(AuditTable::schema()),
+        }
+    }
+
+    /// Whether a token is a column that every stream has, and is compared as that.
+    pub(super) fn is_stream_column(&self, at: usize) -> bool {
+        self.name(at).is_some_and(|name| {
+            names_of(StreamTable::schema()).any(|column| column.eq_ignore_ascii_case(&name))
+                && self.column(at) == column(&name)
+        })
     }
 
     /// Whether a bracket opens the column names of a common table expression.
@@ -663,8 +676,8 @@ fn text_side(text: &str) -> OperandKind {
     OperandKind::Text { time: ParsedTime::parse(text), is_number: number_of(text).is_some() }
 }
 
-/// The columns of streams, of `_audit` and of `_streams`.
-const COLUMNS: [(&str, OperandKind); 23] = [
+/// The columns of streams and of `_streams`.
+const COLUMNS: [(&str, OperandKind); 26] = [
     ("timestamp", OperandKind::Time { nanos: false }),
     ("created", OperandKind::Time { nanos: false }),
     ("last_timestamp", OperandKind::Time { nanos: false }),
@@ -688,6 +701,9 @@ const COLUMNS: [(&str, OperandKind); 23] = [
     ("kimberlite$time", OperandKind::Time { nanos: false }),
     ("kimberlite$time_ns", OperandKind::Time { nanos: true }),
     ("kimberlite$metadata", OperandKind::Label),
+    ("kimberlite$written_by", OperandKind::Label),
+    ("kimberlite$acting_for", OperandKind::Label),
+    ("kimberlite$purpose", OperandKind::Label),
 ];
 
 /// The times in seconds. Each has a counterpart in nanoseconds, with `_ns` after the name.
@@ -706,7 +722,16 @@ fn names_of(schema: &'static CStr) -> impl Iterator<Item = &'static str> {
 
 fn column(name: &str) -> OperandKind {
     let found = COLUMNS.iter().find(|(column, _)| column.eq_ignore_ascii_case(name));
-    found.map_or(OperandKind::Name, |(_, side)| *side)
+    found.map(|(_, side)| *side).or_else(|| audit_field(name)).unwrap_or(OperandKind::Name)
+}
+
+fn audit_field(column: &str) -> Option<OperandKind> {
+    let name = column.strip_prefix(ATTRIBUTE_PREFIX)?;
+    Some(match AUDIT_FIELDS.iter().find(|(field, _)| field.eq_ignore_ascii_case(name))?.1 {
+        INTEGER => OperandKind::Typed,
+        NANOS => OperandKind::Time { nanos: true },
+        _ => OperandKind::Label,
+    })
 }
 
 #[cfg(test)]
@@ -716,11 +741,13 @@ mod tests {
     /// Every column that users see has its row in `COLUMNS`, which decides how it is compared.
     #[test]
     fn knows_every_column() {
-        for schema in [StreamTable::SCHEMA, StreamListTable::SCHEMA] {
+        for schema in [AuditTable::schema(), StreamListTable::schema()] {
             assert!(names_of(schema).count() > 5);
             for name in names_of(schema) {
                 let is_known = !matches!(column(name), OperandKind::Name);
-                assert!(is_known || name.starts_with("kimberlite_"), "COLUMNS lacks {name}");
+                let is_internal =
+                    name.starts_with("kimberlite_") || name.starts_with("kimberlite$absent_");
+                assert!(is_known || is_internal, "COLUMNS lacks {name}");
             }
         }
         for name in columns_in_seconds().map(|name| format!("{name}_ns")) {

@@ -38,6 +38,8 @@ pub(crate) struct QueryState {
     paths: OnceLock<Vec<PathColumn>>,
     /// Whether tables may count the rows of each group.
     may_group: AtomicBool,
+    /// Whether tables may ask the index of attributes.
+    may_search: AtomicBool,
 }
 
 /// What belongs to one query alone.
@@ -67,6 +69,7 @@ impl QueryState {
             current_event: CurrentEvent::default(),
             paths: OnceLock::new(),
             may_group: AtomicBool::new(false),
+            may_search: AtomicBool::new(false),
         }
     }
 
@@ -213,6 +216,16 @@ impl QueryState {
     /// statement is compiled again.
     pub(crate) fn set_may_group(&self, may_group: bool) {
         self.may_group.store(may_group, Ordering::Relaxed);
+    }
+
+    /// Whether tables may ask the index of attributes.
+    pub(crate) fn may_search(&self) -> bool {
+        self.may_search.load(Ordering::Relaxed)
+    }
+
+    /// Sets that before the statement is compiled.
+    pub(crate) fn set_may_search(&self, may_search: bool) {
+        self.may_search.store(may_search, Ordering::Relaxed);
     }
 
     pub(crate) fn current_event(&self) -> &CurrentEvent {

@@ -1,8 +1,10 @@
 //! A stream that a compiled statement names. Each run binds it to the stream in its snapshot.
 
+use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use kimberlite_log::{AttributeFilter, Candidates};
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use crate::sql::{EventTable, Snapshot, TableRead};
@@ -93,5 +95,18 @@ impl EventTable for BoundStream {
 
     fn load(&self, id: u64, max_bytes: usize, backwards: bool) -> Result<(Bytes, usize), Error> {
         self.table()?.load(id, max_bytes, backwards)
+    }
+
+    fn principal(&self, number: u32) -> Option<Arc<str>> {
+        self.table().ok()?.principal(number)
+    }
+
+    fn candidates(
+        &self,
+        filter: &AttributeFilter,
+        ids: Range<u64>,
+        backwards: bool,
+    ) -> Result<Option<Candidates>, Error> {
+        self.table()?.candidates(filter, ids, backwards)
     }
 }

@@ -5,16 +5,16 @@ use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kimberlite_wire::{Column, Error, Value};
+use kimberlite_wire::{Column, DataClass, Error, Value};
 
 use super::bound_stream::BoundStream;
 use super::compiler::{Compiler, check_text};
 use super::connection::{SqliteConnection, start_sqlite};
 use super::count::recognize_count;
 use super::sqlite_statement::SqliteStatement;
-use crate::sql::rewrite::{AttributeNames, time_form};
+use crate::sql::rewrite::{AttributeNames, confining_subjects, time_form};
 use crate::sql::running::{QueryScope, QueryState};
-use crate::sql::tables::KeyBounds;
+use crate::sql::tables::{ATTRIBUTE_PREFIX, KeyBounds, has_row_in_list};
 use crate::sql::values::TimeForm;
 use crate::sql::{EventTable, QueryLimits, Snapshot, TableRead};
 
@@ -39,6 +39,8 @@ pub(super) struct CompiledStatement {
     pub(super) columns: Vec<Column>,
     /// Every stream that it reads, each once.
     pub(super) tables: Vec<TableRead>,
+    /// Unless empty, it sees only events about these subjects.
+    pub(super) subjects: Vec<String>,
     streams: Vec<Arc<BoundStream>>,
     /// Whether it only counts the events of one stream.
     is_count: bool,
@@ -70,10 +72,16 @@ impl CompiledStatement {
         let mut names = AttributeNames::new(sql);
         let (statement, mut columns) = compiler
             .find_attributes(&mut names)
-            .and_then(|()| compiler.compile_statement(&names.text(), params))
+            .and_then(|()| {
+                let text = names.text();
+                state.set_may_search(text.contains(ATTRIBUTE_PREFIX) && !has_row_in_list(&text));
+                compiler.compile_statement(&text, params)
+            })
             .map_err(|error| names.original_error(error))?;
         columns.iter_mut().for_each(|column| names.restore(&mut column.name));
         let streams = compiler.streams;
+        let is_audited = matches!(&streams[..], [only] if only.data_class() == DataClass::Phi);
+        let subjects = is_audited.then(|| confining_subjects(&names.text(), params));
         let is_count = streams.len() == 1
             && compiler.registered.len() == 1
             && recognize_count(sql, params).is_some();
@@ -84,6 +92,7 @@ impl CompiledStatement {
             has_text_param: params.iter().any(|value| matches!(value, Value::String(_))),
             columns,
             tables: tables_of(&streams),
+            subjects: subjects.unwrap_or_default(),
             streams,
             is_count,
             is_grouped: state.may_group(),

@@ -15,7 +15,7 @@ use super::sqlite_statement::SqliteStatement;
 use crate::sql::STREAM_LIST;
 use crate::sql::rewrite::{AttributeNames, rewrite};
 use crate::sql::running::QueryState;
-use crate::sql::tables::{StreamListTable, StreamTable};
+use crate::sql::tables::{AuditTable, StreamListTable, StreamTable};
 use crate::sql::tokens::{TokenKind, find_name, tokens};
 use crate::state::stream_names::{AUDIT_STREAM, is_audit};
 
@@ -169,7 +169,11 @@ impl<'a> Compiler<'a> {
         };
         let stream = Arc::new(BoundStream::new(name, table));
         self.streams.push(Arc::clone(&stream));
-        self.connection.register(name, StreamTable::new(stream, Arc::clone(self.state)))?;
+        let table = StreamTable::new(stream, Arc::clone(self.state));
+        match is_audit(name) {
+            true => self.connection.register(name, AuditTable(table))?,
+            false => self.connection.register(name, table)?,
+        }
         Ok(true)
     }
 }

@@ -79,6 +79,11 @@ impl PreparedStatement {
         &self.compiled.tables
     }
 
+    /// Unless empty, the statement sees only health data about these subjects.
+    pub(crate) fn subjects(&self) -> &[String] {
+        &self.compiled.subjects
+    }
+
     /// Runs the statement and passes each encoded batch of rows to `sink`. If `sink` returns false,
     /// the run ends without an error. CANCELLED soon after `cancelled` becomes true, TIMEOUT,
     /// LIMIT_EXCEEDED, CORRUPTION, QUERY_EXECUTION.

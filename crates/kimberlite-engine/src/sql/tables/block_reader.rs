@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kimberlite_wire::attributes::AttributeSection;
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockView};
-use kimberlite_wire::{Attribute, Error, ErrorCode};
+use kimberlite_wire::{Attribute, Error, ErrorCode, Origin};
 
 use super::attributes::DecodedColumn;
 use crate::sql::EventTable;
@@ -30,6 +31,7 @@ struct LoadedBlock {
     end_at: usize,
     /// The beginning of its chain hash.
     chain: u64,
+    writer_number: u32,
 }
 
 /// Some blocks of a stream, loaded and checked.
@@ -51,6 +53,8 @@ pub(crate) struct BlockReader {
     strict_until: u64,
     /// The attributes that were asked for.
     columns: Vec<DecodedColumn>,
+    /// The last principal that a block named by its number.
+    principal: (u32, Arc<str>),
 }
 
 impl BlockReader {
@@ -70,6 +74,7 @@ impl BlockReader {
             is_strict: false,
             strict_until: 0,
             columns: Vec::new(),
+            principal: Default::default(),
         }
     }
 
@@ -82,6 +87,11 @@ impl BlockReader {
         self.backwards = backwards;
         // A single event needs only its own block.
         self.next_load_bytes = if events <= 1 { 1 } else { FIRST_LOAD_BYTES };
+    }
+
+    /// Goes on with events whose blocks take about so many bytes. What follows them is not needed.
+    pub(crate) fn expect_bytes(&mut self, bytes: usize) {
+        self.next_load_bytes = bytes.min(FIRST_LOAD_BYTES);
     }
 
     /// The timestamp of the event.
@@ -111,11 +121,11 @@ impl BlockReader {
     pub(crate) fn attribute(&mut self, attribute: Attribute, id: u64) -> Result<&[u8], Error> {
         self.seek(id)?;
         self.state.current_event().set(self.stream, id);
-        let LoadedBlock { first_id, end_id, data_at, end_at, .. } = self.current;
+        let LoadedBlock { first_id, end_id, .. } = self.current;
         let index_of = |id| usize::try_from(id - first_id).unwrap_or(usize::MAX);
         let section = self
-            .end_of(index_of(end_id - 1))
-            .and_then(|data_bytes| self.buffer.get(data_at.checked_add(data_bytes)?..end_at))
+            .section()
+            .and_then(|section| self.buffer.get(section))
             .ok_or_else(|| self.malformed(attribute, id))?;
         let known = self.columns.iter().position(|column| column.attribute == attribute);
         let at = known.unwrap_or_else(|| {
@@ -134,6 +144,31 @@ impl BlockReader {
             decoded.ok_or_else(|| self.malformed(attribute, id))?;
         }
         self.columns[at].value(section, index_of(id)).ok_or_else(|| self.malformed(attribute, id))
+    }
+
+    /// Who wrote the event, as far as its block says.
+    pub(crate) fn origin(&mut self, id: u64) -> Result<Origin<'_>, Error> {
+        self.seek(id)?;
+        self.state.current_event().set(self.stream, id);
+        let LoadedBlock { first_id, end_id, writer_number, .. } = self.current;
+        if writer_number != self.principal.0 {
+            self.principal =
+                (writer_number, self.table.principal(writer_number).unwrap_or_default());
+        }
+        let parse = |section| {
+            let count = u32::try_from(end_id - first_id).ok()?;
+            AttributeSection::parse(self.buffer.get(section)?, count).ok()
+        };
+        let malformed = || corrupt(self.table.name(), id, "the attributes are malformed");
+        let section = self.section().and_then(parse).ok_or_else(malformed)?;
+        Ok(section.origin().unwrap_or(Origin::new(&self.principal.1, None)))
+    }
+
+    /// Where the attributes of the current block are in the buffer.
+    fn section(&self) -> Option<std::ops::Range<usize>> {
+        let LoadedBlock { first_id, end_id, data_at, end_at, .. } = self.current;
+        let data_bytes = self.end_of(usize::try_from(end_id - first_id - 1).ok()?)?;
+        Some(data_at.checked_add(data_bytes)?..end_at)
     }
 
     /// The error for an attribute that cannot be read.
@@ -247,6 +282,7 @@ impl BlockReader {
                 data_at: ends_at.saturating_add(ends_bytes),
                 end_at: ends_at.saturating_add(header.body_len as usize),
                 chain: header.chain.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes)),
+                writer_number: view.writer_number(),
             };
             if self.blocks.last().is_some_and(|last| last.end_id != block.first_id) {
                 return Err(corrupt(self.table.name(), id, "its blocks are not consecutive"));

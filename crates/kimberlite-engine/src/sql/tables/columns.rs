@@ -9,7 +9,8 @@ pub(super) const SCHEMA: &CStr = c"CREATE TABLE x(id INTEGER, timestamp INTEGER,
     kimberlite_6 HIDDEN, kimberlite_7 HIDDEN, \
     kimberlite$type TEXT HIDDEN, kimberlite$subject TEXT HIDDEN, kimberlite$event_id TEXT HIDDEN, \
     kimberlite$time INTEGER HIDDEN, kimberlite$time_ns INTEGER HIDDEN, \
-    kimberlite$metadata TEXT HIDDEN)";
+    kimberlite$metadata TEXT HIDDEN, kimberlite$written_by TEXT HIDDEN, \
+    kimberlite$acting_for TEXT HIDDEN, kimberlite$purpose TEXT HIDDEN)";
 
 pub(super) const COLUMN_ID: c_int = 0;
 pub(super) const COLUMN_TIMESTAMP: c_int = 1;
@@ -24,6 +25,11 @@ pub(super) const COLUMN_EVENT_ID: c_int = 15;
 pub(super) const COLUMN_TIME: c_int = 16;
 pub(super) const COLUMN_TIME_NS: c_int = 17;
 pub(super) const COLUMN_METADATA: c_int = 18;
+pub(super) const COLUMN_WRITTEN_BY: c_int = 19;
+pub(super) const COLUMN_ACTING_FOR: c_int = 20;
+pub(super) const COLUMN_PURPOSE: c_int = 21;
+/// The first of the columns that only `_audit` has.
+pub(super) const COLUMN_AUDIT: c_int = 22;
 pub(super) const COLUMN_ROWID: c_int = -1;
 
 /// The number of hidden columns for JSON paths.
@@ -33,9 +39,64 @@ const _: () = assert!(PATH_COLUMNS == 8, "the schema has as many columns for pat
 /// The name of such a column is this prefix and a number.
 pub(crate) const PATH_COLUMN_PREFIX: &str = "kimberlite_";
 
-/// The names that statements have for attributes.
-pub(crate) const ATTRIBUTE_NAMES: [&str; 6] =
-    ["type", "subject", "event_id", "time", "time_ns", "metadata"];
+/// The attributes of every stream.
+const STREAM_ATTRIBUTES: [&str; 9] = [
+    "type",
+    "subject",
+    "event_id",
+    "time",
+    "time_ns",
+    "metadata",
+    "written_by",
+    "acting_for",
+    "purpose",
+];
+
+const TEXT: &str = "TEXT";
+pub(crate) const INTEGER: &str = "INTEGER";
+/// Times in nanoseconds.
+pub(crate) const NANOS: &str = "BIGINT";
+
+/// The fields of records that are columns of `_audit`, with their types. None may have the name of
+/// a column of `_streams` or `json_each`.
+pub(crate) const AUDIT_FIELDS: [(&str, &str); 17] = [
+    ("event", TEXT),
+    ("principal", TEXT),
+    ("operation", TEXT),
+    ("stream", TEXT),
+    ("stream_id", INTEGER),
+    ("streams", TEXT),
+    ("from_offset", INTEGER),
+    ("end_offset", INTEGER),
+    ("from_ns", NANOS),
+    ("until_ns", NANOS),
+    ("subjects", TEXT),
+    ("partial", INTEGER),
+    ("sql", TEXT),
+    ("calls", INTEGER),
+    ("tenant_id", INTEGER),
+    ("token", TEXT),
+    ("detail", TEXT),
+];
+
+/// The names that statements have for attributes. The fields of `_audit` follow the same rules.
+pub(crate) const ATTRIBUTE_NAMES: [&str; STREAM_ATTRIBUTES.len() + AUDIT_FIELDS.len()] = {
+    let (mut names, mut at) = ([""; STREAM_ATTRIBUTES.len() + AUDIT_FIELDS.len()], 0);
+    while at < names.len() {
+        names[at] = match at.checked_sub(STREAM_ATTRIBUTES.len()) {
+            Some(field) => AUDIT_FIELDS[field].0,
+            None => STREAM_ATTRIBUTES[at],
+        };
+        at += 1;
+    }
+    names
+};
+
+/// Whether `_audit`, or any other stream, has the attribute with this name in lower case.
+pub(crate) fn is_column_of(name: &str, is_audit: bool) -> bool {
+    let is_field = AUDIT_FIELDS.iter().any(|(field, _)| *field == name);
+    if is_audit { is_field || matches!(name, "acting_for" | "purpose") } else { !is_field }
+}
 
 /// The column of an attribute has this before its name, so that it hides no name of a statement.
 pub(crate) const ATTRIBUTE_PREFIX: &str = "kimberlite$";

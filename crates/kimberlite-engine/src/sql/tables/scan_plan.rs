@@ -1,15 +1,19 @@
-//! How a scan of a stream was planned: which conditions become a range of ids, and the direction.
+//! How a scan of a stream was planned: which conditions become a range of ids, which go to the
+//! index of attributes, and the direction.
 
 use std::ffi::c_int;
 
 use rusqlite::ffi;
 
 use super::bounds::{Comparison, KeyColumn};
-use super::columns::{COLUMN_ID, COLUMN_ROWID, COLUMN_TIMESTAMP, COLUMN_TIMESTAMP_NS};
+use super::columns::{
+    COLUMN_ID, COLUMN_ROWID, COLUMN_SUBJECT, COLUMN_TIMESTAMP, COLUMN_TIMESTAMP_NS, COLUMN_TYPE,
+};
 use super::virtual_table::MAX_OPERANDS;
 
 /// A plan. SQLite keeps it with the statement as a number: four bits for each consumed condition,
-/// in the order of the operands, one for the direction and one for groups.
+/// in the order of the operands, one for the direction, one for groups, and one for each attribute
+/// that is searched. The operands of these come last.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ScanPlan {
     conditions: u32,
@@ -18,7 +22,12 @@ pub(super) struct ScanPlan {
     pub(super) backwards: bool,
     /// Whether the table counts the rows of each group.
     pub(super) groups: bool,
+    /// For each of [`SEARCHED_COLUMNS`], whether the index is asked for its value.
+    pub(super) searched: [bool; 2],
 }
+
+/// The attributes that the index lists.
+pub(super) const SEARCHED_COLUMNS: [c_int; 2] = [COLUMN_TYPE, COLUMN_SUBJECT];
 
 const KEYS: [KeyColumn; 3] = [KeyColumn::Id, KeyColumn::Seconds, KeyColumn::Nanos];
 const COMPARISONS: [Comparison; 5] = [
@@ -31,8 +40,9 @@ const COMPARISONS: [Comparison; 5] = [
 const BITS: usize = 4;
 const BACKWARDS: u32 = 1 << (BITS * MAX_OPERANDS);
 const GROUPS: u32 = BACKWARDS << 1;
+const SEARCHED: [u32; 2] = [GROUPS << 1, GROUPS << 2];
 const _: () = assert!(KEYS.len() * COMPARISONS.len() < 1 << BITS);
-const _: () = assert!(BITS * MAX_OPERANDS < 30);
+const _: () = assert!(BITS * MAX_OPERANDS + 4 <= 32);
 
 impl ScanPlan {
     /// Adds a condition and returns the number of its operand; `None` if the plan is full.
@@ -51,8 +61,8 @@ impl ScanPlan {
     pub(super) fn number(self) -> c_int {
         let direction = if self.backwards { BACKWARDS } else { 0 };
         let groups = if self.groups { GROUPS } else { 0 };
-        // The sum stays below 2^31, as asserted above.
-        (self.conditions | direction | groups).cast_signed()
+        let [types, subjects] = [0, 1].map(|at| if self.searched[at] { SEARCHED[at] } else { 0 });
+        (self.conditions | direction | groups | types | subjects).cast_signed()
     }
 
     pub(super) fn from_number(number: c_int) -> ScanPlan {
@@ -60,7 +70,13 @@ impl ScanPlan {
         let conditions = number & (BACKWARDS - 1);
         let bits = usize::try_from(u32::BITS - conditions.leading_zeros()).unwrap_or(0);
         let (backwards, groups) = (number & BACKWARDS != 0, number & GROUPS != 0);
-        ScanPlan { conditions, count: bits.div_ceil(BITS), backwards, groups }
+        let searched = SEARCHED.map(|bit| number & bit != 0);
+        ScanPlan { conditions, count: bits.div_ceil(BITS), backwards, groups, searched }
+    }
+
+    /// The number of the operand for one of [`SEARCHED_COLUMNS`].
+    pub(super) fn searched_operand(self, at: usize) -> usize {
+        self.count + self.searched[..at].iter().filter(|is_searched| **is_searched).count()
     }
 
     pub(super) fn conditions(self) -> impl Iterator<Item = (KeyColumn, Comparison)> {
@@ -78,11 +94,13 @@ impl ScanPlan {
 pub(super) struct RowEstimate {
     pub(super) rows: u64,
     pub(super) is_one_row: bool,
+    /// How many events are read for them.
+    read: u64,
 }
 
 impl RowEstimate {
     pub(super) fn new(count: u64) -> RowEstimate {
-        RowEstimate { rows: count.max(1), is_one_row: false }
+        RowEstimate { rows: count.max(1), is_one_row: false, read: count.max(1) }
     }
 
     pub(super) fn narrow(&mut self, key: KeyColumn, comparison: Comparison) {
@@ -95,11 +113,20 @@ impl RowEstimate {
             _ => 4,
         };
         self.rows = (self.rows / share).max(1);
+        self.read = (self.read / share).max(1);
+    }
+
+    /// Notes that the index is asked for an attribute. A type may be in every block, so it promises
+    /// no less reading: SQLite would search for each side of an OR, and remember every row.
+    pub(super) fn search(&mut self, column: c_int) {
+        let (share, read_share) = if column == COLUMN_SUBJECT { (1024, 256) } else { (4, 1) };
+        self.rows = (self.rows / share).max(1);
+        self.read = (self.read / read_share).max(1);
     }
 
     pub(super) fn cost(&self) -> f64 {
         // The first row costs reading a block, and each further one little.
-        20.0 + self.rows as f64
+        20.0 + self.read as f64
     }
 }
 

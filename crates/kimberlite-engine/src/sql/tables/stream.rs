@@ -1,23 +1,30 @@
 //! The table of a stream: `id` (the offset), `timestamp` (Unix seconds), `data`, and the hidden
 //! `timestamp_ns`, `text` (the data if it is UTF-8, or else NULL) and attributes.
 //!
-//! A scan is a range of ids and a direction. A block is only read when a column needs something in
-//! it, so that counting, skipping and everything else that needs only `id` reads nothing.
+//! A scan is a range of ids, or the parts of it that the index of attributes leaves, and a
+//! direction. A block is only read when a column needs something in it, so that counting, skipping
+//! and everything else that needs only `id` reads nothing.
 
 use std::ffi::{CStr, c_int};
 use std::ops::Range;
 use std::sync::Arc;
 
+use kimberlite_log::AttributeFilter;
 use kimberlite_wire::{Attribute, Error, ErrorCode};
 
+use super::attribute_scan::AttributeScan;
 use super::block_reader::BlockReader;
-use super::bounds::{KeyBounds, KeyColumn, KeyOperand};
+use super::bounds::{Comparison, KeyBounds, KeyColumn, KeyOperand};
 use super::columns::{
     self, COLUMN_DATA, COLUMN_EVENT_ID, COLUMN_ID, COLUMN_METADATA, COLUMN_PATH, COLUMN_SUBJECT,
     COLUMN_TEXT, COLUMN_TIME, COLUMN_TIME_NS, COLUMN_TIMESTAMP, COLUMN_TIMESTAMP_NS, COLUMN_TYPE,
 };
+use super::columns::{COLUMN_ACTING_FOR, COLUMN_PURPOSE, COLUMN_WRITTEN_BY};
 use super::groups::{GroupCounter, GroupedRows};
-use super::scan_plan::{RowEstimate, ScanPlan, comparison_of, direction_of, key_of};
+use super::operands::Operands;
+use super::scan_plan::{
+    RowEstimate, SEARCHED_COLUMNS, ScanPlan, comparison_of, direction_of, key_of,
+};
 use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use crate::sql::EventTable;
 use crate::sql::json::{FoundValue, PathColumn};
@@ -47,7 +54,9 @@ impl StreamTable {
 impl VirtualTable for StreamTable {
     type Cursor = StreamCursor;
 
-    const SCHEMA: &'static CStr = columns::SCHEMA;
+    fn schema() -> &'static CStr {
+        columns::SCHEMA
+    }
 
     fn state(&self) -> &QueryState {
         &self.state
@@ -64,6 +73,9 @@ impl VirtualTable for StreamTable {
             request.consume(index, operand);
             consumed |= bit(column);
             estimate.narrow(key, comparison);
+        }
+        if self.state.may_search() && !estimate.is_one_row {
+            plan_search(request, &mut plan, &mut estimate);
         }
         if let Some(descends) = direction_of(&request.order()) {
             request.consume_order();
@@ -87,8 +99,34 @@ impl VirtualTable for StreamTable {
             left: 0,
             step: 1,
             groups: None,
+            search: None,
         }
     }
+}
+
+/// Gives the index the first condition `=` or IN on each attribute that it lists.
+fn plan_search(request: &mut PlanRequest<'_>, plan: &mut ScanPlan, estimate: &mut RowEstimate) {
+    let conditions = request.conditions();
+    for (at, searched) in SEARCHED_COLUMNS.into_iter().enumerate() {
+        let found = conditions.iter().position(|&(column, operator, usable)| {
+            usable && column == searched && comparison_of(operator) == Some(Comparison::Equal)
+        });
+        if found.is_some_and(|index| request.observe(index, plan.searched_operand(at) as c_int)) {
+            plan.searched[at] = true;
+            estimate.search(searched);
+        }
+    }
+}
+
+/// What the index is asked for; `None` if no event can match.
+fn attribute_filter(plan: ScanPlan, operands: &Operands<'_>) -> Option<AttributeFilter> {
+    let [types, subjects] = [0, 1].map(|at| {
+        match plan.searched[at].then(|| operands.texts(plan.searched_operand(at))).flatten() {
+            Some(texts) if texts.is_empty() => None,
+            texts => Some(texts.unwrap_or_default()),
+        }
+    });
+    Some(AttributeFilter::new(&types?, &subjects?))
 }
 
 /// A scan of a range of a stream's events.
@@ -97,12 +135,14 @@ pub(crate) struct StreamCursor {
     state: Arc<QueryState>,
     /// The id of the current event.
     at: u64,
-    /// How many events are left, including the current one.
+    /// How many events are left, including the current one; in a search, of the current run.
     left: u64,
     /// 1, or -1 as two's complement.
     step: u64,
     /// Set if the rows are returned group by group.
     groups: Option<GroupedRows>,
+    /// Set while the index may name further events.
+    search: Option<AttributeScan>,
 }
 
 impl TableCursor for StreamCursor {
@@ -113,26 +153,30 @@ impl TableCursor for StreamCursor {
     fn filter(
         &mut self,
         plan: i32,
-        operands: &[KeyOperand],
+        operands: &Operands<'_>,
         may_continue: &dyn Fn() -> bool,
     ) -> Result<(), Error> {
         let plan = ScanPlan::from_number(plan);
         let mut bounds = KeyBounds::new();
-        for ((key, comparison), operand) in plan.conditions().zip(operands) {
-            if key != KeyColumn::Id && *operand == KeyOperand::AboveNumbers {
+        for (number, (key, comparison)) in plan.conditions().enumerate() {
+            let operand = operands.key(number);
+            if key != KeyColumn::Id && operand == KeyOperand::AboveNumbers {
                 return Err(not_a_time());
             }
-            bounds.narrow(key, comparison, *operand);
+            bounds.narrow(key, comparison, operand);
         }
         let ids = bounds.ids(self.reader.table())?;
-        self.left = ids.end - ids.start;
+        let filter = attribute_filter(plan, operands);
+        let ids = if filter.is_some() { ids } else { 0..0 };
         let backwards = plan.backwards && !plan.groups;
-        (self.at, self.step) = match backwards {
-            false => (ids.start, 1),
-            true => (ids.end.wrapping_sub(1), u64::MAX),
-        };
+        self.step = if backwards { u64::MAX } else { 1 };
+        self.scan(ids.clone());
         self.reader.start(self.left, backwards);
-        self.groups = None;
+        (self.groups, self.search) = (None, None);
+        if let Some(filter) = filter.filter(|filter| !filter.allows_all()) {
+            self.search = Some(AttributeScan::new(filter, ids, backwards));
+            return self.find_more(may_continue);
+        }
         if plan.groups {
             self.groups = Some(self.count_groups(ids, plan.backwards, may_continue)?);
         }
@@ -152,6 +196,16 @@ impl TableCursor for StreamCursor {
 
     fn is_at_end(&self) -> bool {
         self.left == 0
+    }
+
+    fn find_more(&mut self, may_continue: &dyn Fn() -> bool) -> Result<(), Error> {
+        let Some(search) = &mut self.search else { return Ok(()) };
+        self.left = 0;
+        if let Some(run) = search.next_run(self.reader.table(), &self.state, may_continue)? {
+            self.scan(run.ids);
+            self.reader.expect_bytes(run.bytes);
+        }
+        Ok(())
     }
 
     fn id(&self) -> i64 {
@@ -182,6 +236,9 @@ impl TableCursor for StreamCursor {
             COLUMN_TIME => return self.time(signed(NANOS_PER_SECOND), output),
             COLUMN_TIME_NS => return self.time(1, output),
             COLUMN_METADATA => return self.text_attribute(Attribute::Metadata, output),
+            COLUMN_WRITTEN_BY => output.text_or_null(self.reader.origin(self.at)?.written_by),
+            COLUMN_ACTING_FOR => output.text_or_null(self.reader.origin(self.at)?.acting_for),
+            COLUMN_PURPOSE => output.text_or_null(self.reader.origin(self.at)?.purpose),
             _ => return self.path(column - COLUMN_PATH, output),
         }
         Ok(())
@@ -189,6 +246,12 @@ impl TableCursor for StreamCursor {
 }
 
 impl StreamCursor {
+    /// Goes to the first of these events in the direction of the scan.
+    fn scan(&mut self, ids: Range<u64>) {
+        self.left = ids.end - ids.start;
+        self.at = if self.step == 1 { ids.start } else { ids.end.wrapping_sub(1) };
+    }
+
     /// Returns an attribute of the event that is a text.
     fn text_attribute(
         &mut self,
@@ -196,8 +259,7 @@ impl StreamCursor {
         output: ColumnOutput<'_>,
     ) -> Result<(), Error> {
         match std::str::from_utf8(self.reader.attribute(attribute, self.at)?) {
-            Ok("") => output.null(),
-            Ok(text) => output.text(text),
+            Ok(text) => output.text_or_null(text),
             Err(_) => return Err(self.reader.malformed(attribute, self.at)),
         }
         Ok(())
@@ -223,6 +285,15 @@ impl StreamCursor {
             return Ok(());
         };
         look_up(reader, path, id, |text, found| output.path(path, text, found))
+    }
+
+    /// Passes the event, and the place of its value at a path, to `take`.
+    pub(super) fn value_at(
+        &mut self,
+        path: &PathColumn,
+        take: impl FnOnce(&[u8], Option<FoundValue>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        look_up(&mut self.reader, path, self.at, take)
     }
 
     /// Counts the events of each value at the statement's first path.

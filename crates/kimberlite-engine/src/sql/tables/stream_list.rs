@@ -5,11 +5,17 @@ use std::sync::Arc;
 
 use kimberlite_wire::{DataClass, Error, StreamInfo};
 
-use super::bounds::KeyOperand;
+use super::operands::Operands;
 use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use crate::sql::running::QueryState;
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
+
+// `column` knows each by its number here, so new ones come last. `COLUMNS` in
+// rewrite/operands.rs says how each is compared.
+const SCHEMA: &CStr = c"CREATE TABLE x(id INTEGER, name TEXT, data_class TEXT, \
+    next_offset INTEGER, created INTEGER, last_timestamp INTEGER, data_bytes INTEGER, \
+    head BLOB, created_ns INTEGER HIDDEN, last_timestamp_ns INTEGER HIDDEN)";
 
 /// The virtual table `_streams`.
 pub(crate) struct StreamListTable {
@@ -25,11 +31,9 @@ impl StreamListTable {
 impl VirtualTable for StreamListTable {
     type Cursor = StreamListCursor;
 
-    // `column` knows each by its number here, so new ones come last. `COLUMNS` in
-    // rewrite/operands.rs says how each is compared.
-    const SCHEMA: &'static CStr = c"CREATE TABLE x(id INTEGER, name TEXT, data_class TEXT, \
-        next_offset INTEGER, created INTEGER, last_timestamp INTEGER, data_bytes INTEGER, \
-        head BLOB, created_ns INTEGER HIDDEN, last_timestamp_ns INTEGER HIDDEN)";
+    fn schema() -> &'static CStr {
+        SCHEMA
+    }
 
     fn state(&self) -> &QueryState {
         &self.state
@@ -58,7 +62,7 @@ impl TableCursor for StreamListCursor {
         &self.state
     }
 
-    fn filter(&mut self, _: i32, _: &[KeyOperand], _: &dyn Fn() -> bool) -> Result<(), Error> {
+    fn filter(&mut self, _: i32, _: &Operands<'_>, _: &dyn Fn() -> bool) -> Result<(), Error> {
         self.rows = self.state.streams()?;
         self.at = 0;
         Ok(())

@@ -13,19 +13,18 @@ use std::slice;
 use kimberlite_wire::{Error, ErrorCode};
 use rusqlite::ffi;
 
-use super::bounds::KeyOperand;
+use super::operands::Operands;
 use crate::sql::UTF8;
 use crate::sql::functions::return_path_column;
 use crate::sql::json::{FoundValue, PathColumn};
 use crate::sql::running::{QueryState, may_continue};
-use crate::sql::values::ParsedTime;
 
 /// A virtual table.
 pub(crate) trait VirtualTable: 'static {
     type Cursor: TableCursor;
 
     /// `CREATE TABLE x(…)` with its columns.
-    const SCHEMA: &'static CStr;
+    fn schema() -> &'static CStr;
 
     /// The state of its query.
     fn state(&self) -> &QueryState;
@@ -48,7 +47,7 @@ pub(crate) trait TableCursor {
     fn filter(
         &mut self,
         plan: i32,
-        operands: &[KeyOperand],
+        operands: &Operands<'_>,
         may_continue: &dyn Fn() -> bool,
     ) -> Result<(), Error>;
 
@@ -58,6 +57,11 @@ pub(crate) trait TableCursor {
     /// Whether there are no more rows.
     fn is_at_end(&self) -> bool;
 
+    /// Looks for further rows after `advance` has reached the end of those that were known.
+    fn find_more(&mut self, _may_continue: &dyn Fn() -> bool) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// The row id.
     fn id(&self) -> i64;
 
@@ -65,7 +69,7 @@ pub(crate) trait TableCursor {
     fn column(&mut self, column: c_int, output: ColumnOutput<'_>) -> Result<(), Error>;
 }
 
-/// How many conditions a plan may consume.
+/// How many conditions a plan may consume for its range of ids.
 pub(crate) const MAX_OPERANDS: usize = 7;
 
 /// How many conditions one table may have. While it compiles, SQLite compares each with all others,
@@ -123,6 +127,19 @@ impl PlanRequest<'_> {
         usage.omit = 1;
     }
 
+    /// Asks for the value of condition `index` as operand number `operand`, and for all values of
+    /// an IN at once. SQLite still checks the condition. False if it would pass them one by one.
+    pub(crate) fn observe(&mut self, index: usize, operand: c_int) -> bool {
+        let Ok(number @ ..32) = c_int::try_from(index) else { return false };
+        self.consume(index, operand);
+        // SAFETY: this is what SQLite passed to xBestIndex, and index is one of its constraints.
+        unsafe {
+            (*self.0.aConstraintUsage.add(index)).omit = 0;
+            ffi::sqlite3_vtab_in(self.0, number, 1);
+        }
+        true
+    }
+
     /// Promises rows in the requested order.
     pub(crate) fn consume_order(&mut self) {
         self.0.orderByConsumed = 1;
@@ -178,6 +195,11 @@ impl ColumnOutput<'_> {
                 ffi::SQLITE_TRANSIENT(),
             );
         }
+    }
+
+    /// A text that is empty where the row has none.
+    pub(crate) fn text_or_null(self, value: &str) {
+        if value.is_empty() { self.null() } else { self.text(value) }
     }
 
     pub(crate) fn text(self, value: &str) {
@@ -292,8 +314,8 @@ unsafe extern "C" fn connect<T: VirtualTable>(
     out: *mut *mut ffi::sqlite3_vtab,
     _error: *mut *mut c_char,
 ) -> c_int {
-    // SAFETY: SQLite calls this with its connection; the schema is a constant C string.
-    let declared = unsafe { ffi::sqlite3_declare_vtab(db, T::SCHEMA.as_ptr()) };
+    // SAFETY: SQLite calls this with its connection; the schema is a static C string.
+    let declared = unsafe { ffi::sqlite3_declare_vtab(db, T::schema().as_ptr()) };
     if declared != ffi::SQLITE_OK {
         return declared;
     }
@@ -374,57 +396,40 @@ unsafe extern "C" fn filter<C: TableCursor>(
     argc: c_int,
     argv: *mut *mut ffi::sqlite3_value,
 ) -> c_int {
-    let mut operands = [KeyOperand::Null; MAX_OPERANDS];
-    let count = usize::try_from(argc).unwrap_or(0).min(MAX_OPERANDS);
-    for (at, operand) in operands.iter_mut().enumerate().take(count) {
-        // SAFETY: SQLite passes argc values, valid for the length of the call.
-        *operand = unsafe { operand_of(*argv.add(at)) };
+    // SAFETY: SQLite has called back with a cursor of this module and the values for this call.
+    unsafe {
+        let operands = Operands::new(argc, argv);
+        run_long(cursor_of::<C>(cursor), |cursor, check| cursor.filter(plan, &operands, check))
     }
-    // SAFETY: SQLite passes a cursor of this module.
-    let cursor = unsafe { cursor_of::<C>(cursor) };
+}
+
+/// Runs the body of a cursor's callback that may take long, and gives it the check whether the
+/// query may continue.
+///
+/// # Safety
+/// SQLite has called this thread back on the cursor's connection.
+unsafe fn run_long<C: TableCursor>(
+    cursor: &mut C,
+    body: impl FnOnce(&mut C, &dyn Fn() -> bool) -> Result<(), Error>,
+) -> c_int {
     // A pointer to the state, because the body borrows the cursor.
     let state: *const QueryState = cursor.state();
     // SAFETY: the state is held by the cursor through an Arc that no callback replaces.
     let state = unsafe { &*state };
     // SAFETY: SQLite has called back.
     let check = || unsafe { may_continue(state) };
-    run_callback(state, || cursor.filter(plan, &operands[..count], &check))
-}
-
-/// The value of a condition, converted as for a column with INTEGER affinity.
-///
-/// # Safety
-/// `value` is valid now.
-unsafe fn operand_of(value: *mut ffi::sqlite3_value) -> KeyOperand {
-    // SAFETY: the value is valid.
-    match unsafe { ffi::sqlite3_value_numeric_type(value) } {
-        ffi::SQLITE_NULL => KeyOperand::Null,
-        // SAFETY: as above.
-        ffi::SQLITE_INTEGER => KeyOperand::Integer(unsafe { ffi::sqlite3_value_int64(value) }),
-        // SAFETY: as above.
-        ffi::SQLITE_FLOAT => KeyOperand::Real(unsafe { ffi::sqlite3_value_double(value) }),
-        ffi::SQLITE_TEXT => {
-            // SAFETY: as above; the pointer is requested before the length, and the bytes are
-            // read before any other call for the value.
-            let time = unsafe {
-                let start = ffi::sqlite3_value_text(value);
-                let length = usize::try_from(ffi::sqlite3_value_bytes(value)).unwrap_or(0);
-                if start.is_null() {
-                    None
-                } else {
-                    ParsedTime::parse(slice::from_raw_parts(start, length))
-                }
-            };
-            time.map_or(KeyOperand::AboveNumbers, KeyOperand::Time)
-        }
-        _ => KeyOperand::AboveNumbers,
-    }
+    run_callback(state, || body(cursor, &check))
 }
 
 unsafe extern "C" fn next<C: TableCursor>(cursor: *mut ffi::sqlite3_vtab_cursor) -> c_int {
     // SAFETY: SQLite passes a cursor of this module.
-    unsafe { cursor_of::<C>(cursor) }.advance();
-    ffi::SQLITE_OK
+    let cursor = unsafe { cursor_of::<C>(cursor) };
+    cursor.advance();
+    if !cursor.is_at_end() {
+        return ffi::SQLITE_OK;
+    }
+    // SAFETY: SQLite has called back.
+    unsafe { run_long(cursor, C::find_more) }
 }
 
 unsafe extern "C" fn at_end<C: TableCursor>(cursor: *mut ffi::sqlite3_vtab_cursor) -> c_int {

@@ -26,6 +26,16 @@ final class Abi {
     static final long FOREVER = -1L;
 
     /**
+     * The position from which to follow only what is committed from now on.
+     */
+    static final long FROM_NOW = -1L;
+
+    /**
+     * How long the owner of a named reader may be silent before another can take over.
+     */
+    static final long READER_LEASE_MS = 4000L;
+
+    /**
      * Bytes of a hash.
      */
     static final int HASH_BYTES = 32;
@@ -224,12 +234,13 @@ final class Abi {
     static final int COMPLETION_APPEND = 3;
 
     /**
-     * kmb_submit_read_page; result: KmbPage.
+     * kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage.
      */
     static final int COMPLETION_READ_PAGE = 4;
 
     /**
-     * kmb_submit_subscribe; result: KmbSubscription.
+     * kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and
+     * kmb_submit_named_reader_open; result: KmbSubscription.
      */
     static final int COMPLETION_SUBSCRIBE = 5;
 
@@ -272,6 +283,26 @@ final class Abi {
      * kmb_submit_list_tenants; result: KmbTenantList.
      */
     static final int COMPLETION_LIST_TENANTS = 13;
+
+    /**
+     * kmb_submit_transact; result: KmbTransacted.
+     */
+    static final int COMPLETION_TRANSACT = 17;
+
+    /**
+     * kmb_submit_named_reader_commit.
+     */
+    static final int COMPLETION_COMMIT_READER = 21;
+
+    /**
+     * kmb_submit_list_readers; result: KmbReaderList.
+     */
+    static final int COMPLETION_LIST_READERS = 22;
+
+    /**
+     * kmb_submit_delete_reader.
+     */
+    static final int COMPLETION_DELETE_READER = 23;
 
     /**
      * kmb_submit_read_blocks; result: KmbBlocks.

@@ -35,6 +35,7 @@ final class Failures {
             case 27 -> new VersionMismatchException(failure);
             case 28 -> new CorruptionException(failure);
             case 29 -> new ProducerExpiredException(failure);
+            case 30 -> new ReaderTakenException(failure);
             default -> new UnknownException(failure);
         };
     }

@@ -21,7 +21,8 @@ public final class Limits {
     public static final int BATCH_BYTES = 16777216;
 
     /**
-     * Bytes of UTF-8 in an event's type, subject or id.
+     * Bytes of UTF-8 in an event's type, subject or id, an actor's name or purpose, and a reader's
+     * name.
      */
     public static final int ATTRIBUTE_BYTES = 255;
 
@@ -29,6 +30,21 @@ public final class Limits {
      * Bytes of JSON in an event's metadata.
      */
     public static final int METADATA_BYTES = 16384;
+
+    /**
+     * Appends and conditions of one transaction. Its events together have the limits of one append.
+     */
+    public static final int TRANSACTION_STREAMS = 256;
+
+    /**
+     * Types of one filter; the same for its subjects.
+     */
+    public static final int FILTER_VALUES = 256;
+
+    /**
+     * Named readers of one tenant.
+     */
+    public static final int READERS_PER_TENANT = 1024;
 
     /**
      * Bytes of event data and attributes in one read result, unless its one event is larger; a read

@@ -3,6 +3,7 @@ package com.kimberlite;
 import java.util.Arrays;
 import java.util.Collection;
 import java.util.List;
+import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Flow;
 
@@ -24,6 +25,27 @@ public final class AsyncKimberliteClient {
 
     private <T> CompletableFuture<T> start(Operation<T> operation) {
         return Call.start(operation, operations.connection().executor());
+    }
+
+    /**
+     * Like {@link KimberliteClient#actingFor(String)}.
+     *
+     * @param user the person's name or id
+     * @return a client that shares this one's connection
+     */
+    public AsyncKimberliteClient actingFor(String user) {
+        return actingFor(user, null);
+    }
+
+    /**
+     * Like {@link KimberliteClient#actingFor(String, String)}.
+     *
+     * @param user the person's name or id
+     * @param purpose why, such as {@code treatment}; null for no purpose
+     * @return a client that shares this one's connection
+     */
+    public AsyncKimberliteClient actingFor(String user, String purpose) {
+        return new AsyncKimberliteClient(operations.actingFor(user, purpose));
     }
 
     /**
@@ -230,6 +252,41 @@ public final class AsyncKimberliteClient {
     }
 
     /**
+     * Like {@link KimberliteClient#transact(StreamAppend...)}.
+     *
+     * @param appends the appends, each to another stream
+     * @return the first offset of each append, the position and the time
+     */
+    public CompletableFuture<TransactResult> transact(StreamAppend... appends) {
+        return transact(Arrays.asList(appends), List.of());
+    }
+
+    /**
+     * Like {@link KimberliteClient#transact(List, List)}.
+     *
+     * @param appends the appends, each to another stream
+     * @param unchanged the streams that must still end at an offset
+     * @return the first offset of each append, the position and the time
+     */
+    public CompletableFuture<TransactResult> transact(
+            List<StreamAppend> appends, List<StreamOffset> unchanged) {
+        return start(operations.transact(appends, unchanged));
+    }
+
+    /**
+     * Like {@link KimberliteClient#transactWithKey}.
+     *
+     * @param key the key from the error
+     * @param appends the appends of the first attempt
+     * @param unchanged the conditions of the first attempt
+     * @return the outcome of the transaction
+     */
+    public CompletableFuture<TransactResult> transactWithKey(
+            AppendKey key, List<StreamAppend> appends, List<StreamOffset> unchanged) {
+        return start(operations.transactWithKey(key, appends, unchanged));
+    }
+
+    /**
      * Like {@link KimberliteClient#openProducer}.
      *
      * @return the producer's id
@@ -272,7 +329,7 @@ public final class AsyncKimberliteClient {
      * @return the publisher
      */
     public Flow.Publisher<Event> events(StreamId stream, long fromOffset) {
-        return new EventPublisher(
+        return EventPublisher.owning(
                 () ->
                         CompletableFuture.completedFuture(
                                 operations.reader(stream, fromOffset, Abi.PAGE_EVENTS)),
@@ -288,9 +345,118 @@ public final class AsyncKimberliteClient {
      * @return the publisher
      */
     public Flow.Publisher<Event> subscribe(StreamId stream, long fromOffset) {
-        return new EventPublisher(
-                () -> start(operations.subscribe(stream, fromOffset)),
+        return EventPublisher.owning(
+                () -> start(operations.subscribe(stream, fromOffset, source -> source)),
                 operations.connection().executor());
+    }
+
+    /**
+     * Like {@link KimberliteClient#read(StreamId, long, long, EventFilter)}.
+     *
+     * @param stream the stream
+     * @param fromOffset the offset of the first event
+     * @param maxEvents the maximum number of events
+     * @param filter the wanted types and subjects
+     * @return the events; empty only if none follows
+     */
+    public CompletableFuture<Page> read(
+            StreamId stream, long fromOffset, long maxEvents, EventFilter filter) {
+        return start(operations.read(stream, fromOffset, maxEvents, 0, filter));
+    }
+
+    /**
+     * Like {@link #events(StreamId, long)}, for the events that pass a filter.
+     *
+     * @param stream the stream
+     * @param fromOffset the offset of the first event
+     * @param filter the wanted types and subjects
+     * @return the publisher
+     */
+    public Flow.Publisher<Event> events(StreamId stream, long fromOffset, EventFilter filter) {
+        Objects.requireNonNull(filter, "filter");
+        return EventPublisher.owning(
+                () ->
+                        CompletableFuture.completedFuture(
+                                operations.reader(stream, fromOffset, Abi.PAGE_EVENTS, filter)),
+                operations.connection().executor());
+    }
+
+    /**
+     * Like {@link #subscribe(StreamId, long)}, for the events that pass a filter.
+     *
+     * @param stream the stream
+     * @param fromOffset the offset of the first event
+     * @param filter the wanted types and subjects
+     * @return the publisher
+     */
+    public Flow.Publisher<Event> subscribe(StreamId stream, long fromOffset, EventFilter filter) {
+        Objects.requireNonNull(filter, "filter");
+        return EventPublisher.owning(
+                () -> start(operations.subscribe(stream, fromOffset, filter, source -> source)),
+                operations.connection().executor());
+    }
+
+    /**
+     * Like {@link KimberliteClient#follow(EventFilter)}.
+     *
+     * @param filter the wanted streams and events
+     * @return the subscription, which must be closed
+     */
+    public CompletableFuture<AsyncSubscription> follow(EventFilter filter) {
+        return follow(filter, Place.START);
+    }
+
+    /**
+     * Like {@link KimberliteClient#follow(EventFilter, Place)}.
+     *
+     * @param filter the wanted streams and events
+     * @param from where to begin
+     * @return the subscription, which must be closed
+     */
+    public CompletableFuture<AsyncSubscription> follow(EventFilter filter, Place from) {
+        return start(operations.follow(filter, from, AsyncSubscription::new));
+    }
+
+    /**
+     * Like {@link KimberliteClient#reader(String, EventFilter)}.
+     *
+     * @param name the reader's name
+     * @param filter the wanted streams and events
+     * @return the reader, which must be closed
+     */
+    public CompletableFuture<AsyncNamedReader> reader(String name, EventFilter filter) {
+        return reader(name, filter, Place.START);
+    }
+
+    /**
+     * Like {@link KimberliteClient#reader(String, EventFilter, Place)}.
+     *
+     * @param name the reader's name
+     * @param filter the wanted streams and events
+     * @param from where a new reader begins
+     * @return the reader, which must be closed
+     */
+    public CompletableFuture<AsyncNamedReader> reader(String name, EventFilter filter, Place from) {
+        return start(operations.namedReader(name, filter, from, AsyncNamedReader::new));
+    }
+
+    /**
+     * Like {@link KimberliteClient#readers}.
+     *
+     * @return the readers, ordered by name
+     */
+    public CompletableFuture<List<ReaderInfo>> readers() {
+        return start(operations.namedReaders());
+    }
+
+    /**
+     * Like {@link KimberliteClient#deleteReader}.
+     *
+     * @param name the reader's name
+     * @return a future that completes when the reader is deleted
+     */
+    public CompletableFuture<Void> deleteReader(String name) {
+        return start(operations.deleteReader(name));
     }
 
     /**

@@ -1,5 +1,6 @@
 package com.kimberlite;
 
+import java.lang.ref.Reference;
 import java.util.concurrent.Executor;
 
 /**
@@ -9,6 +10,9 @@ final class Connection {
     private final Handle handle;
     private final boolean local;
     private final Executor executor;
+
+    /** For a client that acts for a person, the connected one, which it keeps open; else null. */
+    private final Connection connected;
 
     /**
      * Takes ownership of a client.
@@ -25,6 +29,30 @@ final class Connection {
                         value -> Native.discard(Abi.COMPLETION_CONNECT, value, 0));
         this.local = local;
         this.executor = executor;
+        this.connected = null;
+    }
+
+    private Connection(long acting, Connection connected) {
+        // No warning: users need not close it.
+        this.handle = new Handle(this, null, acting, Native::actingClose);
+        this.local = connected.local;
+        this.executor = connected.executor;
+        this.connected = connected;
+    }
+
+    /** The same client on behalf of a person; the purpose may be null. */
+    Connection actingFor(String user, String purpose) {
+        if (user == null) {
+            throw new InvalidArgumentException("user is null");
+        }
+        byte[] name = Text.utf8(user, "user");
+        byte[] why = AttributeValues.ofText(purpose, "purpose");
+        try {
+            long acting = Failure.check(Native.actingFor(handle(), name, why));
+            return new Connection(acting, connected == null ? this : connected);
+        } finally {
+            Reference.reachabilityFence(this);
+        }
     }
 
     long handle() {
@@ -41,7 +69,9 @@ final class Connection {
 
     /** Closes the client and waits for it; closing it again does nothing. */
     void close() {
-        if (handle.release()) {
+        if (connected != null) {
+            handle.close();
+        } else if (handle.release()) {
             Waiting.runThrough(
                     Operation.copying(
                             this,

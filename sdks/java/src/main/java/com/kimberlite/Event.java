@@ -24,14 +24,14 @@ public final class Event {
     private final PageValues page;
     private final int start;
     private final int end;
-    private final long offset;
+    private final int index;
     private final long timestampNs;
 
-    Event(PageValues page, int start, int end, long offset, long timestampNs) {
+    Event(PageValues page, int start, int end, int index, long timestampNs) {
         this.page = page;
         this.start = start;
         this.end = end;
-        this.offset = offset;
+        this.index = index;
         this.timestampNs = timestampNs;
     }
 
@@ -41,7 +41,7 @@ public final class Event {
      * @return the offset
      */
     public long offset() {
-        return offset;
+        return page.offset(index);
     }
 
     /**
@@ -154,8 +154,98 @@ public final class Event {
         return AttributeValues.text(value(Abi.ATTRIBUTE_METADATA));
     }
 
+    /**
+     * Whether it says where it is and who wrote it, as the events of filters, followers and named
+     * readers do.
+     *
+     * @return false for an event of a read or subscription without a filter
+     */
+    public boolean hasOrigin() {
+        return page.origins != null;
+    }
+
+    /**
+     * The id of its stream.
+     *
+     * @return the id
+     * @throws InvalidArgumentException if it {@linkplain #hasOrigin has no origin}
+     */
+    public StreamId streamId() {
+        return origins().source(index).streamId();
+    }
+
+    /**
+     * The name of its stream.
+     *
+     * @return the name
+     * @throws InvalidArgumentException if it {@linkplain #hasOrigin has no origin}
+     */
+    public String stream() {
+        return origins().source(index).stream();
+    }
+
+    /**
+     * The position of its append or transaction.
+     *
+     * @return the position
+     * @throws InvalidArgumentException if it {@linkplain #hasOrigin has no origin}
+     */
+    public long position() {
+        return origins().position(index);
+    }
+
+    /**
+     * The place right after it, to commit or to follow from.
+     *
+     * @return the place
+     * @throws InvalidArgumentException if it {@linkplain #hasOrigin has no origin}
+     */
+    public Place nextPlace() {
+        return new Place(position(), streamId(), offset() + 1);
+    }
+
+    /**
+     * The principal of the token with which it was written.
+     *
+     * @return the principal, if it was recorded and the event {@linkplain #hasOrigin has an origin}
+     */
+    public Optional<String> writtenBy() {
+        return source().flatMap(Origins.Source::writtenBy);
+    }
+
+    /**
+     * The person for whom it was written, as its writer claims.
+     *
+     * @return the person, if one was named and the event {@linkplain #hasOrigin has an origin}
+     */
+    public Optional<String> actingFor() {
+        return source().flatMap(Origins.Source::actingFor);
+    }
+
+    /**
+     * Why it was written, as its writer claims.
+     *
+     * @return the purpose, if one was named and the event {@linkplain #hasOrigin has an origin}
+     */
+    public Optional<String> purpose() {
+        return source().flatMap(Origins.Source::purpose);
+    }
+
+    private Optional<Origins.Source> source() {
+        return hasOrigin() ? Optional.of(page.origins.source(index)) : Optional.empty();
+    }
+
+    private Origins origins() {
+        if (!hasOrigin()) {
+            throw new InvalidArgumentException(
+                    "this event was read without a filter, so it has no stream and position; read"
+                            + " it with EventFilter.ALL, or follow");
+        }
+        return page.origins;
+    }
+
     private byte[] value(int attribute) {
-        return page.value(attribute, offset);
+        return page.value(attribute, index);
     }
 
     /**
@@ -178,7 +268,8 @@ public final class Event {
     public String toCloudEvent(String source) {
         byte[] uri = Text.utf8(source, "source");
         Batch batch = Batch.ofEvents(List.of(toNewEvent()));
-        long lines = Native.toCloudEvents(batch.data, batch.lengths, batch.attributes, offset, uri);
+        long lines =
+                Native.toCloudEvents(batch.data, batch.lengths, batch.attributes, offset(), uri);
         return Page.take(lines).get(0).text();
     }
 
@@ -186,14 +277,24 @@ public final class Event {
      * The event as a map for JSON, which Jackson uses automatically: {@code offset}, {@code
      * timestamp} as text in UTC, and {@code data} as text, or {@code data_base64} if it is not
      * UTF-8. The attributes that it has are {@code type}, {@code subject}, {@code event_id}, {@code
-     * time} and {@code metadata}, all as text.
+     * time} and {@code metadata}, all as text. With an origin it also has {@code stream_id}, {@code
+     * stream} and {@code position}, and where known {@code written_by}, {@code acting_for} and
+     * {@code purpose}.
      *
      * @return a new map
      */
     @JsonValue
     public Map<String, Object> toMap() {
         Map<String, Object> map = new LinkedHashMap<>();
-        map.put("offset", offset);
+        map.put("offset", offset());
+        if (hasOrigin()) {
+            map.put("stream_id", streamId().value());
+            map.put("stream", stream());
+            map.put("position", position());
+            writtenBy().ifPresent(principal -> map.put("written_by", principal));
+            actingFor().ifPresent(user -> map.put("acting_for", user));
+            purpose().ifPresent(purpose -> map.put("purpose", purpose));
+        }
         map.put("timestamp", Times.iso(timestamp()));
         type().ifPresent(type -> map.put("type", type));
         subject().ifPresent(subject -> map.put("subject", subject));
@@ -211,7 +312,8 @@ public final class Event {
     @Override
     public boolean equals(Object other) {
         return other instanceof Event event
-                && offset == event.offset
+                && offset() == event.offset()
+                && source().equals(event.source())
                 && timestampNs == event.timestampNs
                 && sameContent(event);
     }
@@ -225,12 +327,12 @@ public final class Event {
 
     @Override
     public int hashCode() {
-        return Long.hashCode(offset) * 31 + Long.hashCode(timestampNs);
+        return Long.hashCode(offset()) * 31 + Long.hashCode(timestampNs);
     }
 
     /** Leaves out data and attributes, because the text may end up in a log. */
     @Override
     public String toString() {
-        return String.format("Event[offset=%s, %d bytes]", Long.toUnsignedString(offset), size());
+        return String.format("Event[offset=%s, %d bytes]", Long.toUnsignedString(offset()), size());
     }
 }

@@ -14,17 +14,46 @@ import java.util.function.Supplier;
  * Publishes a stream's events: every subscriber receives all of them, as fast as it requests them.
  */
 final class EventPublisher implements Flow.Publisher<Event> {
+    /** Sees each event before the subscriber does, and whether it is the last of its page. */
+    @FunctionalInterface
+    interface Observer {
+        void publishing(Event event, boolean last);
+    }
+
     private final Supplier<CompletableFuture<PageSource>> opener;
     private final Executor executor;
 
-    EventPublisher(Supplier<CompletableFuture<PageSource>> opener, Executor executor) {
+    /** Whether a source ends with its subscriber; otherwise its owner closes it. */
+    private final boolean owns;
+
+    private final Observer observer;
+
+    private EventPublisher(
+            Supplier<CompletableFuture<PageSource>> opener,
+            Executor executor,
+            boolean owns,
+            Observer observer) {
         this.opener = opener;
         this.executor = executor;
+        this.owns = owns;
+        this.observer = observer;
+    }
+
+    /** Opens a source for each subscriber, and closes it at the end. */
+    static EventPublisher owning(
+            Supplier<CompletableFuture<PageSource>> opener, Executor executor) {
+        return new EventPublisher(opener, executor, true, (event, last) -> {});
+    }
+
+    /** Leaves the source open; if its owner closes it, the subscriber is completed. */
+    static EventPublisher borrowing(
+            Supplier<CompletableFuture<PageSource>> opener, Executor executor, Observer observer) {
+        return new EventPublisher(opener, executor, false, observer);
     }
 
     @Override
     public void subscribe(Flow.Subscriber<? super Event> subscriber) {
-        Delivery delivery = new Delivery(Objects.requireNonNull(subscriber), executor);
+        Delivery delivery = new Delivery(Objects.requireNonNull(subscriber));
         subscriber.onSubscribe(delivery);
         delivery.open(open());
     }
@@ -41,9 +70,8 @@ final class EventPublisher implements Flow.Publisher<Event> {
      * The events for one subscriber. Every change is followed by a call of {@link #drain}, which
      * only one thread runs at a time, so that the subscriber receives one signal after the other.
      */
-    private static final class Delivery implements Flow.Subscription {
+    private final class Delivery implements Flow.Subscription {
         private final Flow.Subscriber<? super Event> subscriber;
-        private final Executor executor;
         private final AtomicLong wanted = new AtomicLong();
         private final AtomicInteger work = new AtomicInteger();
 
@@ -53,14 +81,13 @@ final class EventPublisher implements Flow.Publisher<Event> {
         private volatile Optional<Page> arrived;
 
         // Only used by the thread in drain.
-        private boolean requested;
+        private CompletableFuture<Optional<Page>> requested;
         private boolean ended;
         private Page page;
         private int taken;
 
-        Delivery(Flow.Subscriber<? super Event> subscriber, Executor executor) {
+        Delivery(Flow.Subscriber<? super Event> subscriber) {
             this.subscriber = subscriber;
-            this.executor = executor;
         }
 
         void open(CompletableFuture<PageSource> opening) {
@@ -107,7 +134,7 @@ final class EventPublisher implements Flow.Publisher<Event> {
                 } catch (RuntimeException | Error e) {
                     // A subscriber must not throw exceptions; one that does receives nothing more.
                     ended = true;
-                    closeSource();
+                    releaseSource();
                     Log.warn("a subscriber to events threw " + e);
                 }
                 seen = work.addAndGet(-seen);
@@ -116,12 +143,12 @@ final class EventPublisher implements Flow.Publisher<Event> {
 
         private void step() {
             if (ended) {
-                closeSource();
+                releaseSource();
                 return;
             }
             if (cancelled || failure != null) {
                 ended = true;
-                closeSource();
+                releaseSource();
                 if (!cancelled) {
                     subscriber.onError(failure);
                 }
@@ -130,10 +157,10 @@ final class EventPublisher implements Flow.Publisher<Event> {
             Optional<Page> next = arrived;
             if (next != null) {
                 arrived = null;
-                requested = false;
+                requested = null;
                 if (next.isEmpty()) {
                     ended = true;
-                    closeSource();
+                    releaseSource();
                     subscriber.onComplete();
                     return;
                 }
@@ -142,8 +169,11 @@ final class EventPublisher implements Flow.Publisher<Event> {
             }
             deliver();
             // Not while events are waiting here, because the next page would replace them.
-            if (page == null && source != null && !requested && !cancelled && wanted.get() > 0) {
-                requested = true;
+            if (page == null
+                    && source != null
+                    && requested == null
+                    && !cancelled
+                    && wanted.get() > 0) {
                 requestPage();
             }
         }
@@ -157,25 +187,32 @@ final class EventPublisher implements Flow.Publisher<Event> {
                 if (wanted.get() != Long.MAX_VALUE) {
                     wanted.decrementAndGet();
                 }
+                observer.publishing(event, page == null);
                 subscriber.onNext(event);
             }
         }
 
         private void requestPage() {
+            requested = Call.start(source.next(Abi.FOREVER), executor);
             var unused =
-                    Call.start(source.next(Abi.FOREVER), executor)
-                            .whenComplete(
-                                    (next, error) -> {
-                                        arrived = next;
-                                        fail(error);
-                                        drain();
-                                    });
+                    requested.whenComplete(
+                            (next, error) -> {
+                                if (error instanceof ClosedException && source.closed()) {
+                                    arrived = Optional.empty();
+                                } else {
+                                    arrived = next;
+                                    fail(error);
+                                }
+                                drain();
+                            });
         }
 
-        private void closeSource() {
+        private void releaseSource() {
             PageSource opened = source;
-            if (opened != null) {
+            if (owns && opened != null) {
                 opened.close();
+            } else if (requested != null) {
+                requested.cancel(false);
             }
         }
     }

@@ -3,15 +3,11 @@ package com.kimberlite;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.Collection;
-import java.util.Iterator;
 import java.util.List;
-import java.util.NoSuchElementException;
-import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
-import java.util.stream.StreamSupport;
 
 /**
  * A connection to a database, on a server or embedded in this process.
@@ -39,7 +35,11 @@ public final class KimberliteClient implements AutoCloseable {
     private final Operations operations;
 
     KimberliteClient(Connection connection, CallOptions call) {
-        this.operations = new Operations(connection, call);
+        this(new Operations(connection, call));
+    }
+
+    private KimberliteClient(Operations operations) {
+        this.operations = operations;
     }
 
     Operations operations() {
@@ -106,6 +106,29 @@ public final class KimberliteClient implements AutoCloseable {
      */
     public KimberliteClient withStaleReads() {
         return with(operations.call().withStaleReads());
+    }
+
+    /**
+     * Like {@link #actingFor(String, String)}, without a purpose.
+     *
+     * @param user the person's name or id
+     * @return a client that shares this one's connection
+     */
+    public KimberliteClient actingFor(String user) {
+        return actingFor(user, null);
+    }
+
+    /**
+     * Returns this client on behalf of a person, who is recorded with what it writes, and in {@code
+     * _audit} with what it reads. It sends nothing, so it is cheap to create for each request.
+     *
+     * @param user the person's name or id
+     * @param purpose why, such as {@code treatment}; null for no purpose
+     * @return a client that shares this one's connection; it need not be closed, and closing it
+     *     ends nothing else
+     */
+    public KimberliteClient actingFor(String user, String purpose) {
+        return new KimberliteClient(operations.actingFor(user, purpose));
     }
 
     private KimberliteClient with(CallOptions call) {
@@ -336,6 +359,43 @@ public final class KimberliteClient implements AutoCloseable {
     }
 
     /**
+     * Like {@link #transact(List, List)}, without conditions on other streams.
+     *
+     * @param appends the appends, each to another stream
+     * @return the first offset of each append, the position and the time
+     */
+    public TransactResult transact(StreamAppend... appends) {
+        return transact(Arrays.asList(appends), List.of());
+    }
+
+    /**
+     * Appends to several streams, all or nothing, and returns once that is durable. The events
+     * together have the limits of one append. If the outcome remains unknown, {@link
+     * #transactWithKey} settles it.
+     *
+     * @param appends the appends, each to another stream
+     * @param unchanged the streams that must still end at an offset
+     * @return the first offset of each append, the position and the time
+     * @throws OffsetMismatchException if a stream has another next offset than the expected one
+     */
+    public TransactResult transact(List<StreamAppend> appends, List<StreamOffset> unchanged) {
+        return Waiting.run(operations.transact(appends, unchanged));
+    }
+
+    /**
+     * Settles a transaction whose outcome is unknown, as {@link #appendWithKey} settles an append.
+     *
+     * @param key the key from the error, or one with a producer from {@link #openProducer}
+     * @param appends the appends of the first attempt
+     * @param unchanged the conditions of the first attempt
+     * @return the outcome of the transaction
+     */
+    public TransactResult transactWithKey(
+            AppendKey key, List<StreamAppend> appends, List<StreamOffset> unchanged) {
+        return Waiting.run(operations.transactWithKey(key, appends, unchanged));
+    }
+
+    /**
      * Opens a producer for {@link #appendWithKey}, so that the caller can settle an append even
      * after its own crash. The caller numbers the producer's appends from 1. Number n may be sent
      * once the outcome of number n - 1024 is known, which the database then forgets.
@@ -407,34 +467,7 @@ public final class KimberliteClient implements AutoCloseable {
      * @return a stream; if it is not read to its end, closing it frees memory earlier
      */
     public Stream<Page> pages(StreamId stream, long fromOffset, long pageEvents) {
-        PageSource source = operations.reader(stream, fromOffset, pageEvents);
-        Iterator<Page> pages =
-                new Iterator<>() {
-                    private Optional<Page> next;
-
-                    @Override
-                    public boolean hasNext() {
-                        if (next == null) {
-                            next = Waiting.run(source.next(0));
-                            if (next.isEmpty()) {
-                                source.close();
-                            }
-                        }
-                        return next.isPresent();
-                    }
-
-                    @Override
-                    public Page next() {
-                        if (!hasNext()) {
-                            throw new NoSuchElementException("the stream is at its end");
-                        }
-                        Page page = next.get();
-                        next = null;
-                        return page;
-                    }
-                };
-        Iterable<Page> iterable = () -> pages;
-        return StreamSupport.stream(iterable.spliterator(), false).onClose(source::close);
+        return operations.reader(stream, fromOffset, pageEvents).pages();
     }
 
     /**
@@ -444,7 +477,7 @@ public final class KimberliteClient implements AutoCloseable {
      * <p>A page uses the library's memory. The page, its events and its buffers are only valid on
      * the action's thread and until the action returns; using them later, or on another thread,
      * throws an exception. This requires Java 22; older versions copy each page, like {@link
-     * #pages}.
+     * #pages(StreamId, long, long)}.
      *
      * @param stream the stream
      * @param fromOffset the offset of the first event
@@ -453,15 +486,7 @@ public final class KimberliteClient implements AutoCloseable {
      */
     public void forEachPage(
             StreamId stream, long fromOffset, long pageEvents, Consumer<? super Page> action) {
-        PageSource source = operations.reader(stream, fromOffset, pageEvents);
-        try {
-            boolean more = true;
-            while (more) {
-                more = Waiting.run(source.lend(action));
-            }
-        } finally {
-            source.close();
-        }
+        operations.reader(stream, fromOffset, pageEvents).forEachPage(action);
     }
 
     /**
@@ -472,7 +497,147 @@ public final class KimberliteClient implements AutoCloseable {
      * @return the subscription, which must be closed
      */
     public Subscription subscribe(StreamId stream, long fromOffset) {
-        return new Subscription(Waiting.run(operations.subscribe(stream, fromOffset)));
+        return Waiting.run(operations.subscribe(stream, fromOffset, Subscription::new));
+    }
+
+    // Reading with a filter. The offsets have gaps, and the events have origins.
+
+    /**
+     * Reads the events that pass a filter. The next read continues at {@link Page#nextOffset}.
+     *
+     * @param stream the stream
+     * @param fromOffset the offset of the first event
+     * @param maxEvents the maximum number of events
+     * @param filter the wanted types and subjects
+     * @return the events; empty only if none follows
+     */
+    public Page read(StreamId stream, long fromOffset, long maxEvents, EventFilter filter) {
+        return Waiting.run(operations.read(stream, fromOffset, maxEvents, 0, filter));
+    }
+
+    /**
+     * Like {@link #events(StreamId, long)}, for the events that pass a filter.
+     *
+     * @param stream the stream
+     * @param fromOffset the offset of the first event
+     * @param filter the wanted types and subjects
+     * @return a stream; if it is not read to its end, closing it frees memory earlier
+     */
+    public Stream<Event> events(StreamId stream, long fromOffset, EventFilter filter) {
+        return pages(stream, fromOffset, Abi.PAGE_EVENTS, filter).flatMap(Page::stream);
+    }
+
+    /**
+     * Like {@link #pages(StreamId, long, long)}, for the events that pass a filter.
+     *
+     * @param stream the stream
+     * @param fromOffset the offset of the first event
+     * @param pageEvents the maximum number of events per page
+     * @param filter the wanted types and subjects
+     * @return a stream; if it is not read to its end, closing it frees memory earlier
+     */
+    public Stream<Page> pages(
+            StreamId stream, long fromOffset, long pageEvents, EventFilter filter) {
+        return operations.reader(stream, fromOffset, pageEvents, filter).pages();
+    }
+
+    /**
+     * Like {@link #forEachPage(StreamId, long, long, Consumer)}, for the events that pass a filter.
+     *
+     * @param stream the stream
+     * @param fromOffset the offset of the first event
+     * @param pageEvents the maximum number of events per page
+     * @param filter the wanted types and subjects
+     * @param action the action for each page
+     */
+    public void forEachPage(
+            StreamId stream,
+            long fromOffset,
+            long pageEvents,
+            EventFilter filter,
+            Consumer<? super Page> action) {
+        operations.reader(stream, fromOffset, pageEvents, filter).forEachPage(action);
+    }
+
+    /**
+     * Like {@link #subscribe(StreamId, long)}, for the events that pass a filter.
+     *
+     * @param stream the stream
+     * @param fromOffset the offset of the first event
+     * @param filter the wanted types and subjects
+     * @return the subscription, which must be closed
+     */
+    public Subscription subscribe(StreamId stream, long fromOffset, EventFilter filter) {
+        return Waiting.run(operations.subscribe(stream, fromOffset, filter, Subscription::new));
+    }
+
+    // Following all streams.
+
+    /**
+     * Like {@link #follow(EventFilter, Place)}, from the start.
+     *
+     * @param filter the wanted streams and events
+     * @return the subscription, which must be closed
+     */
+    public Subscription follow(EventFilter filter) {
+        return follow(filter, Place.START);
+    }
+
+    /**
+     * Delivers the events of all of the tenant's streams, also of those that are created later, in
+     * one order that is the same live and replayed.
+     *
+     * @param filter the wanted streams and events
+     * @param from where to begin, such as {@link Place#NOW} or the place of an earlier follower
+     * @return the subscription, which must be closed
+     */
+    public Subscription follow(EventFilter filter, Place from) {
+        return Waiting.run(operations.follow(filter, from, Subscription::new));
+    }
+
+    /**
+     * Like {@link #reader(String, EventFilter, Place)}; a new reader begins at the start.
+     *
+     * @param name the reader's name
+     * @param filter the wanted streams and events
+     * @return the reader, which must be closed
+     */
+    public NamedReader reader(String name, EventFilter filter) {
+        return reader(name, filter, Place.START);
+    }
+
+    /**
+     * Follows from the place that the database keeps under a name. A reader has one owner at a
+     * time: this waits until another has closed it, or has been silent for some seconds.
+     *
+     * @param name the reader's name
+     * @param filter the wanted streams and events
+     * @param from where a new reader begins: {@link Place#START}, {@link Place#NOW} or {@link
+     *     Place#before}
+     * @return the reader, which must be closed
+     * @throws ReaderTakenException if it still has another owner at the deadline
+     */
+    public NamedReader reader(String name, EventFilter filter, Place from) {
+        return Waiting.run(operations.namedReader(name, filter, from, NamedReader::new));
+    }
+
+    /**
+     * Lists the tenant's named readers, with how far each is behind.
+     *
+     * @return the readers, ordered by name
+     */
+    public List<ReaderInfo> readers() {
+        return Waiting.run(operations.namedReaders());
+    }
+
+    /**
+     * Forgets a named reader, if there is one, so that it begins anew. Its owner gets {@link
+     * ReaderTakenException}.
+     *
+     * @param name the reader's name
+     */
+    public void deleteReader(String name) {
+        Waiting.run(operations.deleteReader(name));
     }
 
     // Queries.

@@ -61,6 +61,11 @@ final class Native {
 
     static native long close(long client, long queue, long tag, long timeoutMs);
 
+    /** Returns a client that acts for a person. */
+    static native long actingFor(long client, byte[] user, byte[] purpose);
+
+    static native void actingClose(long client);
+
     static native long createStream(
             long client,
             long queue,
@@ -130,6 +135,22 @@ final class Native {
             int[] lengths,
             int attributes,
             long[] appended);
+
+    static native long transact(
+            long client,
+            long queue,
+            long tag,
+            long timeoutMs,
+            long minPosition,
+            int flags,
+            long[] parts,
+            int appendCount,
+            int unchangedCount,
+            byte[] data,
+            int[] lengths,
+            int attributes,
+            long producer,
+            long sequence);
 
     static native long openProducer(
             long client, long queue, long tag, long timeoutMs, long minPosition, int flags);
@@ -223,7 +244,92 @@ final class Native {
     static native long listTenants(
             long client, long queue, long tag, long timeoutMs, long minPosition, int flags);
 
+    // Filters, followers and named readers.
+
+    static native long readFiltered(
+            long client,
+            long queue,
+            long tag,
+            long timeoutMs,
+            long minPosition,
+            int flags,
+            byte[] filterText,
+            int[] filterShape,
+            long stream,
+            long fromOffset,
+            long maxEvents,
+            long maxBytes);
+
+    static native long subscribeFiltered(
+            long client,
+            long queue,
+            long tag,
+            long timeoutMs,
+            long minPosition,
+            int flags,
+            byte[] filterText,
+            int[] filterShape,
+            long stream,
+            long fromOffset);
+
+    static native long follow(
+            long client,
+            long queue,
+            long tag,
+            long timeoutMs,
+            long minPosition,
+            int flags,
+            byte[] filterText,
+            int[] filterShape,
+            long position,
+            long stream,
+            long offset);
+
+    static native long namedReaderOpen(
+            long client,
+            long queue,
+            long tag,
+            long timeoutMs,
+            long minPosition,
+            int flags,
+            byte[] filterText,
+            int[] filterShape,
+            byte[] name,
+            long fromPosition);
+
+    static native long namedReaderCommit(
+            long subscription,
+            long queue,
+            long tag,
+            long timeoutMs,
+            long position,
+            long stream,
+            long offset);
+
+    static native long listReaders(
+            long client, long queue, long tag, long timeoutMs, long minPosition, int flags);
+
+    static native long deleteReader(
+            long client,
+            long queue,
+            long tag,
+            long timeoutMs,
+            long minPosition,
+            int flags,
+            byte[] name);
+
     // Readers, cursors and subscriptions.
+
+    static native long readerNewFiltered(
+            long client,
+            long timeoutMs,
+            long minPosition,
+            int flags,
+            byte[] filterText,
+            int[] filterShape,
+            long stream,
+            long fromOffset,
+            long pageEvents);
 
     static native long readerNew(
             long client,
@@ -246,6 +352,8 @@ final class Native {
 
     static native long subscriptionNext(long subscription, long queue, long tag, long timeoutMs);
 
+    static native long subscriptionPlace(long subscription, long[] numbers);
+
     static native void subscriptionClose(long subscription);
 
     // CloudEvents. Both return a page for pageFree.
@@ -260,6 +368,15 @@ final class Native {
     static native long pageNumbers(long page, long[] numbers);
 
     static native long pageAttributes(long page, byte[] data, int[] ends);
+
+    static native long pageOrigins(
+            long page,
+            long[] offsets,
+            long[] positions,
+            int[] sources,
+            long[] streamIds,
+            byte[] text,
+            int[] textEnds);
 
     static native void pageFree(long page);
 
@@ -278,6 +395,13 @@ final class Native {
     static native byte[] stream(long list, int index, long[] numbers, byte[] head);
 
     static native void verification(long verification, long[] numbers, byte[] head);
+
+    static native void transacted(long transacted, long[] numbers);
+
+    static native int namedReaderCount(long list);
+
+    /** Returns a reader's name and principal, concatenated, and writes its numbers to the array. */
+    static native byte[] namedReader(long list, int index, long[] numbers);
 
     static native int tenantCount(long list);
 

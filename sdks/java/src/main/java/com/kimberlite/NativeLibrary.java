@@ -4,6 +4,7 @@ import java.io.File;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.OutputStream;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.FileAlreadyExistsException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -111,7 +112,18 @@ final class NativeLibrary {
                     case "arm64", "aarch64" -> "aarch64";
                     default -> arch;
                 };
-        return processor + "-" + system;
+        return processor + "-" + system + (system.equals("linux") && usesMusl() ? "-musl" : "");
+    }
+
+    /** Whether this process runs on musl, as on Alpine; a system may have glibc beside it. */
+    private static boolean usesMusl() {
+        try {
+            Path maps = Path.of("/proc/self/maps");
+            String mapped = Files.readString(maps, StandardCharsets.ISO_8859_1);
+            return mapped.contains("/ld-musl-") || mapped.contains("-linux-musl/libc.so");
+        } catch (IOException e) {
+            return Files.exists(Path.of("/etc/alpine-release"));
+        }
     }
 
     private static String extract(List<Path> folders) {

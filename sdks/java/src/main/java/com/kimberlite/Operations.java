@@ -6,6 +6,8 @@ import java.util.Arrays;
 import java.util.Collections;
 import java.util.List;
 import java.util.function.Function;
+import java.util.function.LongUnaryOperator;
+import java.util.stream.IntStream;
 
 /** The operations of both clients, each with its arguments, ready to be run or started. */
 final class Operations {
@@ -25,6 +27,10 @@ final class Operations {
 
     CallOptions call() {
         return call;
+    }
+
+    Operations actingFor(String user, String purpose) {
+        return new Operations(connection.actingFor(user, purpose), call);
     }
 
     /** A native method of a client, with the arguments that all of them have in common. */
@@ -206,6 +212,43 @@ final class Operations {
                 completion.first(), batch.count(), completion.third(), completion.second());
     }
 
+    Operation<TransactResult> transact(List<StreamAppend> appends, List<StreamOffset> unchanged) {
+        return transact(new PackedTransaction(appends, unchanged), 0, 0);
+    }
+
+    Operation<TransactResult> transactWithKey(
+            AppendKey key, List<StreamAppend> appends, List<StreamOffset> unchanged) {
+        // The library takes zeros for no key, and would append a second time.
+        if (key.producerId() == 0) {
+            throw new InvalidArgumentException(
+                    "key.producerId is 0; a producer's id is at least 1");
+        }
+        return transact(
+                new PackedTransaction(appends, unchanged), key.producerId(), key.sequence());
+    }
+
+    private Operation<TransactResult> transact(
+            PackedTransaction packed, long producer, long sequence) {
+        return copying(
+                (client, queue, tag, timeout, position, flags) ->
+                        Native.transact(
+                                client,
+                                queue,
+                                tag,
+                                timeout,
+                                position,
+                                flags,
+                                packed.parts,
+                                packed.appendCount,
+                                packed.unchangedCount,
+                                packed.batch.data,
+                                packed.batch.lengths,
+                                packed.batch.attributes,
+                                producer,
+                                sequence),
+                packed::result);
+    }
+
     Operation<Long> openProducer() {
         return copying(Native::openProducer, Completion::first);
     }
@@ -230,24 +273,65 @@ final class Operations {
                 completion -> Page.copy(completion.result()));
     }
 
+    Operation<Page> read(
+            StreamId stream, long fromOffset, long maxEvents, long maxBytes, EventFilter filter) {
+        long id = stream.value();
+        byte[] text = filter.text();
+        int[] shape = filter.shape();
+        return copying(
+                (client, queue, tag, timeout, position, flags) ->
+                        Native.readFiltered(
+                                client,
+                                queue,
+                                tag,
+                                timeout,
+                                position,
+                                flags,
+                                text,
+                                shape,
+                                id,
+                                fromOffset,
+                                maxEvents,
+                                maxBytes),
+                completion -> Page.copy(completion.result()));
+    }
+
     /** Creates a reader, without sending a request yet. */
     PageSource reader(StreamId stream, long fromOffset, long pageEvents) {
+        return reader(
+                client ->
+                        Native.readerNew(
+                                client,
+                                call.timeoutMs(),
+                                call.minPosition(),
+                                call.flags(),
+                                stream.value(),
+                                fromOffset,
+                                pageEvents));
+    }
+
+    PageSource reader(StreamId stream, long fromOffset, long pageEvents, EventFilter filter) {
+        return reader(
+                client ->
+                        Native.readerNewFiltered(
+                                client,
+                                call.timeoutMs(),
+                                call.minPosition(),
+                                call.flags(),
+                                filter.text(),
+                                filter.shape(),
+                                stream.value(),
+                                fromOffset,
+                                pageEvents));
+    }
+
+    private PageSource reader(LongUnaryOperator create) {
         try {
-            long reader =
-                    Failure.check(
-                            Native.readerNew(
-                                    connection.handle(),
-                                    call.timeoutMs(),
-                                    call.minPosition(),
-                                    call.flags(),
-                                    stream.value(),
-                                    fromOffset,
-                                    pageEvents));
             return new PageSource(
                     connection,
                     // No warning: Java streams are rarely closed, and this one uses few resources.
                     null,
-                    reader,
+                    Failure.check(create.applyAsLong(connection.handle())),
                     // The deadline that the reader was created with applies to its pages.
                     (source, queue, tag, timeoutMs) -> Native.readerNext(source, queue, tag),
                     Native::readerClose);
@@ -256,19 +340,111 @@ final class Operations {
         }
     }
 
-    Operation<PageSource> subscribe(StreamId stream, long fromOffset) {
-        long id = stream.value();
+    // Subscriptions, followers and named readers. The caller says what is made of each source.
+
+    private <T> Operation<T> live(String name, Function<LiveSource, T> made, Request request) {
         return adopting(
+                request,
+                completion ->
+                        made.apply(new LiveSource(connection, call, name, completion.result())));
+    }
+
+    <T> Operation<T> subscribe(StreamId stream, long fromOffset, Function<LiveSource, T> made) {
+        long id = stream.value();
+        return live(
+                "Subscription",
+                made,
                 (client, queue, tag, timeout, position, flags) ->
                         Native.subscribe(
-                                client, queue, tag, timeout, position, flags, id, fromOffset),
+                                client, queue, tag, timeout, position, flags, id, fromOffset));
+    }
+
+    <T> Operation<T> subscribe(
+            StreamId stream, long fromOffset, EventFilter filter, Function<LiveSource, T> made) {
+        long id = stream.value();
+        byte[] text = filter.text();
+        int[] shape = filter.shape();
+        return live(
+                "Subscription",
+                made,
+                (client, queue, tag, timeout, position, flags) ->
+                        Native.subscribeFiltered(
+                                client,
+                                queue,
+                                tag,
+                                timeout,
+                                position,
+                                flags,
+                                text,
+                                shape,
+                                id,
+                                fromOffset));
+    }
+
+    <T> Operation<T> follow(EventFilter filter, Place from, Function<LiveSource, T> made) {
+        long id = from.streamId().value();
+        byte[] text = filter.text();
+        int[] shape = filter.shape();
+        return live(
+                "Subscription",
+                made,
+                (client, queue, tag, timeout, position, flags) ->
+                        Native.follow(
+                                client,
+                                queue,
+                                tag,
+                                timeout,
+                                position,
+                                flags,
+                                text,
+                                shape,
+                                from.position(),
+                                id,
+                                from.offset()));
+    }
+
+    <T> Operation<T> namedReader(
+            String name, EventFilter filter, Place from, Function<LiveSource, T> made) {
+        if (from.streamId().value() != 0 || from.offset() != 0) {
+            throw new InvalidArgumentException(
+                    "from is within a position, but a new reader begins before one; use"
+                            + " Place.before");
+        }
+        byte[] utf8 = Text.utf8(name, "name");
+        byte[] text = filter.text();
+        int[] shape = filter.shape();
+        return live(
+                "NamedReader",
+                made,
+                (client, queue, tag, timeout, position, flags) ->
+                        Native.namedReaderOpen(
+                                client,
+                                queue,
+                                tag,
+                                timeout,
+                                position,
+                                flags,
+                                text,
+                                shape,
+                                utf8,
+                                from.position()));
+    }
+
+    Operation<List<ReaderInfo>> namedReaders() {
+        return copying(
+                Native::listReaders,
                 completion ->
-                        new PageSource(
-                                connection,
-                                "Subscription",
-                                completion.result(),
-                                Native::subscriptionNext,
-                                Native::subscriptionClose));
+                        IntStream.range(0, Native.namedReaderCount(completion.result()))
+                                .mapToObj(i -> ReaderInfo.copy(completion.result(), i))
+                                .toList());
+    }
+
+    Operation<Void> deleteReader(String name) {
+        byte[] text = Text.utf8(name, "name");
+        return copying(
+                (client, queue, tag, timeout, position, flags) ->
+                        Native.deleteReader(client, queue, tag, timeout, position, flags, text),
+                completion -> null);
     }
 
     // Queries.

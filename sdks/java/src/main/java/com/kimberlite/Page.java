@@ -14,7 +14,7 @@ import java.util.RandomAccess;
  * and {@link #end(int)}, which need no object for each event.
  */
 public final class Page extends AbstractList<Event> implements RandomAccess {
-    private static final int NUMBERS = 13;
+    private static final int NUMBERS = 16;
 
     private final PageValues values;
     private final IntBuffer ends;
@@ -63,13 +63,24 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
     private static PageValues copyValues(long page, long[] numbers, ByteBuffer data) {
         int attributes = (int) numbers[9];
         if (attributes == 0) {
-            return new PageValues(data);
+            return new PageValues(data, numbers[1], origins(page, numbers));
         }
         byte[] values = new byte[Math.toIntExact(numbers[10])];
         int[] ends = new int[Math.toIntExact(numbers[0] * Integer.bitCount(attributes))];
         Failure.check(Native.pageAttributes(page, values, ends));
         return new PageValues(
-                data, attributes, numbers[1], ByteBuffer.wrap(values), IntBuffer.wrap(ends));
+                data,
+                numbers[1],
+                origins(page, numbers),
+                attributes,
+                ByteBuffer.wrap(values),
+                IntBuffer.wrap(ends));
+    }
+
+    private static Origins origins(long page, long[] numbers) {
+        return numbers[13] == 0
+                ? null
+                : new Origins(page, (int) numbers[13], (int) numbers[14], (int) numbers[15]);
     }
 
     /** Copies and frees the page that a native method returned, or throws its failure. */
@@ -88,22 +99,23 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
         long count = numbers[0];
         return new Page(
                 numbers,
-                showValues(numbers, loan),
+                showValues(page, numbers, loan),
                 loan.show(numbers[7], count * Integer.BYTES).asIntBuffer(),
                 loan.show(numbers[8], count * Long.BYTES).asLongBuffer());
     }
 
-    private static PageValues showValues(long[] numbers, Loan loan) {
+    private static PageValues showValues(long page, long[] numbers, Loan loan) {
         ByteBuffer data = loan.show(numbers[6], numbers[2]);
         int attributes = (int) numbers[9];
         if (attributes == 0) {
-            return new PageValues(data);
+            return new PageValues(data, numbers[1], origins(page, numbers));
         }
         long count = numbers[0] * Integer.bitCount(attributes);
         return new PageValues(
                 data,
-                attributes,
                 numbers[1],
+                origins(page, numbers),
+                attributes,
                 loan.show(numbers[11], numbers[10]),
                 loan.show(numbers[12], count * Integer.BYTES).asIntBuffer());
     }
@@ -113,13 +125,13 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
         ends = page.ends;
         timestamps = page.timestamps;
         first = page.first + taken;
-        firstOffset = page.firstOffset + taken;
+        firstOffset = values.offset(first);
         nextOffset = page.nextOffset;
         endOffset = page.endOffset;
         position = page.position;
     }
 
-    /** Returns the rest of a page after its first events. */
+    /** Returns the rest of a page after its first events, which must not be all. */
     Page without(int taken) {
         return taken == 0 ? this : new Page(this, taken);
     }
@@ -128,7 +140,7 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
     public Event get(int index) {
         Objects.checkIndex(index, size());
         long timestamp = timestamps.get(first + index);
-        return new Event(values, start(index), end(index), firstOffset + index, timestamp);
+        return new Event(values, start(index), end(index), first + index, timestamp);
     }
 
     @Override
@@ -137,7 +149,7 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
     }
 
     /**
-     * The offset of the first event.
+     * The offset of the first event. Without a filter, the others follow without gaps.
      *
      * @return the offset
      */
@@ -146,7 +158,8 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
     }
 
     /**
-     * The offset after the last event, where the next read continues.
+     * The offset where the next read continues: after the last event, and after those behind it
+     * that a filter left out. A follower has a {@linkplain Subscription#place place} instead.
      *
      * @return the offset
      */

@@ -4,8 +4,8 @@ import java.nio.ByteBuffer;
 import java.nio.IntBuffer;
 
 /**
- * The data and the attributes of a page. Its events reach both through one reference, so that
- * attributes make no event larger.
+ * The data, attributes and origins of a page. Its events reach them through one reference, so that
+ * they make no event larger.
  */
 final class PageValues {
     /** The concatenated data of the events. */
@@ -16,18 +16,27 @@ final class PageValues {
 
     private final long firstOffset;
 
+    /** Null for a page of a read or subscription without a filter. */
+    final Origins origins;
+
     /** The values, column after column, and where each ends; null without attributes. */
     private final ByteBuffer values;
 
     private final IntBuffer ends;
 
     /** For a page without attributes. */
-    PageValues(ByteBuffer data) {
-        this(data, 0, 0, null, null);
+    PageValues(ByteBuffer data, long firstOffset, Origins origins) {
+        this(data, firstOffset, origins, 0, null, null);
     }
 
     PageValues(
-            ByteBuffer data, int attributes, long firstOffset, ByteBuffer values, IntBuffer ends) {
+            ByteBuffer data,
+            long firstOffset,
+            Origins origins,
+            int attributes,
+            ByteBuffer values,
+            IntBuffer ends) {
+        this.origins = origins;
         this.data = data.asReadOnlyBuffer();
         this.attributes = attributes;
         this.firstOffset = firstOffset;
@@ -39,14 +48,18 @@ final class PageValues {
         return attributes != 0;
     }
 
-    /** Copies an attribute's value of the event at an offset. */
-    byte[] value(int attribute, long offset) {
+    long offset(int index) {
+        return origins == null ? firstOffset + index : origins.offset(index);
+    }
+
+    /** Copies an attribute's value of an event. */
+    byte[] value(int attribute, int index) {
         int bit = 1 << attribute;
         if ((attributes & bit) == 0) {
             return AttributeValues.ABSENT;
         }
         int count = ends.limit() / Integer.bitCount(attributes);
-        int at = Integer.bitCount(attributes & (bit - 1)) * count + (int) (offset - firstOffset);
+        int at = Integer.bitCount(attributes & (bit - 1)) * count + index;
         int start = at == 0 ? 0 : ends.get(at - 1);
         byte[] value = new byte[ends.get(at) - start];
         values.get(start, value);

@@ -8,23 +8,44 @@ import java.util.stream.Stream;
 import java.util.stream.StreamSupport;
 
 /**
- * The events of a stream from an offset on, then each new event as it is committed.
+ * The events of a stream from an offset on, or of all followed streams from a place on, then each
+ * new event as it is committed.
  *
  * <p>Iterate over it, or read pages with {@link #nextPage}. It survives reconnects, and neither
  * skips nor repeats an event: after a loop that was left early, or a call that was interrupted, the
  * next one continues at the same point. Only one thread at a time may read events; any thread may
  * close it, which ends a loop.
  */
-public final class Subscription implements Iterable<Event>, AutoCloseable {
-    private final PageSource source;
+public sealed class Subscription implements Iterable<Event>, AutoCloseable permits NamedReader {
+    private final LiveSource source;
 
     /** The page that a loop is reading, and the number of its events that were taken. */
     private Page page;
 
     private int taken;
 
-    Subscription(PageSource source) {
+    Subscription(LiveSource source) {
         this.source = source;
+    }
+
+    LiveSource source() {
+        return source;
+    }
+
+    /**
+     * The place after the events that were returned, from which a later {@code follow} can
+     * continue. It also moves past events that a filter leaves out. Of one stream, only the offset
+     * counts.
+     *
+     * <p>Call it on the thread that reads events, or when that is done; also after closing.
+     *
+     * @return the place
+     */
+    public Place place() {
+        if (page == null || taken >= page.size()) {
+            return source.place();
+        }
+        return taken == 0 ? source.placeOf(page.get(0), 0) : source.placeOf(page.get(taken - 1), 1);
     }
 
     /**

@@ -179,7 +179,8 @@ class AttributesTest {
     private static Event event(int attributes, String values, int... ends) {
         ByteBuffer bytes = ByteBuffer.wrap(Text.utf8(values, "values"));
         PageValues page =
-                new PageValues(ByteBuffer.allocate(0), attributes, 0, bytes, IntBuffer.wrap(ends));
+                new PageValues(
+                        ByteBuffer.allocate(0), 0, null, attributes, bytes, IntBuffer.wrap(ends));
         return new Event(page, 0, 0, 0, 0);
     }
 

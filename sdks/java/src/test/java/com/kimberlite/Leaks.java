@@ -58,7 +58,7 @@ final class Leaks {
         }
     }
 
-    /** Makes ten calls. */
+    /** Makes one call of each kind. */
     private static void mixed(KimberliteClient client, StreamId stream) {
         client.append(stream, new byte[100]);
         client.forEachPage(stream, 0, 10, page -> page.forEach(Event::size));
@@ -70,6 +70,10 @@ final class Leaks {
         try (Subscription subscription = client.subscribe(stream, 0)) {
             subscription.nextPage(Duration.ofSeconds(1));
         }
+        KimberliteClient acting = client.actingFor("ann");
+        acting.transact(StreamAppend.of(stream, new byte[100]));
+        acting.read(stream, 0, 10, EventFilter.ALL);
+        acting.readers();
         client.verify(stream);
         client.streams();
         try {

@@ -112,6 +112,21 @@ final class ScenarioArguments {
         }
     }
 
+    /** Takes the types and subjects of a filter; {@link EventFilter#ALL} if there are none. */
+    EventFilter filter() {
+        EventFilter filter = EventFilter.ALL;
+        if (left.containsKey("with_types")) {
+            filter = filter.withTypes(texts("with_types"));
+        }
+        return left.containsKey("with_subjects")
+                ? filter.withSubjects(texts("with_subjects"))
+                : filter;
+    }
+
+    private List<String> texts(String key) {
+        return list(key).stream().map(String.class::cast).toList();
+    }
+
     /** Takes a map with any keys. */
     Map<String, Object> map(String key) {
         JsonElement json = left.remove(key);

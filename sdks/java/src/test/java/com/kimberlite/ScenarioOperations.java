@@ -12,6 +12,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
@@ -30,7 +31,7 @@ final class ScenarioOperations implements AutoCloseable {
 
     private final boolean async;
     private final Map<String, KimberliteClient> clients = new HashMap<>();
-    private final Map<String, Subscription> subscriptions = new HashMap<>();
+    private final Map<String, ScenarioSubscription> subscriptions = new HashMap<>();
     private final Map<String, StreamId> streams = new HashMap<>();
 
     /**
@@ -61,6 +62,14 @@ final class ScenarioOperations implements AutoCloseable {
             }
             case "read" -> read(arguments);
             case "read_all" -> readAll(arguments);
+            case "read_filtered" -> readFiltered(arguments);
+            case "acting_for" -> actingFor(arguments);
+            case "transact" -> transact(arguments);
+            case "follow", "reader" -> follow(operation, arguments);
+            case "place" -> place(arguments);
+            case "commit" -> commit(arguments);
+            case "list_readers" -> listReaders(arguments);
+            case "delete_reader" -> deleteReader(arguments);
             case "subscribe" -> subscribe(arguments);
             case "next" -> next(arguments);
             case "from_cloud_events" -> fromCloudEvents(arguments);
@@ -85,7 +94,7 @@ final class ScenarioOperations implements AutoCloseable {
         return joined(start.apply(client.async()));
     }
 
-    private static <T> T joined(CompletableFuture<T> future) {
+    static <T> T joined(CompletableFuture<T> future) {
         try {
             return future.join();
         } catch (CompletionException e) {
@@ -257,6 +266,14 @@ final class ScenarioOperations implements AutoCloseable {
         fields.put("offsets", events.stream().map(event -> unsigned(event.offset())).toList());
         fields.put(
                 "timestamps", events.stream().map(event -> unsigned(event.timestampNs())).toList());
+        if (events.stream().allMatch(Event::hasOrigin)) {
+            fields.put("streams", events.stream().map(Event::stream).toList());
+            fields.put(
+                    "positions", events.stream().map(event -> unsigned(event.position())).toList());
+            fields.put("written_by", column(events, Event::writtenBy));
+            fields.put("acting_for", column(events, Event::actingFor));
+            fields.put("purposes", column(events, Event::purpose));
+        }
         return fields;
     }
 
@@ -276,7 +293,7 @@ final class ScenarioOperations implements AutoCloseable {
         return fields;
     }
 
-    private static List<?> column(List<NewEvent> events, Function<NewEvent, Optional<?>> value) {
+    private static <E> List<?> column(List<E> events, Function<E, Optional<?>> value) {
         return events.stream().map(event -> value.apply(event).orElse(null)).toList();
     }
 
@@ -320,7 +337,16 @@ final class ScenarioOperations implements AutoCloseable {
         StreamId stream = stream(arguments.any("stream"));
         long from = arguments.number("from_offset", 0);
         long pageEvents = arguments.number("page_events", Abi.READ_EVENTS);
+        EventFilter filter = arguments.filter();
         arguments.done();
+        if (!filter.equals(EventFilter.ALL)) {
+            return events(
+                    async
+                            ? Collector.all(client.async().events(stream, from, filter))
+                            : client.pages(stream, from, pageEvents, filter)
+                                    .flatMap(Page::stream)
+                                    .toList());
+        }
         if (async) {
             return events(Collector.all(client.async().events(stream, from)));
         }
@@ -332,30 +358,183 @@ final class ScenarioOperations implements AutoCloseable {
         StreamId stream = stream(arguments.any("stream"));
         long from = arguments.number("from_offset", 0);
         String name = arguments.text("subscription", "sub");
+        EventFilter filter = arguments.filter();
         arguments.done();
-        subscriptions.put(name, client.subscribe(stream, from));
+        Subscription opened =
+                filter.equals(EventFilter.ALL)
+                        ? client.subscribe(stream, from)
+                        : client.subscribe(stream, from, filter);
+        subscriptions.put(name, ScenarioSubscription.of(opened));
         return Map.of();
     }
 
+    private ScenarioSubscription subscription(ScenarioArguments arguments) {
+        return named(subscriptions, arguments.text("subscription", "sub"), "subscription");
+    }
+
     private Map<String, Object> next(ScenarioArguments arguments) {
-        Subscription subscription =
-                named(subscriptions, arguments.text("subscription", "sub"), "subscription");
+        ScenarioSubscription subscription = subscription(arguments);
         long wanted = arguments.number("wanted", 1);
-        long end = System.nanoTime() + arguments.number("timeout_ms", 10_000) * 1_000_000;
+        Duration timeout = Duration.ofMillis(arguments.number("timeout_ms", 10_000));
         arguments.done();
-        List<Event> events = new ArrayList<>();
-        while (events.size() < wanted) {
-            long left = Math.max(0, end - System.nanoTime());
-            if (left == 0 && !events.isEmpty()) {
-                break;
-            }
-            Optional<Page> page = subscription.nextPage(Duration.ofNanos(left));
-            if (page.isEmpty()) {
-                break;
-            }
-            events.addAll(page.get());
+        return events(subscription.next(wanted, timeout));
+    }
+
+    private Map<String, Object> readFiltered(ScenarioArguments arguments) {
+        KimberliteClient client = client(arguments);
+        StreamId stream = stream(arguments.any("stream"));
+        long from = arguments.number("from_offset", 0);
+        long most = arguments.number("max_events", Abi.READ_EVENTS);
+        EventFilter filter = arguments.filter();
+        arguments.done();
+        Page page =
+                of(
+                        client,
+                        c -> c.read(stream, from, most, filter),
+                        c -> c.read(stream, from, most, filter));
+        Map<String, Object> fields = events(page);
+        fields.put("next_offset", unsigned(page.nextOffset()));
+        return fields;
+    }
+
+    private Map<String, Object> actingFor(ScenarioArguments arguments) {
+        KimberliteClient client = client(arguments);
+        String user = arguments.text("user");
+        String purpose = arguments.text("purpose", null);
+        String name = arguments.text("as");
+        arguments.done();
+        clients.put(name, client.actingFor(user, purpose));
+        return Map.of();
+    }
+
+    private List<StreamAppend> appends(ScenarioArguments arguments) {
+        List<NewEvent> events = arguments.withAttributes(arguments.events());
+        List<?> counts = arguments.list("counts");
+        List<?> offsets = arguments.list("offsets", List.of());
+        List<StreamAppend> appends = new ArrayList<>();
+        int start = 0;
+        for (Object stream : arguments.list("streams")) {
+            int i = appends.size();
+            int end = start + (int) ScenarioArguments.number(counts.get(i), "counts");
+            StreamAppend append = StreamAppend.ofEvents(stream(stream), events.subList(start, end));
+            Object at = i < offsets.size() ? offsets.get(i) : null;
+            appends.add(at == null ? append : append.at(ScenarioArguments.number(at, "offsets")));
+            start = end;
         }
-        return events(events);
+        return appends;
+    }
+
+    private Map<String, Object> transact(ScenarioArguments arguments) {
+        KimberliteClient client = client(arguments);
+        List<StreamAppend> appends = appends(arguments);
+        List<?> offsets = arguments.list("unchanged_offsets", List.of());
+        List<StreamOffset> unchanged = new ArrayList<>();
+        for (Object stream : arguments.list("unchanged_streams", List.of())) {
+            long offset = ScenarioArguments.number(offsets.get(unchanged.size()), "the offset");
+            unchanged.add(new StreamOffset(stream(stream), offset));
+        }
+        AppendKey key =
+                new AppendKey(arguments.number("producer_id", 0), arguments.number("sequence", 0));
+        arguments.done();
+        TransactResult result =
+                key.equals(new AppendKey(0, 0))
+                        ? of(
+                                client,
+                                c -> c.transact(appends, unchanged),
+                                c -> c.transact(appends, unchanged))
+                        : of(
+                                client,
+                                c -> c.transactWithKey(key, appends, unchanged),
+                                c -> c.transactWithKey(key, appends, unchanged));
+        return Map.of(
+                "first_offsets",
+                        result.firstOffsets().stream().map(ScenarioValues::unsigned).toList(),
+                "timestamp_ns", unsigned(result.timestampNs()),
+                "position", unsigned(result.position()));
+    }
+
+    private static EventFilter streamFilter(ScenarioArguments arguments) {
+        EventFilter filter = arguments.filter().withPrefix(arguments.text("prefix", ""));
+        List<?> classes = arguments.list("data_classes", null);
+        return classes == null
+                ? filter
+                : filter.withDataClasses(
+                        classes.stream()
+                                .map(name -> named(CLASSES, (String) name, "data class"))
+                                .toList());
+    }
+
+    private Map<String, Object> follow(String operation, ScenarioArguments arguments) {
+        KimberliteClient client = client(arguments);
+        String name = arguments.text("subscription", "sub");
+        EventFilter filter = streamFilter(arguments);
+        Place start = Place.before(arguments.number("from_position", 0));
+        boolean now = Objects.equals(arguments.take("from_now", false), true);
+        Place from = now ? Place.NOW : start;
+        ScenarioSubscription opened;
+        if (operation.equals("reader")) {
+            String reader = arguments.text("name");
+            arguments.done();
+            opened =
+                    of(
+                            client,
+                            c -> ScenarioSubscription.of(c.reader(reader, filter, from)),
+                            c ->
+                                    c.reader(reader, filter, from)
+                                            .thenApply(ScenarioSubscription::of));
+        } else {
+            StreamId stream = stream(arguments.take("from_stream", BigInteger.ZERO));
+            Place place = new Place(from.position(), stream, arguments.number("from_offset", 0));
+            arguments.done();
+            opened =
+                    of(
+                            client,
+                            c -> ScenarioSubscription.of(c.follow(filter, place)),
+                            c -> c.follow(filter, place).thenApply(ScenarioSubscription::of));
+        }
+        subscriptions.put(name, opened);
+        return Map.of();
+    }
+
+    private Map<String, Object> place(ScenarioArguments arguments) {
+        ScenarioSubscription subscription = subscription(arguments);
+        arguments.done();
+        Place place = subscription.place();
+        return Map.of(
+                "position", unsigned(place.position()),
+                "stream_id", unsigned(place.streamId().value()),
+                "next_offset", unsigned(place.offset()));
+    }
+
+    private Map<String, Object> commit(ScenarioArguments arguments) {
+        ScenarioSubscription subscription = subscription(arguments);
+        long event = arguments.number("event");
+        arguments.done();
+        subscription.commit((int) event);
+        return Map.of();
+    }
+
+    private Map<String, Object> listReaders(ScenarioArguments arguments) {
+        KimberliteClient client = client(arguments);
+        arguments.done();
+        List<ReaderInfo> all =
+                of(client, KimberliteClient::readers, AsyncKimberliteClient::readers);
+        return Map.of(
+                "names", all.stream().map(ReaderInfo::name).toList(),
+                "active", all.stream().map(ReaderInfo::active).toList(),
+                "lag_events", all.stream().map(reader -> unsigned(reader.lagEvents())).toList());
+    }
+
+    private Map<String, Object> deleteReader(ScenarioArguments arguments) {
+        KimberliteClient client = client(arguments);
+        String name = arguments.text("name");
+        arguments.done();
+        if (async) {
+            joined(client.async().deleteReader(name));
+        } else {
+            client.deleteReader(name);
+        }
+        return Map.of();
     }
 
     private Map<String, Object> query(ScenarioArguments arguments) {
@@ -480,7 +659,7 @@ final class ScenarioOperations implements AutoCloseable {
 
     @Override
     public void close() {
-        subscriptions.values().forEach(Subscription::close);
+        subscriptions.values().forEach(ScenarioSubscription::close);
         clients.values().forEach(KimberliteClient::close);
     }
 }

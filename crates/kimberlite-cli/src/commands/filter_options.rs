@@ -1,0 +1,30 @@
+//! The options that choose events by type and subject.
+
+use clap::builder::NonEmptyStringValueParser;
+use kimberlite::EventFilter;
+
+use crate::failure::{CliResult, Failure};
+
+/// The filter of `read`, `tail` and `follow`.
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Filter")]
+pub(super) struct FilterOptions {
+    /// Only events of this type; may be repeated for any of several
+    #[arg(long = "type", value_name = "TYPE", value_parser = NonEmptyStringValueParser::new())]
+    types: Vec<String>,
+
+    /// Only events about this subject; may be repeated for any of several
+    #[arg(long = "subject", value_name = "SUBJECT",
+          value_parser = NonEmptyStringValueParser::new())]
+    subjects: Vec<String>,
+}
+
+impl FilterOptions {
+    /// The checked filter; `None` if all events are wanted.
+    pub(super) fn filter(&self) -> CliResult<Option<EventFilter>> {
+        let (types, subjects) = (self.types.clone(), self.subjects.clone());
+        let filter = EventFilter { types, subjects, ..EventFilter::default() };
+        filter.check(true).map_err(|e| Failure::from(e).during("--type and --subject"))?;
+        Ok((filter != EventFilter::default()).then_some(filter))
+    }
+}

@@ -1,0 +1,69 @@
+//! `read` and `tail` with `--type` and `--subject`.
+
+use std::io::{BufRead, BufReader};
+
+use crate::common::{Home, json_lines, server};
+
+/// Offsets 0 to 11 with the types even and odd and the subjects 0 to 2, then one without either.
+fn fill(home: &Home, stream: &str) {
+    let event = |n: u64| {
+        let kind = ["even", "odd"][n as usize % 2];
+        serde_json::json!({"data": n, "type": kind, "subject": (n % 3).to_string()})
+    };
+    let events: Vec<_> = (0..12).map(event).collect();
+    let json = serde_json::json!({"appends": [{"stream": stream, "events": events}]});
+    home.write("in.json", json.to_string());
+    home.ok(&["transact", "-F", "in.json", "--create", "non-phi"]);
+    home.ok(&["append", stream, "12"]);
+}
+
+/// Events keep their offsets, bounds stay offsets, and counts count only what passes.
+#[test]
+fn bounds_and_counts() {
+    let stream = "the \"s\"";
+    for (home, _server) in Home::backends() {
+        fill(&home, stream);
+        for (options, expected) in [
+            ("read --type odd", &[1, 3, 5, 7, 9, 11][..]),
+            ("read --type odd --subject 0 --subject 1", &[1, 3, 7, 9]),
+            ("read --subject 0 --limit 3", &[0, 3, 6]),
+            ("read --subject 0 --from 1 --to 9", &[3, 6]),
+            ("read --subject 0 --from 4 --to 6", &[]),
+            ("read --type other", &[]),
+            ("tail --subject 0 -n 2", &[6, 9]),
+            ("tail --type odd --type even --subject 1 -n 3", &[4, 7, 10]),
+            ("tail --subject 2", &[2, 5, 8, 11]),
+            ("tail --subject 2 --since 0", &[2, 5, 8, 11]),
+            ("tail --subject 2 -n 0", &[]),
+            ("tail --type other", &[]),
+        ] {
+            let args: Vec<_> = options.split(' ').chain([stream, "--format", "ndjson"]).collect();
+            let events = json_lines(&home.ok(&args));
+            let offsets: Vec<_> = events.iter().filter_map(|e| e["offset"].as_u64()).collect();
+            assert_eq!(offsets, expected, "{options}");
+            assert!(
+                events.iter().all(|e| e["data"].as_str() == Some(&e["offset"].to_string())),
+                "{options}"
+            );
+        }
+        let cloud = home.ok(&["read", stream, "--type", "odd", "-l", "2", "-f", "cloudevents"]);
+        assert_eq!(json_lines(&cloud)[1]["id"], "3");
+    }
+}
+
+/// `tail -f` shows the last events that pass, then only new ones that do.
+#[test]
+fn a_filtered_tail_is_live() {
+    let server = server();
+    let home = Home::of(&server);
+    fill(&home, "s");
+    let mut tail = home.spawn(&["tail", "-f", "s", "-n", "1", "--subject", "0"]);
+    let mut lines = BufReader::new(tail.stdout.take().expect("piped")).lines();
+    let mut next = || lines.next().expect("a line").expect("text");
+    assert!(next().starts_with("9\t"));
+    home.ok(&["append", "s", "other", "--subject", "1"]);
+    home.ok(&["append", "s", "wanted", "--subject", "0"]);
+    assert!(next().starts_with("14\t"));
+    tail.kill().expect("it is there");
+    tail.wait().expect("it ends");
+}

@@ -1,0 +1,145 @@
+//! What differs between subscriptions: their request, and how their payload becomes pages.
+
+use bytes::Bytes;
+use kimberlite_wire::block::{BlockView, Hash};
+use kimberlite_wire::constant::FROM_NOW;
+use kimberlite_wire::{
+    Error, ErrorCode, EventFilter, FollowRequest, Place, Request, Response, SubscribeRequest,
+};
+
+use crate::read::block_assembler::BlockAssembler;
+use crate::read::page::PageBuilder;
+use crate::read::run_assembler::RunAssembler;
+use crate::types::{StreamId, unexpected_response};
+
+/// The events of one subscription, over all its connections.
+pub(crate) trait Feed: Send {
+    /// The request for all that follows what it has received.
+    fn request(&self, credit_bytes: u32) -> Request;
+
+    /// Begins a response. Returns the stream's next offset; 0 for many streams.
+    fn opened(&mut self, body: &Response) -> Result<u64, Error>;
+
+    /// Adds the events that are complete with this chunk to a page.
+    fn receive(&mut self, chunk: &Bytes, page: &mut PageBuilder) -> Result<(), Error>;
+
+    /// The place after all that it has received. Within one stream its position is 0.
+    fn place(&self) -> Place;
+
+    /// Completes a page with all that it has received.
+    fn finish(&self, page: PageBuilder) -> PageBuilder {
+        page
+    }
+}
+
+/// What no other block of a stream has. The hash covers everything before it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct BlockIdentity {
+    first_offset: u64,
+    chain: Hash,
+}
+
+impl BlockIdentity {
+    fn of(block: &BlockView<'_>) -> BlockIdentity {
+        BlockIdentity { first_offset: block.header.first_offset, chain: block.header.chain }
+    }
+}
+
+/// All events of one stream.
+pub(crate) struct BlockFeed {
+    stream: StreamId,
+    next_offset: u64,
+    blocks: BlockAssembler,
+    last_block: Option<BlockIdentity>,
+    /// The block with which the response must begin, because it was received before.
+    expected: Option<BlockIdentity>,
+}
+
+impl BlockFeed {
+    pub(crate) fn new(stream: StreamId, next_offset: u64) -> BlockFeed {
+        let blocks = BlockAssembler::default();
+        BlockFeed { stream, next_offset, blocks, last_block: None, expected: None }
+    }
+}
+
+impl Feed for BlockFeed {
+    /// It begins with the last event, which shows whether the stream is still the same.
+    fn request(&self, credit_bytes: u32) -> Request {
+        let from_offset = self.next_offset - u64::from(self.last_block.is_some());
+        Request::Subscribe(SubscribeRequest { stream_id: self.stream.0, from_offset, credit_bytes })
+    }
+
+    fn opened(&mut self, body: &Response) -> Result<u64, Error> {
+        let Response::Subscribe(opened) = body else { return Err(unexpected_response(body)) };
+        (self.blocks, self.expected) = (BlockAssembler::default(), self.last_block);
+        Ok(opened.next_offset)
+    }
+
+    fn receive(&mut self, chunk: &Bytes, page: &mut PageBuilder) -> Result<(), Error> {
+        self.blocks.feed(chunk, &mut |block| {
+            let found = BlockIdentity::of(block);
+            if self.expected.take().is_some_and(|expected| expected != found) {
+                return Err(changed_history(page.next_offset()));
+            }
+            page.add(block)?;
+            (self.last_block, self.next_offset) = (Some(found), page.next_offset());
+            Ok(())
+        })
+    }
+
+    fn place(&self) -> Place {
+        Place { position: 0, stream_id: self.stream.0, offset: self.next_offset }
+    }
+}
+
+/// OFFSET_OUT_OF_RANGE: the stream's events are no longer those that were delivered.
+fn changed_history(next_offset: u64) -> Error {
+    let detail = format!(
+        "the events before offset {next_offset} are not those that this subscription has delivered, \
+         so the database was restored from an older backup; subscribe again from an offset of the \
+         restored stream"
+    );
+    Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(next_offset)
+}
+
+/// The events that pass a filter, of one stream or, for the id 0, of all.
+pub(crate) struct RunFeed {
+    stream_id: u64,
+    filter: EventFilter,
+    runs: RunAssembler,
+}
+
+impl RunFeed {
+    pub(crate) fn new(stream_id: u64, from: Place, filter: EventFilter) -> RunFeed {
+        RunFeed { stream_id, filter, runs: RunAssembler::new(stream_id, from) }
+    }
+}
+
+impl Feed for RunFeed {
+    fn request(&self, credit_bytes: u32) -> Request {
+        let (stream_id, filter) = (self.stream_id, self.filter.clone());
+        Request::Follow(FollowRequest { stream_id, from: self.place(), filter, credit_bytes })
+    }
+
+    fn opened(&mut self, body: &Response) -> Result<u64, Error> {
+        let Response::Follow(opened) = body else { return Err(unexpected_response(body)) };
+        let from = match self.place() {
+            Place { position: FROM_NOW, .. } => Place::before(opened.position.saturating_add(1)),
+            place => place,
+        };
+        self.runs = RunAssembler::new(self.stream_id, from);
+        Ok(opened.next_offset)
+    }
+
+    fn receive(&mut self, chunk: &Bytes, page: &mut PageBuilder) -> Result<(), Error> {
+        self.runs.feed(chunk, page)
+    }
+
+    fn place(&self) -> Place {
+        self.runs.place
+    }
+
+    fn finish(&self, page: PageBuilder) -> PageBuilder {
+        page.ending_at(self.place().offset)
+    }
+}

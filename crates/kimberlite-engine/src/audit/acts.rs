@@ -1,0 +1,91 @@
+//! Administrative acts that happen outside the engine, and their records.
+
+use kimberlite_wire::{ChangeClusterRequest, ClusterChange, Error, EventBatch, Origin, Role};
+use serde_json::{Value, json};
+
+use super::records::encode_record;
+
+/// A request's name of a member is cut to so many characters, which no address exceeds.
+const MAX_MEMBER_CHARS: usize = 300;
+
+/// A token as a tenant's audit trail describes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AuditedToken {
+    /// Its holder.
+    pub name: String,
+    /// What it grants on the tenant.
+    pub role: Role,
+    /// Whether it grants that on every tenant.
+    pub all_tenants: bool,
+    /// Whether it reads and writes only on behalf of a person.
+    pub require_actor: bool,
+    /// Tells it from its holder's other tokens, and reveals nothing of it. Empty if it is unknown.
+    pub fingerprint: String,
+}
+
+/// What an operator has done to a server, its cluster or its clock.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum AdminAct {
+    /// A token grants a role on the tenant.
+    TokenAdded(AuditedToken),
+    /// It no longer does.
+    TokenRemoved(AuditedToken),
+    /// A token grants something else, or another has replaced it.
+    TokenChanged {
+        /// What it was.
+        before: AuditedToken,
+        /// What it is.
+        now: AuditedToken,
+    },
+    /// The configuration allows deleting tenants from now on, or forbids it.
+    DeletionsAllowed(bool),
+    /// The configuration was read again and applied.
+    Reloaded,
+    /// An admin asks for a change of the cluster.
+    ClusterChange(ChangeClusterRequest),
+    /// A clock was accepted that had jumped so many seconds ahead.
+    ClockConfirmed(u64),
+}
+
+impl AdminAct {
+    /// `server` is empty unless it happened on a cluster's member.
+    pub(crate) fn record(&self, by: Origin<'_>, server: &str) -> Result<EventBatch, Error> {
+        let (event, mut fields) = match self {
+            AdminAct::TokenAdded(token) => ("token_added", token.fields()),
+            AdminAct::TokenRemoved(token) => ("token_removed", token.fields()),
+            AdminAct::TokenChanged { before, now } => {
+                let mut fields = now.fields();
+                fields["before"] = before.fields();
+                ("token_changed", fields)
+            }
+            AdminAct::DeletionsAllowed(value) => {
+                ("option_changed", json!({ "option": "allow_delete_tenant", "value": value }))
+            }
+            AdminAct::Reloaded => ("config_reloaded", json!({})),
+            AdminAct::ClusterChange(request) => {
+                let action = ClusterChange::from_number(request.action).map(ClusterChange::name);
+                let member: String = request.member.chars().take(MAX_MEMBER_CHARS).collect();
+                ("cluster_change_requested", json!({ "action": action, "member": member }))
+            }
+            AdminAct::ClockConfirmed(seconds) => ("clock_confirmed", json!({ "ahead_s": seconds })),
+        };
+        fields["event"] = json!(event);
+        if !server.is_empty() {
+            fields["server"] = json!(server);
+        }
+        encode_record(by, fields)
+    }
+}
+
+impl AuditedToken {
+    fn fields(&self) -> Value {
+        json!({
+            "token": self.name,
+            "role": self.role.name(),
+            "all_tenants": self.all_tenants,
+            "require_actor": self.require_actor,
+            "fingerprint": self.fingerprint,
+        })
+    }
+}

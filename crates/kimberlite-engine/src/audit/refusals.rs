@@ -1,0 +1,140 @@
+//! Records of refused requests. A caller decides how many there are and whom they name, so each
+//! principal gets only a few records in a minute, and the rest are counted.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use kimberlite_wire::{Actor, Error, EventBatch, Operation, Origin, Request};
+use serde_json::json;
+
+use super::records::encode_record;
+
+/// It does not follow the window of reads, which may be 0.
+const WINDOW: Duration = Duration::from_secs(60);
+/// With so many records in a window, only the first refusal of each further operation gets one.
+const MAX_RECORDS: usize = 16;
+
+/// What a request asked for, as far as the record of its refusal says.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Attempt {
+    pub(crate) operation: Operation,
+    /// 0 unless it named one stream by its id.
+    stream_id: u64,
+    /// The tenant that it was to create or delete, or 0.
+    pub(super) tenant_id: u64,
+}
+
+impl Attempt {
+    pub(crate) const HELLO: Attempt =
+        Attempt { operation: Operation::Hello, stream_id: 0, tenant_id: 0 };
+
+    pub(crate) fn of(request: &Request) -> Attempt {
+        let (stream_id, tenant_id) = match request {
+            Request::Append(request) => (request.stream_id, 0),
+            Request::Read(request) => (request.stream_id, 0),
+            Request::ReadFiltered(request) => (request.stream_id, 0),
+            Request::Subscribe(request) => (request.stream_id, 0),
+            Request::Follow(request) => (request.stream_id, 0),
+            Request::Verify(request) => (request.stream_id, 0),
+            Request::StreamInfo(request) => (request.stream_id, 0),
+            Request::CreateTenant(request) => (0, request.tenant_id),
+            Request::DeleteTenant(request) => (0, request.tenant_id),
+            _ => (0, 0),
+        };
+        Attempt { operation: request.operation(), stream_id, tenant_id }
+    }
+}
+
+/// A request that has ended with PERMISSION_DENIED.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Refusal {
+    pub(super) principal: String,
+    pub(super) actor: Option<Arc<Actor>>,
+    pub(super) attempt: Attempt,
+    /// That of the error.
+    pub(super) detail: String,
+}
+
+impl Refusal {
+    fn record(&self) -> Result<EventBatch, Error> {
+        let Attempt { operation, stream_id, tenant_id } = self.attempt;
+        let mut fields = json!({
+            "event": "access_refused",
+            "operation": operation.name(),
+            "detail": self.detail,
+        });
+        for (name, id) in [("stream_id", stream_id), ("tenant_id", tenant_id)] {
+            if id != 0 {
+                fields[name] = json!(id);
+            }
+        }
+        encode_record(Origin::new(&self.principal, self.actor.as_deref()), fields)
+    }
+}
+
+/// A tenant and a principal.
+type RefusedCaller = (u64, String);
+
+#[derive(Debug, Default)]
+struct RefusalWindow {
+    recorded: Vec<Refusal>,
+    /// The refusals without a record of their own.
+    counted: u64,
+}
+
+/// The refusals of the last minute.
+#[derive(Debug, Default)]
+pub(super) struct RefusalWindows {
+    open: HashMap<RefusedCaller, RefusalWindow>,
+    /// Every window in the order of its end.
+    order: VecDeque<(Instant, RefusedCaller)>,
+}
+
+impl RefusalWindows {
+    /// The record of a refusal; `None` if it is only counted.
+    pub(super) fn admit(
+        &mut self,
+        tenant_id: u64,
+        refusal: Refusal,
+    ) -> Option<Result<EventBatch, Error>> {
+        let window =
+            self.open.entry((tenant_id, refusal.principal.clone())).or_insert_with_key(|key| {
+                self.order.push_back((Instant::now() + WINDOW, key.clone()));
+                RefusalWindow::default()
+            });
+        let has_operation = |other: &Refusal| other.attempt.operation == refusal.attempt.operation;
+        let is_full =
+            window.recorded.len() >= MAX_RECORDS && window.recorded.iter().any(has_operation);
+        if is_full || window.recorded.contains(&refusal) {
+            window.counted += 1;
+            return None;
+        }
+        let record = refusal.record();
+        window.recorded.push(refusal);
+        Some(record)
+    }
+
+    /// When the next window ends.
+    pub(super) fn next_end(&self) -> Option<Instant> {
+        self.order.front().map(|(ends, _)| *ends)
+    }
+
+    /// Ends the windows whose time has come, or all; returns the records of their counts, each with
+    /// its tenant.
+    pub(super) fn take_ended(&mut self, now: Instant, all: bool) -> Vec<(u64, EventBatch)> {
+        let mut records = Vec::new();
+        while self.next_end().is_some_and(|ends| all || ends <= now)
+            && let Some((_, key)) = self.order.pop_front()
+        {
+            if let Some(RefusalWindow { counted: calls @ 1.., .. }) = self.open.remove(&key) {
+                let window_ms = WINDOW.as_millis() as u64;
+                let fields =
+                    json!({ "event": "refusals_counted", "calls": calls, "window_ms": window_ms });
+                records
+                    .extend(encode_record(Origin::new(&key.1, None), fields).map(|r| (key.0, r)));
+            }
+        }
+        records
+    }
+}

@@ -1,0 +1,149 @@
+//! Decides on appends and transactions.
+
+use kimberlite_wire::block::BlockWriter;
+use kimberlite_wire::constant::ANY_OFFSET;
+use kimberlite_wire::{AppendResponse, Error, ErrorCode, Response, TransactResponse};
+
+use super::sequencer::CommitGroup;
+use crate::queue::{AppendOperation, EventsRequest, StreamEvents, Transaction};
+use crate::state::{AppendOutcome, Command, stream_not_found};
+
+impl CommitGroup<'_> {
+    pub(super) fn append(&mut self, operation: &AppendOperation) -> Result<Response, Error> {
+        let AppendOperation { request, append } = operation;
+        self.check_tenant(request.caller.tenant_id())?;
+        let next_offset = self.next_offset(request, append.stream_id)?;
+        let outcome = match self.repeated(request)? {
+            Some(outcome) => outcome,
+            None => {
+                check_end(append, next_offset)?;
+                self.accept(request, std::slice::from_ref(append), next_offset)?
+            }
+        };
+        let AppendOutcome { first_offset, count, timestamp_ns, position, .. } = outcome;
+        Ok(Response::Append(AppendResponse { first_offset, count, timestamp_ns, position }))
+    }
+
+    /// A transaction has an entry of its own, so that its position tells its events from all
+    /// others. The response to a repeat therefore needs no memory of offsets, and has none here.
+    pub(super) fn transact(&mut self, transaction: &Transaction) -> Result<Response, Error> {
+        let Transaction { request, appends, .. } = transaction;
+        self.check_tenant(request.caller.tenant_id())?;
+        let mut first_offsets = Vec::new();
+        let outcome = match self.repeated(request)? {
+            Some(outcome) => outcome,
+            None => {
+                first_offsets = self.check_conditions(transaction)?;
+                self.finish_append_entry();
+                let outcome = self.accept(request, appends, 0)?;
+                self.finish_append_entry();
+                outcome
+            }
+        };
+        let AppendOutcome { timestamp_ns, position, .. } = outcome;
+        Ok(Response::Transact(TransactResponse { first_offsets, timestamp_ns, position }))
+    }
+
+    /// The offsets that the appends get. Of several mismatches, one that can never pass is named,
+    /// which tells the client that no lost copy of the request can succeed either.
+    fn check_conditions(&mut self, transaction: &Transaction) -> Result<Vec<u64>, Error> {
+        let Transaction { request, appends, unchanged } = transaction;
+        let (mut first_offsets, mut refusals) = (Vec::new(), Vec::new());
+        let mut note = |checked: Result<(), Error>, is_beyond: bool| {
+            refusals.extend(checked.err().map(|error| Error { no_effect: is_beyond, ..error }));
+        };
+        for append in appends {
+            let next_offset = self.next_offset(request, append.stream_id)?;
+            note(check_end(append, next_offset), next_offset > append.expected_offset);
+            first_offsets.push(next_offset);
+        }
+        for condition in unchanged {
+            let (stream_id, offset) = (condition.stream_id, condition.offset);
+            let next_offset = self.next_offset(request, stream_id)?;
+            let what = "the offset in unchanged";
+            note(check_offset(what, stream_id, offset, next_offset), next_offset > offset);
+        }
+        refusals.into_iter().min_by_key(|error| !error.no_effect).map_or(Ok(first_offsets), Err)
+    }
+
+    /// The next offset of a stream that the request may use.
+    fn next_offset(&mut self, request: &EventsRequest, stream_id: u64) -> Result<u64, Error> {
+        let tenant_id = request.caller.tenant_id();
+        match self.stream(stream_id) {
+            Some(end) if end.tenant_id == tenant_id && !end.is_audit => Ok(end.next_offset),
+            _ => Err(stream_not_found(tenant_id, stream_id)),
+        }
+    }
+
+    fn repeated(&self, request: &EventsRequest) -> Result<Option<AppendOutcome>, Error> {
+        if request.producer_id == 0 { Ok(None) } else { self.earlier_outcome(request) }
+    }
+
+    /// Adds the events of a request to one entry, unless there is no room for its outcome.
+    fn accept(
+        &mut self,
+        request: &EventsRequest,
+        appends: &[StreamEvents],
+        first_offset: u64,
+    ) -> Result<AppendOutcome, Error> {
+        // Both may add commands, which end the current entry.
+        if request.producer_id != 0 {
+            self.make_room_for_outcome(request)?;
+        }
+        let needs_number = appends.iter().any(|append| append.writer.is_none());
+        let number = if needs_number { self.number_of(request.caller.principal()) } else { 0 };
+        let outcome = AppendOutcome {
+            stream_id: request.stream_id,
+            first_offset,
+            position: self.entry_index(),
+            timestamp_ns: self.timestamp_ns(),
+            count: request.count,
+            digest: request.digest,
+        };
+        if request.producer_id != 0 {
+            self.remember_outcome(request, outcome);
+        }
+        let by_number = BlockWriter::Number(number);
+        for StreamEvents { stream_id, events, writer, .. } in appends {
+            self.add_events(*stream_id, events, writer.as_ref().unwrap_or(&by_number));
+        }
+        self.bytes += request.payload_len;
+        Ok(outcome)
+    }
+
+    /// The number of a principal, who gets one now if these are its first events.
+    fn number_of(&mut self, principal: &str) -> u32 {
+        if let Some(number) = self.catalogue.principals.number(principal) {
+            return number;
+        }
+        let staged = self.staged.principals.iter().position(|name| name == principal);
+        let at = staged.unwrap_or_else(|| {
+            self.push_command(&Command::NumberPrincipal { principal: principal.to_string() });
+            self.staged.principals.push(principal.to_string());
+            self.staged.principals.len() - 1
+        });
+        (self.catalogue.principals.names().len() + at + 1) as u32
+    }
+}
+
+/// Whether the events may follow a stream's end.
+fn check_end(append: &StreamEvents, next_offset: u64) -> Result<(), Error> {
+    if append.expected_offset != ANY_OFFSET {
+        check_offset("expected_offset", append.stream_id, append.expected_offset, next_offset)?;
+    }
+    match next_offset.checked_add(append.events.count().into()) {
+        Some(_) => Ok(()),
+        None => Err(Error::limit("the stream's length", next_offset, u64::MAX)),
+    }
+}
+
+fn check_offset(what: &str, stream_id: u64, expected: u64, next_offset: u64) -> Result<(), Error> {
+    if expected == next_offset {
+        return Ok(());
+    }
+    let detail = format!(
+        "{what} is {expected}, but the next offset of stream {stream_id} is {next_offset}; read \
+         what the stream holds now, and decide again"
+    );
+    Err(Error::new(ErrorCode::OffsetMismatch, detail).with_value(next_offset))
+}

@@ -1,0 +1,240 @@
+//! Finds the blocks of many streams in the order of the log, without reading those of others.
+//!
+//! It works in rounds. Each takes the streams that have changed since the last one, and merges
+//! their blocks up to the position that was applied when it began.
+
+use std::cmp::Reverse;
+use std::collections::{BinaryHeap, VecDeque};
+use std::sync::Arc;
+
+use kimberlite_log::{AttributeFilter, BlockLocation, Candidates};
+use kimberlite_wire::{Error, EventFilter, Place};
+
+use crate::read::read_path::ReadPath;
+use crate::state::{Stream, StreamChanges};
+use crate::waiters::Waiters;
+
+/// How many locations all streams of a round hold together, unless there are more streams.
+const HELD_LOCATIONS: usize = 16_384;
+/// The most that one stream holds.
+const LOCATIONS_OF_ONE: usize = 256;
+/// How many searches one step makes at most, so that other requests get their turn.
+const SEARCHES_PER_STEP: usize = 256;
+
+/// As how many of them a search by types or subjects counts; it may read blocks to list them.
+const COST_OF_A_FILTER: usize = 32;
+
+/// Whose events are wanted.
+pub(super) enum Followed {
+    /// Its places have the position 0.
+    Stream(Arc<Stream>),
+    Tenant(Arc<StreamChanges>),
+}
+
+/// A block that may have events which pass, from an offset on.
+pub(super) struct MergedBlock {
+    pub(super) stream: Arc<Stream>,
+    pub(super) location: BlockLocation,
+    pub(super) from_offset: u64,
+}
+
+/// One stream in a round.
+struct StreamCursor {
+    stream: Arc<Stream>,
+    /// The offsets that were not searched yet; `None` before the first search.
+    unsearched: Option<std::ops::Range<u64>>,
+    from_offset: u64,
+    blocks: VecDeque<BlockLocation>,
+}
+
+struct Round {
+    from: Place,
+    upto: u64,
+    cursors: Vec<StreamCursor>,
+    /// The cursors whose next block is not known; until there are none, nor is the next of all.
+    unknown: Vec<usize>,
+    /// The others, by the position of their next block and their stream's id.
+    order: BinaryHeap<Reverse<(u64, u64, usize)>>,
+}
+
+/// The blocks from a place on.
+pub(super) struct BlockMerge {
+    followed: Followed,
+    attributes: AttributeFilter,
+    /// Where the next round begins.
+    next_round: Place,
+    /// The position up to which rounds have looked.
+    looked_upto: Option<u64>,
+    /// The position at which a read ends.
+    pub(super) ends_at: Option<u64>,
+    round: Option<Round>,
+}
+
+impl BlockMerge {
+    pub(super) fn new(
+        followed: Followed,
+        from: Place,
+        filter: &EventFilter,
+        ends_at: Option<u64>,
+    ) -> BlockMerge {
+        let attributes = AttributeFilter::new(&filter.types, &filter.subjects);
+        BlockMerge {
+            followed,
+            attributes,
+            next_round: from,
+            looked_upto: None,
+            ends_at,
+            round: None,
+        }
+    }
+
+    /// Who is woken when there may be more.
+    pub(super) fn waiters(&self) -> &Waiters {
+        match &self.followed {
+            Followed::Stream(stream) => &stream.waiters,
+            Followed::Tenant(changes) => &changes.waiters,
+        }
+    }
+
+    /// Whether it has given all blocks up to the applied position, or to the end of a read.
+    pub(super) fn is_caught_up(&self, reads: &ReadPath) -> bool {
+        let upto = self.ends_at.unwrap_or_else(|| reads.applied.position());
+        let (None, Some(looked_upto)) = (&self.round, self.looked_upto) else { return false };
+        // Entries without events do not move a place, or a reader's commits would feed themselves.
+        looked_upto == upto
+            || matches!(&self.followed, Followed::Tenant(t) if t.last_position() <= looked_upto)
+    }
+
+    /// The place after all that it has given, between two rounds.
+    pub(super) fn place_between_rounds(&self) -> Option<Place> {
+        self.round.is_none().then_some(self.next_round)
+    }
+
+    /// The place of an offset in a block.
+    pub(super) fn place_of(&self, block: &MergedBlock, offset: u64) -> Place {
+        let is_of_tenant = matches!(self.followed, Followed::Tenant(_));
+        let position = if is_of_tenant { block.location.index } else { 0 };
+        Place { position, stream_id: block.stream.identity.stream_id, offset }
+    }
+
+    /// Adds the next blocks, of about `max_bytes`. That may be none although it is not caught up.
+    pub(super) fn step(
+        &mut self,
+        reads: &ReadPath,
+        filter: &EventFilter,
+        max_bytes: usize,
+        found: &mut VecDeque<MergedBlock>,
+    ) -> Result<(), Error> {
+        let mut round = match self.round.take() {
+            Some(round) => round,
+            None => self.begin_round(reads, filter)?,
+        };
+        let stepped = round.step(reads, &self.attributes, max_bytes, found);
+        if stepped.is_err() || !(round.unknown.is_empty() && round.order.is_empty()) {
+            self.round = Some(round);
+        }
+        stepped
+    }
+
+    fn begin_round(&mut self, reads: &ReadPath, filter: &EventFilter) -> Result<Round, Error> {
+        // The position first: the streams are at least as new.
+        let upto = self.ends_at.unwrap_or_else(|| reads.applied.position());
+        let from = self.next_round;
+        let cursor = |stream, unsearched| StreamCursor {
+            stream,
+            unsearched,
+            from_offset: from.offset,
+            blocks: VecDeque::new(),
+        };
+        let cursors: Vec<StreamCursor> = match &self.followed {
+            Followed::Stream(stream) => {
+                self.next_round.offset = stream.end_at(reads.loader.index(), upto)?;
+                vec![cursor(stream.clone(), Some(from.offset..self.next_round.offset))]
+            }
+            Followed::Tenant(changes) => {
+                self.next_round = from.max(Place::before(upto + 1));
+                changes.since(from.position, filter).into_iter().map(|s| cursor(s, None)).collect()
+            }
+        };
+        self.looked_upto = Some(upto);
+        let unknown = (0..cursors.len()).collect();
+        Ok(Round { from, upto, cursors, unknown, order: BinaryHeap::new() })
+    }
+}
+
+impl Round {
+    fn step(
+        &mut self,
+        reads: &ReadPath,
+        filter: &AttributeFilter,
+        max_bytes: usize,
+        found: &mut VecDeque<MergedBlock>,
+    ) -> Result<(), Error> {
+        let (mut searches, mut bytes) = (0, 0);
+        while searches < SEARCHES_PER_STEP && bytes < max_bytes {
+            let at = if let Some(&at) = self.unknown.last() {
+                searches += if filter.allows_all() { 1 } else { COST_OF_A_FILTER };
+                self.search(reads, filter, at)?;
+                self.unknown.pop();
+                at
+            } else if let Some(Reverse((.., at))) = self.order.pop() {
+                let StreamCursor { stream, blocks, from_offset, .. } = &mut self.cursors[at];
+                if let Some(location) = blocks.pop_front() {
+                    bytes += location.len();
+                    let (stream, from_offset) = (stream.clone(), *from_offset);
+                    found.push_back(MergedBlock { stream, location, from_offset });
+                }
+                at
+            } else {
+                break;
+            };
+            let cursor = &self.cursors[at];
+            match cursor.blocks.front() {
+                Some(next) => {
+                    self.order.push(Reverse((next.index, cursor.stream.identity.stream_id, at)));
+                }
+                None if cursor.unsearched.as_ref().is_some_and(|rest| rest.is_empty()) => {}
+                None => self.unknown.push(at),
+            }
+        }
+        Ok(())
+    }
+
+    /// Looks for the next blocks of one stream.
+    fn search(
+        &mut self,
+        reads: &ReadPath,
+        filter: &AttributeFilter,
+        at: usize,
+    ) -> Result<(), Error> {
+        let most = (HELD_LOCATIONS / self.cursors.len()).clamp(1, LOCATIONS_OF_ONE);
+        let (index, cursor) = (reads.loader.index(), &mut self.cursors[at]);
+        let offsets = match cursor.unsearched.clone() {
+            Some(offsets) => offsets,
+            None => {
+                cursor.from_offset = cursor.stream.offset_at(index, self.from)?;
+                cursor.from_offset..cursor.stream.end_at(index, self.upto)?
+            }
+        };
+        let searched = if filter.allows_all() {
+            let walked =
+                cursor.stream.walk(index, &mut None, offsets.start, offsets.end, |block| {
+                    cursor.blocks.push_back(*block);
+                    cursor.blocks.len() < most
+                });
+            match cursor.blocks.back() {
+                // The blocks before a lost segment come first; the next search fails there.
+                Some(last) => last.end_offset(),
+                None => walked.map(|()| offsets.end)?,
+            }
+        } else {
+            let Candidates { blocks, rest } =
+                cursor.stream.candidates(index, filter, offsets.clone())?;
+            cursor.blocks.extend(blocks.iter().take(most));
+            let unsearched = if rest.is_empty() { offsets.end } else { rest.start };
+            blocks.get(most).map_or(unsearched, |left_out| left_out.first_offset)
+        };
+        cursor.unsearched = Some(searched..offsets.end);
+        Ok(())
+    }
+}

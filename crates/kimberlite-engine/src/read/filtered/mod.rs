@@ -1,0 +1,86 @@
+//! The operations `read_filtered` and `follow`: the events that pass a filter, of one stream or of
+//! all of a tenant, as runs.
+//!
+//! Invariant: events leave by position, stream id and offset. That follows from the log alone, so it
+//! is the same order live, replayed and on every member.
+
+mod merge;
+mod payload;
+mod runs;
+
+use std::sync::Arc;
+
+use kimberlite_wire::constant::FROM_NOW;
+use kimberlite_wire::{
+    Error, FollowRequest, FollowResponse, Operation, Place, ReadFilteredRequest,
+    ReadFilteredResponse, Response,
+};
+
+use self::merge::{BlockMerge, Followed};
+use self::payload::RunsPayload;
+use self::runs::{RunBounds, RunWriter};
+use super::events::{check_offset, read_bytes};
+use super::read_path::ReadPath;
+use crate::caller::Caller;
+use crate::queue::Deadline;
+use crate::response::{EngineResponse, OperationResult};
+use crate::state::check_position;
+
+pub(crate) async fn read_filtered(
+    reads: Arc<ReadPath>,
+    caller: Arc<Caller>,
+    request: ReadFilteredRequest,
+    mut deadline: Deadline,
+) -> OperationResult {
+    reads.check(&caller, Operation::ReadFiltered)?;
+    request.filter.check(true)?;
+    if request.max_events == 0 {
+        return Err(Error::invalid("max_events is 0; ask for at least 1"));
+    }
+    reads.wait_for_position(request.min_position, &mut deadline).await?;
+    let position = reads.applied.position();
+    let (followed, from, next_offset) =
+        one_stream(&reads, &caller, request.stream_id, request.from_offset, position)?;
+    let bounds = RunBounds { events: request.max_events, bytes: read_bytes(request.max_bytes) };
+    let merge = BlockMerge::new(followed, from, &request.filter, Some(position));
+    let writer = RunWriter::new(request.filter, bounds);
+    let body = Response::ReadFiltered(ReadFilteredResponse { next_offset, position });
+    Ok(EngineResponse::streaming(body, Box::new(RunsPayload::new(reads, caller, merge, writer))))
+}
+
+pub(crate) fn follow(
+    reads: Arc<ReadPath>,
+    caller: Arc<Caller>,
+    request: FollowRequest,
+) -> OperationResult {
+    reads.check(&caller, Operation::Follow)?;
+    request.filter.check(request.stream_id != 0)?;
+    let position = reads.applied.position();
+    let (followed, from, next_offset) = if request.stream_id == 0 {
+        let is_from_now = request.from.position == FROM_NOW;
+        let from = if is_from_now { Place::before(position + 1) } else { request.from };
+        check_position("the position to follow from", from.position, position)?;
+        let changes = reads.applied.catalogue().live(caller.tenant_id())?.changes.clone();
+        (Followed::Tenant(changes), from, 0)
+    } else {
+        one_stream(&reads, &caller, request.stream_id, request.from.offset, position)?
+    };
+    let merge = BlockMerge::new(followed, from, &request.filter, None);
+    let writer = RunWriter::new(request.filter, RunBounds { events: u64::MAX, bytes: u64::MAX });
+    let body = Response::Follow(FollowResponse { next_offset, position });
+    Ok(EngineResponse::streaming(body, Box::new(RunsPayload::new(reads, caller, merge, writer))))
+}
+
+/// A stream, the place of an offset in it, and its next offset at a position.
+fn one_stream(
+    reads: &ReadPath,
+    caller: &Caller,
+    stream_id: u64,
+    offset: u64,
+    position: u64,
+) -> Result<(Followed, Place, u64), Error> {
+    let stream = reads.stream(caller, stream_id)?;
+    let next_offset = stream.end_at(reads.loader.index(), position)?;
+    check_offset(&stream, offset, next_offset)?;
+    Ok((Followed::Stream(stream), Place { position: 0, stream_id, offset }, next_offset))
+}

@@ -1,0 +1,219 @@
+//! The payload of `read_filtered` and `follow`: runs, each after its audit record, and how far the
+//! search has come.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::ops::Range;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use kimberlite_wire::runs::write_progress;
+use kimberlite_wire::{Error, ErrorCode, Place};
+
+use super::merge::{BlockMerge, MergedBlock};
+use super::runs::{RunWriter, WrittenRuns};
+use crate::audit::{AuditTicket, StreamAccess};
+use crate::caller::Caller;
+use crate::read::events::stream_access;
+use crate::read::read_path::ReadPath;
+use crate::response::{BoxFuture, PayloadStream};
+use crate::state::Stream;
+use crate::waiters::WaiterId;
+
+/// How many bytes of blocks are read at a time; with the last block they fit a reused buffer.
+const STEP_BYTES: usize = 192 << 10;
+/// With more tickets than this all are dropped. Another is cheap while its window is open.
+const MAX_TICKETS: usize = 4_096;
+
+/// Offsets of streams of health data, by stream id.
+type AuditedOffsets = BTreeMap<u64, (Arc<Stream>, Range<u64>)>;
+
+/// By stream id.
+type Tickets = HashMap<u64, AuditTicket>;
+
+pub(super) struct RunsPayload {
+    reads: Arc<ReadPath>,
+    caller: Arc<Caller>,
+    merge: BlockMerge,
+    writer: RunWriter,
+    blocks: VecDeque<MergedBlock>,
+    /// The last place that was told to the client.
+    told: Option<Place>,
+    unsent: Bytes,
+    /// The audit records that must be durable before `unsent` leaves.
+    recording: Option<BoxFuture<'static, Result<Tickets, Error>>>,
+    tickets: Tickets,
+    /// How it ends once `unsent` has left.
+    end: Option<Result<(), Error>>,
+    /// The last step found no event, so other work gets a turn before the next.
+    must_yield: bool,
+    waiter: WaiterId,
+}
+
+impl RunsPayload {
+    pub(super) fn new(
+        reads: Arc<ReadPath>,
+        caller: Arc<Caller>,
+        merge: BlockMerge,
+        writer: RunWriter,
+    ) -> RunsPayload {
+        RunsPayload {
+            reads,
+            caller,
+            merge,
+            writer,
+            blocks: VecDeque::new(),
+            told: None,
+            unsent: Bytes::new(),
+            recording: None,
+            tickets: HashMap::new(),
+            end: None,
+            must_yield: false,
+            waiter: WaiterId::default(),
+        }
+    }
+
+    fn is_read(&self) -> bool {
+        self.merge.ends_at.is_some()
+    }
+
+    /// Ready once there are bytes that may leave, or with `false` at the end.
+    fn poll_unsent(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, Error>> {
+        loop {
+            if !self.is_read() && self.unsent.is_empty() {
+                // Before all checks, so that no change after them is missed.
+                self.merge.waiters().register(&mut self.waiter, cx.waker());
+            }
+            self.reads.applied.check_open()?;
+            self.reads.applied.catalogue().live(self.caller.tenant_id())?;
+            if let Some(recording) = &mut self.recording {
+                let tickets = ready!(recording.as_mut().poll(cx))?;
+                self.recording = None;
+                self.tickets.extend(tickets);
+            }
+            if !self.unsent.is_empty() {
+                return Poll::Ready(Ok(true));
+            }
+            if let Some(end) = &self.end {
+                return Poll::Ready(end.clone().map(|()| false));
+            }
+            if self.blocks.is_empty() && self.merge.is_caught_up(&self.reads) {
+                return Poll::Pending;
+            }
+            if std::mem::take(&mut self.must_yield) {
+                cx.waker().wake_by_ref();
+                return Poll::Pending;
+            }
+            self.step();
+        }
+    }
+
+    /// Makes the runs of the next blocks.
+    fn step(&mut self) {
+        let mut runs = WrittenRuns::default();
+        let mut result = Ok(());
+        if self.blocks.is_empty() {
+            result =
+                self.merge.step(&self.reads, &self.writer.filter, STEP_BYTES, &mut self.blocks);
+        }
+        if !self.blocks.is_empty() {
+            // A search that has failed fails again after the blocks before it.
+            result = self.writer.write(&self.reads, &mut self.blocks, &mut runs);
+        }
+        self.must_yield = runs.bytes.is_empty();
+        let is_through = result.is_ok() && self.blocks.is_empty() && !self.writer.is_full();
+        let after_last = runs.last.map(|(block, offset)| self.merge.place_of(&block, offset));
+        let place = self.merge.place_between_rounds().filter(|_| is_through).or(after_last);
+        if let Some(place) = place.filter(|place| self.told != Some(*place)) {
+            write_progress(&mut runs.bytes, place);
+            self.told = Some(place);
+        }
+        let is_done = self.writer.is_full() || (is_through && self.merge.is_caught_up(&self.reads));
+        self.end = match result {
+            // The events before damage are a valid response; the next read begins there and fails.
+            Err(e)
+                if e.code == ErrorCode::Corruption
+                    && self.is_read()
+                    && self.writer.has_written() =>
+            {
+                Some(Ok(()))
+            }
+            Err(error) => Some(Err(error)),
+            Ok(()) => (self.is_read() && is_done).then_some(Ok(())),
+        };
+        self.record(runs.audited);
+        self.unsent = runs.bytes.into();
+    }
+
+    /// Counts events of health data under open windows, and begins the records of all others.
+    fn record(&mut self, audited: Vec<(Arc<Stream>, Range<u64>)>) {
+        if self.is_read() || self.tickets.len() > MAX_TICKETS {
+            self.tickets.clear();
+        }
+        let mut unrecorded = AuditedOffsets::new();
+        for (stream, offsets) in audited {
+            let stream_id = stream.identity.stream_id;
+            match self.tickets.get(&stream_id).filter(|ticket| ticket.is_valid()) {
+                Some(ticket) => ticket.add(offsets.start, offsets.end),
+                None => {
+                    let end = offsets.end;
+                    unrecorded.entry(stream_id).or_insert((stream, offsets)).1.end = end;
+                }
+            }
+        }
+        if !unrecorded.is_empty() {
+            let (reads, caller) = (self.reads.clone(), self.caller.clone());
+            let filter =
+                (self.writer.filter.subjects.clone(), !self.writer.filter.types.is_empty());
+            self.recording =
+                Some(Box::pin(record(reads, caller, unrecorded, filter, self.is_read())));
+        }
+    }
+}
+
+async fn record(
+    reads: Arc<ReadPath>,
+    caller: Arc<Caller>,
+    offsets: AuditedOffsets,
+    (subjects, has_types): (Vec<String>, bool),
+    is_read: bool,
+) -> Result<Tickets, Error> {
+    let operation = if is_read { "read" } else { "follow" };
+    let accesses = offsets.values().map(|(stream, offsets)| StreamAccess {
+        subjects: &subjects,
+        has_types,
+        ..stream_access(stream, operation, offsets.start, is_read.then_some(offsets.end))
+    });
+    let accesses: Vec<StreamAccess<'_>> = accesses.collect();
+    let tickets = reads.audit.accesses(&caller, &accesses).await?;
+    for (ticket, (_, offsets)) in tickets.iter().zip(offsets.values()) {
+        ticket.add(offsets.start, offsets.end);
+    }
+    Ok(offsets.keys().copied().zip(tickets).collect())
+}
+
+impl PayloadStream for RunsPayload {
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        max_bytes: usize,
+    ) -> Poll<Option<Result<Bytes, Error>>> {
+        if self.unsent.is_empty() && self.end == Some(Ok(())) {
+            return Poll::Ready(None);
+        }
+        self.poll_unsent(cx).map(|has_more| match has_more {
+            Ok(true) => Some(Ok(self.unsent.split_to(self.unsent.len().min(max_bytes.max(1))))),
+            Ok(false) => None,
+            Err(error) => {
+                (self.unsent, self.recording, self.end) = (Bytes::new(), None, Some(Ok(())));
+                Some(Err(error))
+            }
+        })
+    }
+}
+
+impl Drop for RunsPayload {
+    fn drop(&mut self) {
+        self.merge.waiters().remove(&mut self.waiter);
+    }
+}

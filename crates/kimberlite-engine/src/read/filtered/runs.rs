@@ -1,0 +1,191 @@
+//! Loads blocks, picks the events that pass a filter, and writes them as runs.
+
+use std::collections::{HashSet, VecDeque};
+use std::sync::Arc;
+
+use kimberlite_wire::block::BlockView;
+use kimberlite_wire::runs::{RunSource, write_run};
+use kimberlite_wire::{Attribute, DataClass, Error, ErrorCode, EventFilter, Origin};
+
+use super::merge::MergedBlock;
+use crate::read::read_path::ReadPath;
+use crate::state::Stream;
+
+/// How much may still be sent.
+pub(super) struct RunBounds {
+    pub(super) events: u64,
+    pub(super) bytes: u64,
+}
+
+/// Runs that are ready to be sent.
+#[derive(Default)]
+pub(super) struct WrittenRuns {
+    pub(super) bytes: Vec<u8>,
+    /// The offsets in them that belong to streams of health data, run by run.
+    pub(super) audited: Vec<(Arc<Stream>, std::ops::Range<u64>)>,
+    /// The last block that was looked at, and the offset up to which.
+    pub(super) last: Option<(MergedBlock, u64)>,
+}
+
+pub(super) struct RunWriter {
+    pub(super) filter: EventFilter,
+    /// For types and for subjects, if the filter has any: those that pass.
+    wanted: Vec<(Attribute, HashSet<Box<[u8]>>)>,
+    bounds: RunBounds,
+    has_written: bool,
+    /// The last principal that a block named by its number.
+    principal: (u32, Arc<str>),
+    /// After a failure blocks are loaded singly, so that all before the damage are sent.
+    is_careful: bool,
+}
+
+impl RunWriter {
+    pub(super) fn new(filter: EventFilter, bounds: RunBounds) -> RunWriter {
+        let lists = [(Attribute::Type, &filter.types), (Attribute::Subject, &filter.subjects)];
+        let set = |values: &[String]| values.iter().map(|value| value.as_bytes().into()).collect();
+        let wanted = lists.into_iter().filter(|(_, values)| !values.is_empty());
+        let wanted = wanted.map(|(attribute, values)| (attribute, set(values))).collect();
+        let principal = (0, "".into());
+        RunWriter { filter, wanted, bounds, has_written: false, principal, is_careful: false }
+    }
+
+    /// Whether a bound is reached.
+    pub(super) fn is_full(&self) -> bool {
+        self.bounds.events == 0 || self.bounds.bytes == 0
+    }
+
+    pub(super) fn has_written(&self) -> bool {
+        self.has_written
+    }
+
+    /// Takes blocks from the front, at least one, and writes their runs. Those before an error are
+    /// written all the same.
+    pub(super) fn write(
+        &mut self,
+        reads: &ReadPath,
+        blocks: &mut VecDeque<MergedBlock>,
+        runs: &mut WrittenRuns,
+    ) -> Result<(), Error> {
+        let count = if self.is_careful { blocks.len().min(1) } else { blocks.len() };
+        // The blocks of one position are stored in another order, in which they are read at once.
+        let mut stored: Vec<usize> = (0..count).collect();
+        stored.sort_by_key(|at| (blocks[*at].location.segment, blocks[*at].location.start));
+        let locations: Vec<_> = stored.iter().map(|at| blocks[*at].location).collect();
+        let bytes = match (reads.loader.load(&locations), blocks.front()) {
+            (Err(error), Some(only)) if count == 1 => {
+                let stream_id = only.stream.identity.stream_id;
+                return Err(reads.loader.damage().note_unreadable(
+                    &only.location,
+                    stream_id,
+                    error,
+                ));
+            }
+            (Err(error), _) if error.code == ErrorCode::Corruption => {
+                self.is_careful = true;
+                return Ok(());
+            }
+            (loaded, _) => loaded?,
+        };
+        let (mut starts, mut start) = (vec![0; count], 0);
+        for (at, location) in stored.into_iter().zip(&locations) {
+            starts[at] = start;
+            start += location.len();
+        }
+        if self.wanted.is_empty() {
+            runs.bytes.reserve(bytes.len());
+        }
+        for start in starts {
+            let Some(block) = blocks.pop_front().filter(|_| !self.is_full()) else { break };
+            let loaded = &bytes[start..start + block.location.len()];
+            let upto = self.write_block(reads, &block, loaded, runs)?;
+            runs.last = Some((block, upto));
+        }
+        Ok(())
+    }
+
+    /// Returns the offset up to which it has looked.
+    fn write_block(
+        &mut self,
+        reads: &ReadPath,
+        block: &MergedBlock,
+        loaded: &[u8],
+        runs: &mut WrittenRuns,
+    ) -> Result<u64, Error> {
+        let (identity, location) = (&block.stream.identity, &block.location);
+        let damaged = |why| reads.loader.damage().note(location, identity.stream_id, why);
+        let view = match BlockView::parse(loaded).map_err(Error::from) {
+            Ok(Some((view, _))) => view,
+            Err(error) if error.code == ErrorCode::VersionMismatch => return Err(error),
+            _ => return Err(damaged("the checksum does not match")),
+        };
+        let header = &view.header;
+        if (header.stream_id, header.first_offset) != (identity.stream_id, location.first_offset) {
+            return Err(damaged("another block is in its place"));
+        }
+        let skipped = block.from_offset.saturating_sub(header.first_offset) as u32;
+        let fits = u64::from(header.count) <= self.bounds.events
+            && u64::from(header.body_len) <= self.bounds.bytes;
+        let (indexes, looked) = match self.wanted.is_empty() && skipped == 0 && fits {
+            true => (None, header.count),
+            false => {
+                let picked = self.pick(&view, skipped);
+                let (indexes, looked) = picked.ok_or_else(|| damaged("a column is malformed"))?;
+                (Some(indexes), looked)
+            }
+        };
+        let (first, last) = match indexes.as_deref() {
+            None => (0, header.count - 1),
+            Some([]) => return Ok(header.first_offset + u64::from(looked)),
+            Some(indexes) => (indexes[0], indexes[indexes.len() - 1]),
+        };
+        let count = indexes.as_ref().map_or(header.count as usize, Vec::len);
+        let (before, origin) = (runs.bytes.len(), self.origin(reads, &view));
+        let source = RunSource { position: location.index, stream: &identity.name, origin };
+        let picked = indexes.as_deref().filter(|_| count < header.count as usize);
+        if !write_run(&mut runs.bytes, &source, &view, picked) {
+            return Err(damaged("a column is malformed"));
+        }
+        self.has_written = true;
+        self.bounds.events -= count as u64;
+        self.bounds.bytes = self.bounds.bytes.saturating_sub((runs.bytes.len() - before) as u64);
+        if identity.data_class == DataClass::Phi {
+            let offset = |index: u32| header.first_offset + u64::from(index);
+            runs.audited.push((block.stream.clone(), offset(first)..offset(last) + 1));
+        }
+        Ok(header.first_offset + u64::from(looked))
+    }
+
+    /// The indexes of the events that pass and fit, and how many of the block's were looked at.
+    fn pick(&mut self, view: &BlockView<'_>, skipped: u32) -> Option<(Vec<u32>, u32)> {
+        let count = view.header.count;
+        let mut indexes: Vec<u32> = (skipped..count).collect();
+        for (attribute, wanted) in &self.wanted {
+            let Some(column) = view.attributes().column(*attribute) else {
+                return Some((Vec::new(), count));
+            };
+            let values: Vec<&[u8]> = column.collect();
+            (values.len() == count as usize).then_some(())?;
+            indexes.retain(|index| wanted.contains(values[*index as usize]));
+        }
+        let mut bytes = 0;
+        let beyond = indexes.iter().enumerate().position(|(taken, index)| {
+            bytes += view.event(*index as usize).map_or(0, |data| data.len() as u64);
+            let is_first = taken == 0 && !self.has_written;
+            taken as u64 >= self.bounds.events || (bytes > self.bounds.bytes && !is_first)
+        });
+        let Some(beyond) = beyond else { return Some((indexes, count)) };
+        self.bounds.bytes = 0;
+        let looked = indexes[beyond];
+        indexes.truncate(beyond);
+        Some((indexes, looked))
+    }
+
+    fn origin<'a>(&'a mut self, reads: &ReadPath, view: &BlockView<'a>) -> Origin<'a> {
+        let number = view.writer_number();
+        if number != self.principal.0 {
+            let name = reads.applied.catalogue().principals.name(number).cloned();
+            self.principal = (number, name.unwrap_or_default());
+        }
+        view.attributes().origin().unwrap_or(Origin::new(&self.principal.1, None))
+    }
+}

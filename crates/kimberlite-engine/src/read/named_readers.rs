@@ -1,0 +1,84 @@
+//! The operation `list_readers`: a tenant's named readers, and how far each is behind.
+
+use std::sync::Arc;
+
+use kimberlite_wire::{Error, EventFilter, ListReadersResponse, ReaderInfo, Response};
+
+use super::read_path::ReadPath;
+use crate::caller::Caller;
+use crate::errors;
+use crate::pool::Pipe;
+use crate::queue::Deadline;
+use crate::response::{EngineResponse, OperationResult};
+use crate::state::{Stream, StreamChanges};
+
+/// A list counts lags in this many streams. Each reader gets an equal share of what those before it
+/// have left, so that many readers far behind in many streams are still listed in time.
+const COUNTED_STREAMS: usize = 1 << 18;
+
+/// The caller's role was checked. `now_ns` is the time from which lags are counted.
+pub(crate) async fn list_readers(
+    reads: Arc<ReadPath>,
+    caller: Arc<Caller>,
+    now_ns: u64,
+    mut deadline: Deadline,
+) -> OperationResult {
+    let position = reads.applied.position();
+    let (changes, readers): (_, Vec<(ReaderInfo, EventFilter)>) = {
+        let catalogue = reads.applied.catalogue();
+        let tenant = catalogue.live(caller.tenant_id())?;
+        let readers = tenant.readers.iter().map(|(name, reader)| {
+            let (name, principal) = (name.clone(), reader.record.principal.clone());
+            let (place, is_active) = (reader.record.place, reader.is_active());
+            let info = ReaderInfo { name, principal, place, is_active, lag_events: 0, lag_ms: 0 };
+            (info, reader.record.streams.clone())
+        });
+        (tenant.changes.clone(), readers.collect())
+    };
+    let moment = LagMoment { reads: reads.clone(), changes, position, now_ns };
+    let measured = reads.on_pool(&caller, move |work| {
+        let (count, mut left) = (readers.len(), COUNTED_STREAMS);
+        let with_lag = |(done, (info, filter)): (usize, (ReaderInfo, EventFilter))| {
+            let share = left / (count - done);
+            let streams = moment.changes.first_since(info.place.position, &filter, share);
+            left -= streams.len();
+            moment.with_lag(info, &streams, work)
+        };
+        readers.into_iter().enumerate().map(with_lag).collect()
+    });
+    let readers = deadline.bound("counting how far the readers lag", measured).await?;
+    Ok(EngineResponse::new(Response::ListReaders(ListReadersResponse { readers, position })))
+}
+
+/// What lags are measured against.
+struct LagMoment {
+    reads: Arc<ReadPath>,
+    changes: Arc<StreamChanges>,
+    position: u64,
+    now_ns: u64,
+}
+
+impl LagMoment {
+    fn with_lag(
+        &self,
+        mut info: ReaderInfo,
+        streams: &[Arc<Stream>],
+        work: &Pipe,
+    ) -> Result<ReaderInfo, Error> {
+        let (index, mut oldest_ns) = (self.reads.loader.index(), self.now_ns);
+        for stream in streams {
+            if work.is_cancelled() {
+                return Err(errors::closed());
+            }
+            let (from, end) =
+                (stream.offset_at(index, info.place)?, stream.end_at(index, self.position)?);
+            info.lag_events += end.saturating_sub(from);
+            stream.walk(index, &mut None, from, end, |block| {
+                oldest_ns = oldest_ns.min(block.timestamp_ns);
+                false
+            })?;
+        }
+        info.lag_ms = (self.now_ns - oldest_ns) / 1_000_000;
+        Ok(info)
+    }
+}

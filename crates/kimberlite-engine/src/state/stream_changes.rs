@@ -1,0 +1,53 @@
+//! A tenant's streams by their last change, so that whoever follows all of them looks only at those
+//! with something new.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kimberlite_wire::EventFilter;
+
+use super::stream::Stream;
+use crate::sync::{Mutex, lock};
+use crate::waiters::Waiters;
+
+/// The streams of one tenant that have events, without its audit stream.
+#[derive(Debug, Default)]
+pub(crate) struct StreamChanges {
+    /// By the position of their last block, and their id.
+    streams: Mutex<BTreeMap<(u64, u64), Arc<Stream>>>,
+    /// Woken after blocks were added, and when the tenant is deleted.
+    pub(crate) waiters: Waiters,
+}
+
+impl StreamChanges {
+    /// Notes that a stream's last block, which was at `before`, is at `position` now.
+    pub(super) fn note(&self, stream: &Arc<Stream>, before: u64, position: u64) {
+        let (stream_id, mut streams) = (stream.identity.stream_id, lock(&self.streams));
+        let stream = streams.remove(&(before, stream_id)).unwrap_or_else(|| stream.clone());
+        streams.insert((position, stream_id), stream);
+    }
+
+    /// The position of the tenant's last block; 0 without any.
+    pub(crate) fn last_position(&self) -> u64 {
+        lock(&self.streams).last_key_value().map_or(0, |((position, _), _)| *position)
+    }
+
+    /// The streams that pass a filter and have a block at this position or a later one.
+    pub(crate) fn since(&self, position: u64, filter: &EventFilter) -> Vec<Arc<Stream>> {
+        self.first_since(position, filter, usize::MAX)
+    }
+
+    /// At most `limit` of those streams: the ones whose last change is oldest.
+    pub(crate) fn first_since(
+        &self,
+        position: u64,
+        filter: &EventFilter,
+        limit: usize,
+    ) -> Vec<Arc<Stream>> {
+        let streams = lock(&self.streams);
+        let changed = streams.range((position, 0)..).map(|(_, stream)| stream);
+        let passes =
+            |s: &&Arc<Stream>| filter.passes_stream(&s.identity.name, s.identity.data_class);
+        changed.filter(passes).take(limit).cloned().collect()
+    }
+}

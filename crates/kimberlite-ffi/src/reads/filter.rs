@@ -1,0 +1,87 @@
+//! Filters and places, as C gives them.
+
+use std::ffi::c_char;
+
+use kimberlite_wire::{Error, EventFilter, Place, limit};
+
+use crate::boundary::arguments::{bounded, null, slice, text};
+
+/// Which events are wanted: those that pass all four tests. Functions copy it before they return;
+/// NULL instead of a pointer to it, or a struct of zeros, lets all pass.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct KmbFilter {
+    /// UTF-8: how the stream's name begins, whatever the case of ASCII letters; then the types, of
+    /// which the event must have one; then the subjects, of which it must have one.
+    pub text: *const c_char,
+    /// Bytes of text.
+    pub text_len: usize,
+    /// The lengths of the types, then those of the subjects, in bytes.
+    pub lens: *const u32,
+    /// The length of the prefix in bytes; 0 for any name.
+    pub prefix_len: u32,
+    /// How many types there are; 0 for any.
+    pub type_count: u32,
+    /// How many subjects there are; 0 for any.
+    pub subject_count: u32,
+    /// The classes of which the stream must have one, each as the bit 1 << KMB_DATA_CLASS_…; 0 for
+    /// any.
+    pub data_classes: u32,
+}
+
+/// A point in the order of a tenant's events, which is by position, stream id and offset. The
+/// events from it on come next; with a stream_id and offset of 0 those are all of the position.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct KmbPlace {
+    /// A position.
+    pub position: u64,
+    /// A stream within that position.
+    pub stream_id: u64,
+    /// An offset of that stream.
+    pub offset: u64,
+}
+
+/// # Safety
+/// The pointer must be NULL or valid for reading, as [`KmbFilter`] says.
+pub(super) unsafe fn read_filter(filter: *const KmbFilter) -> Result<EventFilter, Error> {
+    if filter.is_null() {
+        return Ok(EventFilter::default());
+    }
+    // SAFETY: the caller's promise; it may be unaligned.
+    let filter = unsafe { filter.read_unaligned() };
+    let (types, subjects) = (filter.type_count as usize, filter.subject_count as usize);
+    bounded("the number of the filter's types", types, limit::FILTER_VALUES)?;
+    bounded("the number of the filter's subjects", subjects, limit::FILTER_VALUES)?;
+    // SAFETY: the caller's promise.
+    let (mut rest, lens) = unsafe {
+        (
+            text("filter.text", filter.text, filter.text_len)?,
+            slice("filter.lens", filter.lens, types + subjects)?,
+        )
+    };
+    let misfit = || Error::invalid("filter.prefix_len and filter.lens do not divide filter.text");
+    let mut take = |len: &u32| {
+        let taken;
+        (taken, rest) = rest.split_at_checked(*len as usize).ok_or_else(misfit)?;
+        Ok::<String, Error>(taken.to_string())
+    };
+    let filter = EventFilter {
+        stream_prefix: take(&filter.prefix_len)?,
+        data_classes: filter.data_classes,
+        types: lens[..types].iter().map(&mut take).collect::<Result<_, _>>()?,
+        subjects: lens[types..].iter().map(&mut take).collect::<Result<_, _>>()?,
+    };
+    if rest.is_empty() { Ok(filter) } else { Err(misfit()) }
+}
+
+/// # Safety
+/// The pointer must be NULL or valid for reading.
+pub(super) unsafe fn read_place(argument: &str, place: *const KmbPlace) -> Result<Place, Error> {
+    if place.is_null() {
+        return Err(null(argument));
+    }
+    // SAFETY: the caller's promise; it may be unaligned.
+    let KmbPlace { position, stream_id, offset } = unsafe { place.read_unaligned() };
+    Ok(Place { position, stream_id, offset })
+}

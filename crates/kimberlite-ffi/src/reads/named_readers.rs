@@ -1,0 +1,201 @@
+//! Named readers: followers whose place the database keeps.
+
+use std::ffi::c_char;
+
+use kimberlite_wire::{CompletionKind, Error, EventFilter, Place};
+
+use super::filter::{KmbFilter, KmbPlace, read_filter, read_place};
+use crate::boundary::arguments::{OutParam, text};
+use crate::boundary::boundary;
+use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
+use crate::objects::client::{self, KmbClient};
+use crate::objects::subscription::{self, KmbSubscription};
+use crate::owned::ResultPointer;
+use crate::queue::KmbQueue;
+use crate::results::{KmbReaderList, reader_list_pointer};
+
+fn open(
+    call: impl Call<ResultPointer<KmbSubscription>>,
+    client: *mut KmbClient,
+    name: &str,
+    from_position: u64,
+    filter: EventFilter,
+) -> Result<(), Error> {
+    let name = name.to_string();
+    call.run(client::get(client)?, async move |client, options| {
+        let opened = client.reader(&name, from_position, filter, &options).await?;
+        subscription::insert(client, opened).map(ResultPointer)
+    })
+}
+
+fn commit(call: impl Call<()>, reader: *mut KmbSubscription, place: Place) -> Result<(), Error> {
+    call.run(subscription::get(reader)?, async move |reader, options| {
+        reader.subscription.commit_with(place, &options).await
+    })
+}
+
+fn list(
+    call: impl Call<ResultPointer<KmbReaderList>>,
+    client: *mut KmbClient,
+) -> Result<(), Error> {
+    call.run(client::get(client)?, async move |client, options| {
+        client.list_readers(&options).await.map(reader_list_pointer)
+    })
+}
+
+fn delete(call: impl Call<()>, client: *mut KmbClient, name: &str) -> Result<(), Error> {
+    let name = name.to_string();
+    call.run(client::get(client)?, async move |client, options| {
+        client.delete_reader(&name, &options).await
+    })
+}
+
+/// kmb_follow from the place that the database keeps under a name. A reader has one owner at a time:
+/// this waits until another has closed it or is silent for KMB_READER_LEASE_MS, and fails with
+/// READER_TAKEN at the deadline. The library renews the lease until the subscription is closed.
+///
+/// name: UTF-8 by pointer and length, copied. from_position: where a new reader begins: 0, a
+/// position, or KMB_FROM_NOW.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_named_reader_open(
+    client: *mut KmbClient,
+    name: *const c_char,
+    name_len: usize,
+    from_position: u64,
+    filter: *const KmbFilter,
+    call: *const KmbCallOptions,
+    subscription_out: *mut *mut KmbSubscription,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let call = BlockingCall::new(OutParam::new("subscription_out", subscription_out)?)
+            .with_options(call)?;
+        open(call, client, text("name", name, name_len)?, from_position, read_filter(filter)?)
+    })
+}
+
+/// Submits kmb_named_reader_open. The completion's result: the KmbSubscription.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_submit_named_reader_open(
+    client: *mut KmbClient,
+    queue: *mut KmbQueue,
+    name: *const c_char,
+    name_len: usize,
+    from_position: u64,
+    filter: *const KmbFilter,
+    call: *const KmbCallOptions,
+    tag: u64,
+    operation_out: *mut u64,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let kind = CompletionKind::Subscribe;
+        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        open(call, client, text("name", name, name_len)?, from_position, read_filter(filter)?)
+    })
+}
+
+/// Stores that a named reader has handled all events before a place, and returns when that is
+/// durable. A place before the stored one changes nothing. READER_TAKEN if the reader has another
+/// owner by now; INVALID_ARGUMENT for other subscriptions, and beyond kmb_subscription_place.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_named_reader_commit(
+    subscription: *mut KmbSubscription,
+    place: *const KmbPlace,
+    call: *const KmbCallOptions,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let call = BlockingCall::new(OutParam::none()).with_options(call)?;
+        commit(call, subscription, read_place("place", place)?)
+    })
+}
+
+/// Submits kmb_named_reader_commit.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_submit_named_reader_commit(
+    subscription: *mut KmbSubscription,
+    queue: *mut KmbQueue,
+    place: *const KmbPlace,
+    call: *const KmbCallOptions,
+    tag: u64,
+    operation_out: *mut u64,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let kind = CompletionKind::CommitReader;
+        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        commit(call, subscription, read_place("place", place)?)
+    })
+}
+
+/// Lists the tenant's named readers, with how far each is behind.
+///
+/// list_out: receives the list; the caller frees it with kmb_reader_list_free.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_list_readers(
+    client: *mut KmbClient,
+    call: *const KmbCallOptions,
+    list_out: *mut *mut KmbReaderList,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let call = BlockingCall::new(OutParam::new("list_out", list_out)?).with_options(call)?;
+        list(call, client)
+    })
+}
+
+/// Submits kmb_list_readers. The completion's result: the KmbReaderList.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_submit_list_readers(
+    client: *mut KmbClient,
+    queue: *mut KmbQueue,
+    call: *const KmbCallOptions,
+    tag: u64,
+    operation_out: *mut u64,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let kind = CompletionKind::ListReaders;
+        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        list(call, client)
+    })
+}
+
+/// Forgets a named reader, if there is one, so that it begins anew. Its owner gets READER_TAKEN.
+///
+/// name: UTF-8 by pointer and length, copied.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_delete_reader(
+    client: *mut KmbClient,
+    name: *const c_char,
+    name_len: usize,
+    call: *const KmbCallOptions,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let call = BlockingCall::new(OutParam::none()).with_options(call)?;
+        delete(call, client, text("name", name, name_len)?)
+    })
+}
+
+/// Submits kmb_delete_reader.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_submit_delete_reader(
+    client: *mut KmbClient,
+    queue: *mut KmbQueue,
+    name: *const c_char,
+    name_len: usize,
+    call: *const KmbCallOptions,
+    tag: u64,
+    operation_out: *mut u64,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let kind = CompletionKind::DeleteReader;
+        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        delete(call, client, text("name", name, name_len)?)
+    })
+}

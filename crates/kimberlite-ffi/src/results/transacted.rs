@@ -1,0 +1,43 @@
+//! Where a transaction landed.
+
+use kimberlite_client::Transacted;
+
+use crate::boundary::quietly;
+use crate::owned::{OwnedResult, ResultPointer};
+
+/// Where a transaction landed.
+///
+/// Ownership: freed once by kmb_transacted_free; first_offsets is valid until then. Threads: any
+/// thread may read it.
+#[repr(C)]
+pub struct KmbTransacted {
+    /// For each append, the offset of its first event.
+    pub first_offsets: *const u64,
+    /// How many appends there are.
+    pub count: usize,
+    /// Its position, which no other events have.
+    pub position: u64,
+    /// The commit time, in nanoseconds since the Unix epoch.
+    pub timestamp_ns: u64,
+}
+
+pub(crate) type OwnedTransacted = OwnedResult<KmbTransacted, Vec<u64>>;
+
+/// A result for the caller, who frees it.
+pub(crate) fn transacted_pointer(transacted: Transacted) -> ResultPointer<KmbTransacted> {
+    let Transacted { first_offsets: offsets, position, timestamp_ns, .. } = transacted;
+    let public = KmbTransacted {
+        first_offsets: offsets.as_ptr(),
+        count: offsets.len(),
+        position,
+        timestamp_ns,
+    };
+    OwnedTransacted::new(public, offsets).into_pointer()
+}
+
+/// Frees the result of a transaction once; NULL is harmless.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_transacted_free(transacted: *mut KmbTransacted) {
+    // SAFETY: the caller passes NULL or a result of its own.
+    quietly(|| unsafe { OwnedTransacted::free(transacted) });
+}

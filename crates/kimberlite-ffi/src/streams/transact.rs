@@ -1,0 +1,144 @@
+//! Appending to several streams, all or nothing.
+
+use kimberlite_client::{Stop, Transaction};
+use kimberlite_wire::{
+    AppendKey, CompletionKind, Error, StreamAppend, StreamOffset, TransactRequest, limit,
+};
+
+use super::append::packed_batch;
+use crate::boundary::arguments::{OutParam, bounded, slice};
+use crate::boundary::boundary;
+use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
+use crate::objects::client::{self, KmbClient};
+use crate::owned::ResultPointer;
+use crate::queue::KmbQueue;
+use crate::results::{KmbTransacted, transacted_pointer};
+
+/// An append or a condition of a transaction.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct KmbStreamPart {
+    /// The stream.
+    pub stream_id: u64,
+    /// The next offset that it must have; for an append also KMB_ANY_OFFSET.
+    pub offset: u64,
+    /// For an append, how many events it has; for a condition 0.
+    pub count: u64,
+}
+
+/// # Safety
+/// As kmb_transact says.
+unsafe fn transaction_of(
+    (parts, append_count, unchanged_count): (*const KmbStreamPart, usize, usize),
+    data: *const u8,
+    data_len: usize,
+    lens: *const u32,
+    attributes: u32,
+) -> Result<Transaction, Error> {
+    let (what, count) = (
+        "the number of the transaction's appends and conditions",
+        append_count.saturating_add(unchanged_count),
+    );
+    bounded(what, count, limit::TRANSACTION_STREAMS)?;
+    // SAFETY: the caller's promise.
+    let (appends, unchanged) = unsafe { slice("parts", parts, count)? }.split_at(append_count);
+    if unchanged.iter().any(|part| part.count != 0) {
+        return Err(Error::invalid(
+            "the count of a condition is not 0; appends come first in parts",
+        ));
+    }
+    let events = appends.iter().map(|part| part.count).fold(0, u64::saturating_add);
+    let events = usize::try_from(events).unwrap_or(usize::MAX);
+    bounded("the number of events", events, limit::BATCH_EVENTS)?;
+    let append = |part: &KmbStreamPart| StreamAppend {
+        stream_id: part.stream_id,
+        expected_offset: part.offset,
+        count: part.count as u32,
+    };
+    let condition =
+        |part: &KmbStreamPart| StreamOffset { stream_id: part.stream_id, offset: part.offset };
+    let (appends, unchanged) =
+        (appends.iter().map(append).collect(), unchanged.iter().map(condition).collect());
+    let request = TransactRequest { appends, unchanged, ..TransactRequest::default() };
+    request.check()?;
+    // SAFETY: the caller's promise.
+    let events = unsafe { packed_batch(data, data_len, lens, events, attributes)? };
+    Ok(Transaction::from_parts(request.appends, request.unchanged, events))
+}
+
+fn transact(
+    mut call: impl Call<ResultPointer<KmbTransacted>>,
+    client: *mut KmbClient,
+    key: AppendKey,
+    transaction: Transaction,
+) -> Result<(), Error> {
+    let key = Some(key).filter(|key| (key.producer_id, key.sequence) != (0, 0));
+    let stop = call.cancelled_by_stop();
+    call.run(client::get(client)?, async move |client, options| {
+        let never = Stop::default();
+        let stop = stop.as_deref().unwrap_or(&never);
+        client.transact_until(stop, key, transaction, &options).await.map(transacted_pointer)
+    })
+}
+
+/// Appends to several streams if all conditions hold, all or nothing, exactly once, at a position
+/// of its own. Otherwise OFFSET_MISMATCH names a stream, whose next offset is the detail's value.
+///
+/// key_producer_id, key_sequence: both 0, or a key as for kmb_append_with_key. parts: append_count
+/// appends, each to another stream, then unchanged_count conditions. data, data_len, lens,
+/// attributes: the events of all appends in turn, as for one call of kmb_append_events.
+/// transacted_out: receives the result; the caller frees it with kmb_transacted_free.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_transact(
+    client: *mut KmbClient,
+    key_producer_id: u64,
+    key_sequence: u64,
+    parts: *const KmbStreamPart,
+    append_count: usize,
+    unchanged_count: usize,
+    data: *const u8,
+    data_len: usize,
+    lens: *const u32,
+    attributes: u32,
+    call: *const KmbCallOptions,
+    transacted_out: *mut *mut KmbTransacted,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let call = BlockingCall::new(OutParam::new("transacted_out", transacted_out)?)
+            .with_options(call)?;
+        let key = AppendKey { producer_id: key_producer_id, sequence: key_sequence };
+        let parts = (parts, append_count, unchanged_count);
+        transact(call, client, key, transaction_of(parts, data, data_len, lens, attributes)?)
+    })
+}
+
+/// Submits kmb_transact. The completion's result: the KmbTransacted.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_submit_transact(
+    client: *mut KmbClient,
+    queue: *mut KmbQueue,
+    key_producer_id: u64,
+    key_sequence: u64,
+    parts: *const KmbStreamPart,
+    append_count: usize,
+    unchanged_count: usize,
+    data: *const u8,
+    data_len: usize,
+    lens: *const u32,
+    attributes: u32,
+    call: *const KmbCallOptions,
+    tag: u64,
+    operation_out: *mut u64,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let kind = CompletionKind::Transact;
+        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let key = AppendKey { producer_id: key_producer_id, sequence: key_sequence };
+        let parts = (parts, append_count, unchanged_count);
+        transact(call, client, key, transaction_of(parts, data, data_len, lens, attributes)?)
+    })
+}

@@ -1,0 +1,92 @@
+//! The keys under which the index lists types and subjects. Footers store them, so the function
+//! never changes.
+//!
+//! A key is a hash of 32 bits. Values that SQL can take for equal get the same one, because a table
+//! cannot always learn by which collation and affinity a condition compares: the case of ASCII
+//! letters and spaces at the ends do not count, and a text that reads as a number stands for it.
+
+use kimberlite_wire::Attribute;
+use kimberlite_wire::block::BlockView;
+
+const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
+
+/// The hash of a value, from which [`key_in`] makes its key.
+pub(crate) fn hash_value(attribute: Attribute, value: &[u8]) -> u32 {
+    let value = value.trim_ascii();
+    let mut hash = mix(u64::from(attribute.number()));
+    if let Some(number) = as_number(value) {
+        // The sum turns -0 into 0.
+        return mix(mix(!hash ^ (number + 0.0).to_bits())) as u32;
+    }
+    for part in value.chunks(8) {
+        let word =
+            part.iter().fold(0, |word, byte| word << 8 | u64::from(byte.to_ascii_lowercase()));
+        hash = mix(hash ^ word);
+    }
+    mix(hash ^ value.len() as u64) as u32
+}
+
+/// The key of a value in one stream.
+pub(crate) fn key_in(stream_id: u64, hash: u32) -> u32 {
+    hash.wrapping_add(mix(stream_id) as u32)
+}
+
+fn mix(word: u64) -> u64 {
+    let product = u128::from(word ^ MULTIPLIER.rotate_left(32)) * u128::from(MULTIPLIER);
+    product as u64 ^ (product >> 64) as u64
+}
+
+fn as_number(value: &[u8]) -> Option<f64> {
+    let is_numeral = |byte: &u8| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E');
+    value.iter().all(is_numeral).then(|| str::from_utf8(value).ok()?.parse().ok())?
+}
+
+/// Passes the keys of the block at the start of `bytes` to `take`, some of them repeatedly. `None`
+/// if its attributes cannot be read.
+pub(crate) fn keys_of_block(bytes: &[u8], mut take: impl FnMut(u32)) -> Option<()> {
+    let (block, _) = BlockView::parse(bytes).ok()??;
+    for attribute in [Attribute::Type, Attribute::Subject] {
+        let Some(mut values) = block.attributes().column(attribute) else { continue };
+        // A repeated type is the same bytes of the block, so its address spares hashing it again.
+        let mut seen = [0; 32];
+        for value in values.by_ref().filter(|value| !value.is_empty()) {
+            let address = value.as_ptr().addr();
+            if std::mem::replace(&mut seen[address % 32], address) != address {
+                take(key_in(block.header.stream_id, hash_value(attribute, value)));
+            }
+        }
+        values.is_complete().then_some(())?;
+    }
+    Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    fn hash(value: &str) -> u32 {
+        hash_value(Attribute::Subject, value.as_bytes())
+    }
+
+    /// Footers on disks hold these keys: another function would miss their events.
+    #[test]
+    fn keys_never_change() {
+        let keys = ["patient/7", "Zoë", "12.5"].map(|value| key_in(3, hash(value)));
+        assert_eq!(keys, [3_776_156_337, 1_171_512_045, 3_136_349_628]);
+    }
+
+    /// Texts that some comparison takes for equal share a hash, and others hardly ever do.
+    #[test]
+    fn only_equal_values_share_a_hash() {
+        for (a, b) in [("Ab", "aB  "), ("7", " +07.0"), ("70e-1", "7."), ("-0", "0"), (".5", "0.5")]
+        {
+            assert_eq!(hash(a), hash(b), "{a} and {b}");
+        }
+        let values = (0..50_000).flat_map(|n| [format!("patient/{n}"), n.to_string()]);
+        let hashes: BTreeSet<u32> = values.map(|value| hash(&value)).collect();
+        assert!(hashes.len() > 99_990, "{}", hashes.len());
+        assert_ne!(hash("a"), hash_value(Attribute::Type, b"a"));
+    }
+}

@@ -1,0 +1,207 @@
+//! The attribute list of a footer: where each type and subject of each stream occurs.
+//!
+//! It is a sorted list of postings, each a key and a number. At level 0 the number counts the
+//! stream's blocks in the segment; above, it counts the sixteen footers of the level below. The
+//! list ends the file, so that all other parts have the same positions with and without it.
+//!
+//! ```text
+//! pages of 2,048 postings, each two varints: the difference from the key before, and the number
+//!     or, after the same key, its difference
+//! directory: pages 4; for each page: first_posting 8, len 4, crc 4
+//! ```
+
+use super::bytes::{u32_at, u64_at};
+use super::varint::{put_varint, take_varint};
+
+const POSTINGS_PER_PAGE: usize = 2048;
+const PAGE_COUNT_BYTES: usize = 4;
+const PAGE_REF_BYTES: usize = 16;
+
+/// A key in the upper half and a number in the lower one, so that postings sort by both.
+pub(crate) type Posting = u64;
+
+pub(crate) fn posting(key: u32, number: u32) -> Posting {
+    u64::from(key) << 32 | u64::from(number)
+}
+
+pub(crate) fn key_of(posting: Posting) -> u32 {
+    (posting >> 32) as u32
+}
+
+/// What a footer knows about the types and subjects of one stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StreamAttributes {
+    /// The footer's writer made no lists, so any block may have any value.
+    Unknown,
+    /// No event has a type or a subject.
+    Absent,
+    /// The list lacks some of them.
+    Unlisted,
+    /// The list has them all.
+    Listed(ListRef),
+}
+
+/// Refers to the directory of a footer's list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ListRef {
+    pub at: u64,
+    pub crc: u32,
+}
+
+/// Refers to a page of postings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PostingPageRef {
+    pub first: Posting,
+    pub at: u64,
+    pub len: u32,
+    pub crc: u32,
+}
+
+impl StreamAttributes {
+    /// The position of the directory and its checksum. Positions within the root mean the other
+    /// cases.
+    pub(super) fn encode(self) -> [u32; 2] {
+        match self {
+            StreamAttributes::Unknown => [0, 0],
+            StreamAttributes::Absent => [1, 0],
+            StreamAttributes::Unlisted => [2, 0],
+            StreamAttributes::Listed(list) => match u32::try_from(list.at) {
+                Ok(at) => [at, list.crc],
+                Err(_) => StreamAttributes::Unlisted.encode(),
+            },
+        }
+    }
+
+    pub(super) fn decode(at: u32, crc: u32) -> StreamAttributes {
+        match at {
+            0 => StreamAttributes::Unknown,
+            1 => StreamAttributes::Absent,
+            2 => StreamAttributes::Unlisted,
+            _ => StreamAttributes::Listed(ListRef { at: u64::from(at), crc }),
+        }
+    }
+
+    pub(crate) fn list(self) -> Option<ListRef> {
+        if let StreamAttributes::Listed(list) = self { Some(list) } else { None }
+    }
+}
+
+/// Appends a list to the pages of a footer.
+pub(crate) struct ListWriter<'a> {
+    out: &'a mut Vec<u8>,
+    directory: Vec<u8>,
+    page_at: usize,
+    in_page: usize,
+    last: Option<Posting>,
+}
+
+impl ListWriter<'_> {
+    pub(crate) fn new(out: &mut Vec<u8>) -> ListWriter<'_> {
+        let (directory, page_at) = (vec![0; PAGE_COUNT_BYTES], out.len());
+        ListWriter { out, directory, page_at, in_page: 0, last: None }
+    }
+
+    /// The length of the footer's pages so far, in bytes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.out.len()
+    }
+
+    /// Adds a posting that is not below the one before; a repetition is dropped.
+    pub(crate) fn push(&mut self, posting: Posting) {
+        let before = match self.last.replace(posting) {
+            Some(last) if last == posting => return,
+            Some(last) if self.in_page > 0 => last,
+            _ => {
+                self.directory.extend_from_slice(&posting.to_le_bytes());
+                0
+            }
+        };
+        let key_step = key_of(posting) - key_of(before);
+        let number = if key_step == 0 { posting - before } else { u64::from(posting as u32) };
+        put_varint(u64::from(key_step), self.out);
+        put_varint(number, self.out);
+        self.in_page += 1;
+        if self.in_page == POSTINGS_PER_PAGE {
+            self.finish_page();
+        }
+    }
+
+    fn finish_page(&mut self) {
+        let page = &self.out[self.page_at..];
+        self.directory.extend_from_slice(&(page.len() as u32).to_le_bytes());
+        self.directory.extend_from_slice(&crc32c::crc32c(page).to_le_bytes());
+        (self.page_at, self.in_page) = (self.out.len(), 0);
+    }
+
+    /// Appends the directory, whose position counts from the first page of the footer. Without
+    /// postings there is no list.
+    pub(crate) fn finish(mut self) -> Option<ListRef> {
+        self.last?;
+        if self.in_page > 0 {
+            self.finish_page();
+        }
+        let pages = (self.directory.len() / PAGE_REF_BYTES) as u32;
+        self.directory[..PAGE_COUNT_BYTES].copy_from_slice(&pages.to_le_bytes());
+        let at = self.out.len() as u64;
+        self.out.extend_from_slice(&self.directory);
+        Some(ListRef { at, crc: crc32c::crc32c(&self.directory) })
+    }
+}
+
+/// The length of the directory that begins with these bytes.
+pub(crate) fn directory_len(start: [u8; PAGE_COUNT_BYTES]) -> u64 {
+    PAGE_COUNT_BYTES as u64 + u64::from(u32::from_le_bytes(start)) * PAGE_REF_BYTES as u64
+}
+
+/// Decodes the directory at a position; `None` if its pages do not fit before it.
+pub(crate) fn decode_directory(bytes: &[u8], mut at: u64) -> Option<Vec<PostingPageRef>> {
+    let mut pages = Vec::with_capacity(bytes.len() / PAGE_REF_BYTES);
+    for page in bytes.get(PAGE_COUNT_BYTES..)?.rchunks_exact(PAGE_REF_BYTES) {
+        let (first, len, crc) = (u64_at(page, 0), u32_at(page, 8), u32_at(page, 12));
+        at = at.checked_sub(u64::from(len))?;
+        pages.push(PostingPageRef { first, at, len, crc });
+    }
+    pages.reverse();
+    Some(pages)
+}
+
+/// Decodes a page; `None` if the bytes are not one.
+pub(crate) fn decode_postings(mut bytes: &[u8]) -> Option<Vec<Posting>> {
+    let mut postings = Vec::with_capacity(POSTINGS_PER_PAGE.min(bytes.len() / 2));
+    let (mut key, mut number) = (0u32, 0u32);
+    while !bytes.is_empty() {
+        let key_step = u32::try_from(take_varint(&mut bytes)?).ok()?;
+        let step = u32::try_from(take_varint(&mut bytes)?).ok()?;
+        key = key.checked_add(key_step)?;
+        number = if key_step == 0 { number.checked_add(step)? } else { step };
+        postings.push(posting(key, number));
+    }
+    Some(postings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Postings survive a round trip through several pages, without their repetitions.
+    #[test]
+    fn postings_survive_a_round_trip() {
+        let keys = [0, 1, 70_000, u32::MAX];
+        let numbers = || (0..POSTINGS_PER_PAGE as u32 - 2).map(|n| n * 3).chain([u32::MAX]);
+        let all: Vec<Posting> =
+            keys.iter().flat_map(|key| numbers().map(|number| posting(*key, number))).collect();
+        let mut bytes = vec![9; 5];
+        let mut writer = ListWriter::new(&mut bytes);
+        all.iter().flat_map(|posting| [*posting; 2]).for_each(|posting| writer.push(posting));
+        let list = writer.finish().expect("a list");
+        let pages = decode_directory(&bytes[list.at as usize..], list.at).expect("a directory");
+        let mut decoded = Vec::new();
+        for page in &pages {
+            let postings = decode_postings(&bytes[page.at as usize..][..page.len as usize]);
+            assert_eq!(postings.as_ref().map(|postings| postings[0]), Some(page.first));
+            decoded.extend(postings.unwrap_or_default());
+        }
+        assert_eq!((pages.len(), decoded), (4, all));
+        assert_eq!(ListWriter::new(&mut bytes).finish(), None);
+    }
+}

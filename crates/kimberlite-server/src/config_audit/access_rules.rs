@@ -1,0 +1,145 @@
+//! What a configuration says about who may do what, how that differs from an earlier one, and the
+//! file that keeps it between starts.
+
+use std::io::{self, Write};
+use std::path::Path;
+
+use kimberlite_engine::{AdminAct, AuditedToken};
+use kimberlite_log::os;
+use kimberlite_wire::Role;
+use serde::{Deserialize, Serialize};
+
+use crate::config::{ServerConfig, TokenConfig, role_name};
+use crate::token::{Tenants, TokenHash};
+
+/// Its name in the data directory. A folder with only hidden files still counts as empty.
+const FILE: &str = ".audited-tokens";
+
+/// Who may do what.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct AccessRules {
+    /// The database whose trails have the records. A restored one has another id.
+    log_id: String,
+    forbids_deletions: bool,
+    tokens: Vec<KnownToken>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct KnownToken {
+    name: String,
+    #[serde(with = "role_name")]
+    role: Role,
+    tenants: Tenants,
+    require_actor: bool,
+    fingerprint: String,
+    /// `None` for a token of an earlier start.
+    #[serde(skip)]
+    hash: Option<TokenHash>,
+}
+
+impl KnownToken {
+    fn of(token: &TokenConfig) -> KnownToken {
+        let TokenConfig { name, role, tenants, require_actor, hash } = token.clone();
+        let fingerprint = hash.fingerprint();
+        KnownToken { name, role, tenants, require_actor, fingerprint, hash: Some(hash) }
+    }
+
+    fn has_same_secret(&self, other: &KnownToken) -> bool {
+        match (&self.hash, &other.hash) {
+            (Some(one), Some(another)) => one == another,
+            _ => self.fingerprint == other.fingerprint,
+        }
+    }
+
+    fn audited(&self) -> AuditedToken {
+        AuditedToken {
+            name: self.name.clone(),
+            role: self.role,
+            all_tenants: self.tenants == Tenants::All,
+            require_actor: self.require_actor,
+            fingerprint: self.fingerprint.clone(),
+        }
+    }
+}
+
+impl AccessRules {
+    pub(super) fn new(
+        config: &ServerConfig,
+        log_id: [u8; 16],
+        allows_deletions: bool,
+    ) -> AccessRules {
+        AccessRules {
+            log_id: format!("{:032x}", u128::from_be_bytes(log_id)),
+            forbids_deletions: !allows_deletions,
+            tokens: config.tokens.iter().map(KnownToken::of).collect(),
+        }
+    }
+
+    /// What has changed for a tenant since `before`.
+    pub(super) fn changes(&self, before: &AccessRules, tenant_id: u64) -> Vec<AdminAct> {
+        let (mut old, mut new) = (before.tokens_of(tenant_id), self.tokens_of(tenant_id));
+        take_pairs(&mut old, &mut new, |a, b| {
+            a.name == b.name && a.has_same_secret(b) && a.audited() == b.audited()
+        });
+        // A token that has stayed is paired before one that has only the same holder.
+        let mut changed =
+            take_pairs(&mut old, &mut new, |a, b| a.name == b.name && a.has_same_secret(b));
+        changed.extend(take_pairs(&mut old, &mut new, |a, b| a.name == b.name));
+        let changed = changed.into_iter().map(|(before, now)| AdminAct::TokenChanged {
+            before: before.audited(),
+            now: now.audited(),
+        });
+        let removed = old.into_iter().map(|token| AdminAct::TokenRemoved(token.audited()));
+        let added = new.into_iter().map(|token| AdminAct::TokenAdded(token.audited()));
+        let deletions = (self.forbids_deletions != before.forbids_deletions)
+            .then_some(AdminAct::DeletionsAllowed(!self.forbids_deletions));
+        removed.chain(changed).chain(added).chain(deletions).collect()
+    }
+
+    fn tokens_of(&self, tenant_id: u64) -> Vec<&KnownToken> {
+        self.tokens.iter().filter(|token| token.tenants.contains(tenant_id)).collect()
+    }
+
+    /// The rules that were recorded last for the same database. If the folder has none, every token
+    /// counts as new.
+    pub(super) fn load_earlier(&self, folder: &Path) -> AccessRules {
+        let text = std::fs::read_to_string(folder.join(FILE)).unwrap_or_default();
+        let earlier = toml::from_str::<AccessRules>(&text).ok();
+        earlier.filter(|earlier| earlier.log_id == self.log_id).unwrap_or_default()
+    }
+
+    /// Replaces the folder's file, unless it says the same.
+    pub(super) fn store(&self, folder: &Path) -> io::Result<()> {
+        let text = toml::to_string(self).map_err(io::Error::other)?;
+        let (path, partial) = (folder.join(FILE), folder.join(format!("{FILE}.partial")));
+        if std::fs::read_to_string(&path).is_ok_and(|stored| stored == text) {
+            return Ok(());
+        }
+        let mut options = std::fs::OpenOptions::new();
+        options.write(true).create(true).truncate(true);
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+        let mut file = options.open(&partial)?;
+        file.write_all(text.as_bytes())?;
+        os::sync_all(&file)?;
+        os::rename(&partial, &path)?;
+        // With the earlier file back after a crash, a return to its tokens would go unnoticed.
+        os::sync_folder(folder)
+    }
+}
+
+/// Takes the tokens out of both lists that belong together.
+fn take_pairs<'a>(
+    old: &mut Vec<&'a KnownToken>,
+    new: &mut Vec<&'a KnownToken>,
+    is_pair: impl Fn(&KnownToken, &KnownToken) -> bool,
+) -> Vec<(&'a KnownToken, &'a KnownToken)> {
+    let mut pairs = Vec::new();
+    new.retain(|now| {
+        let before = old.iter().position(|before| is_pair(before, now)).map(|at| old.remove(at));
+        pairs.extend(before.map(|before| (before, *now)));
+        before.is_none()
+    });
+    pairs
+}

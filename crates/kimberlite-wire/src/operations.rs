@@ -1,0 +1,28 @@
+//! What clients and servers must know of an operation to carry it.
+
+use crate::contract::Operation;
+use crate::messages::Request;
+
+impl Operation {
+    /// Whether its request has events as its payload, and its producer's numbers.
+    pub const fn has_events(self) -> bool {
+        matches!(self, Operation::Append | Operation::Transact)
+    }
+
+    /// Whether its response goes on until it is cancelled.
+    pub const fn is_endless(self) -> bool {
+        matches!(self, Operation::Subscribe | Operation::Follow)
+    }
+}
+
+impl Request {
+    /// The credit with which its response begins, if that is not the connection's.
+    pub const fn credit_bytes(&self) -> Option<u64> {
+        let bytes = match self {
+            Request::Subscribe(subscribe) => subscribe.credit_bytes,
+            Request::Follow(follow) => follow.credit_bytes,
+            _ => 0,
+        };
+        if bytes == 0 { None } else { Some(bytes as u64) }
+    }
+}

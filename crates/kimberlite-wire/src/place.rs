@@ -1,0 +1,36 @@
+//! The order of a tenant's events: by position, then stream id, then offset.
+
+use std::cmp::Ordering;
+
+use crate::messages::Place;
+
+impl Place {
+    /// The place before all events of a position.
+    pub const fn before(position: u64) -> Place {
+        Place { position, stream_id: 0, offset: 0 }
+    }
+}
+
+impl From<u64> for Place {
+    /// See [`Place::before`].
+    fn from(position: u64) -> Place {
+        Place::before(position)
+    }
+}
+
+impl Copy for Place {}
+
+impl Eq for Place {}
+
+impl Ord for Place {
+    fn cmp(&self, other: &Place) -> Ordering {
+        let key = |place: &Place| (place.position, place.stream_id, place.offset);
+        key(self).cmp(&key(other))
+    }
+}
+
+impl PartialOrd for Place {
+    fn partial_cmp(&self, other: &Place) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}

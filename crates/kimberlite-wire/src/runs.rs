@@ -1,0 +1,176 @@
+//! Runs: events of one block that passed a filter, with where they are and who wrote them. A run
+//! without events says how far the server has looked. docs/PROTOCOL.md has the layout.
+
+use crate::attributes::AttributeSection;
+use crate::attributes::origin::{Origin, put_text, take_text};
+use crate::block::{BlockView, MAX_BLOCK_BODY_BYTES};
+use crate::contract::constant::RUN_HEADER_BYTES;
+use crate::contract::limit;
+use crate::error::Error;
+use crate::events::{PackedEvents, pick};
+use crate::messages::Place;
+
+/// More than four texts and the gaps of a block's events take.
+const MAX_HEAD_BYTES: usize = 1 << 20;
+
+/// What a run says about its block beside the block itself.
+#[derive(Clone, Copy, Debug)]
+pub struct RunSource<'a> {
+    /// The block's position.
+    pub position: u64,
+    /// The name of its stream.
+    pub stream: &'a str,
+    /// Who wrote it.
+    pub origin: Origin<'a>,
+}
+
+/// Appends a run with the events of a block that have these rising indexes, or with all. `false`,
+/// and nothing is appended, if there are no such events or their attributes are malformed.
+pub fn write_run(
+    out: &mut Vec<u8>,
+    source: &RunSource<'_>,
+    block: &BlockView<'_>,
+    indexes: Option<&[u32]>,
+) -> bool {
+    let (start, header) = (out.len(), &block.header);
+    out.resize(start + RUN_HEADER_BYTES, 0);
+    put_text(source.stream, out);
+    source.origin.put(out);
+    let texts_len = out.len() - start - RUN_HEADER_BYTES;
+    indexes.into_iter().flatten().for_each(|index| out.extend_from_slice(&index.to_le_bytes()));
+    let head_len = out.len() - start;
+    let body_crc = match indexes {
+        None => {
+            out.extend_from_slice(block.body());
+            header.body_crc
+        }
+        Some(indexes @ [_, ..]) if pick(block.packed(), block.attributes(), indexes, out) => {
+            crc32c::crc32c(&out[start + head_len..])
+        }
+        Some(_) => {
+            out.truncate(start);
+            return false;
+        }
+    };
+    let count = indexes.map_or(header.count, |indexes| indexes.len() as u32);
+    let body_len = (out.len() - start - head_len) as u32;
+    let words = [source.position, header.stream_id, header.first_offset, header.timestamp_ns];
+    seal(&mut out[start..start + head_len], [body_len, body_crc, count, texts_len as u32], words);
+    true
+}
+
+/// Appends a run without events: all that pass from before this place were sent.
+pub fn write_progress(out: &mut Vec<u8>, place: Place) {
+    let start = out.len();
+    out.resize(start + RUN_HEADER_BYTES, 0);
+    seal(&mut out[start..], [0; 4], [place.position, place.stream_id, place.offset, 0]);
+}
+
+fn seal(head: &mut [u8], halves: [u32; 4], words: [u64; 4]) {
+    let head_len = head.len() as u32;
+    head[4..8].copy_from_slice(&head_len.to_le_bytes());
+    head[8..24].copy_from_slice(halves.map(u32::to_le_bytes).as_flattened());
+    head[24..RUN_HEADER_BYTES].copy_from_slice(words.map(u64::to_le_bytes).as_flattened());
+    let crc = crc32c::crc32c(&head[4..]);
+    head[..4].copy_from_slice(&crc.to_le_bytes());
+}
+
+/// A run, read in place.
+#[derive(Clone, Copy)]
+pub struct RunView<'a> {
+    /// With events, that of their block's first; without, how far the server has looked.
+    pub place: Place,
+    /// When its events were committed, in nanoseconds since the Unix epoch.
+    pub timestamp_ns: u64,
+    /// The name of their stream.
+    pub stream: &'a str,
+    /// Who wrote them.
+    pub origin: Origin<'a>,
+    /// Their data.
+    pub events: PackedEvents<'a>,
+    /// Their attributes.
+    pub attributes: AttributeSection<'a>,
+    /// Empty if they are all of the block.
+    indexes: &'a [[u8; 4]],
+}
+
+impl<'a> RunView<'a> {
+    /// The length of the run that begins with these bytes, or of its header until that is there.
+    pub fn min_len(bytes: &[u8]) -> Result<usize, Error> {
+        let Some(header) = bytes.first_chunk() else { return Ok(RUN_HEADER_BYTES) };
+        let (head_len, body_len) = (half(header, 1) as usize, half(header, 2) as usize);
+        // Events that are picked may repeat fewer values than in their block.
+        let is_bounded = (RUN_HEADER_BYTES..=MAX_HEAD_BYTES).contains(&head_len)
+            && body_len <= 2 * MAX_BLOCK_BODY_BYTES + limit::BATCH_BYTES as usize;
+        if is_bounded { Ok(head_len + body_len) } else { Err(malformed("has impossible lengths")) }
+    }
+
+    /// Reads the run at the start of `bytes` and returns its length too; `None` if more bytes are
+    /// needed. PROTOCOL if it is damaged, VERSION_MISMATCH for attributes that may not be skipped.
+    pub fn parse(bytes: &'a [u8]) -> Result<Option<(RunView<'a>, usize)>, Error> {
+        let len = RunView::min_len(bytes)?;
+        let (Some(header), Some(run)) = (bytes.first_chunk(), bytes.get(..len)) else {
+            return Ok(None);
+        };
+        let (head, body) = run.split_at(half(header, 1) as usize);
+        if crc32c::crc32c(&head[4..]) != half(header, 0) || crc32c::crc32c(body) != half(header, 3)
+        {
+            return Err(malformed("does not fit its checksums"));
+        }
+        let count = half(header, 4);
+        let (packed, section) = PackedEvents::split_body(body, count);
+        let attributes = AttributeSection::parse(section, count)?;
+        let view = RunView::of_parts(header, &head[RUN_HEADER_BYTES..], packed, attributes);
+        Ok(Some((view.ok_or_else(|| malformed("is malformed"))?, len)))
+    }
+
+    fn of_parts(
+        header: &[u8; RUN_HEADER_BYTES],
+        rest: &'a [u8],
+        packed: &'a [u8],
+        attributes: AttributeSection<'a>,
+    ) -> Option<RunView<'a>> {
+        let word = |at: usize| u64::from_le_bytes(header.as_chunks().0[at]);
+        let place = Place { position: word(3), stream_id: word(4), offset: word(5) };
+        let count = half(header, 4);
+        let events = PackedEvents::parse(packed, count, limit::EVENT_BYTES as u32).ok()?;
+        let (mut texts, indexes) = rest.split_at_checked(half(header, 5) as usize)?;
+        let stream = if texts.is_empty() { "" } else { take_text(&mut texts)? };
+        let (indexes, []) = indexes.as_chunks() else { return None };
+        let rise = indexes.is_sorted_by(|a, b| u32::from_le_bytes(*a) < u32::from_le_bytes(*b));
+        let (origin, timestamp_ns) = (Origin::take(texts)?, word(6));
+        place.offset.checked_add(1 << 32)?;
+        (rise && (indexes.is_empty() || indexes.len() == count as usize)).then_some(RunView {
+            place,
+            timestamp_ns,
+            stream,
+            origin,
+            events,
+            attributes,
+            indexes,
+        })
+    }
+
+    /// The offsets of its events, which rise.
+    pub fn offsets(&self) -> impl DoubleEndedIterator<Item = u64> + use<'a> {
+        let (first, indexes) = (self.place.offset, self.indexes);
+        let index = move |at: u32| indexes.get(at as usize).map_or(at, |i| u32::from_le_bytes(*i));
+        (0..self.events.count()).map(move |at| first + u64::from(index(at)))
+    }
+}
+
+impl std::fmt::Debug for RunView<'_> {
+    /// Shows the shape, never the data.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let count = self.events.count();
+        f.debug_struct("RunView").field("place", &self.place).field("count", &count).finish()
+    }
+}
+
+fn half(header: &[u8; RUN_HEADER_BYTES], at: usize) -> u32 {
+    u32::from_le_bytes(header.as_chunks().0[at])
+}
+
+fn malformed(what: &str) -> Error {
+    Error::protocol(format!("a run of events in the response {what}"))
+}

@@ -1,0 +1,54 @@
+/**
+ * From events to state: follows many streams, and keeps balances right across a crash.
+ *
+ *     node read_models.js [ADDRESS [TOKEN CA_FILE]]
+ */
+
+import assert from 'node:assert/strict';
+import { Client, DataClass } from '@kimberlite/client';
+import { fromArguments } from './arguments.js';
+
+await using client = await Client.connect(fromArguments());
+
+const first = await client.createStream('account-1', DataClass.NonPHI);
+const second = await client.createStream('account-2', DataClass.NonPHI);
+await client.append(first, [{ data: '100', type: 'deposited' }]);
+await client.append(second, [{ data: '50', type: 'deposited' }]);
+await client.append(first, [{ data: '-30', type: 'withdrawn' }]);
+
+// cut-begin follow
+await using accounts = await client.follow({ prefix: 'account-' });
+let seen = 0;
+for await (const event of accounts) {
+  console.log(event.stream, event.offset, event.type);
+  if (++seen === 3) break;
+}
+// cut-end
+
+// cut-begin reader
+const model = new Map<string, { balance: number; nextOffset: number }>();
+
+async function project(count: number, crashes = false): Promise<void> {
+  await using reader = await client.reader('balances', { prefix: 'account-' });
+  for await (const event of reader) {
+    const { balance, nextOffset } = model.get(event.stream) ?? { balance: 0, nextOffset: 0 };
+    // After a crash an event may come again.
+    if (event.offset >= nextOffset) {
+      const amount = Number(event.data.toString());
+      model.set(event.stream, { balance: balance + amount, nextOffset: event.offset + 1 });
+    }
+    count -= 1;
+    if (count === 0 && crashes) return;
+    await reader.commit(event);
+    if (count === 0) return;
+  }
+}
+
+await project(2, true); // Applies the second event, and stops before its commit.
+await project(2); // Gets the second event again, then the third.
+// cut-end
+
+assert.deepEqual(Object.fromEntries(model), {
+  'account-1': { balance: 70, nextOffset: 2 },
+  'account-2': { balance: 50, nextOffset: 1 },
+});

@@ -1,0 +1,180 @@
+//! Events with attributes: appends, transactions and CloudEvents.
+
+use kimberlite_ffi::*;
+
+use super::World;
+use super::arguments::{ABSURD, Arena, Slot};
+use super::writing::{expected, stream_id};
+use crate::input::Input;
+
+const CLOUD_EVENTS: &[&str] = &[
+    r#"{"specversion":"1.0","id":"1","source":"/a","type":"x","data":{"n":1}}"#,
+    r#"[{"specversion":"1.0","id":"2","source":"/a","type":"y","data_base64":"AP8="}]"#,
+    r#"{"specversion":"1.0","id":"3","source":"/","type":"x","time":"1969-01-01T00:00:00Z"}"#,
+    "[]",
+];
+
+/// Events as kmb_append_events takes them.
+struct Packed {
+    data: *const u8,
+    data_len: usize,
+    lens: *const u32,
+    count: usize,
+    attributes: u32,
+}
+
+impl Packed {
+    /// As many events with any attributes: right, or with one argument wrong.
+    fn new(arena: &mut Arena, count: usize, input: &mut Input<'_>) -> Packed {
+        let (shape, set) = (input.u8(), u32::from(input.u8()));
+        let known = (1 << (KMB_ATTRIBUTE_METADATA + 1)) - (1 << KMB_ATTRIBUTE_TYPE);
+        let attributes = if shape == 255 { set } else { !set & known };
+        let columns = (0..u32::BITS).filter(|bit| attributes >> bit & 1 == 1).map(Some);
+        let (mut bytes, mut lens) = (Vec::new(), Vec::new());
+        for column in std::iter::once(None).chain(columns) {
+            for _ in 0..count {
+                let value = value(column, input);
+                bytes.extend(value);
+                lens.push(value.len() as u32);
+            }
+        }
+        if let (254, Some(len)) = (shape, lens.last_mut()) {
+            *len = input.u32();
+        }
+        let (data, data_len) = (arena.keep(&bytes), bytes.len());
+        let packed = Packed { data, data_len, lens: arena.keep_words(lens), count, attributes };
+        match shape {
+            250 => Packed { data: std::ptr::null(), ..packed },
+            251 => Packed { lens: std::ptr::null(), ..packed },
+            252 => Packed { data_len: data_len / 2, ..packed },
+            253 => Packed { count: ABSURD[count % ABSURD.len()], ..packed },
+            _ => packed,
+        }
+    }
+}
+
+/// An event's data or one of its attributes: valid, absent, or what the script says.
+fn value<'a>(attribute: Option<u32>, input: &mut Input<'a>) -> &'a [u8] {
+    match (input.u8(), attribute) {
+        (200.., _) => input.short(),
+        (150.., _) => b"",
+        (_, Some(KMB_ATTRIBUTE_TIME)) => &[1, 2, 3, 4, 5, 6, 7, 0xf8],
+        (_, Some(KMB_ATTRIBUTE_METADATA) | None) => br#"{"n":1}"#,
+        (choice, _) => [b"x", b"y"][usize::from(choice & 1)],
+    }
+}
+
+impl World {
+    pub(super) fn append_events(&mut self, submit: bool, input: &mut Input<'_>) {
+        let (client, with_key) = (self.handle(&self.clients, input), input.flag());
+        let (stream, at, call) = (stream_id(input), expected(input), self.arena.call(input));
+        let ((producer, sequence), count) = (self.key(input), (1 + input.below(5)) % 5);
+        let Packed { data, data_len: len, lens, count, attributes: set } =
+            Packed::new(&mut self.arena, count, input);
+        let appended: Option<KmbAppended> = self.either(
+            submit,
+            input,
+            |out, detail| unsafe {
+                if with_key {
+                    kmb_append_events_with_key(
+                        client, producer, sequence, stream, at, data, len, lens, count, set, call,
+                        out, detail,
+                    )
+                } else {
+                    kmb_append_events(
+                        client, stream, at, data, len, lens, count, set, call, out, detail,
+                    )
+                }
+            },
+            |queue, out, detail| unsafe {
+                if with_key {
+                    kmb_submit_append_events_with_key(
+                        client, queue, producer, sequence, stream, at, data, len, lens, count, set,
+                        call, 0, out, detail,
+                    )
+                } else {
+                    kmb_submit_append_events(
+                        client, queue, stream, at, data, len, lens, count, set, call, 0, out,
+                        detail,
+                    )
+                }
+            },
+        );
+        if let Some(appended) = appended {
+            assert_eq!(appended.count as usize, count, "another number of events");
+        }
+    }
+
+    pub(super) fn transact(&mut self, submit: bool, input: &mut Input<'_>) {
+        let (client, call) = (self.handle(&self.clients, input), self.arena.call(input));
+        let (producer, sequence) = if input.flag() { self.key(input) } else { (0, 0) };
+        let (mut appends, mut unchanged) = ((1 + input.below(4)) % 4, input.below(3));
+        let mut parts: Box<[_]> =
+            (0..appends + unchanged).map(|index| part(index < appends, input)).collect();
+        let count = parts[..appends].iter().map(|part| part.count as usize).sum();
+        let Packed { data, data_len: len, lens, attributes: set, .. } =
+            Packed::new(&mut self.arena, count, input);
+        let (shape, absurd) = (input.u8(), ABSURD[input.below(ABSURD.len())]);
+        match (shape, parts.last_mut()) {
+            (252, _) => appends = absurd,
+            (253, _) => unchanged = absurd,
+            (254, Some(last)) => last.count = absurd as u64,
+            _ => {}
+        }
+        let parts = if shape == 255 { std::ptr::null() } else { parts.as_ptr() };
+        let done: Option<*mut KmbTransacted> = self.either(
+            submit,
+            input,
+            |out, detail| unsafe {
+                kmb_transact(
+                    client, producer, sequence, parts, appends, unchanged, data, len, lens, set,
+                    call, out, detail,
+                )
+            },
+            |queue, out, detail| unsafe {
+                kmb_submit_transact(
+                    client, queue, producer, sequence, parts, appends, unchanged, data, len, lens,
+                    set, call, 0, out, detail,
+                )
+            },
+        );
+        if let Some(done) = done {
+            unsafe {
+                assert_eq!((*done).count, appends, "another number of appends");
+                super::results::check_bytes((*done).first_offsets.cast(), appends * 8);
+                kmb_transacted_free(done);
+            }
+        }
+    }
+
+    pub(super) fn cloud_events(&mut self, write: bool, input: &mut Input<'_>) {
+        let mut slot = Slot::new(input);
+        let error = if write {
+            let (source, source_len) = self.arena.text(input, &["/orders", ""]);
+            let (first, count) = (input.number(), (1 + input.below(5)) % 5);
+            let Packed { data, data_len: len, lens, count, attributes: set } =
+                Packed::new(&mut self.arena, count, input);
+            self.called(|detail| unsafe {
+                let out = slot.pointer();
+                kmb_to_cloud_events(
+                    data, len, lens, count, set, first, source, source_len, out, detail,
+                )
+            })
+        } else {
+            let (json, len) = self.arena.text(input, CLOUD_EVENTS);
+            self.called(|detail| unsafe {
+                kmb_from_cloud_events(json, len, slot.pointer(), detail)
+            })
+        };
+        self.pages.extend(slot.take(error));
+    }
+}
+
+fn part(is_append: bool, input: &mut Input<'_>) -> KmbStreamPart {
+    let stream_id = stream_id(input);
+    if is_append {
+        KmbStreamPart { stream_id, offset: expected(input), count: (1 + input.below(4) as u64) % 4 }
+    } else {
+        KmbStreamPart { stream_id, offset: input.number(), count: u64::from(input.u8() == 255) }
+    }
+}

@@ -1,0 +1,187 @@
+//! Filters, followers, named readers, and clients that act for a person.
+
+use kimberlite_ffi::*;
+
+use super::World;
+use super::arguments::{ABSURD, Arena, Slot};
+use super::results::check_text;
+use super::writing::stream_id;
+use crate::input::Input;
+
+const READERS: &[&str] = &["billing", "search", ""];
+
+/// Opening a reader that has an owner waits until the deadline.
+const SHORT_CALL: KmbCallOptions =
+    KmbCallOptions { timeout_ms: 30, min_position: 0, flags: 0, reserved: 0, reserved_2: 0 };
+
+/// None, one that is right, or one with a wrong field.
+fn filter(arena: &mut Arena, input: &mut Input<'_>) -> Option<KmbFilter> {
+    let (shape, type_count, subject_count) = (input.u8(), input.u8() % 3, input.u8() % 3);
+    let mut word = |known: [&'static str; 2]| match input.u8() {
+        200.. => input.short(),
+        choice => known[usize::from(choice & 1)].as_bytes(),
+    };
+    let prefix = word(["", "ORD"]);
+    let values: Vec<_> = (0..type_count + subject_count).map(|_| word(["x", "y"])).collect();
+    let text = [prefix, &values.concat()].concat();
+    let made = KmbFilter {
+        text: arena.keep(&text).cast(),
+        text_len: text.len(),
+        lens: arena.keep_words(values.iter().map(|value| value.len() as u32).collect()),
+        prefix_len: prefix.len() as u32,
+        type_count: type_count.into(),
+        subject_count: subject_count.into(),
+        data_classes: 0,
+    };
+    Some(match shape {
+        200..=219 => return None,
+        220..=239 => KmbFilter { data_classes: input.number() as u32, ..made },
+        250 => KmbFilter { text: std::ptr::null(), ..made },
+        251 => KmbFilter { lens: std::ptr::null(), ..made },
+        252 => KmbFilter { text_len: ABSURD[input.below(ABSURD.len())], ..made },
+        253 => KmbFilter { prefix_len: input.number() as u32, ..made },
+        254 => KmbFilter { type_count: u32::MAX, ..made },
+        255 => KmbFilter { subject_count: u32::MAX, ..made },
+        _ => made,
+    })
+}
+
+fn place(input: &mut Input<'_>) -> Option<KmbPlace> {
+    (input.u8() < 250).then(|| KmbPlace {
+        position: input.number(),
+        stream_id: input.number(),
+        offset: input.number(),
+    })
+}
+
+fn pointer<T>(value: Option<&T>) -> *const T {
+    value.map_or(std::ptr::null(), std::ptr::from_ref)
+}
+
+impl World {
+    pub(super) fn acting_for(&mut self, input: &mut Input<'_>) {
+        let client = self.handle(&self.clients, input);
+        let (user, user_len) = self.arena.text(input, &["ann", ""]);
+        let (purpose, len) = self.arena.text(input, &["care", ""]);
+        let mut slot = Slot::new(input);
+        let error = self.called(|detail| unsafe {
+            kmb_client_acting_for(client, user, user_len, purpose, len, slot.pointer(), detail)
+        });
+        self.clients.extend(slot.take(error));
+    }
+
+    /// A read or a reader with a filter.
+    pub(super) fn read_filtered(&mut self, submit: bool, input: &mut Input<'_>) {
+        let (client, by_pages) = (self.handle(&self.clients, input), input.flag());
+        let (stream, from, call) = (stream_id(input), input.number(), self.arena.call(input));
+        let (max, bytes) = (input.number().wrapping_add(1), input.number());
+        let filter = filter(&mut self.arena, input);
+        let filter = pointer(filter.as_ref());
+        if by_pages {
+            let mut slot = Slot::new(input);
+            let error = self.called(|detail| unsafe {
+                let out = slot.pointer();
+                kmb_reader_new_filtered(client, stream, from, filter, max, call, out, detail)
+            });
+            return self.readers.extend(slot.take(error));
+        }
+        let page = self.either(
+            submit,
+            input,
+            |out, detail| unsafe {
+                kmb_read_filtered(client, stream, from, filter, max, bytes, call, out, detail)
+            },
+            |queue, out, detail| unsafe {
+                kmb_submit_read_filtered(
+                    client, queue, stream, from, filter, max, bytes, call, 0, out, detail,
+                )
+            },
+        );
+        self.pages.extend(page);
+    }
+
+    /// A subscription with a filter, a follower or a named reader.
+    pub(super) fn follow(&mut self, submit: bool, input: &mut Input<'_>) {
+        let (client, kind) = (self.handle(&self.clients, input), input.below(3));
+        let (stream, from, call) = (stream_id(input), input.number(), self.arena.call(input));
+        let (name, len) = self.arena.text(input, READERS);
+        let (place, filter) = (place(input), filter(&mut self.arena, input));
+        let (place, filter) = (pointer(place.as_ref()), pointer(filter.as_ref()));
+        let short = if call.is_null() { std::ptr::from_ref(&SHORT_CALL) } else { call };
+        let subscription = self.either(
+            submit,
+            input,
+            |out, detail| unsafe {
+                match kind {
+                    0 => kmb_subscribe_filtered(client, stream, from, filter, call, out, detail),
+                    1 => kmb_follow(client, place, filter, call, out, detail),
+                    _ => kmb_named_reader_open(client, name, len, from, filter, short, out, detail),
+                }
+            },
+            |queue, out, detail| unsafe {
+                match kind {
+                    0 => kmb_submit_subscribe_filtered(
+                        client, queue, stream, from, filter, call, 0, out, detail,
+                    ),
+                    1 => kmb_submit_follow(client, queue, place, filter, call, 0, out, detail),
+                    _ => kmb_submit_named_reader_open(
+                        client, queue, name, len, from, filter, call, 0, out, detail,
+                    ),
+                }
+            },
+        );
+        self.subscriptions.extend(subscription);
+    }
+
+    /// Commits a subscription's own place, or any.
+    pub(super) fn commit(&mut self, submit: bool, input: &mut Input<'_>) {
+        let (reader, call) = (self.handle(&self.subscriptions, input), self.arena.call(input));
+        let mut slot = Slot::new(input);
+        let error =
+            self.called(|detail| unsafe { kmb_subscription_place(reader, slot.pointer(), detail) });
+        let place = slot.take(error).filter(|_| !input.flag()).or_else(|| place(input));
+        let place = pointer(place.as_ref());
+        self.either::<()>(
+            submit,
+            input,
+            |_, detail| unsafe { kmb_named_reader_commit(reader, place, call, detail) },
+            |queue, out, detail| unsafe {
+                kmb_submit_named_reader_commit(reader, queue, place, call, 0, out, detail)
+            },
+        );
+    }
+
+    pub(super) fn list_readers(&mut self, submit: bool, input: &mut Input<'_>) {
+        let (client, call) = (self.handle(&self.clients, input), self.arena.call(input));
+        let list: Option<*mut KmbReaderList> = self.either(
+            submit,
+            input,
+            |out, detail| unsafe { kmb_list_readers(client, call, out, detail) },
+            |queue, out, detail| unsafe {
+                kmb_submit_list_readers(client, queue, call, 0, out, detail)
+            },
+        );
+        let Some(list) = list else { return };
+        unsafe {
+            for index in 0..(*list).count {
+                let reader = &*(*list).readers.add(index);
+                check_text(reader.name, reader.name_len);
+                check_text(reader.principal, reader.principal_len);
+            }
+            kmb_reader_list_free(list);
+        }
+    }
+
+    pub(super) fn delete_reader(&mut self, submit: bool, input: &mut Input<'_>) {
+        let (client, call) = (self.handle(&self.clients, input), self.arena.call(input));
+        let (name, len) = self.arena.text(input, READERS);
+        self.either::<()>(
+            submit,
+            input,
+            |_, detail| unsafe { kmb_delete_reader(client, name, len, call, detail) },
+            |queue, out, detail| unsafe {
+                kmb_submit_delete_reader(client, queue, name, len, call, 0, out, detail)
+            },
+        );
+    }
+}

@@ -1,0 +1,152 @@
+#pragma once
+
+#include <kimberlite-ffi.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <initializer_list>
+#include <iterator>
+#include <limits>
+#include <optional>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+#include "attribute_columns.hpp"
+#include "error.hpp"
+#include "types.hpp"
+
+namespace kimberlite {
+inline namespace KIMBERLITE_MODE {
+
+/// The values that a filter lets pass: a list or a container of them, or any. Calls refuse an empty
+/// list, also `{}`, so that one which happens to be empty does not show everything.
+template <typename T>
+class OneOf {
+ public:
+  /// Lets every value pass.
+  static OneOf any() noexcept { return OneOf(std::nullopt); }
+
+  /// Lets the values of a list pass.
+  OneOf(std::initializer_list<T> values) : values_(values) {}
+
+  /// Lets the values of a container pass.
+  template <typename Values, typename = std::enable_if_t<std::is_constructible_v<
+                                 T, decltype(*std::begin(std::declval<const Values &>()))>>>
+  OneOf(const Values &values) : values_(std::in_place, std::begin(values), std::end(values)) {}
+
+  /// The values; nothing for any.
+  const std::optional<std::vector<T>> &values() const noexcept { return values_; }
+
+ private:
+  explicit OneOf(std::nullopt_t /*any*/) noexcept {}
+
+  std::optional<std::vector<T>> values_;
+};
+
+/// Which events of a stream are wanted: those with one of the types and one of the subjects.
+struct Filter {
+  /// The types.
+  OneOf<std::string> types = OneOf<std::string>::any();
+  /// The subjects.
+  OneOf<std::string> subjects = OneOf<std::string>::any();
+};
+
+/// What `follow` and `reader` deliver: the events that pass all tests.
+struct FollowOptions {
+  /// Where to begin: by default the start; `{position}`, `Place::now()`, or, only for `follow`, any
+  /// place. A named reader uses it only when it is new.
+  Place from{};
+  /// How the names of the streams begin; the case of ASCII letters does not matter.
+  std::string prefix{};
+  /// The classes of the streams.
+  OneOf<DataClass> data_classes = OneOf<DataClass>::any();
+  /// The types of the events.
+  OneOf<std::string> types = OneOf<std::string>::any();
+  /// The subjects of the events.
+  OneOf<std::string> subjects = OneOf<std::string>::any();
+  /// The deadline for opening; a named reader waits this long for another owner to leave.
+  Timeout timeout = std::nullopt;
+};
+
+namespace internal {
+
+/// A filter as the library takes it.
+class PackedFilter {
+ public:
+  static Result<PackedFilter> of(const Filter &filter) {
+    return of({}, OneOf<DataClass>::any(), filter.types, filter.subjects);
+  }
+
+  static Result<PackedFilter> of(const FollowOptions &options) {
+    return of(options.prefix, options.data_classes, options.types, options.subjects);
+  }
+
+  static Result<PackedFilter> of_reader(const FollowOptions &options) {
+    if (options.from != Place{options.from.position}) {
+      return Error(ErrorCode::InvalidArgument,
+                   "from has a stream or an offset, but a named reader begins at a position");
+    }
+    return of(options);
+  }
+
+  /// The result points into this object.
+  KmbFilter raw() const noexcept {
+    KmbFilter made = counts_;
+    made.text = text_.data();
+    made.text_len = text_.size();
+    made.lens = lengths_.data();
+    return made;
+  }
+
+ private:
+  static Result<PackedFilter> of(const std::string &prefix, const OneOf<DataClass> &classes,
+                                 const OneOf<std::string> &types,
+                                 const OneOf<std::string> &subjects) {
+    for (const auto &[name, is_refused] :
+         {std::pair("data_classes", is_empty(classes)), std::pair("types", is_empty(types)),
+          std::pair("subjects", is_empty(subjects))}) {
+      if (is_refused) {
+        return Error(ErrorCode::InvalidArgument,
+                     std::string(name) + " is empty; give at least one, or leave it out for any");
+      }
+    }
+    PackedFilter made;
+    made.text_ = prefix;
+    made.counts_.prefix_len = length_of(prefix);
+    made.counts_.type_count = made.add(types);
+    made.counts_.subject_count = made.add(subjects);
+    // A number without a bit becomes the highest one, which the library refuses as unknown.
+    constexpr unsigned highest = std::numeric_limits<std::uint32_t>::digits - 1;
+    for (const DataClass data_class : classes.values().value_or(std::vector<DataClass>())) {
+      made.counts_.data_classes |= 1U << std::min(static_cast<unsigned>(data_class), highest);
+    }
+    return made;
+  }
+
+  template <typename T>
+  static bool is_empty(const OneOf<T> &list) noexcept {
+    return list.values() && list.values()->empty();
+  }
+
+  std::uint32_t add(const OneOf<std::string> &list) {
+    if (!list.values()) {
+      return 0;
+    }
+    for (const std::string &value : *list.values()) {
+      text_ += value;
+      lengths_.push_back(length_of(value));
+    }
+    return static_cast<std::uint32_t>(list.values()->size());
+  }
+
+  KmbFilter counts_{};
+  std::string text_;
+  std::vector<std::uint32_t> lengths_;
+};
+
+}  // namespace internal
+
+}  // namespace KIMBERLITE_MODE
+}  // namespace kimberlite

@@ -1,0 +1,109 @@
+#pragma once
+
+#include <kimberlite-ffi.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "batch.hpp"
+#include "error.hpp"
+#include "page.hpp"
+#include "types.hpp"
+
+namespace kimberlite {
+inline namespace KIMBERLITE_MODE {
+
+/// An append of a transaction.
+struct StreamAppend {
+  /// The stream, which no other append of the transaction may have.
+  StreamId stream;
+  /// At least one event.
+  Batch events;
+  /// The transaction happens only if this is the stream's next offset.
+  std::optional<Offset> expected_offset = std::nullopt;
+};
+
+/// A condition of a transaction: a stream still ends at an offset.
+struct Unchanged {
+  /// The stream.
+  StreamId stream;
+  /// The next offset that it must have.
+  Offset offset = 0;
+};
+
+/// The result of a transaction.
+struct TransactResult {
+  /// For each append, the offset of its first event.
+  std::vector<Offset> first_offsets;
+  /// When it was committed.
+  Timestamp timestamp;
+  /// Its position, which no other events have.
+  Position position = 0;
+};
+
+namespace internal {
+
+inline TransactResult transact_result(KmbTransacted *done) {
+  const std::unique_ptr<KmbTransacted, Freed<kmb_transacted_free>> owned(done);
+  return {{done->first_offsets, done->first_offsets + done->count},
+          time_of(done->timestamp_ns),
+          done->position};
+}
+
+/// A transaction as `kmb_transact` takes it.
+class PackedTransaction {
+ public:
+  static Result<PackedTransaction> of(const std::optional<AppendKey> &key,
+                                      const std::vector<StreamAppend> &appends,
+                                      const std::vector<Unchanged> &unchanged) {
+    // The library would take zeros for no key, and carry out every repetition.
+    if (key && key->producer_id == 0) {
+      return Error(ErrorCode::InvalidArgument,
+                   "the key's producer_id is 0; use that of open_producer or of an error");
+    }
+    auto events = std::make_unique<Batch>();
+    std::vector<KmbStreamPart> parts;
+    parts.reserve(appends.size() + unchanged.size());
+    for (const StreamAppend &append : appends) {
+      const Result<std::uint64_t> offset = expected(append.expected_offset);
+      if (!offset) {
+        return offset.error();
+      }
+      parts.push_back({append.stream.value, *offset, append.events.size()});
+      events->extend(append.events);
+    }
+    for (const Unchanged &condition : unchanged) {
+      parts.push_back({condition.stream.value, condition.offset, 0});
+    }
+    Result<PackedBatch> packed = PackedBatch::of(*events);
+    if (!packed) {
+      return packed.error();
+    }
+    return PackedTransaction{key.value_or(AppendKey{}), std::move(parts), appends.size(),
+                             std::move(events), *std::move(packed)};
+  }
+
+  /// Calls a function with the arguments of `kmb_transact` from the key to the attributes.
+  template <typename Transact>
+  KmbError pass(Transact transact) const {
+    return transact(key.producer_id, key.sequence, parts.data(), append_count,
+                    parts.size() - append_count, packed.data().data(), packed.data().size(),
+                    packed.lengths(), packed.attributes());
+  }
+
+  AppendKey key;
+  std::vector<KmbStreamPart> parts;
+  std::size_t append_count;
+  /// `packed` points to it, so it must not move with this object.
+  std::unique_ptr<const Batch> events;
+  PackedBatch packed;
+};
+
+}  // namespace internal
+
+}  // namespace KIMBERLITE_MODE
+}  // namespace kimberlite

@@ -1,0 +1,102 @@
+using System;
+using System.Collections.Generic;
+using System.Linq;
+using System.Threading;
+using System.Threading.Tasks;
+
+namespace Kimberlite.Client
+{
+    /// <content>Appending to several streams at once.</content>
+    public sealed partial class KimberliteClient
+    {
+        /// <summary>Appends to several streams, all or nothing; the task completes once that is
+        /// durable.</summary>
+        /// <remarks>The events together have the limits of one append. If the outcome remains
+        /// unknown, <see cref="TransactWithKeyAsync"/> settles it.</remarks>
+        /// <param name="appends">The appends, each to another stream.</param>
+        /// <param name="unchanged">The streams that must still end at an offset.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The first offset of each append, the position and the time.</returns>
+        /// <exception cref="OffsetMismatchException">A stream has another next offset than the
+        /// expected one.</exception>
+        public Task<TransactResult> TransactAsync(
+            IEnumerable<StreamAppend> appends,
+            IEnumerable<StreamOffset>? unchanged = null,
+            CancellationToken cancellationToken = default) =>
+            Transact(default, appends, unchanged, cancellationToken);
+
+        /// <summary>Settles a transaction whose outcome is unknown, as
+        /// <see cref="AppendWithKeyAsync"/> settles an append.</summary>
+        /// <param name="key">The key from the error, or one with a producer from
+        /// <see cref="OpenProducerAsync"/>.</param>
+        /// <param name="appends">The appends of the first attempt.</param>
+        /// <param name="unchanged">The conditions of the first attempt.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The outcome of the transaction.</returns>
+        public Task<TransactResult> TransactWithKeyAsync(
+            AppendKey key,
+            IEnumerable<StreamAppend> appends,
+            IEnumerable<StreamOffset>? unchanged = null,
+            CancellationToken cancellationToken = default) =>
+            // The library takes zeros for no key, and would append a second time.
+            key.ProducerId == 0
+                ? Task.FromException<TransactResult>(new InvalidArgumentException(
+                    "key.ProducerId is 0; a producer's id is at least 1"))
+                : Transact(key, appends, unchanged, cancellationToken);
+
+        /// <summary>Returns the parts of appends, and collects their events.</summary>
+        private static List<KmbStreamPart> Parts(
+            IEnumerable<StreamAppend> appends, List<NewEvent> events)
+        {
+            var parts = new List<KmbStreamPart>();
+            foreach (var one in appends ?? throw new InvalidArgumentException("appends is null"))
+            {
+                NewEvent[] own = one.Events.ToNewEvents();
+                events.AddRange(own);
+                ulong expected = one.ExpectedOffset is long offset
+                    ? Times.Count(offset, $"appends[{parts.Count}].ExpectedOffset")
+                    : Abi.AnyOffset;
+                parts.Add(new KmbStreamPart
+                {
+                    StreamId = (ulong)one.Stream.Value,
+                    Offset = expected,
+                    Count = (ulong)own.Length,
+                });
+            }
+            return parts;
+        }
+
+        private static KmbStreamPart Condition(StreamOffset one, int index) => new KmbStreamPart
+        {
+            StreamId = (ulong)one.Stream.Value,
+            Offset = Times.Count(one.Offset, $"unchanged[{index}].Offset"),
+        };
+
+        private unsafe Task<TransactResult> Transact(
+            AppendKey key,
+            IEnumerable<StreamAppend> appends,
+            IEnumerable<StreamOffset>? unchanged,
+            CancellationToken cancellationToken) =>
+            Ask(
+                (client, queue, call, tag, operation, detail) =>
+                {
+                    var events = new List<NewEvent>();
+                    List<KmbStreamPart> parts = Parts(appends, events);
+                    int appendCount = parts.Count;
+                    parts.AddRange((unchanged ?? Array.Empty<StreamOffset>()).Select(Condition));
+                    using Packed packed = AttributePacker.Pack(events.ToArray());
+                    fixed (KmbStreamPart* first = parts.ToArray())
+                    fixed (byte* data = packed.Data.Span)
+                    fixed (uint* lengths = packed.Lengths)
+                    {
+                        return Native.kmb_submit_transact(
+                            client, queue, (ulong)key.ProducerId, (ulong)key.Sequence,
+                            first, (UIntPtr)appendCount, (UIntPtr)(parts.Count - appendCount),
+                            data, (UIntPtr)packed.Data.Length, lengths, packed.Attributes,
+                            call, tag, operation, detail);
+                    }
+                },
+                completion => new TransactResult(completion),
+                cancellationToken);
+    }
+}

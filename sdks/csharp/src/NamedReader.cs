@@ -1,0 +1,79 @@
+using System;
+using System.Threading;
+using System.Threading.Tasks;
+
+namespace Kimberlite.Client
+{
+    /// <summary>A follower whose place the database keeps under a name. Open it with
+    /// <see cref="KimberliteClient.OpenReaderAsync"/>; disposing it releases the name.</summary>
+    /// <remarks>The next owner continues after the last commit, so after a crash it gets the events
+    /// since then again.</remarks>
+    public sealed class NamedReader : Subscription
+    {
+        private readonly LiveSource source;
+
+        internal NamedReader(LiveSource source)
+            : base(source) => this.source = source;
+
+        /// <summary>Stores that this event and all before it were handled.</summary>
+        /// <param name="one">An event of this reader.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>A task that completes when that is durable.</returns>
+        /// <exception cref="ReaderTakenException">The reader has another owner by now, or was
+        /// deleted.</exception>
+        public Task CommitAsync(Event one, CancellationToken cancellationToken = default) =>
+            one.NextPlace is Place place
+                ? CommitAsync(place, cancellationToken)
+                : Task.FromException(new InvalidArgumentException(
+                    "the event has no place; commit one that this reader gave"));
+
+        /// <summary>Stores that all events before a place were handled. A place before the stored
+        /// one changes nothing.</summary>
+        /// <param name="place">A place that this reader has reached, such as
+        /// <see cref="Subscription.Place"/>.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>A task that completes when that is durable.</returns>
+        /// <exception cref="ReaderTakenException">The reader has another owner by now, or was
+        /// deleted.</exception>
+        public Task CommitAsync(Place place, CancellationToken cancellationToken = default) =>
+            source.CommitAsync(place, cancellationToken);
+    }
+
+    /// <summary>Information about a named reader.</summary>
+    public sealed class ReaderInfo
+    {
+        internal unsafe ReaderInfo(KmbReaderInfo* info)
+        {
+            Name = Text.Of(info->Name, info->NameLen);
+            Principal = Text.Of(info->Principal, info->PrincipalLen);
+            Place = new Place(
+                (long)info->Position, new StreamId((long)info->StreamId), (long)info->Offset);
+            LagEvents = (long)info->LagEvents;
+            Lag = TimeSpan.FromMilliseconds(info->LagMs);
+            IsActive = info->IsActive != 0;
+        }
+
+        /// <summary>Its name.</summary>
+        public string Name { get; }
+
+        /// <summary>Whose it is.</summary>
+        public string Principal { get; }
+
+        /// <summary>Where it continues.</summary>
+        public Place Place { get; }
+
+        /// <summary>The events from there on in the streams that it follows, of any type and
+        /// subject.</summary>
+        public long LagEvents { get; }
+
+        /// <summary>How long ago the first of them was committed; zero without any.</summary>
+        public TimeSpan Lag { get; }
+
+        /// <summary>Whether it has an owner.</summary>
+        public bool IsActive { get; }
+
+        /// <inheritdoc/>
+        public override string ToString() =>
+            $"ReaderInfo({Name}, {LagEvents} events behind, active: {IsActive})";
+    }
+}

@@ -1,0 +1,72 @@
+using System;
+using System.Collections.Generic;
+
+namespace Kimberlite.Client
+{
+    /// <summary>The events that a transaction appends to one stream.</summary>
+    public readonly struct StreamAppend
+    {
+        /// <summary>Creates an append for <see cref="KimberliteClient.TransactAsync"/>.</summary>
+        /// <param name="stream">The stream to append to.</param>
+        /// <param name="events">As for <see cref="KimberliteClient.AppendAsync"/>.</param>
+        /// <param name="expectedOffset">The offset that the first event must get; null for
+        /// any.</param>
+        public StreamAppend(StreamId stream, Events events, long? expectedOffset = null)
+        {
+            Stream = stream;
+            Events = events;
+            ExpectedOffset = expectedOffset;
+        }
+
+        /// <summary>The stream to append to.</summary>
+        public StreamId Stream { get; }
+
+        /// <summary>The offset that the first event must get; null for any.</summary>
+        public long? ExpectedOffset { get; }
+
+        internal Events Events { get; }
+    }
+
+    /// <summary>A condition of a transaction: a stream still ends at an offset.</summary>
+    public readonly struct StreamOffset
+    {
+        /// <summary>Creates a condition for <see cref="KimberliteClient.TransactAsync"/>.</summary>
+        /// <param name="stream">The stream.</param>
+        /// <param name="offset">The next offset that it must have.</param>
+        public StreamOffset(StreamId stream, long offset)
+        {
+            Stream = stream;
+            Offset = offset;
+        }
+
+        /// <summary>The stream.</summary>
+        public StreamId Stream { get; }
+
+        /// <summary>The next offset that it must have.</summary>
+        public long Offset { get; }
+    }
+
+    /// <summary>The result of a transaction.</summary>
+    public sealed class TransactResult
+    {
+        internal unsafe TransactResult(KmbCompletion* completion)
+        {
+            var found = (KmbTransacted*)completion->Result;
+            FirstOffsets = new ReadOnlySpan<long>(found->FirstOffsets, (int)found->Count).ToArray();
+            TimestampNs = (long)found->TimestampNs;
+            Position = (long)found->Position;
+        }
+
+        /// <summary>For each append, the offset of its first event.</summary>
+        public IReadOnlyList<long> FirstOffsets { get; }
+
+        /// <summary>When the events were committed, in nanoseconds since the Unix epoch.</summary>
+        public long TimestampNs { get; }
+
+        /// <summary>When the events were committed.</summary>
+        public DateTimeOffset Timestamp => Times.Of(TimestampNs);
+
+        /// <summary>The position of all its events, which no others have.</summary>
+        public long Position { get; }
+    }
+}

@@ -1,0 +1,184 @@
+package kimberlite
+
+import (
+	"context"
+	"runtime"
+	"time"
+	"unsafe"
+
+	"github.com/kimberlitedb/kimberlite-go/internal/native"
+)
+
+// Place is a point in the order of a tenant's events, which is by position, then stream id, then
+// offset; the events from it on come next. The zero Place is before all events, and one with only a
+// position is before those of that position.
+type Place struct {
+	// Position is a position.
+	Position Position
+	// StreamID is a stream within that position.
+	StreamID StreamID
+	// Offset is an offset of that stream.
+	Offset Offset
+}
+
+// FromNow is the place from which to follow only new events.
+func FromNow() Place { return Place{Position: native.FromNow} }
+
+func (p Place) native() *native.Place {
+	return &native.Place{
+		Position: uint64(p.Position), StreamID: uint64(p.StreamID), Offset: uint64(p.Offset),
+	}
+}
+
+// FollowOptions say where a follower begins, and what it gets. Its lists are like those of a
+// [Filter]: nil sets no condition, and an empty one is refused.
+type FollowOptions struct {
+	// From is where it begins: by default before all events. See also [FromNow].
+	From Place
+	// Prefix is how a stream's name must begin, whatever the case of ASCII letters.
+	Prefix string
+	// DataClasses are the classes of which a stream must have one.
+	DataClasses []DataClass
+	// Types are the types of which an event must have one.
+	Types []string
+	// Subjects are the subjects of which an event must have one.
+	Subjects []string
+}
+
+func (o FollowOptions) packed() (*packedFilter, error) {
+	return Filter{o.Types, o.Subjects}.packed(o.Prefix, o.DataClasses)
+}
+
+// Follow delivers the events of all streams, also of those created later, in the order of their
+// places. Each has a [Source]. The context only applies to the call itself.
+func (c *Client) Follow(ctx context.Context, options FollowOptions) (*Subscription, error) {
+	filter, err := options.packed()
+	if err != nil {
+		return nil, err
+	}
+	return c.subscribe(ctx, filter, func(call *native.Call, filter *native.Filter) uint32 {
+		return native.SubmitFollow(c.handle, call.Queue(), options.From.native(), filter,
+			&call.Options, call.Tag, &call.Operation, &call.Detail)
+	})
+}
+
+// NamedReader is a follower whose place the database keeps. Closing it releases it for the next
+// owner.
+type NamedReader struct{ *Subscription }
+
+// Reader follows from the place that the database keeps under a name, which [NamedReader.Commit]
+// moves. Only a new reader begins at [FollowOptions.From], which must be a position without a
+// stream or offset. A reader has one owner at a time: this waits until another has closed it or has
+// been silent for seconds, and returns [ErrReaderTaken] at the deadline.
+func (c *Client) Reader(
+	ctx context.Context, name string, options FollowOptions,
+) (*NamedReader, error) {
+	from := options.From.Position
+	if options.From != (Place{Position: from}) {
+		return nil, failed(ErrInvalidArgument,
+			"From has a stream or an offset, but a new reader begins at a position; set only that")
+	}
+	filter, err := options.packed()
+	if err != nil {
+		return nil, err
+	}
+	s, err := c.subscribe(ctx, filter, func(call *native.Call, filter *native.Filter) uint32 {
+		return native.SubmitNamedReaderOpen(c.handle, call.Queue(),
+			unsafe.StringData(name), uintptr(len(name)), uint64(from), filter,
+			&call.Options, call.Tag, &call.Operation, &call.Detail)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &NamedReader{s}, nil
+}
+
+// Commit stores that an event and all before it are handled, and returns when that is durable. The
+// next owner gets every later event, even those that this one has seen. It returns [ErrReaderTaken]
+// if the reader has another owner by now.
+func (r *NamedReader) Commit(ctx context.Context, event Event) error {
+	if event.StreamID() == 0 {
+		return failed(ErrInvalidArgument, "the event has no source; commit one of this reader")
+	}
+	return r.CommitPlace(ctx, event.NextPlace())
+}
+
+// CommitPlace is [NamedReader.Commit] for all events before a place. A place before the stored one
+// changes nothing.
+func (r *NamedReader) CommitPlace(ctx context.Context, place Place) error {
+	if r == nil || r.Subscription == nil || r.client == nil {
+		return failed(ErrClosed, "the reader was not created by Reader")
+	}
+	call, err := r.client.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer call.Release()
+	defer runtime.KeepAlive(r)
+	return r.client.finish(ctx, call, native.SubmitNamedReaderCommit(r.handle, call.Queue(),
+		place.native(), &call.Options, call.Tag, &call.Operation, &call.Detail))
+}
+
+// Close ends the subscription and releases the reader. Closing it again does nothing.
+func (r *NamedReader) Close() error {
+	if r == nil {
+		return nil
+	}
+	return r.Subscription.Close()
+}
+
+// ReaderInfo is information about a named reader.
+type ReaderInfo struct {
+	// Name is its name.
+	Name string
+	// Principal is whose it is.
+	Principal string
+	// Place is where it continues.
+	Place Place
+	// LagEvents is the number of events from there on in the streams that it follows, of any type
+	// or subject.
+	LagEvents uint64
+	// Lag is how long ago the first of them was committed; 0 without any.
+	Lag time.Duration
+	// Active is whether it has an owner now.
+	Active bool
+}
+
+// ListReaders lists the tenant's named readers by name, with how far each is behind.
+func (c *Client) ListReaders(ctx context.Context) ([]ReaderInfo, error) {
+	call, err := c.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer call.Release()
+	err = c.finish(ctx, call, native.SubmitListReaders(c.handle, call.Queue(),
+		&call.Options, call.Tag, &call.Operation, &call.Detail))
+	if err != nil {
+		return nil, err
+	}
+	list := native.At[native.ReaderList](call.Completion.Result)
+	readers := make([]ReaderInfo, 0, list.Count)
+	for _, info := range native.Slice[native.ReaderInfo](list.Readers, list.Count) {
+		readers = append(readers, ReaderInfo{
+			Name:      native.Text(info.Name, info.NameLen),
+			Principal: native.Text(info.Principal, info.PrincipalLen),
+			Place:     Place{Position(info.Position), StreamID(info.StreamID), Offset(info.Offset)},
+			LagEvents: info.LagEvents,
+			Lag:       time.Duration(info.LagMS) * time.Millisecond,
+			Active:    info.IsActive != 0,
+		})
+	}
+	return readers, nil
+}
+
+// DeleteReader forgets a named reader, if there is one. Its owner gets [ErrReaderTaken].
+func (c *Client) DeleteReader(ctx context.Context, name string) error {
+	call, err := c.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer call.Release()
+	return c.finish(ctx, call, native.SubmitDeleteReader(c.handle, call.Queue(),
+		unsafe.StringData(name), uintptr(len(name)),
+		&call.Options, call.Tag, &call.Operation, &call.Detail))
+}

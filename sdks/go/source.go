@@ -1,0 +1,103 @@
+package kimberlite
+
+import "github.com/kimberlitedb/kimberlite-go/internal/native"
+
+// Source says where an event of a [Filter] or a follower is, and who wrote it. The events of one
+// append share it. Methods such as [Event.Stream] work for every event.
+type Source struct {
+	// StreamID is its stream.
+	StreamID StreamID
+	// Stream is the name of its stream.
+	Stream string
+	// Position is the position of its append, which other events may share.
+	Position Position
+	// WrittenBy is the principal of the writer's token; empty if the database did not record it.
+	WrittenBy string
+	// ActingFor is the person for whom it was written, as the writer claims; empty for none.
+	ActingFor string
+	// Purpose is why it was written, as the writer claims; empty for none.
+	Purpose string
+}
+
+var noSource Source
+
+func (e Event) source() *Source {
+	if source := e.attributes().Source; source != nil {
+		return source
+	}
+	return &noSource
+}
+
+// StreamID returns the event's stream; 0 if it has no [Source].
+func (e Event) StreamID() StreamID { return e.source().StreamID }
+
+// Stream returns the name of the event's stream; empty if it has no [Source].
+func (e Event) Stream() string { return e.source().Stream }
+
+// Position returns the position of the event's append; 0 if it has no [Source].
+func (e Event) Position() Position { return e.source().Position }
+
+// WrittenBy returns [Source.WrittenBy]; empty if the event has no source.
+func (e Event) WrittenBy() string { return e.source().WrittenBy }
+
+// ActingFor returns [Source.ActingFor]; empty if the event has no source.
+func (e Event) ActingFor() string { return e.source().ActingFor }
+
+// Purpose returns [Source.Purpose]; empty if the event has no source.
+func (e Event) Purpose() string { return e.source().Purpose }
+
+// NextPlace returns the place right after the event, to follow from or to commit. If it has no
+// [Source], only the offset is set.
+func (e Event) NextPlace() Place { return Place{e.Position(), e.StreamID(), e.Offset + 1} }
+
+// addOrigins gives the events their offsets and sources, from the library's page. They are copies
+// even for a borrowed page, like attributes.
+func (p *Page) addOrigins(address uintptr) error {
+	var out struct {
+		origins native.Origins
+		detail  uintptr
+	}
+	if code := native.PageOrigins(address, &out.origins, &out.detail); code != 0 {
+		return taken(code, out.detail)
+	}
+	count, sources := out.origins.Count, sourcesOf(&out.origins)
+	numbers := native.Slice[uint32](out.origins.Sources, count)
+	positions := native.Slice[Position](out.origins.Positions, count)
+	p.offsets = append(p.offsets, native.Slice[Offset](out.origins.Offsets, count)...)
+	if p.attributes == nil {
+		p.attributes = make([]*Attributes, count)
+	}
+	// Each event needs attributes of its own, because programs may change them.
+	var spare []Attributes
+	var source *Source
+	for i, number := range numbers {
+		if i == 0 || number != numbers[i-1] || positions[i] != positions[i-1] {
+			next := sources[number]
+			next.Position, source = positions[i], &next
+		}
+		if p.attributes[i] == nil {
+			if spare == nil {
+				spare = make([]Attributes, count)
+			}
+			p.attributes[i] = &spare[i]
+		}
+		p.attributes[i].Source = source
+	}
+	return nil
+}
+
+// sourcesOf returns the sources of a page, without positions.
+func sourcesOf(origins *native.Origins) []Source {
+	text, start := native.Text(origins.Text, origins.TextLen), uint32(0)
+	sources := make([]Source, origins.SourceCount)
+	for i, id := range native.Slice[StreamID](origins.StreamIDs, origins.SourceCount) {
+		source := &sources[i]
+		source.StreamID = id
+		texts := [...]*string{&source.Stream, &source.WrittenBy, &source.ActingFor, &source.Purpose}
+		ends := native.Slice[uint32](origins.TextEnds, uintptr((i+1)*len(texts)))[i*len(texts):]
+		for t, to := range texts {
+			*to, start = text[start:ends[t]], ends[t]
+		}
+	}
+	return sources
+}

@@ -1,0 +1,120 @@
+package kimberlite
+
+import (
+	"context"
+	"slices"
+	"time"
+	"unsafe"
+
+	"github.com/kimberlitedb/kimberlite-go/internal/native"
+)
+
+// Step is an append or a condition of a transaction: see [AppendTo], [AppendEventsTo] and
+// [Unchanged].
+type Step struct {
+	stream      StreamID
+	events      []NewEvent
+	options     []AppendOption
+	isCondition bool
+	offset      Offset
+}
+
+// AppendTo is the step that appends events to a stream, like [Client.Append].
+func AppendTo(stream StreamID, events [][]byte, options ...AppendOption) Step {
+	all := make([]NewEvent, len(events))
+	for i, data := range events {
+		all[i].Data = data
+	}
+	return AppendEventsTo(stream, all, options...)
+}
+
+// AppendEventsTo is the step that appends events with attributes, like [Client.AppendEvents].
+func AppendEventsTo(stream StreamID, events []NewEvent, options ...AppendOption) Step {
+	return Step{stream: stream, events: events, options: options}
+}
+
+// Unchanged is the step that demands that a stream still has this next offset.
+func Unchanged(stream StreamID, offset Offset) Step {
+	return Step{stream: stream, isCondition: true, offset: offset}
+}
+
+// TransactResult is the result of a transaction.
+type TransactResult struct {
+	// FirstOffsets has the offset of the first event of each append, in the order of the steps.
+	FirstOffsets []Offset
+	// Timestamp is when it was committed, in UTC.
+	Timestamp time.Time
+	// Position is its position, which no other events have.
+	Position Position
+}
+
+// Transact appends to several streams if all conditions hold, all or nothing, at one position.
+// Otherwise [ErrOffsetMismatch] names the stream that has changed. It has up to
+// [LimitTransactionStreams] steps, each for another stream, and all its events together have the
+// limits of one append. If the outcome remains unknown, the error has an [Error.AppendKey], with
+// which [Client.TransactWithKey] settles the transaction.
+func (c *Client) Transact(ctx context.Context, steps ...Step) (TransactResult, error) {
+	return c.transact(ctx, AppendKey{}, steps)
+}
+
+// TransactWithKey settles a transaction whose outcome is unknown, as [Client.AppendWithKey] does an
+// append.
+func (c *Client) TransactWithKey(
+	ctx context.Context, key AppendKey, steps ...Step,
+) (TransactResult, error) {
+	// The library takes a key of zeros for none, and would append a second time.
+	if key.ProducerID == 0 {
+		return TransactResult{},
+			failed(ErrInvalidArgument, "key.ProducerID is 0; a producer's id is at least 1")
+	}
+	return c.transact(ctx, key, steps)
+}
+
+func (c *Client) transact(
+	ctx context.Context, key AppendKey, steps []Step,
+) (TransactResult, error) {
+	parts, appends, events, err := packSteps(steps)
+	if err != nil {
+		return TransactResult{}, err
+	}
+	call, err := c.begin(ctx)
+	if err != nil {
+		return TransactResult{}, err
+	}
+	defer call.Release()
+	appending := &c.connected().appending
+	appending.RLock()
+	defer appending.RUnlock()
+	code := native.SubmitTransact(c.handle, call.Queue(), key.ProducerID, key.Sequence,
+		unsafe.SliceData(parts), uintptr(appends), uintptr(len(parts)-appends),
+		unsafe.SliceData(events.data), uintptr(len(events.data)), unsafe.SliceData(events.lengths),
+		events.attributes, &call.Options, call.Tag, &call.Operation, &call.Detail)
+	events.release()
+	if err := c.finish(ctx, call, code); err != nil {
+		return TransactResult{}, err
+	}
+	done := native.At[native.Transacted](call.Completion.Result)
+	offsets := slices.Clone(native.Slice[Offset](done.FirstOffsets, done.Count))
+	return TransactResult{offsets, moment(done.TimestampNS), Position(done.Position)}, nil
+}
+
+// packSteps returns the appends and then the conditions, the number of appends, and their events.
+func packSteps(steps []Step) ([]native.StreamPart, int, *batch, error) {
+	var appends, conditions []native.StreamPart
+	var events []NewEvent
+	for _, step := range steps {
+		part := native.StreamPart{StreamID: uint64(step.stream), Offset: uint64(step.offset)}
+		if step.isCondition {
+			conditions = append(conditions, part)
+			continue
+		}
+		expected, err := expectedOffset(step.options)
+		if err != nil {
+			return nil, 0, nil, err
+		}
+		part.Offset, part.Count = expected, uint64(len(step.events))
+		appends, events = append(appends, part), append(events, step.events...)
+	}
+	packed, err := packEvents(events)
+	return append(appends, conditions...), len(appends), packed, err
+}

@@ -1,0 +1,73 @@
+"""Filters: which streams and events a call wants, packed for the library."""
+
+from __future__ import annotations
+
+import ctypes
+import struct
+from collections.abc import Iterable
+from typing import Optional, TypeVar, Union
+
+from kimberlite._abi import FILTER
+from kimberlite._generated import DataClass, InvalidArgumentError, InvalidDataClassError
+from kimberlite._native import utf8
+
+T = TypeVar("T")
+
+Texts = Union[str, Iterable[str], None]
+"""One text, or several of which any may fit; None for no condition."""
+
+Classes = Union[DataClass, Iterable[DataClass], None]
+"""The same for data classes."""
+
+Filter = Optional["ctypes.Array[ctypes.c_char]"]
+"""A KmbFilter and the memory that it points to; None lets everything pass."""
+
+
+def packed_filter(
+    types: Texts, subjects: Texts, prefix: str = "", data_classes: Classes = None
+) -> Filter:
+    """Returns a filter; None if no argument sets a condition."""
+    if types is None and subjects is None and data_classes is None and prefix == "":
+        return None
+    start = utf8(prefix, "prefix")
+    type_texts, subject_texts = _encoded(types, "types"), _encoded(subjects, "subjects")
+    texts = type_texts + subject_texts
+    counts = len(start), len(type_texts), len(subject_texts), _class_bits(data_classes)
+    lens, text = struct.pack(f"={len(texts)}I", *map(len, texts)), start + b"".join(texts)
+    memory = ctypes.create_string_buffer(bytes(FILTER.size) + lens + text)
+    lens_at = ctypes.addressof(memory) + FILTER.size
+    FILTER.pack_into(memory, 0, lens_at + len(lens), len(text), lens_at, *counts)
+    return memory
+
+
+def _listed(values: T | Iterable[T] | None, kind: type[T], name: str) -> list[T]:
+    if values is None:
+        return []
+    if isinstance(values, kind):
+        return [values]
+    if isinstance(values, (str, bytes)) or not isinstance(values, Iterable):
+        found = type(values).__name__
+        raise TypeError(f"{name} must be a {kind.__name__} or a list of them, not {found}")
+    listed: list[T] = list(values)  # pyright: ignore[reportUnknownArgumentType]
+    if not listed:
+        # The library would take it for no condition, and show everything.
+        raise InvalidArgumentError(f"{name} is empty, so nothing could pass; pass None for any")
+    return listed
+
+
+def _encoded(values: Texts, name: str) -> list[bytes]:
+    return [utf8(text, f"{name}[{i}]") for i, text in enumerate(_listed(values, str, name))]
+
+
+def _class_bits(data_classes: Classes) -> int:
+    bits = 0
+    for i, value in enumerate(_listed(data_classes, DataClass, "data_classes")):
+        if not isinstance(value, int) or isinstance(value, bool):
+            raise TypeError(f"data_classes[{i}] must be a DataClass, not {type(value).__name__}")
+        if value not in list(DataClass):
+            raise InvalidDataClassError(f"data_classes[{i}] is {value}; use a member of DataClass")
+        bits |= 1 << value
+    return bits
+
+
+__all__ = ["Classes", "Filter", "Texts", "packed_filter"]

@@ -1,0 +1,111 @@
+"""The operations of followers and named readers."""
+
+from __future__ import annotations
+
+import ctypes
+from functools import partial
+from typing import Any, Callable, Literal, TypeVar
+
+from kimberlite._abi import FROM_NOW, PLACE, READER_INFO, READER_LIST
+from kimberlite._completions import Completion, Operation, adopted
+from kimberlite._filters import Filter
+from kimberlite._generated import InvalidArgumentError
+from kimberlite._native import quick, string_at, u64, utf8
+from kimberlite._operations import call_options, nothing
+from kimberlite.types import Event, Place, ReaderInfo
+
+T = TypeVar("T")
+
+_PlaceOut: Any = ctypes.c_char * PLACE.size
+
+
+def _start_position(start: object, choices: str) -> int:
+    if isinstance(start, str) and start == "now":
+        return FROM_NOW
+    if not isinstance(start, int):
+        raise TypeError(f'start must be {choices} or "now", not {type(start).__name__}')
+    if u64(start, "start") == FROM_NOW:
+        raise InvalidArgumentError('start is 2**64 - 1, which is no position; use "now"')
+    return start
+
+
+def _packed_place(place: Place, name: str) -> bytes:
+    return PLACE.pack(*(u64(value, f"{name}.{field}") for field, value in place._asdict().items()))
+
+
+def follow(
+    client: int,
+    start: int | Place | Literal["now"],
+    wanted: Filter,
+    timeout_ms: int | None,
+    adopt: Callable[[int], T],
+) -> Operation[T]:
+    if isinstance(start, Place):
+        place = _packed_place(start, "start")
+    else:
+        place = PLACE.pack(_start_position(start, "a position, a Place"), 0, 0)
+    arguments = place, wanted, call_options(timeout_ms)
+    return Operation(quick.kmb_submit_follow, client, arguments, partial(adopted, adopt))
+
+
+def open_reader(
+    client: int,
+    name: str,
+    start: int | Literal["now"],
+    wanted: Filter,
+    timeout_ms: int | None,
+    adopt: Callable[[int], T],
+) -> Operation[T]:
+    text, position = utf8(name, "name"), _start_position(start, "a position")
+    arguments = text, len(text), position, wanted, call_options(timeout_ms)
+    return Operation(quick.kmb_submit_named_reader_open, client, arguments, partial(adopted, adopt))
+
+
+def commit(reader: int, handled: Event | Place, timeout_ms: int | None) -> Operation[None]:
+    place = handled.next_place if isinstance(handled, Event) else handled
+    if not isinstance(place, Place):
+        raise TypeError(
+            f"handled must be an event of a reader or a Place, not {type(handled).__name__}"
+        )
+    arguments = _packed_place(place, "handled"), call_options(timeout_ms)
+    return Operation(quick.kmb_submit_named_reader_commit, reader, arguments, nothing)
+
+
+def place_of(subscription: int) -> Place | None:
+    """Returns the place after the pages that the library has given; None once it is closed."""
+    out = _PlaceOut()
+    if quick.kmb_subscription_place(subscription, out, None):
+        return None
+    return Place._make(PLACE.unpack(out))
+
+
+def _reader_info(fields: tuple[Any, ...]) -> ReaderInfo:
+    name, name_len, principal, principal_len, *place, lag_events, lag_ms, is_active, _ = fields
+    return ReaderInfo(
+        string_at(name, name_len).decode(),
+        string_at(principal, principal_len).decode(),
+        Place._make(place),
+        lag_events,
+        lag_ms,
+        bool(is_active),
+    )
+
+
+def _decode_readers(completion: Completion) -> list[ReaderInfo]:
+    address, count = READER_LIST.unpack(string_at(completion.result, READER_LIST.size))
+    raw = string_at(address, count * READER_INFO.size)
+    return list(map(_reader_info, READER_INFO.iter_unpack(raw)))
+
+
+def list_readers(client: int, timeout_ms: int | None) -> Operation[list[ReaderInfo]]:
+    arguments = (call_options(timeout_ms),)
+    return Operation(quick.kmb_submit_list_readers, client, arguments, _decode_readers)
+
+
+def delete_reader(client: int, name: str, timeout_ms: int | None) -> Operation[None]:
+    text = utf8(name, "name")
+    arguments = text, len(text), call_options(timeout_ms)
+    return Operation(quick.kmb_submit_delete_reader, client, arguments, nothing)
+
+
+__all__ = ["commit", "delete_reader", "follow", "list_readers", "open_reader", "place_of"]

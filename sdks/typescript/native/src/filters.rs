@@ -1,0 +1,61 @@
+//! Filters and places, between JavaScript and the C ABI.
+
+use kimberlite_ffi::{KmbFilter, KmbPlace};
+use napi_derive::napi;
+
+use crate::numbers::U64;
+
+/// Which events are wanted. What is empty or 0 lets all pass.
+#[napi(object, object_to_js = false)]
+pub struct Filter {
+    /// How the stream's name begins.
+    pub prefix: String,
+    /// The classes of streams, as bits.
+    pub data_classes: u32,
+    /// The types of events.
+    pub types: Vec<String>,
+    /// Their subjects.
+    pub subjects: Vec<String>,
+}
+
+impl Filter {
+    /// Passes it to `work` as the library takes it. The pointers are valid until that returns.
+    pub fn with_raw<T>(&self, work: impl FnOnce(&KmbFilter) -> T) -> T {
+        let values = || self.types.iter().chain(&self.subjects);
+        let text: String = [&self.prefix].into_iter().chain(values()).map(String::as_str).collect();
+        // The strings and arrays of JavaScript are too short to overflow 32 bits.
+        let lens: Vec<u32> = values().map(|value| value.len() as u32).collect();
+        work(&KmbFilter {
+            text: text.as_ptr().cast(),
+            text_len: text.len(),
+            lens: lens.as_ptr(),
+            prefix_len: self.prefix.len() as u32,
+            type_count: self.types.len() as u32,
+            subject_count: self.subjects.len() as u32,
+            data_classes: self.data_classes,
+        })
+    }
+}
+
+/// A point in the order of a tenant's events.
+#[napi(object)]
+pub struct Place {
+    /// A position.
+    pub position: U64,
+    /// A stream within that position.
+    pub stream_id: U64,
+    /// An offset of that stream.
+    pub offset: U64,
+}
+
+impl From<Place> for KmbPlace {
+    fn from(Place { position, stream_id, offset }: Place) -> KmbPlace {
+        KmbPlace { position: position.0, stream_id: stream_id.0, offset: offset.0 }
+    }
+}
+
+impl From<KmbPlace> for Place {
+    fn from(KmbPlace { position, stream_id, offset }: KmbPlace) -> Place {
+        Place { position: U64(position), stream_id: U64(stream_id), offset: U64(offset) }
+    }
+}

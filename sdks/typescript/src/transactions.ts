@@ -1,0 +1,54 @@
+/** Converts transactions and their results. @internal */
+
+import { type Packed, listOf, pack } from './append.js';
+import { checkKnown, expectedOffsetOf, list, u64 } from './arguments.js';
+import { withJson } from './json.js';
+import type { NativePart, U64 } from './native.js';
+import { type Answer, counted } from './queue.js';
+import type { Data, NewEvent, StreamAppend, StreamCondition, TransactOptions, TransactResult } from './types.js';
+
+/** @internal */
+export interface PackedTransaction extends Packed {
+  /** The appends, then the conditions. */
+  readonly parts: readonly NativePart[];
+  readonly appendCount: number;
+}
+
+function streamOf(part: StreamAppend | StreamCondition, name: string, known: readonly string[]): U64 {
+  checkKnown(part, name, known);
+  return u64(part.streamId, `${name}.streamId`);
+}
+
+/** Packs a transaction; the result is valid until anything else is packed. @internal */
+export function packTransaction(
+  appends: readonly StreamAppend[],
+  options: TransactOptions,
+): PackedTransaction {
+  // A condition in another place or spelling must not be dropped.
+  checkKnown(options, 'options', ['unchanged', 'timeoutMs', 'signal']);
+  const { unchanged = [] } = options;
+  const events: (Data | NewEvent)[] = [];
+  const written = list(appends, 'appends', (append, name): NativePart => {
+    const stream = streamOf(append, name, ['streamId', 'events', 'expectedOffset']);
+    const expected = expectedOffsetOf(append.expectedOffset, `${name}.expectedOffset`);
+    const before = events.length;
+    for (const event of listOf(append.events)) {
+      events.push(event);
+    }
+    return [stream, expected, events.length - before];
+  });
+  const conditions = list(unchanged, 'unchanged', (condition, name): NativePart => {
+    const stream = streamOf(condition, name, ['streamId', 'expectedOffset']);
+    return [stream, u64(condition.expectedOffset, `${name}.expectedOffset`), 0];
+  });
+  return { ...pack(events), parts: [...written, ...conditions], appendCount: written.length };
+}
+
+/** Creates the result of a transaction from a response. @internal */
+export function transactedOf(answer: Answer): TransactResult {
+  return withJson({
+    firstOffsets: (answer.payload as U64[]).map(counted),
+    timestampNs: answer.big(1),
+    position: answer.number(0),
+  });
+}

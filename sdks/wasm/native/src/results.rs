@@ -1,0 +1,96 @@
+//! The results of operations, in the form in which the native addon gives them to JavaScript.
+
+use kimberlite_client::{PackedCells, Page, QueryResult, ReaderInfo, StreamInfo, VerifyResponse};
+
+use crate::message::write;
+use crate::response::{CallResponse, CallResult};
+
+/// The bytes of a column of numbers, which are little-endian in every module.
+fn bytes_of<T: Copy + Into<u64>>(numbers: &[T]) -> &[u8] {
+    // SAFETY: the columns are of `u32` and `u64`, which have no padding.
+    unsafe { std::slice::from_raw_parts(numbers.as_ptr().cast(), size_of_val(numbers)) }
+}
+
+/// A page. JavaScript reads the pieces as one; the addon's `PageParts` describes them.
+pub fn of_page(page: &Page) -> CallResponse {
+    let (columns, origins) = (page.attribute_columns(), page.origin_columns());
+    let numbers = [
+        page.count() as u64,
+        page.first_offset(),
+        page.end_offset(),
+        page.position(),
+        u64::from(columns.set()),
+        page.data().len() as u64,
+        page.next_offset(),
+        origins.stream_ids().len() as u64,
+    ];
+    let pieces = [
+        bytes_of(page.timestamps()),
+        bytes_of(origins.offsets()),
+        bytes_of(origins.positions()),
+        bytes_of(origins.stream_ids()),
+        bytes_of(page.lens()),
+        bytes_of(columns.ends()),
+        bytes_of(origins.sources()),
+        bytes_of(origins.text_ends()),
+        origins.text().as_bytes(),
+        page.data(),
+        columns.data(),
+    ];
+    CallResponse::of(&numbers, write(&[], &pieces))
+}
+
+/// The rows of a result: values, types and heap.
+pub fn of_rows(result: &QueryResult) -> CallResult {
+    let cells = PackedCells::of(result)?;
+    let numbers = [result.row_count() as u64, result.column_count() as u64, result.position()];
+    Ok(CallResponse::of(
+        &numbers,
+        write(&[], &[bytes_of(&cells.values), &cells.types, &cells.heap]),
+    ))
+}
+
+/// Adds a second message: the name and the declared type of each column.
+pub fn with_columns(mut response: CallResponse, result: &QueryResult) -> CallResult {
+    let texts: Vec<&[u8]> = result
+        .columns()
+        .iter()
+        .flat_map(|column| [column.name.as_bytes(), column.declared_type.as_bytes()])
+        .collect();
+    response.more = write(&[], &texts);
+    Ok(response)
+}
+
+pub fn of_streams(streams: &[StreamInfo]) -> CallResponse {
+    let numbers: Vec<u64> = streams
+        .iter()
+        .flat_map(|stream| {
+            [
+                stream.stream_id,
+                u64::from(stream.data_class),
+                stream.next_offset,
+                stream.created_ns,
+                stream.last_timestamp_ns,
+                stream.data_bytes,
+            ]
+        })
+        .collect();
+    let pieces: Vec<&[u8]> =
+        streams.iter().flat_map(|stream| [stream.name.as_bytes(), &stream.head]).collect();
+    CallResponse::of(&[], write(&numbers, &pieces))
+}
+
+pub fn of_verification(found: &VerifyResponse) -> CallResponse {
+    let numbers = [found.count, found.first_bad_offset, found.position, u64::from(found.valid)];
+    CallResponse::of(&numbers, write(&[], &[&found.head]))
+}
+
+pub fn of_readers(readers: &[ReaderInfo]) -> CallResponse {
+    let (mut numbers, mut pieces) = (Vec::new(), Vec::new());
+    for ReaderInfo { name, principal, place, is_active, lag_events, lag_ms } in readers {
+        numbers.extend_from_slice(&[place.position, place.stream_id, place.offset]);
+        numbers.extend_from_slice(&[u64::from(*is_active), *lag_events, *lag_ms]);
+        pieces.extend_from_slice(&[name.as_bytes(), principal.as_bytes()]);
+    }
+    CallResponse::of(&[], write(&numbers, &pieces))
+}

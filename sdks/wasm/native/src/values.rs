@@ -1,0 +1,100 @@
+//! Takes the values that operations need from their arguments.
+
+use kimberlite_client::{
+    At, CallOptions, DataClass, Error, ErrorCode, EventBatch, EventFilter, Place, StreamAppend,
+    StreamOffset, Transaction, Value,
+};
+use kimberlite_wire::{AtKind, TransactRequest, ValueType};
+
+use crate::message::Arguments;
+
+/// The options of a call, which precede the operation's own arguments.
+pub fn options(a: &mut Arguments) -> CallOptions {
+    let (timeout_ms, min_position, stale) = (a.number(), a.number(), a.number());
+    CallOptions {
+        timeout_ms: (timeout_ms != 0).then_some(timeout_ms),
+        min_position,
+        stale: stale != 0,
+    }
+}
+
+/// Packed events: the set of their attributes, their lengths, and their data and values.
+pub fn batch(a: &mut Arguments) -> Result<EventBatch, Error> {
+    let attributes = a.number() as u32;
+    let lengths: Vec<u32> = a
+        .bytes()
+        .chunks_exact(4)
+        .map(|length| u32::from_le_bytes(length.try_into().unwrap_or_default()))
+        .collect();
+    EventBatch::from_columns(&a.bytes(), &lengths, attributes)
+}
+
+pub fn at(a: &mut Arguments) -> Result<At, Error> {
+    let (kind, value) = (a.number(), a.number());
+    match u8::try_from(kind).ok().and_then(AtKind::from_number) {
+        Some(AtKind::Now) => Ok(At::Now),
+        Some(AtKind::Position) => Ok(At::Position(value)),
+        Some(AtKind::Timestamp) => Ok(At::TimestampNs(value)),
+        None => Err(Error::new(ErrorCode::InvalidArgument, format!("at_kind is {kind}"))),
+    }
+}
+
+/// The parameters of a query: a type and a number each, and a piece for text and bytes.
+pub fn parameters(a: &mut Arguments) -> Result<Vec<Value>, Error> {
+    (0..a.number())
+        .map(|_| {
+            let (kind, number) = (a.number(), a.number());
+            Ok(match u8::try_from(kind).ok().and_then(ValueType::from_number) {
+                Some(ValueType::Int64) => Value::Int64(number as i64),
+                Some(ValueType::Float64) => Value::Float64(f64::from_bits(number)),
+                Some(ValueType::Bool) => Value::Bool(number != 0),
+                Some(ValueType::String) => Value::String(a.text()?),
+                Some(ValueType::Bytes) => Value::Bytes(a.bytes().into()),
+                Some(ValueType::Null) | None => Value::Null,
+            })
+        })
+        .collect()
+}
+
+pub fn data_class(a: &mut Arguments) -> Result<DataClass, Error> {
+    let number = a.number();
+    u8::try_from(number).ok().and_then(DataClass::from_number).ok_or_else(|| {
+        let detail = format!("data_class is {number}; use PHI (0), NonPHI (1) or Deidentified (2)");
+        Error::new(ErrorCode::InvalidDataClass, detail)
+    })
+}
+
+pub fn place(a: &mut Arguments) -> Place {
+    Place { position: a.number(), stream_id: a.number(), offset: a.number() }
+}
+
+/// Whether there is a filter; then its classes, its prefix, its types and its subjects.
+pub fn filter(a: &mut Arguments) -> Result<Option<EventFilter>, Error> {
+    if a.number() == 0 {
+        return Ok(None);
+    }
+    Ok(Some(EventFilter {
+        data_classes: a.number() as u32,
+        stream_prefix: a.text()?,
+        types: a.texts()?,
+        subjects: a.texts()?,
+    }))
+}
+
+/// The numbers of all parts and of appends; for each part a stream, an offset and a number of
+/// events; then the events.
+pub fn transaction(a: &mut Arguments) -> Result<Transaction, Error> {
+    let (parts, appends) = (a.number(), a.number());
+    let mut request = TransactRequest::default();
+    for index in 0..parts {
+        let (stream_id, offset, count) = (a.number(), a.number(), a.number() as u32);
+        if index < appends {
+            request.appends.push(StreamAppend { stream_id, expected_offset: offset, count });
+        } else {
+            request.unchanged.push(StreamOffset { stream_id, offset });
+        }
+    }
+    // Its errors say more than those about the events as a whole.
+    request.check()?;
+    Ok(Transaction::from_parts(request.appends, request.unchanged, batch(a)?))
+}

@@ -1,0 +1,125 @@
+/** Converts between the addon's values and the numbers and pieces of messages. @internal */
+
+import { ValueType } from './generated.js';
+import type { Answer, Message } from './module.js';
+import type {
+  Failure,
+  NativeFilter,
+  NativeParam,
+  NativePlace,
+  PackedPage,
+  ReaderRecord,
+  StreamRecord,
+  U64,
+} from './native.js';
+
+/** @internal */
+export function pageOf({ payload }: Answer, memory?: ArrayBuffer): unknown {
+  return payload.exists ? payload.whole(memory) : undefined;
+}
+
+/** @internal */
+export function streamsOf({ payload }: Answer): StreamRecord[] {
+  const [numbers, pieces] = [payload.numbers(), payload.pieces()];
+  const records: StreamRecord[] = [];
+  for (let index = 0; 2 * index < pieces.length; index += 1) {
+    const [
+      streamId = 0,
+      dataClass,
+      nextOffset = 0,
+      createdNs = 0,
+      lastTimestampNs = 0,
+      dataBytes = 0,
+    ] = numbers.slice(6 * index);
+    const [name, head] = pieces.slice(2 * index);
+    if (name !== undefined && head !== undefined) {
+      records.push({
+        streamId,
+        name: name.toString(),
+        dataClass: Number(dataClass),
+        nextOffset,
+        createdNs,
+        lastTimestampNs,
+        dataBytes,
+        head,
+      });
+    }
+  }
+  return records;
+}
+
+/** @internal */
+export function failureOf(message: Message): Failure {
+  const [number, retryable, retryAfterMs, value = 0, hasKey, producerId = 0, sequence = 0] =
+    message.numbers();
+  const [detail = ''] = message.texts();
+  return {
+    number: Number(number),
+    detail,
+    retryable: retryable === 1,
+    retryAfterMs: Number(retryAfterMs),
+    value,
+    ...(hasKey === 1 ? { producerId, sequence } : {}),
+  };
+}
+
+const bits = new DataView(new ArrayBuffer(8));
+
+/** Returns a parameter's type and number; text and bytes follow as a separate piece. @internal */
+export function parameter(value: NativeParam): [type: number, number: U64] {
+  switch (typeof value) {
+    case 'boolean':
+      return [ValueType.Bool, value ? 1 : 0];
+    case 'bigint':
+      return [ValueType.Int64, value];
+    case 'string':
+      return [ValueType.String, 0];
+    case 'number':
+      // JavaScript does not distinguish 1 from 1.0; -0 only exists as a floating-point number.
+      if (Number.isSafeInteger(value) && !Object.is(value, -0)) {
+        return [ValueType.Int64, value];
+      }
+      bits.setFloat64(0, value);
+      return [ValueType.Float64, bits.getBigUint64(0)];
+    default:
+      return [value === null ? ValueType.Null : ValueType.Bytes, 0];
+  }
+}
+
+/** @internal */
+export function bytesOf(lengths: Uint32Array): Uint8Array {
+  return new Uint8Array(lengths.buffer, lengths.byteOffset, lengths.byteLength);
+}
+
+/** @internal */
+export function packedPageOf({ record, payload }: Answer): PackedPage {
+  const [, , count = 0, , , , attributes = 0, dataBytes = 0] = Array.from(record, Number);
+  return { count, attributes, dataBytes, bytes: payload.whole() };
+}
+
+/** @internal */
+export function readersOf({ payload }: Answer): ReaderRecord[] {
+  const [numbers, texts] = [payload.numbers(), payload.texts()];
+  return Array.from({ length: texts.length / 2 }, (_, index) => {
+    const own = numbers.slice(6 * index, 6 * (index + 1));
+    const [position = 0, streamId = 0, offset = 0, active, lagEvents = 0, lagMs = 0] = own;
+    const [name = '', principal = ''] = texts.slice(2 * index, 2 * (index + 1));
+    const place = { position, streamId, offset };
+    return { name, principal, place, isActive: active === 1, lagEvents, lagMs };
+  });
+}
+
+/** @internal */
+export function placeNumbers({ position, streamId, offset }: NativePlace): U64[] {
+  return [position, streamId, offset];
+}
+
+/** Returns whether there is a filter, its classes, and how many values it has. @internal */
+export function filterNumbers(filter: NativeFilter | undefined): U64[] {
+  return filter ? [1, filter.dataClasses, filter.types.length, filter.subjects.length] : [0];
+}
+
+/** @internal */
+export function filterPieces(filter: NativeFilter | undefined): string[] {
+  return filter ? [filter.prefix, ...filter.types, ...filter.subjects] : [];
+}

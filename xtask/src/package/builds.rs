@@ -1,0 +1,89 @@
+//! The platforms of one run, and the native code that is built for each when a package asks for it.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use crate::cross::{self, Artifact};
+use crate::process::{cargo, cmd, quiet, run, target, words};
+use crate::targets::{self, Target};
+use crate::{files, native};
+
+pub struct Builds<'a> {
+    pub root: &'a Path,
+    pub profile: &'a str,
+    /// This machine's platform, then the others.
+    pub targets: Vec<Target>,
+    /// Whether this machine's platform is built with its own compiler, for systems as new as it.
+    is_local: bool,
+    folders: RefCell<BTreeMap<(String, Artifact), PathBuf>>,
+}
+
+impl<'a> Builds<'a> {
+    /// This machine's platform, and those that are named, which are built for their oldest systems.
+    pub fn new(root: &'a Path, profile: &'a str, named: &[Target]) -> Result<Builds<'a>, String> {
+        let mut targets = vec![targets::here()?];
+        let is_local = named.iter().all(|target| target.triple != targets[0].triple);
+        for target in named {
+            if targets.iter().all(|known| known.triple != target.triple) {
+                targets.push(target.clone());
+            }
+        }
+        Ok(Builds { root, profile, targets, is_local, folders: RefCell::default() })
+    }
+
+    pub fn here(&self) -> &Target {
+        &self.targets[0]
+    }
+
+    /// Whether a platform's code runs only on systems as new as this machine.
+    pub fn is_local(&self, target: &Target) -> bool {
+        self.is_local && target.triple == self.here().triple
+    }
+
+    /// The folder with an artifact.
+    pub fn folder(&self, target: &Target, artifact: Artifact) -> Result<PathBuf, String> {
+        let key = (target.triple.clone(), artifact);
+        if let Some(folder) = self.folders.borrow().get(&key) {
+            return Ok(folder.clone());
+        }
+        let folder = match self.is_local(target) {
+            true => self.build_locally(artifact)?,
+            false => cross::build(self.root, target, self.profile, artifact)?,
+        };
+        self.folders.borrow_mut().insert(key, folder.clone());
+        Ok(folder)
+    }
+
+    fn build_locally(&self, artifact: Artifact) -> Result<PathBuf, String> {
+        let (root, profile) = (self.root, self.profile);
+        println!("building {}, profile {profile}", artifact.crates().join(" and "));
+        let built = target(root).join(cross::profile_folder(profile));
+        if profile != native::PROFILE {
+            artifact.remove_lookalike(self.here(), &built);
+            run(cargo(root, artifact.arguments()).args(["--profile", profile]))?;
+        } else if artifact == Artifact::Programs {
+            run(native::build(root, profile)
+                .args(words!("--bin kimberlite --bin kimberlite-server")))?;
+        } else {
+            run(native::build(root, profile).arg("--lib"))?;
+        }
+        Ok(built)
+    }
+
+    /// Copies the shared library of an artifact, without the names that only debuggers read.
+    pub fn copy_library(
+        &self,
+        target: &Target,
+        artifact: Artifact,
+        to: &Path,
+    ) -> Result<(), String> {
+        let name = artifact.crates()[0].trim_start_matches("kimberlite-");
+        files::copy(&self.folder(target, artifact)?.join(target.library_of(name)), to)?;
+        if self.is_local(target) && target.is_linux() {
+            // Without binutils the library is only larger.
+            let _ = quiet(cmd!("strip --strip-unneeded {to}"));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,163 @@
+//! `cargo xtask platforms`: inspects the packages of every platform, tries them in clean rooms, and
+//! writes what it found into docs/reference/platforms.md.
+
+mod inspect;
+mod page;
+mod quickstarts;
+mod rooms;
+
+use std::path::{Path, PathBuf};
+
+use self::rooms::{Room, RoomKind};
+use crate::package::{self, VERSION, trees, zip_entries};
+use crate::process::{cmd, or_all, quiet, target};
+use crate::targets::{self, Target};
+use crate::{cross, files, needs, python, wine};
+
+const CHECKERS: [&str; 2] = ["auditwheel==6.4.2", "twine==7.0.0"];
+
+/// What the command line asks for.
+#[derive(clap::Args, Default)]
+pub struct Options {
+    /// Only these rooms, and only their platforms; all by default.
+    #[arg(conflicts_with = "write")]
+    rooms: Vec<RoomKind>,
+    /// Writes the results into docs/reference/platforms.md.
+    #[arg(long)]
+    write: bool,
+}
+
+/// The files that `cargo xtask package` has made for a platform.
+struct Packages {
+    target: Target,
+    c: PathBuf,
+    programs: PathBuf,
+    wheel: PathBuf,
+    npm_client: PathBuf,
+    npm_addon: PathBuf,
+    all_jar: PathBuf,
+}
+
+impl Packages {
+    fn find(root: &Path, target: Target) -> Result<Packages, String> {
+        let folder = package::folder(root);
+        let file = |name: String| {
+            let missing = format!("{name} is missing; run `cargo xtask package --all-targets`");
+            Some(folder.join(name)).filter(|path| path.exists()).ok_or(missing)
+        };
+        let archive = |name| {
+            let path = trees::archive_of(&trees::folder_of(name, &target, Path::new("")), &target);
+            file(path.display().to_string())
+        };
+        Ok(Packages {
+            c: archive("kimberlite-c")?,
+            programs: archive("kimberlite")?,
+            wheel: file(format!("kimberlite-{VERSION}-py3-none-{}.whl", target.wheel))?,
+            npm_client: file(format!("kimberlite-client-{VERSION}.tgz"))?,
+            npm_addon: file(format!("kimberlite-client-{}-{VERSION}.tgz", target.node))?,
+            all_jar: file(format!("kimberlite-client-{VERSION}.jar"))?,
+            target,
+        })
+    }
+}
+
+/// What was found out about a platform.
+struct Findings {
+    packages: Packages,
+    library_bytes: u64,
+    /// Each room, and what ran there.
+    ran: Vec<(RoomKind, Vec<&'static str>)>,
+}
+
+/// Makes every package for every platform, and tries them.
+pub fn test(root: &Path) -> Result<(), String> {
+    let (packages, targets, profile) = (Vec::new(), Vec::new(), "release".into());
+    package::prepare_and_make(
+        root,
+        &package::Options { packages, profile, targets, all_targets: true },
+    )?;
+    run(root, &Options::default())
+}
+
+pub fn run(root: &Path, options: &Options) -> Result<(), String> {
+    if !cross::TESTS {
+        return Err("the clean rooms need Linux on x86-64".into());
+    }
+    let languages = [needs::PYTHON, needs::GO, needs::NODE, needs::JAVA, rooms::NEEDS, wine::NEEDS];
+    needs::install(root, languages.into_iter().flatten())?;
+    let (mut all, mut failures) = (Vec::new(), Vec::new());
+    for target in targets::all()? {
+        let is_its = |kind: &&RoomKind| kind.triple() == target.triple;
+        let kinds: Vec<RoomKind> = or_all(&options.rooms).iter().filter(is_its).copied().collect();
+        if options.rooms.is_empty() || !kinds.is_empty() {
+            let triple = target.triple.clone();
+            println!("=== {triple}");
+            match try_platform(root, target, &kinds) {
+                Ok(findings) => all.push(findings),
+                Err(error) => failures.push(format!("{triple}: {error}")),
+            }
+        }
+    }
+    println!("{} platforms passed, {} failed", all.len(), failures.len());
+    if !failures.is_empty() {
+        return Err(failures.join("\n"));
+    }
+    if options.write { page::write(root, &all) } else { Ok(()) }
+}
+
+fn try_platform(root: &Path, target: Target, kinds: &[RoomKind]) -> Result<Findings, String> {
+    let packages = Packages::find(root, target)?;
+    let library_bytes = inspect_packages(root, &packages)?;
+    let mut ran = Vec::new();
+    for kind in kinds {
+        let names = quickstarts::run(root, &Room::open(root, *kind)?, &packages)?;
+        println!("in {}: {}", kind.title(), names.join(", "));
+        ran.push((*kind, names));
+    }
+    Ok(Findings { packages, library_bytes, ran })
+}
+
+/// Inspects the native files of a platform's packages; returns the size of the C library.
+fn inspect_packages(root: &Path, packages: &Packages) -> Result<u64, String> {
+    let (platform, folder) = (&packages.target, files::fresh(target(root).join("inspected"))?);
+    let check = |name: &str, bytes: &[u8], prefix| {
+        inspect::check(bytes, platform, prefix).map_err(|error| format!("{name}: {error}"))
+    };
+    let entry = |archive: &Path, name: String| {
+        let found = zip_entries::read(archive)?.into_iter().find(|(found, _)| *found == name);
+        found.map(|(_, bytes)| bytes).ok_or(format!("{} lacks {name}", archive.display()))
+    };
+    let library = entry(&packages.wheel, format!("kimberlite/_lib/{}", platform.library))?;
+    check(&platform.library, &library, Some("kmb_"))?;
+    let jni = platform.library_of("jni");
+    check(&jni, &entry(&packages.all_jar, format!("native/{}/{jni}", platform.java))?, None)?;
+    let addon = &packages.npm_addon;
+    quiet(cmd!("tar -xzf {addon} -C {folder}"))?;
+    check("the addon", &files::read_bytes(&folder.join("package/kimberlite.node"))?, None)?;
+    for program in files::inside(&trees::unpack(&packages.programs, &folder)?.join("bin"), "")? {
+        check(&program.display().to_string(), &files::read_bytes(&program)?, None)?;
+    }
+    quickstarts::compile_c(root, &trees::unpack(&packages.c, &folder)?, platform)?;
+    check_wheel(root, packages)?;
+    if platform.is_musl() {
+        let architecture = if platform.is_arm() { "arm64" } else { "amd64" };
+        let name = format!("kimberlite-image-{VERSION}-linux-{architecture}.tar");
+        package::image::test(root, &[package::folder(root).join(name)], &folder)?;
+    }
+    Ok(library.len() as u64)
+}
+
+/// What PyPI's own tools say of a wheel.
+fn check_wheel(root: &Path, Packages { wheel, target, .. }: &Packages) -> Result<(), String> {
+    let tools = python::install(root, &CHECKERS)?;
+    quiet(cmd!("{tools}/twine check --strict {wheel}"))?;
+    if !target.has_glibc() {
+        return Ok(());
+    }
+    let report = quiet(cmd!("{tools}/auditwheel show {wheel}"))?;
+    let words = report.split_whitespace().collect::<Vec<_>>().join(" ");
+    match words.contains(&format!("the following platform tag: \"{}\"", target.wheel)) {
+        true => Ok(()),
+        false => Err(format!("auditwheel does not confirm {}:\n{report}", target.wheel)),
+    }
+}

@@ -1,0 +1,166 @@
+//! Installs a platform's packages in a room, and runs the quickstarts there: embedded, and against
+//! the server of the same platform's archive.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use super::Packages;
+use super::rooms::{Room, RoomKind, Runtimes};
+use crate::package::{self, go, trees};
+use crate::process::{self, again, cmd, quiet, shown, words};
+use crate::server::{Server, Setup, Token};
+use crate::targets::Target;
+use crate::typescript::{self, npm};
+use crate::{cross, files, python, wasm};
+
+const TOKEN: &str = "a token of the clean room";
+/// Emulators start a virtual machine slowly.
+const TIMEOUT: Duration = Duration::from_secs(180);
+
+/// Returns the names of what ran.
+pub fn run(root: &Path, room: &Room, packages: &Packages) -> Result<Vec<&'static str>, String> {
+    let (target, folder) = (&packages.target, &room.folder);
+    let tree = trees::unpack(&packages.programs, folder)?;
+    let bin = Path::new(package::archive::file_name(&tree)?).join("bin");
+    let token = Token {
+        name: "room",
+        text: TOKEN.into(),
+        role: "admin",
+        tenants: None,
+        require_actor: false,
+    };
+    let data_dir = Some("server-data".into());
+    let setup = Setup { tokens: vec![token], tenants: vec![1], data_dir, certificate: None };
+    let program = room.command(bin.join(target.program("kimberlite-server")))?;
+    let server = Server::start_in(program, folder, &setup)?;
+
+    let kimberlite = room.command(bin.join(target.program("kimberlite")))?;
+    let address = &server.address;
+    let connect = &words!("--address {address} --token {TOKEN}");
+    expect(again(&kimberlite).args(words!("append notes fracture --create phi {connect...}")), "")?;
+    expect(again(&kimberlite).args(["query", "SELECT text FROM notes"]).args(connect), "fracture")?;
+    expect(again(&kimberlite).arg("verify").args(connect), "ok   notes")?;
+
+    let mut ran = vec!["server", "command"];
+    for (language, quickstart) in install(root, room, packages)? {
+        println!("--- {language} in {}", room.kind.title());
+        expect(again(&quickstart).arg("embedded:clinic"), "fracture")?;
+        expect(again(&quickstart).args([address, TOKEN]), "fracture")?;
+        ran.push(language);
+    }
+    Ok(ran)
+}
+
+/// The quickstart of each language that the room can run.
+fn install(
+    root: &Path,
+    room: &Room,
+    packages: &Packages,
+) -> Result<Vec<(&'static str, Command)>, String> {
+    let (target, folder) = (&packages.target, &room.folder);
+    let mut all = Vec::new();
+    if room.kind != RoomKind::Arm64Musl {
+        let tree = trees::unpack(&packages.c, folder)?;
+        let program = compile_c(root, &tree, target)?;
+        all.push((
+            "C",
+            room.command(Path::new(package::archive::file_name(&tree)?).join(program))?,
+        ));
+    }
+    if target.go.is_some() {
+        let program = format!("./{}", target.program("quickstart"));
+        let project = go::Project::new(root, folder.join("go"))?;
+        project.go(&["build", "-o", &format!(".{program}"), "quickstart.go"], target)?;
+        all.push(("Go", room.command(program)?));
+    }
+    if let Some(runtimes) = &room.runtimes {
+        all.push(("Python", install_python(root, room, runtimes, packages)?));
+        all.push(("Node", install_node(root, room, runtimes, packages)?));
+        let (jar, mut java) = (folder.join("client.jar"), room.command(&runtimes.java)?);
+        files::copy(&packages.all_jar, &jar)?;
+        quiet(cmd!(
+            "javac --release 17 -cp {jar} -d {folder} {root}/examples/java/Quickstart.java"
+        ))?;
+        let separator = if target.is_windows() { ";" } else { ":" };
+        java.args(words!("-cp client.jar{separator}. Quickstart"));
+        all.push(("Java", java));
+    }
+    Ok(all)
+}
+
+/// Links the quickstart of an unpacked C archive for its platform; returns its path in there.
+pub fn compile_c(root: &Path, tree: &Path, target: &Target) -> Result<String, String> {
+    // Windows finds a library beside the program, the others by the path in the program.
+    let program = format!("bin/{}", target.program("quickstart"));
+    let library = match target.is_windows() {
+        true => tree.join("lib/kimberlite_ffi.dll.lib"),
+        false => tree.join("lib").join(&target.library),
+    };
+    files::create(&tree.join("bin"))?;
+    let mut cc = cross::zig_cc(root, target)?;
+    cc.args(words!("{tree}/quickstart.c -I{tree}/include {library} -o {tree}/{program}"));
+    if !target.is_windows() {
+        cc.arg(if target.is_macos() {
+            "-Wl,-rpath,@loader_path/../lib"
+        } else {
+            "-Wl,-rpath,$ORIGIN/../lib"
+        });
+    }
+    quiet(cc).map(|_| program)
+}
+
+fn install_python(
+    root: &Path,
+    room: &Room,
+    runtimes: &Runtimes,
+    packages: &Packages,
+) -> Result<Command, String> {
+    let folder = &room.folder;
+    let name = package::archive::file_name(&packages.wheel)?;
+    files::copy(&packages.wheel, &folder.join(name))?;
+    files::copy(&root.join("examples/python/quickstart.py"), &folder.join("python/quickstart.py"))?;
+    let install = words!("-m pip install --no-index --target python {name}");
+    if room.kind == RoomKind::Wine {
+        // An environment that was made on another system has no pip.
+        let tag = &packages.target.wheel;
+        let platform = words!("--platform {tag} --only-binary :all:");
+        quiet(python::plain(root)?.current_dir(folder).args(install).args(platform))?;
+    } else {
+        quiet(room.command(&runtimes.python)?.args(install))?;
+    }
+    let mut python = room.command(&runtimes.python)?;
+    python.arg("python/quickstart.py");
+    Ok(python)
+}
+
+fn install_node(
+    root: &Path,
+    room: &Room,
+    runtimes: &Runtimes,
+    packages: &Packages,
+) -> Result<Command, String> {
+    let project = room.folder.join("node");
+    files::write(&project.join("package.json"), wasm::MODULE_MANIFEST)?;
+    let (client, addon) = (&packages.npm_client, &packages.npm_addon);
+    // npm runs outside the room, and would refuse the addon of another system.
+    quiet(npm(&project, words!("install --prefer-offline --force {client} {addon}")))?;
+    typescript::install_tools(root)?;
+    let esbuild = root.join("sdks/typescript/node_modules/.bin/esbuild");
+    quiet(cmd!(
+        "{esbuild} {root}/examples/typescript/quickstart.ts --target=node18 --outdir={project}"
+    ))?;
+    let mut node = room.command(&runtimes.node)?;
+    node.arg("node/quickstart.js");
+    Ok(node)
+}
+
+/// Runs a program, which must succeed and print this text.
+fn expect(command: &mut Command, text: &str) -> Result<(), String> {
+    let mut printed = String::new();
+    let succeeded = process::lines(command, TIMEOUT, |line| printed += &format!("{line}\n"))?;
+    if succeeded && printed.contains(text) {
+        return Ok(());
+    }
+    Err(format!("{} failed, or did not print {text:?}:\n{printed}", shown(command)))
+}

@@ -1,0 +1,153 @@
+//! The site: builds what its pages need from other toolchains, runs the generator in site/, and
+//! tests the result in a browser.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::needs::{self, JAVA, NODE, Need, PYTHON, WASM, need};
+use crate::process::{cargo, cmd, exists, quiet, run, target, words};
+use crate::server::{Server, Setup, Token};
+use crate::typescript::{self, npm, script};
+use crate::{files, native, python, wasm};
+
+/// The token of the live example's server.
+const TOKEN: &str = "site-token";
+
+const DOXYGEN: &[Need] = &[need("Doxygen", "doxygen", || exists("doxygen"))];
+
+/// `cargo xtask site`.
+pub fn prepare_and_build(root: &Path, references: bool) -> Result<(), String> {
+    let mut toolchains = vec![PYTHON, NODE, WASM];
+    if references {
+        toolchains.extend([JAVA, DOXYGEN]);
+    }
+    needs::install(root, toolchains.into_iter().flatten())?;
+    println!("open {}", build(root, references)?.join("index.html").display());
+    Ok(())
+}
+
+/// Builds the site, which fails on a dead link; returns its folder.
+fn build(root: &Path, references: bool) -> Result<PathBuf, String> {
+    let sources = root.join("site");
+    let requirements = sources.join("requirements.txt");
+    python::install(root, &["--requirement", &requirements.to_string_lossy()])
+        .map_err(|e| format!("{e}\nThe site's generator needs Python 3.11 or newer."))?;
+    typescript::install(&sources)?;
+    compile_wasm(root)?;
+    let work = files::fresh(target(root).join("site-work"))?;
+    run(script(&sources, "live").args(words!("-- --outfile={work}/live.js")))?;
+    if references {
+        build_references(root, &work.join("api"))?;
+    }
+    let site = files::fresh(target(root).join("site"))?;
+    run(python_module(root)?.args(words!("generator {work} {site}")))?;
+    Ok(site)
+}
+
+/// Python in site/, about to be given a module's name.
+fn python_module(root: &Path) -> Result<Command, String> {
+    let mut python = python::plain(root)?;
+    python.current_dir(root.join("site")).arg("-m");
+    Ok(python)
+}
+
+/// Compiles `@kimberlite/wasm`. As for its own scripts, KIMBERLITE_WASM_MODULE may name a module
+/// that is built already.
+fn compile_wasm(root: &Path) -> Result<(), String> {
+    if std::env::var_os("KIMBERLITE_WASM_MODULE").is_none() {
+        return wasm::compile(root);
+    }
+    typescript::install_tools(root)?;
+    run(script(&root.join("sdks/wasm"), "build"))
+}
+
+/// Builds each language's API reference into a folder of `api` that is named like the language.
+fn build_references(root: &Path, api: &Path) -> Result<(), String> {
+    let sdks = root.join("sdks");
+    for language in ["typescript", "wasm"] {
+        run(npm(&sdks.join(language), words!("run docs -- --out {api}/{language}")))?;
+    }
+
+    install_as_in_sdk(root, &["Sphinx"])?;
+    let sphinx = words!("sphinx -q -b html {sdks}/python/docs {api}/python");
+    // Sphinx imports the package, which loads the library.
+    let library = named_or("KIMBERLITE_LIBRARY", || {
+        Ok(native::build_library(root)?.join(native::library_name()))
+    })?;
+    run(python_module(root)?
+        .args(sphinx)
+        .env("PYTHONPATH", sdks.join("python/src"))
+        .env("KIMBERLITE_LIBRARY", library))?;
+
+    let java = sdks.join("java");
+    let written = files::fresh(java.join("target/reports/apidocs"))?;
+    // Javadoc needs the compiled module. Unlike Maven's phases, these goals need no native library.
+    let goals =
+        words!("build-helper:add-source@generated compiler:compile javadoc:javadoc-no-fork");
+    run(cmd!("mvn --batch-mode --quiet {goals...}").current_dir(java))?;
+    copy_folder(&written, &api.join("java"))?;
+
+    let written = files::fresh(sdks.join("cpp/build/html"))?;
+    run(cmd!("doxygen").current_dir(sdks.join("cpp")))?;
+    copy_folder(&written, &api.join("cpp"))?;
+
+    // The usual folder also holds the crates that only the project itself uses.
+    let own = target(root).join("site-rustdoc");
+    run(cargo(root, words!("doc --locked --no-deps --package kimberlite --target-dir {own}")))?;
+    copy_folder(&own.join("doc"), &api.join("rust"))
+}
+
+fn copy_folder(from: &Path, to: &Path) -> Result<(), String> {
+    files::below(from, "", &[]).iter().try_for_each(|file| {
+        let name = file.strip_prefix(from).map_err(|e| format!("{}: {e}", file.display()))?;
+        files::copy(file, &to.join(name))
+    })
+}
+
+/// Installs tools in the versions that the Python SDK uses, which shares the environment.
+fn install_as_in_sdk(root: &Path, tools: &[&str]) -> Result<(), String> {
+    let versions = root.join("sdks/python/requirements-dev.txt");
+    python::install(root, &[&["--constraint", &versions.to_string_lossy()], tools].concat())
+        .map(|_| ())
+}
+
+/// The site builds without a dead link; its programs' style, types and tests; and in Chromium, from
+/// its folder, the tabs, the search and the live example.
+pub fn test(root: &Path) -> Result<(), String> {
+    let (site, sources) = (build(root, false)?, root.join("site"));
+    install_as_in_sdk(root, &["mypy", "pytest", "ruff"])?;
+    for check in ["ruff check", "ruff format --check", "mypy", "pytest --quiet"] {
+        println!("--- site: {check}");
+        quiet(python_module(root)?.args(check.split(' ')))?;
+    }
+    for name in ["types", "format", "lint"] {
+        run(script(&sources, name))?;
+    }
+    let browser = wasm::browser().ok_or("install Chromium, or name it in KIMBERLITE_CHROMIUM")?;
+    let (node, server) = (wasm::node(root)?, start_server(root)?);
+    run(cmd!("{node} test/browser.test.ts {browser} {site}")
+        .args([&server.address, TOKEN])
+        .current_dir(sources))
+}
+
+/// The file that a variable names, so that work on the pages needs no compiler; else it is built.
+fn named_or(
+    variable: &str,
+    build: impl FnOnce() -> Result<PathBuf, String>,
+) -> Result<PathBuf, String> {
+    std::env::var_os(variable).map_or_else(build, |path| Ok(path.into()))
+}
+
+/// Starts a server for the live example.
+fn start_server(root: &Path) -> Result<Server, String> {
+    let program = named_or("KIMBERLITE_SERVER", || native::build_server(root))?;
+    let token = Token {
+        name: "site",
+        text: TOKEN.into(),
+        role: "admin",
+        tenants: None,
+        require_actor: false,
+    };
+    let setup = Setup { tokens: vec![token], tenants: vec![1], data_dir: None, certificate: None };
+    Server::start(&program, &target(root).join("site-work/server"), &setup)
+}

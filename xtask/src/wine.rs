@@ -1,0 +1,98 @@
+//! Runs programs for Windows under Wine, in a Windows of their own below the target folder.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use crate::needs::{Toolchain, need};
+use crate::process::{self, cmd, exists, quiet, run, target, words};
+use crate::{cross, files};
+
+/// The platform whose programs Wine runs.
+pub const TRIPLE: &str = "x86_64-pc-windows-gnu";
+
+const COMPILER: &str = "x86_64-w64-mingw32-gcc";
+
+/// What builds and runs them.
+pub const NEEDS: Toolchain = &[
+    need("Wine", "wine wine64", || !cross::TESTS || exists("wine")),
+    need("a C compiler for Windows", "gcc-mingw-w64-x86-64-posix", || {
+        !cross::TESTS || exists(COMPILER)
+    }),
+    need("Rust for Windows (or: rustup target add x86_64-pc-windows-gnu)", cross::DEBIAN, || {
+        !cross::TESTS || cross::is_ready(TRIPLE)
+    }),
+];
+
+/// Rust and Go take random numbers from this library of Windows 10, which Wine 8 lacks.
+const RANDOM_LIBRARY: &str = "bcryptprimitives.dll";
+const RANDOM_SOURCE: &str = "\
+#include <windows.h>
+#include <ntsecapi.h>
+__declspec(dllexport) BOOL WINAPI ProcessPrng(PBYTE bytes, SIZE_T count) {
+  return RtlGenRandom(bytes, (ULONG)count);
+}
+";
+
+/// A command that runs this program under Wine: a path of this machine, or a name such as `sc.exe`.
+/// The first call sets Wine up.
+pub fn command(root: &Path, program: &Path) -> Result<Command, String> {
+    let mut wine = cmd!("wine {program}");
+    configure(&mut wine, &prefix(root)?);
+    Ok(wine)
+}
+
+/// The folder that holds Wine's drive C: and its registry.
+fn prefix(root: &Path) -> Result<PathBuf, String> {
+    let folder = root.join(target(root)).join("wine");
+    let (prefix, done) = (folder.join("prefix"), folder.join("done"));
+    if done.exists() {
+        return Ok(prefix);
+    }
+    files::create(&folder)?;
+    // Wine 8 calls itself Windows 7, on which today's runtimes refuse to start.
+    for mut step in [cmd!("wine wineboot --init"), cmd!("wine winecfg -v win10")] {
+        configure(&mut step, &prefix);
+        run(step.stdout(Stdio::null()))?;
+    }
+    let library = prefix.join("drive_c/windows/system32").join(RANDOM_LIBRARY);
+    if !library.exists() {
+        let source = folder.join("random.c");
+        files::write(&source, RANDOM_SOURCE)?;
+        quiet(process::command(COMPILER, words!("-shared -O2 -o {library} {source} -ladvapi32")))?;
+    }
+    files::write(&done, "")?;
+    Ok(prefix)
+}
+
+fn configure(command: &mut Command, prefix: &Path) {
+    command.env("WINEPREFIX", prefix).env("WINEDEBUG", "-all");
+    // Wine must not offer to download .NET and a browser, add to the user's menus, or open windows.
+    command.env("WINEDLLOVERRIDES", "mscoree,mshtml,winemenubuilder.exe=");
+    command.env_remove("DISPLAY").env_remove("WAYLAND_DISPLAY");
+    // It stores the names of files in the locale's encoding.
+    command.env("LC_ALL", "C.UTF-8");
+}
+
+/// Runs the tests of the log and the engine, and those of the code that only Windows has.
+pub fn test(root: &Path) -> Result<(), String> {
+    if !cross::TESTS {
+        println!("left out: Wine is tried on Linux for x86-64");
+        return Ok(());
+    }
+    run(command(root, Path::new("cmd.exe"))?.args(words!("/c ver")))?;
+    let tests = |selection: &str, filter: &str| {
+        let arguments = words!("test --locked --no-fail-fast --target {TRIPLE}");
+        let mut cargo = cross::cargo(root, TRIPLE, Vec::new(), arguments)?;
+        configure(&mut cargo, &prefix(root)?);
+        cargo.env("CARGO_TARGET_X86_64_PC_WINDOWS_GNU_RUNNER", "wine");
+        cargo.env("PROPTEST_RNG_SEED", std::env::var_os("PROPTEST_RNG_SEED").unwrap_or("1".into()));
+        run(cargo.args(selection.split(' ')).arg("--").args(filter.split_whitespace()))
+    };
+    let results = [
+        tests("-p kimberlite-log -p kimberlite-engine --tests", ""),
+        tests("-p kimberlite-ffi --lib", "wake_fd"),
+        tests("-p kimberlite-server --test windows", "--include-ignored"),
+    ];
+    let errors: Vec<String> = results.into_iter().filter_map(Result::err).collect();
+    if errors.is_empty() { Ok(()) } else { Err(errors.join("\n")) }
+}
