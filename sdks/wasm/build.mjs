@@ -16,7 +16,7 @@ for (const sources of ['../typescript/src', 'src']) {
   cpSync(sources, 'build/src', { recursive: true });
 }
 // Only a process can have databases in memory, and addons.
-for (const name of ['testing.ts', 'testing.mts', 'index.mts', 'addons.ts']) {
+for (const name of ['testing.ts', 'testing.mts', 'index.mts', 'addons.ts', 'bundled.ts']) {
   rmSync(`build/src/${name}`);
 }
 

@@ -2,6 +2,7 @@
 
 import { ABI_VERSION } from './abi.js';
 import { requireAddon } from './addons.js';
+import { unbundle } from './bundled.js';
 import { VERSION, VersionMismatchError } from './generated.js';
 import type { Addon } from './native.js';
 
@@ -14,14 +15,9 @@ function platforms(): string[] {
   return process.platform === 'linux' ? [`${name}-gnu`, `${name}-musl`] : [name];
 }
 
-function requireChosen(path: string, failed: (reason: unknown) => void): unknown {
-  try {
-    // eslint-disable-next-line @typescript-eslint/no-require-imports -- only `require` loads addons
-    return require(path) as unknown;
-  } catch (error) {
-    failed(error);
-    return undefined;
-  }
+function requireChosen(path: string): unknown {
+  // eslint-disable-next-line @typescript-eslint/no-require-imports -- only `require` loads addons
+  return require(path) as unknown;
 }
 
 function load(): Addon {
@@ -29,10 +25,16 @@ function load(): Addon {
   const chosen = process.env[OVERRIDE];
   const hasChosen = chosen !== undefined && chosen !== '';
   for (const name of hasChosen ? [chosen] : platforms()) {
-    const loaded = (hasChosen ? requireChosen : requireAddon)(name, (reason) => {
+    const failed = (reason: unknown): void => {
       const [line] = String(reason).split('\n');
       tried.push(`${name}: ${line}`);
-    });
+    };
+    let loaded: unknown;
+    try {
+      loaded = hasChosen ? requireChosen(name) : unbundle(requireAddon(name, failed), name);
+    } catch (error) {
+      failed(error);
+    }
     if (loaded !== undefined) {
       const addon = loaded as Addon;
       checkVersion(name, addon);
@@ -42,7 +44,8 @@ function load(): Addon {
   throw new Error(
     `@kimberlite/client found no native addon for ${process.platform}-${process.arch}. ` +
       'It comes as an optional dependency: install without --omit=optional, on the platform ' +
-      'where the program runs; a bundler must copy the .node file; see the README. ' +
+      'where the program runs. A bundle that runs without node_modules needs kimberlite.node ' +
+      "from the platform's package beside it. " +
       `Tried:\n  ${tried.join('\n  ')}`,
   );
 }

@@ -1,14 +1,30 @@
 /** Converts filters and places for the library. @internal */
 
 import { FROM_NOW } from './abi.js';
-import { checkKnown, checkMisplaced, dataClassOf, list, text, u64, wrongType } from './arguments.js';
+import {
+  checkKnown,
+  checkMisplaced,
+  dataClassOf,
+  list,
+  text,
+  u64,
+  wrongType,
+} from './arguments.js';
 import { type DataClass, InvalidArgumentError } from './generated.js';
 import type { NativeFilter, NativePlace, U64 } from './native.js';
 import type { EventFilter, FollowOptions, Place, StreamFilter, StreamId } from './types.js';
 
 /** The library takes a set of data classes as the bits of a word. */
 const CLASS_BITS = 32;
-const FOLLOW_OPTIONS = ['from', 'prefix', 'dataClasses', 'types', 'subjects', 'timeoutMs', 'signal'];
+const FOLLOW_OPTIONS = [
+  'from',
+  'prefix',
+  'dataClasses',
+  'types',
+  'subjects',
+  'timeoutMs',
+  'signal',
+];
 
 /** Converts one list. An empty one is refused, because the library would let all events pass. */
 function valuesOf<T>(

@@ -5,7 +5,14 @@ import { checkKnown, expectedOffsetOf, list, u64 } from './arguments.js';
 import { withJson } from './json.js';
 import type { NativePart, U64 } from './native.js';
 import { type Answer, counted } from './queue.js';
-import type { Data, NewEvent, StreamAppend, StreamCondition, TransactOptions, TransactResult } from './types.js';
+import type {
+  Data,
+  NewEvent,
+  StreamAppend,
+  StreamCondition,
+  TransactOptions,
+  TransactResult,
+} from './types.js';
 
 /** @internal */
 export interface PackedTransaction extends Packed {
@@ -14,7 +21,11 @@ export interface PackedTransaction extends Packed {
   readonly appendCount: number;
 }
 
-function streamOf(part: StreamAppend | StreamCondition, name: string, known: readonly string[]): U64 {
+function streamOf(
+  part: StreamAppend | StreamCondition,
+  name: string,
+  known: readonly string[],
+): U64 {
   checkKnown(part, name, known);
   return u64(part.streamId, `${name}.streamId`);
 }

@@ -158,7 +158,7 @@ withEvents('a misplaced condition, filter, person or attribute is refused', asyn
     () => client.transact([part], [{ streamId: s, expectedOffset: 99 }] as never),
     () => client.transact([part], { expectedOffset: 99 } as never),
     () => client.transact([{ ...part, expected_offset: 99 } as never]),
-    () => client.transact([part], { unchanged: [{ ...part, expectedOffset: 5 } as never] }),
+    () => client.transact([part], { unchanged: [{ ...part, expectedOffset: 5 }] }),
     () => client.read(s, { subject: 'p/7' } as never),
     () => client.events(s, { type: 'a' } as never).next(),
     () => client.follow({ start: 'now' } as never),

@@ -7,7 +7,7 @@ use serde_json::{Map, Value as Json, json};
 
 use super::builds::Builds;
 use super::contents::{NOTICES, licences, readme};
-use super::{PackageFile, notices};
+use super::{PackageFile, archive, notices};
 use crate::cross::Artifact;
 use crate::files;
 use crate::process::{cmd, quiet, run, words};
@@ -35,6 +35,7 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
         let native = stage(root, folder, &target.node)?;
         builds.copy_library(target, Artifact::Addon, &native.join("kimberlite.node"))?;
         licences(root, Artifact::Addon, target, &native)?;
+        files::copy(&root.join("sdks/typescript/bundled.mjs"), &native.join("bundled.mjs"))?;
         let mut platform = json!({
             "name": addon_package(&target.node),
             "version": manifest["version"],
@@ -43,6 +44,11 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
             "repository": manifest["repository"],
             "engines": manifest["engines"],
             "main": "kimberlite.node",
+            // Only bundlers know the condition `module`, which has to come first.
+            "exports": {
+                ".": {"module": "./bundled.mjs", "require": "./kimberlite.node"},
+                "./*": "./*",
+            },
         });
         for (key, names) in restrictions(target) {
             platform[key] = names;
@@ -116,11 +122,24 @@ fn install(project: PathBuf, packages: &[PathBuf]) -> Result<PathBuf, String> {
     Ok(project)
 }
 
-/// Installs the package for browsers in a new project, and opens the quickstart there in Chromium.
+const IMPORTS_WASM: &str = "import { Client } from '@kimberlite/wasm'; console.log(Client);";
+
+/// Installs the package for browsers in a new project, opens the quickstart there in Chromium, and
+/// bundles it.
 pub fn test_wasm(root: &Path, packages: &[PathBuf], folder: &Path) -> Result<(), String> {
     let project = install(folder.join("wasm"), packages)?;
     files::copy(&root.join("examples/wasm/quickstart.html"), &project.join("quickstart.html"))?;
-    wasm::open_page(root, &project, "quickstart.html")
+    wasm::open_page(root, &project, "quickstart.html")?;
+
+    println!("--- bundled by webpack");
+    typescript::install_tools(root)?;
+    files::write(&project.join("src/index.js"), IMPORTS_WASM)?;
+    let webpack = root.join("sdks/typescript/node_modules/.bin/webpack");
+    run(cmd!("{webpack} --mode production --stats errors-only").current_dir(&project))?;
+    match files::inside(&project.join("dist"), "wasm")?.len() == 1 {
+        true => Ok(()),
+        false => Err("webpack did not copy kimberlite.wasm into the bundle".into()),
+    }
 }
 
 /// A program without modules, for which bundlers and tracers have to find the addon.
@@ -160,15 +179,40 @@ require('@vercel/nft').nodeFileTrace([program], { base: '/' }).then(({ fileList 
   console.log('traced', addon);
 });";
 
-/// Bundles the program into one file, and runs it where no package is installed.
-fn test_bundled(root: &Path, project: &Path, to: &Path) -> Result<(), String> {
-    let program = project.join("require.cjs");
-    let tools = root.join("sdks/typescript");
+/// Bundles the program with each bundler, which gets no setting for the addon. Each bundle runs in
+/// the project, and where no package is installed.
+fn test_bundled(root: &Path, project: &Path, elsewhere: &Path) -> Result<(), String> {
+    let (program, tools) = (project.join("require.cjs"), root.join("sdks/typescript"));
     run(cmd!("node -e {TRACED} {program}").current_dir(&tools))?;
-    let mut esbuild = cmd!("{tools}/node_modules/.bin/esbuild {program} --bundle --platform=node");
-    run(esbuild.args(words!("--loader:.node=copy --log-level=warning --outdir={to}")))?;
-    println!("--- the bundled program");
-    run(cmd!("node require.js").current_dir(to).env_remove("KIMBERLITE_NODE_ADDON"))
+    let bundlers = [
+        ("esbuild", "main.cjs", words!("--bundle --platform=node --log-level=warning")),
+        ("rollup", "main.mjs", words!("--silent --plugin node-resolve --plugin commonjs")),
+        ("webpack", "main.cjs", words!("--mode production --target node --stats errors-only")),
+    ];
+    let addon = project.join("node_modules").join(addon_package(&targets::here()?.node));
+    for (name, file, options) in bundlers {
+        println!("--- bundled by {name}");
+        let (inside, outside) = (project.join(name), elsewhere.join(name));
+        let output = match name {
+            "esbuild" => words!("--outfile={inside}/{file}"),
+            "rollup" => words!("--file {inside}/{file}"),
+            _ => words!("--output-path {inside} --output-filename {file}"),
+        };
+        let mut bundle =
+            cmd!("{tools}/node_modules/.bin/{name} {program} {options...} {output...}");
+        run(bundle.current_dir(&tools))?;
+        for path in files::inside(&inside, "")? {
+            files::copy(&path, &outside.join(archive::file_name(&path)?))?;
+        }
+        // The others copy no files.
+        if name != "webpack" {
+            files::copy(&addon.join("kimberlite.node"), &outside.join("kimberlite.node"))?;
+        }
+        for folder in [inside, outside] {
+            run(cmd!("node {file}").current_dir(folder).env_remove("KIMBERLITE_NODE_ADDON"))?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
