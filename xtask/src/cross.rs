@@ -4,7 +4,6 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::needs::{self, Need, need};
 use crate::process::{
     self, Arguments, cmd, command, exists, path_with, quiet, run, search_path, target,
     with_program, words,
@@ -50,7 +49,7 @@ pub fn is_ready(triple: &str) -> bool {
     has_target(triple) || has_sources()
 }
 
-fn has_sources() -> bool {
+pub fn has_sources() -> bool {
     Path::new(DEBIAN_CARGO).exists() && Path::new(DEBIAN_SOURCES).exists()
 }
 
@@ -146,25 +145,6 @@ impl Artifact {
             let _ = std::fs::remove_file(built.join("deps").join(&target.library));
         }
     }
-}
-
-/// Installs what these platforms are built with: from rustup where it can, else from Debian.
-pub fn prepare(root: &Path, targets: &[Target]) -> Result<(), String> {
-    const FROM_SOURCES: Need = need("Rust with the sources of its library", DEBIAN, has_sources);
-    const MINGW: Need =
-        need("MinGW", "gcc-mingw-w64-x86-64-posix", || exists("x86_64-w64-mingw32-gcc"));
-    let mut wanted: Vec<&'static Need> = Vec::new();
-    for Target { triple, .. } in targets {
-        wanted.extend(needs::PYTHON);
-        if !is_ready(triple) && quiet(cmd!("rustup target add {triple}").current_dir(root)).is_err()
-        {
-            wanted.push(&FROM_SOURCES);
-        }
-        if triple == MINGW_TARGET {
-            wanted.push(&MINGW);
-        }
-    }
-    needs::install(root, wanted)
 }
 
 /// The folder of a profile below a target folder.

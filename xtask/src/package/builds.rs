@@ -5,9 +5,31 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::cross::{self, Artifact};
-use crate::process::{cargo, cmd, quiet, run, target, words};
+use crate::needs::{self, Need, need};
+use crate::process::{cargo, cmd, exists, quiet, run, target, words};
 use crate::targets::{self, Target};
 use crate::{files, native};
+
+/// Installs what these platforms are built with: from rustup where it can, else from Debian.
+pub fn install_compilers(root: &Path, targets: &[Target]) -> Result<(), String> {
+    const FROM_SOURCES: Need =
+        need("Rust with the sources of its library", cross::DEBIAN, cross::has_sources);
+    const MINGW: Need =
+        need("MinGW", "gcc-mingw-w64-x86-64-posix", || exists("x86_64-w64-mingw32-gcc"));
+    let mut wanted: Vec<&'static Need> = Vec::new();
+    for Target { triple, .. } in targets {
+        wanted.extend(needs::PYTHON);
+        if !cross::is_ready(triple)
+            && quiet(cmd!("rustup target add {triple}").current_dir(root)).is_err()
+        {
+            wanted.push(&FROM_SOURCES);
+        }
+        if triple == cross::MINGW_TARGET {
+            wanted.push(&MINGW);
+        }
+    }
+    needs::install(root, wanted)
+}
 
 pub struct Builds<'a> {
     pub root: &'a Path,

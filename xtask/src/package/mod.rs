@@ -138,7 +138,7 @@ pub fn profile_note(root: &Path, package: &Path) -> Result<PathBuf, String> {
 pub fn prepare_and_make(root: &Path, options: &Options) -> Result<(), String> {
     let wanted = or_all(&options.packages);
     let named = if options.all_targets { targets::all()? } else { options.targets.clone() };
-    cross::prepare(root, &named)?;
+    builds::install_compilers(root, &named)?;
     if let Err(error) = needs::install(root, wanted.iter().flat_map(Package::needs)) {
         println!("{error}");
     }

@@ -8,9 +8,11 @@ mod rooms;
 
 use std::path::{Path, PathBuf};
 
+use clap::ValueEnum;
+
 use self::rooms::{Room, RoomKind};
 use crate::package::{self, VERSION, trees, zip_entries};
-use crate::process::{cmd, or_all, quiet, target};
+use crate::process::{cmd, quiet, target};
 use crate::targets::{self, Target};
 use crate::{cross, files, needs, python, wine};
 
@@ -19,9 +21,9 @@ const CHECKERS: [&str; 2] = ["auditwheel==6.4.2", "twine==7.0.0"];
 /// What the command line asks for.
 #[derive(clap::Args, Default)]
 pub struct Options {
-    /// Only these rooms, and only their platforms; all by default.
-    #[arg(conflicts_with = "write")]
-    rooms: Vec<RoomKind>,
+    /// Only this platform, by Rust's name; all by default.
+    #[arg(long = "target", value_parser = targets::named)]
+    targets: Vec<Target>,
     /// Writes the results into docs/reference/platforms.md.
     #[arg(long)]
     write: bool,
@@ -86,16 +88,13 @@ pub fn run(root: &Path, options: &Options) -> Result<(), String> {
     let languages = [needs::PYTHON, needs::GO, needs::NODE, needs::JAVA, rooms::NEEDS, wine::NEEDS];
     needs::install(root, languages.into_iter().flatten())?;
     let (mut all, mut failures) = (Vec::new(), Vec::new());
-    for target in targets::all()? {
-        let is_its = |kind: &&RoomKind| kind.triple() == target.triple;
-        let kinds: Vec<RoomKind> = or_all(&options.rooms).iter().filter(is_its).copied().collect();
-        if options.rooms.is_empty() || !kinds.is_empty() {
-            let triple = target.triple.clone();
-            println!("=== {triple}");
-            match try_platform(root, target, &kinds) {
-                Ok(findings) => all.push(findings),
-                Err(error) => failures.push(format!("{triple}: {error}")),
-            }
+    let named = options.targets.clone();
+    for target in if named.is_empty() { targets::all()? } else { named } {
+        let triple = target.triple.clone();
+        println!("=== {triple}");
+        match try_platform(root, target) {
+            Ok(findings) => all.push(findings),
+            Err(error) => failures.push(format!("{triple}: {error}")),
         }
     }
     println!("{} platforms passed, {} failed", all.len(), failures.len());
@@ -105,11 +104,12 @@ pub fn run(root: &Path, options: &Options) -> Result<(), String> {
     if options.write { page::write(root, &all) } else { Ok(()) }
 }
 
-fn try_platform(root: &Path, target: Target, kinds: &[RoomKind]) -> Result<Findings, String> {
+fn try_platform(root: &Path, target: Target) -> Result<Findings, String> {
     let packages = Packages::find(root, target)?;
     let library_bytes = inspect_packages(root, &packages)?;
     let mut ran = Vec::new();
-    for kind in kinds {
+    let is_its = |kind: &&RoomKind| kind.triple() == packages.target.triple;
+    for kind in RoomKind::value_variants().iter().filter(is_its) {
         let names = quickstarts::run(root, &Room::open(root, *kind)?, &packages)?;
         println!("in {}: {}", kind.title(), names.join(", "));
         ran.push((*kind, names));

@@ -1,4 +1,5 @@
-//! Fills the tables of docs/reference/platforms.md.
+//! Fills the table of docs/reference/platforms.md. A run replaces the rows of the platforms that it
+//! tried and keeps the others, because building all of them takes a small machine hours.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -7,53 +8,89 @@ use super::{Findings, Packages};
 use crate::files;
 use crate::package::{self, VERSION, go};
 use crate::process::{cmd, quiet};
+use crate::targets::{self, Target};
 
 const PAGE: &str = "docs/reference/platforms.md";
 const BEGIN: &str = "<!-- tried -->\n";
 const END: &str = "<!-- /tried -->";
+const HEAD: &str = "\
+| platform | built and inspected: commit, profile | run | library | wheel | npm addon |
+| --- | --- | --- | --- | --- | --- |
+";
+const GO_MODULE: &str = "The Go module with all its platforms:";
+const NO_SIZE: &str = "not measured";
 
 pub fn write(root: &Path, all: &[Findings]) -> Result<(), String> {
     let page = files::read(&root.join(PAGE))?;
-    let parts = page.split_once(BEGIN).zip(page.split_once(END));
-    let ((before, _), (_, after)) = parts.ok_or(format!("{PAGE} lacks {BEGIN} or {END}"))?;
-    files::write(
-        &root.join(PAGE),
-        &format!("{before}{BEGIN}\n{}\n{END}{after}", tables(root, all)?),
-    )
+    let parts = page.split_once(BEGIN).and_then(|(a, rest)| Some((a, rest.split_once(END)?)));
+    let (before, (old, after)) = parts.ok_or(format!("{PAGE} lacks {BEGIN} or {END}"))?;
+    let targets = targets::all()?;
+    let mut lines = all.iter().map(|found| row(root, found)).collect::<Result<Vec<_>, _>>()?;
+    if all.len() == targets.len() {
+        let module = go::proxy(root).join(go::MODULE).join(format!("@v/v{VERSION}.zip"));
+        lines.push(format!("{GO_MODULE} {}.", size(root, &module, files::size(&module)?)?));
+    }
+    let table = table(&targets, lines.iter().map(String::as_str).chain(old.lines()).collect());
+    files::write(&root.join(PAGE), &format!("{before}{BEGIN}\n{table}\n{END}{after}"))
 }
 
-fn tables(root: &Path, all: &[Findings]) -> Result<String, String> {
-    let commit = quiet(cmd!("git log -1 '--format=%h, %as'").current_dir(root))?;
-    let profile = |path: &Path| files::read(&package::profile_note(root, path)?);
-    // Only the size of a release says anything.
-    let shown = |path: &Path, bytes: u64| match profile(path)?.as_str() {
-        "release" => Ok::<_, String>(format!("{:.2} MB", bytes as f64 / 1e6)),
-        _ => Ok("not measured".into()),
+/// Takes for each platform the first of these lines that is about it.
+fn table(targets: &[Target], lines: Vec<&str>) -> String {
+    let line = |start: &str, rest: &str| {
+        let found = lines.iter().find(|line| line.starts_with(start));
+        found.map_or_else(|| format!("{start} {rest}\n"), |line| format!("{line}\n"))
     };
-    let size = |path: &Path| shown(path, files::size(path)?);
-    let mut text = format!(
-        "`cargo xtask platforms --write` at {}.\n\n\
-         | platform | built and inspected, with the profile | run | library | wheel | npm addon |\n\
-         | --- | --- | --- | --- | --- | --- |\n",
-        commit.trim()
-    );
-    for Findings { packages, library_bytes, ran } in all {
-        let Packages { target, c, programs, wheel, npm_addon, all_jar, .. } = packages;
-        let profiles = [c, programs, wheel, npm_addon, all_jar].map(|path| profile(path));
-        let profiles: BTreeSet<String> = profiles.into_iter().collect::<Result<_, _>>()?;
-        let rooms =
-            ran.iter().map(|(kind, names)| format!("{}: {}", kind.title(), names.join(", ")));
-        let rooms = rooms.collect::<Vec<_>>().join("; ");
-        text += &format!(
-            "| `{}` | {} | {} | {} | {} | {} |\n",
-            target.triple,
-            Vec::from_iter(profiles).join(" and "),
-            if ran.is_empty() { "not tried" } else { &rooms },
-            shown(wheel, *library_bytes)?,
-            size(wheel)?,
-            size(npm_addon)?,
-        );
+    let rows = targets.iter().map(|target| line(&name(target), "not yet | not tried | | | |"));
+    format!("{HEAD}{}\n{}", rows.collect::<String>(), line(GO_MODULE, &format!("{NO_SIZE}.")))
+}
+
+fn name(target: &Target) -> String {
+    format!("| `{}` |", target.triple)
+}
+
+fn row(root: &Path, found: &Findings) -> Result<String, String> {
+    let Packages { target, c, programs, wheel, npm_addon, all_jar, .. } = &found.packages;
+    let commit = quiet(cmd!("git log -1 --format=%h").current_dir(root))?;
+    let profiles = [c, programs, wheel, npm_addon, all_jar].map(|path| profile(root, path));
+    let profiles: BTreeSet<String> = profiles.into_iter().collect::<Result<_, _>>()?;
+    let rooms =
+        found.ran.iter().map(|(kind, names)| format!("{}: {}", kind.title(), names.join(", ")));
+    let rooms = rooms.collect::<Vec<_>>().join("; ");
+    Ok(format!(
+        "{} {}, {} | {} | {} | {} | {} |",
+        name(target),
+        commit.trim(),
+        Vec::from_iter(profiles).join(" and "),
+        if rooms.is_empty() { "not tried" } else { &rooms },
+        size(root, wheel, found.library_bytes)?,
+        size(root, wheel, files::size(wheel)?)?,
+        size(root, npm_addon, files::size(npm_addon)?)?,
+    ))
+}
+
+fn profile(root: &Path, package: &Path) -> Result<String, String> {
+    files::read(&package::profile_note(root, package)?)
+}
+
+/// Only the size of a release says anything.
+fn size(root: &Path, package: &Path, bytes: u64) -> Result<String, String> {
+    let is_release = profile(root, package)? == "release";
+    Ok(if is_release { format!("{:.2} MB", bytes as f64 / 1e6) } else { NO_SIZE.into() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A new row replaces an old one, other old rows stay, and the rest say that nothing was tried.
+    #[test]
+    fn a_run_replaces_only_its_own_rows() {
+        let targets = &targets::all().unwrap()[..3];
+        let row = |at: usize, text: &str| format!("{} {text}", name(&targets[at]));
+        let (new, old, kept) = (row(1, "new"), row(1, "old"), row(0, "kept"));
+        let text = table(targets, vec![&new, &kept, &old]);
+        let lines: Vec<&str> = text.lines().skip(2).collect();
+        assert_eq!(lines[..3], [kept, new, row(2, "not yet | not tried | | | |")]);
+        assert_eq!(lines[4], "The Go module with all its platforms: not measured.");
     }
-    let module = go::proxy(root).join(go::MODULE).join(format!("@v/v{VERSION}.zip"));
-    Ok(text + &format!("\nThe Go module with all its platforms: {}.\n", size(&module)?))
 }
