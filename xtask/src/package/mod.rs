@@ -130,7 +130,8 @@ pub fn folder(root: &Path) -> PathBuf {
 
 /// The file that names the profile which a package was built with.
 pub fn profile_note(root: &Path, package: &Path) -> Result<PathBuf, String> {
-    Ok(folder(root).join("profiles").join(archive::file_name(package)?))
+    // NuGet takes every .nupkg below a source's folder for a package.
+    Ok(folder(root).join("profiles").join(format!("{}.txt", archive::file_name(package)?)))
 }
 
 /// Installs what the packages are made with, makes them, all where none is named, and ends with
