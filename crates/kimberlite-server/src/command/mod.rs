@@ -4,6 +4,7 @@
 mod args;
 mod line_limit;
 mod logging;
+mod process_signal;
 mod run;
 #[cfg(windows)]
 mod service;

@@ -12,7 +12,8 @@ use tokio::time::{Interval, MissedTickBehavior};
 use tracing::{error, info, warn};
 
 use super::args::Args;
-use super::signals::{ProcessSignal, Signals};
+use super::process_signal::ProcessSignal;
+use super::signals::Signals;
 use super::{line_limit, logging, print};
 
 /// A second signal this soon after the first counts as the same request: a tool that signals a

@@ -18,7 +18,7 @@ use windows_service::service_dispatcher;
 
 use super::args::Args;
 use super::logging;
-use super::signals::ProcessSignal;
+use super::process_signal::ProcessSignal;
 
 /// Windows ignores this name for a service with a process of its own, so the service may have any.
 const NAME: &str = "kimberlite";

@@ -6,13 +6,9 @@ use tokio::signal::unix;
 #[cfg(windows)]
 use tokio::signal::windows;
 
+use super::process_signal::ProcessSignal;
 #[cfg(windows)]
 use super::service;
-
-pub(super) enum ProcessSignal {
-    End(&'static str),
-    Reload,
-}
 
 fn failed(error: std::io::Error) -> Error {
     Error::new(ErrorCode::Internal, format!("cannot listen for signals: {error}"))
