@@ -100,12 +100,13 @@ fn no_modules_import_each_other() {
     let folders = inside(".").chain(inside("crates")).chain(bindings);
     let sources: Vec<_> = folders.map(|f| f.join("src")).filter(|src| src.is_dir()).collect();
     assert!(sources.iter().any(|src| src.ends_with("kimberlite-engine/src")));
+    let mut found = Vec::new();
     for source in sources {
         let mut imports = Imports::new();
         read_modules(&source, &[], &mut imports);
-        let found = circles(&imports);
-        assert!(found.is_empty(), "{source:?}: move what these share below them: {found:#?}");
+        found.extend(circles(&imports).iter().map(|edge| format!("{}: {edge}", source.display())));
     }
+    assert!(found.is_empty(), "move what these share below them: {found:#?}");
 }
 
 /// A circle shows although it passes through a folder and a re-export.

@@ -11,7 +11,8 @@ use std::borrow::Cow;
 
 use kimberlite_wire::{Error, ErrorCode};
 
-use super::attribute_places::{Place, attribute_number, find_places};
+use super::attribute_places::{Place, find_places};
+use super::attribute_scopes::attribute_number;
 use crate::sql::tables::{ATTRIBUTE_NAMES, ATTRIBUTE_PREFIX};
 
 /// In how many clauses a statement may use an attribute whose name cannot be changed everywhere. It

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 
 use kimberlite_wire::Attribute;
 
-use super::attribute_scopes::{Claim, Position, Selects};
+use super::attribute_scopes::{Claim, Position, Selects, attribute_number};
 use super::comparisons::TABLES;
 use super::operands::StatementTokens;
 use crate::sql::tables::ATTRIBUTE_NAMES;
@@ -57,11 +57,6 @@ struct Scope {
     names_columns: bool,
     is_compound: bool,
     order_term: Option<usize>,
-}
-
-/// The position of a name in [`ATTRIBUTE_NAMES`].
-pub(super) fn attribute_number(name: &str) -> Option<usize> {
-    ATTRIBUTE_NAMES.iter().position(|known| known.eq_ignore_ascii_case(name))
 }
 
 /// The places of a statement, in order.

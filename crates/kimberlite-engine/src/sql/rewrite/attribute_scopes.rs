@@ -3,16 +3,20 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::attribute_places::attribute_number;
 use super::comparisons::TABLES;
 use super::operands::StatementTokens;
 use crate::sql::STREAM_LIST;
-use crate::sql::tables::is_column_of;
+use crate::sql::tables::{ATTRIBUTE_NAMES, is_column_of};
 use crate::state::stream_names::is_audit;
 
 /// The columns that streams had before they had attributes.
 const PLAIN_COLUMNS: [&str; 6] = ["id", "rowid", "timestamp", "timestamp_ns", "data", "text"];
 const AGGREGATES: [&str; 5] = ["min", "max", "count", "group_concat", "json_group_array"];
+
+/// The position of a name in [`ATTRIBUTE_NAMES`].
+pub(super) fn attribute_number(name: &str) -> Option<usize> {
+    ATTRIBUTE_NAMES.iter().position(|known| known.eq_ignore_ascii_case(name))
+}
 
 /// A name without a table, in a SELECT that reads a stream with this attribute.
 #[derive(Clone, Copy)]
