@@ -14,7 +14,7 @@ const PAGE: &str = "docs/reference/platforms.md";
 const BEGIN: &str = "<!-- tried -->\n";
 const END: &str = "<!-- /tried -->";
 const HEAD: &str = "\
-| platform | built and inspected: commit, profile | run | library | wheel | npm addon |
+| platform | inspected: commit, profile of the build | run | library | wheel | npm addon |
 | --- | --- | --- | --- | --- | --- |
 ";
 const GO_MODULE: &str = "The Go module with all its platforms:";
