@@ -12,6 +12,8 @@ pub const TRIPLE: &str = "x86_64-pc-windows-gnu";
 
 const COMPILER: &str = "x86_64-w64-mingw32-gcc";
 
+pub const SHELL: &str = "cmd.exe";
+
 /// What builds and runs them.
 pub const NEEDS: Toolchain = &[
     need("Wine", "wine wine64", || !cross::TESTS || exists("wine")),
@@ -39,6 +41,11 @@ pub fn command(root: &Path, program: &Path) -> Result<Command, String> {
     let mut wine = cmd!("wine {program}");
     configure(&mut wine, &prefix(root)?);
     Ok(wine)
+}
+
+/// An absolute path of this machine, as programs under Wine spell it.
+pub fn path_inside(path: &Path) -> String {
+    format!("Z:{}", path.display()).replace('/', "\\")
 }
 
 /// The folder that holds Wine's drive C: and its registry.
@@ -79,7 +86,7 @@ pub fn test(root: &Path) -> Result<(), String> {
         println!("left out: Wine is tried on Linux for x86-64");
         return Ok(());
     }
-    run(command(root, Path::new("cmd.exe"))?.args(words!("/c ver")))?;
+    run(command(root, Path::new(SHELL))?.args(words!("/c ver")))?;
     let tests = |selection: &str, filter: &str| {
         let arguments = words!("test --locked --no-fail-fast --target {TRIPLE}");
         let mut cargo = cross::cargo(root, TRIPLE, Vec::new(), arguments)?;

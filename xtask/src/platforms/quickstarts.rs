@@ -3,20 +3,17 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use super::Packages;
 use super::rooms::{Room, RoomKind, Runtimes};
 use crate::package::{self, go, trees};
-use crate::process::{self, again, cmd, quiet, shown, words};
+use crate::process::{again, cmd, quiet, shown, words};
 use crate::server::{Server, Setup, Token};
 use crate::targets::Target;
 use crate::typescript::{self, npm};
 use crate::{cross, files, python, wasm};
 
 const TOKEN: &str = "a token of the clean room";
-/// Emulators start a virtual machine slowly.
-const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Returns the names of what ran.
 pub fn run(root: &Path, room: &Room, packages: &Packages) -> Result<Vec<&'static str>, String> {
@@ -38,15 +35,23 @@ pub fn run(root: &Path, room: &Room, packages: &Packages) -> Result<Vec<&'static
     let kimberlite = room.command(bin.join(target.program("kimberlite")))?;
     let address = &server.address;
     let connect = &words!("--address {address} --token {TOKEN}");
-    expect(again(&kimberlite).args(words!("append notes fracture --create phi {connect...}")), "")?;
-    expect(again(&kimberlite).args(["query", "SELECT text FROM notes"]).args(connect), "fracture")?;
-    expect(again(&kimberlite).arg("verify").args(connect), "ok   notes")?;
+    expect(
+        room,
+        again(&kimberlite).args(words!("append notes fracture --create phi {connect...}")),
+        "",
+    )?;
+    expect(
+        room,
+        again(&kimberlite).args(["query", "SELECT text FROM notes"]).args(connect),
+        "fracture",
+    )?;
+    expect(room, again(&kimberlite).arg("verify").args(connect), "ok   notes")?;
 
     let mut ran = vec!["server", "command"];
     for (language, quickstart) in install(root, room, packages)? {
         println!("--- {language} in {}", room.kind.title());
-        expect(again(&quickstart).arg("embedded:clinic"), "fracture")?;
-        expect(again(&quickstart).args([address, TOKEN]), "fracture")?;
+        expect(room, again(&quickstart).arg("embedded:clinic"), "fracture")?;
+        expect(room, again(&quickstart).args([address, TOKEN]), "fracture")?;
         ran.push(language);
     }
     Ok(ran)
@@ -77,7 +82,7 @@ fn install(
     if let Some(runtimes) = &room.runtimes {
         all.push(("Python", install_python(root, room, runtimes, packages)?));
         all.push(("Node", install_node(root, room, runtimes, packages)?));
-        let (jar, mut java) = (folder.join("client.jar"), room.command(&runtimes.java)?);
+        let (jar, mut java) = (folder.join("client.jar"), room.runtime(&runtimes.java)?);
         files::copy(&packages.all_jar, &jar)?;
         quiet(cmd!(
             "javac --release 17 -cp {jar} -d {folder} {root}/examples/java/Quickstart.java"
@@ -129,7 +134,7 @@ fn install_python(
     } else {
         quiet(room.command(&runtimes.python)?.args(install))?;
     }
-    let mut python = room.command(&runtimes.python)?;
+    let mut python = room.runtime(&runtimes.python)?;
     python.arg("python/quickstart.py");
     Ok(python)
 }
@@ -150,15 +155,14 @@ fn install_node(
     quiet(cmd!(
         "{esbuild} {root}/examples/typescript/quickstart.ts --target=node18 --outdir={project}"
     ))?;
-    let mut node = room.command(&runtimes.node)?;
+    let mut node = room.runtime(&runtimes.node)?;
     node.arg("node/quickstart.js");
     Ok(node)
 }
 
 /// Runs a program, which must succeed and print this text.
-fn expect(command: &mut Command, text: &str) -> Result<(), String> {
-    let mut printed = String::new();
-    let succeeded = process::lines(command, TIMEOUT, |line| printed += &format!("{line}\n"))?;
+fn expect(room: &Room, command: &mut Command, text: &str) -> Result<(), String> {
+    let (succeeded, printed) = room.run(command)?;
     if succeeded && printed.contains(text) {
         return Ok(());
     }

@@ -2,15 +2,20 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use crate::needs::{Toolchain, need};
-use crate::process::{cmd, exists, quiet, target, words};
+use crate::process::{self, cmd, exists, quiet, target, words};
 use crate::typescript::npm;
 use crate::{cross, files, wine};
 
 /// The oldest Debian that still has mirrors. It has Python 3.9 and Java 17, the oldest of the SDKs.
 const OLD_DEBIAN: &str = "bullseye";
 const OLDEST_NODE: &str = "18.20.8";
+/// The file in a room's folder that takes the output of a runtime under Wine.
+const PRINTED: &str = "printed.txt";
+/// Emulators start a virtual machine slowly.
+const TIMEOUT: Duration = Duration::from_secs(180);
 const MUSL_LOADER: &str = "/lib/ld-musl-x86_64.so.1";
 
 pub const NEEDS: Toolchain = &[
@@ -107,6 +112,31 @@ impl Room {
         Ok(Room { kind, folder, runtimes, system, root: root.into() })
     }
 
+    /// One of the room's runtimes.
+    pub fn runtime(&self, program: &Path) -> Result<Command, String> {
+        if self.kind != RoomKind::Wine {
+            return self.command(program);
+        }
+        let mut shell = self.command(wine::SHELL)?;
+        shell.args(["/c", &wine::path_inside(program)]);
+        Ok(shell)
+    }
+
+    /// Runs a command of this room; returns whether it succeeded, and what it printed.
+    pub fn run(&self, command: &mut Command) -> Result<(bool, String), String> {
+        // Python and Node refuse the handles that Wine makes of this system's pipes and files.
+        let is_redirected = command.get_args().next().is_some_and(|first| first == wine::SHELL);
+        if is_redirected {
+            command.args([&format!(">{PRINTED}"), "2>&1"]);
+        }
+        let mut printed = String::new();
+        let succeeded = process::lines(command, TIMEOUT, |line| printed += &format!("{line}\n"))?;
+        if is_redirected {
+            printed += &String::from_utf8_lossy(&files::read_bytes(&self.folder.join(PRINTED))?);
+        }
+        Ok((succeeded, printed))
+    }
+
     /// A program in the room. Paths are relative to its working folder.
     pub fn command(&self, program: impl AsRef<Path>) -> Result<Command, String> {
         let (program, system) = (program.as_ref(), &self.system);
@@ -129,7 +159,7 @@ impl Room {
                 cmd!("{emulator} {libraries...} {program}")
             }
             RoomKind::Arm64Musl => cmd!("qemu-aarch64-static {program}"),
-            RoomKind::Wine => wine::command(&self.root, &self.folder.join(program))?,
+            RoomKind::Wine => wine::command(&self.root, program)?,
         };
         for name in ["LD_LIBRARY_PATH", "PYTHONPATH", "KIMBERLITE_LIBRARY", "KIMBERLITE_NODE_ADDON"]
         {
