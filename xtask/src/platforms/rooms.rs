@@ -127,6 +127,8 @@ impl Room {
         // Python and Node refuse the handles that Wine makes of this system's pipes and files.
         let is_redirected = command.get_args().next().is_some_and(|first| first == wine::SHELL);
         if is_redirected {
+            // The shell succeeds without running anything if the last run's file is still open.
+            let _ = std::fs::remove_file(self.folder.join(PRINTED));
             command.args([&format!(">{PRINTED}"), "2>&1"]);
         }
         let mut printed = String::new();
