@@ -104,7 +104,8 @@ pub fn compile_c(root: &Path, tree: &Path, target: &Target) -> Result<String, St
     };
     files::create(&tree.join("bin"))?;
     let mut cc = cross::zig_cc(root, target)?;
-    cc.args(words!("{tree}/quickstart.c -I{tree}/include {library} -o {tree}/{program}"));
+    // Without optimisation Zig links a sanitizer, which needs a newer musl than the library does.
+    cc.args(words!("-O2 {tree}/quickstart.c -I{tree}/include {library} -o {tree}/{program}"));
     if !target.is_windows() {
         cc.arg(if target.is_macos() {
             "-Wl,-rpath,@loader_path/../lib"
