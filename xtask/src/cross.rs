@@ -29,6 +29,7 @@ const FRAMEWORKS: &str = "frameworks";
 
 /// The platform that MinGW links for.
 pub const MINGW_TARGET: &str = "x86_64-pc-windows-gnu";
+pub const MINGW_COMPILER: &str = "x86_64-w64-mingw32-gcc";
 
 /// The platform that is built for and tried on another: Linux on arm64, on x86-64.
 pub const EMULATED: &str = "aarch64-unknown-linux-gnu";

@@ -3,14 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use crate::cross::{self, MINGW_COMPILER, MINGW_TARGET};
+use crate::files;
 use crate::needs::{Toolchain, need};
 use crate::process::{self, cmd, exists, quiet, run, target, words};
-use crate::{cross, files};
-
-/// The platform whose programs Wine runs.
-pub const TRIPLE: &str = "x86_64-pc-windows-gnu";
-
-const COMPILER: &str = "x86_64-w64-mingw32-gcc";
 
 pub const SHELL: &str = "cmd.exe";
 
@@ -18,10 +14,10 @@ pub const SHELL: &str = "cmd.exe";
 pub const NEEDS: Toolchain = &[
     need("Wine", "wine wine64", || !cross::TESTS || exists("wine")),
     need("a C compiler for Windows", "gcc-mingw-w64-x86-64-posix", || {
-        !cross::TESTS || exists(COMPILER)
+        !cross::TESTS || exists(MINGW_COMPILER)
     }),
     need("Rust for Windows (or: rustup target add x86_64-pc-windows-gnu)", cross::DEBIAN, || {
-        !cross::TESTS || cross::is_ready(TRIPLE)
+        !cross::TESTS || cross::is_ready(MINGW_TARGET)
     }),
 ];
 
@@ -65,7 +61,10 @@ fn prefix(root: &Path) -> Result<PathBuf, String> {
     if !library.exists() {
         let source = folder.join("random.c");
         files::write(&source, RANDOM_SOURCE)?;
-        quiet(process::command(COMPILER, words!("-shared -O2 -o {library} {source} -ladvapi32")))?;
+        quiet(process::command(
+            MINGW_COMPILER,
+            words!("-shared -O2 -o {library} {source} -ladvapi32"),
+        ))?;
     }
     files::write(&done, "")?;
     Ok(prefix)
@@ -88,8 +87,8 @@ pub fn test(root: &Path) -> Result<(), String> {
     }
     run(command(root, Path::new(SHELL))?.args(words!("/c ver")))?;
     let tests = |selection: &str, filter: &str| {
-        let arguments = words!("test --locked --no-fail-fast --target {TRIPLE}");
-        let mut cargo = cross::cargo(root, TRIPLE, Vec::new(), arguments)?;
+        let arguments = words!("test --locked --no-fail-fast --target {MINGW_TARGET}");
+        let mut cargo = cross::cargo(root, MINGW_TARGET, Vec::new(), arguments)?;
         configure(&mut cargo, &prefix(root)?);
         cargo.env("CARGO_TARGET_X86_64_PC_WINDOWS_GNU_RUNNER", "wine");
         cargo.env("PROPTEST_RNG_SEED", std::env::var_os("PROPTEST_RNG_SEED").unwrap_or("1".into()));

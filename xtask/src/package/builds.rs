@@ -15,7 +15,7 @@ pub fn install_compilers(root: &Path, targets: &[Target]) -> Result<(), String> 
     const FROM_SOURCES: Need =
         need("Rust with the sources of its library", cross::DEBIAN, cross::has_sources);
     const MINGW: Need =
-        need("MinGW", "gcc-mingw-w64-x86-64-posix", || exists("x86_64-w64-mingw32-gcc"));
+        need("MinGW", "gcc-mingw-w64-x86-64-posix", || exists(cross::MINGW_COMPILER));
     let mut wanted: Vec<&'static Need> = Vec::new();
     for Target { triple, .. } in targets {
         wanted.extend(needs::PYTHON);
