@@ -26,17 +26,9 @@ from kimberlite import (
 
 # The asynchronous counterparts of the special methods that Python's statements use.
 STATEMENTS = {"__enter__": "__aenter__", "__exit__": "__aexit__", "__iter__": "__aiter__"}
-# Special members that are not compared.
-INNER = {"__init__", "__del__", "__repr__", "__slots__", "__module__", "__doc__", "__dict__"}
-INNER |= {
-    "__weakref__",
-    "__reduce__",
-    "__copy__",
-    "__deepcopy__",
-    "__reduce_ex__",
-    "__static_attributes__",
-}
-INNER |= {"__firstlineno__"}
+# Special methods that are not compared.
+INNER = {"__init__", "__del__", "__repr__", "__reduce__", "__reduce_ex__", "__copy__"}
+INNER |= {"__deepcopy__", "__annotate__", "__annotate_func__"}
 
 PAIRS = [
     (Client, AsyncClient),
@@ -49,17 +41,16 @@ PAIRS = [
 
 
 def members(kind: type) -> dict[str, Any]:
-    """Returns a class's public and special members, with the parameters of those that are
-    functions.
-    """
+    """Returns a class's public members and special methods, with the parameters of functions."""
     found: dict[str, Any] = {}
     for base in reversed(kind.__mro__[:-1]):
         for name in vars(base):
-            special = name.startswith("__") and name.endswith("__") and name not in INNER
-            if not (special or not name.startswith("_")):
-                continue
             member = inspect.getattr_static(kind, name)
             function = getattr(member, "__func__", member)
+            # Special values are the interpreter's, which adds `__annotations__` when first asked.
+            special = name.startswith("__") and callable(function) and name not in INNER
+            if name.startswith("_") and not special:
+                continue
             found[name] = (
                 [
                     (p.name, p.kind, p.default)
@@ -86,6 +77,12 @@ def test_both_clients_have_the_same_documentation(one: type, other: type) -> Non
         texts = [inspect.getdoc(getattr(kind, name)) for kind in (one, other)]
         same, found = (re.sub(r"(await|async) ", "", text or "") for text in texts)
         assert found == same, name
+
+
+def test_what_the_interpreter_notes_on_a_class_is_no_member() -> None:
+    """Libraries that look at the class of a table leave such notes, on one of a pair only."""
+    noted = type("Noted", (EventTable,), {"__annotations__": {}, "__slotnames__": []})
+    assert members(noted) == members(EventTable)
 
 
 def test_every_class_has_its_pair() -> None:
