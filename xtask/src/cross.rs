@@ -251,3 +251,22 @@ fn rust_flags(root: &Path, target: &Target, artifact: Artifact) -> Vec<String> {
     }
     flags
 }
+
+/// The N of the newest glibc 2.N among the symbols that objdump or readelf lists.
+pub fn newest_glibc(symbols: &str) -> Option<u32> {
+    let versions = symbols.split("GLIBC_2.").skip(1);
+    versions.filter_map(|rest| rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()).max()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Versions are compared as numbers, and other libraries do not count.
+    #[test]
+    fn finds_the_newest_glibc() {
+        let symbols = "(GLIBC_2.2.5) free\nName: GLIBC_2.17  Flags\n0 (GLIBC_2.9) y\n";
+        assert_eq!(newest_glibc(symbols), Some(17));
+        assert_eq!(newest_glibc("Name: GCC_4.2.0  Flags"), None);
+    }
+}

@@ -6,7 +6,7 @@ use std::process::Command;
 use super::builds::Builds;
 use super::contents::{NOTICES, notices_of, readme};
 use super::{PackageFile, VERSION, zip_entries};
-use crate::cross::Artifact;
+use crate::cross::{self, Artifact};
 use crate::files;
 use crate::process::{cargo, cmd, quiet, run, words};
 use crate::python::{install_tools, plain};
@@ -65,16 +65,8 @@ fn wheel_platform(builds: &Builds<'_>, target: &Target, library: &Path) -> Resul
         return Ok(target.wheel.clone());
     }
     let symbols = quiet(cmd!("objdump -T {library}"))?;
-    let minor = newest_glibc(&symbols).ok_or("the library names no version of glibc")?;
+    let minor = cross::newest_glibc(&symbols).ok_or("the library names no version of glibc")?;
     Ok(format!("manylinux_2_{minor}_{}", std::env::consts::ARCH))
-}
-
-fn newest_glibc(symbols: &str) -> Option<u32> {
-    symbols
-        .split(|c: char| c.is_whitespace() || c == '(' || c == ')')
-        .filter_map(|word| word.strip_prefix("GLIBC_2."))
-        .filter_map(|version| version.split('.').next()?.parse().ok())
-        .max()
 }
 
 /// Shows which package and which library a program gets, and fails where one lies elsewhere.
@@ -138,18 +130,4 @@ pub fn test(root: &Path, wheel: &Path, folder: &Path) -> Result<(), String> {
     quiet(isolated().args(install).args(wheels))?;
     run(isolated().args(["-c", WHERE]))?;
     run(isolated().arg(&copy).arg("memory:"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The newest glibc is found among versions that do not sort as text.
-    #[test]
-    fn finds_the_newest_glibc() {
-        let symbols =
-            "0 DF *UND* 0 (GLIBC_2.2.5) free\n0 DF *UND* 0 (GLIBC_2.17) x\n0 (GLIBC_2.9) y\n";
-        assert_eq!(newest_glibc(symbols), Some(17));
-        assert_eq!(newest_glibc("nothing"), None);
-    }
 }

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use minijinja::{Environment, UndefinedBehavior, Value, context};
 
 use super::archive::{self, TIME_SECONDS};
-use crate::files;
 use crate::needs::{self, Toolchain, need};
 use crate::process::{cmd, exists, quiet, run, target as target_folder, words};
 use crate::targets::Target;
+use crate::{cross, files};
 
 /// The tools that the packages are made and opened with.
 pub const NEEDS: Toolchain = &[
@@ -59,6 +59,7 @@ pub fn pack(
     let programs = PROGRAMS.map(|name| tree.join("bin").join(name));
     let mut readelf = cmd!("readelf --dynamic --version-info --wide {programs...}");
     let imports = quiet(readelf.env("LC_ALL", "C"))?;
+    let glibc = cross::newest_glibc(&imports).ok_or("the programs do not link glibc")?;
     // Both systems sort a version with a tilde before the release.
     let version = env!("CARGO_PKG_VERSION").replace('-', "~");
     let (architecture, processor) = (architecture(target)?, processor(target));
@@ -66,7 +67,7 @@ pub fn pack(
         name => NAME,
         version,
         architecture,
-        glibc => newest_glibc(&imports).ok_or("the programs do not link glibc")?,
+        glibc => format!("2.{glibc}"),
         libgcc => imports.contains("[libgcc_s.so.1]"),
         authors => env!("CARGO_PKG_AUTHORS"),
         homepage => env!("CARGO_PKG_REPOSITORY"),
@@ -79,13 +80,6 @@ pub fn pack(
     files::copy(&work.join("rpm/RPMS").join(processor).join(&name), &folder.join(&name))?;
     std::fs::remove_dir_all(&work).map_err(files::named(&work))?;
     Ok(vec![deb, folder.join(name)])
-}
-
-/// The oldest glibc that programs run with, from what readelf says of them.
-fn newest_glibc(imports: &str) -> Option<String> {
-    let versions = imports.split("Name: GLIBC_2.").skip(1);
-    let minor = versions.filter_map(|rest| rest.split(['.', ' ']).next()?.parse::<u32>().ok());
-    minor.max().map(|minor| format!("2.{minor}"))
 }
 
 fn render(root: &Path, name: &str, facts: &Value) -> Result<String, String> {
@@ -239,14 +233,6 @@ pub fn run_programs(root: &Path, programs: &Path, configuration: &Path) -> Resul
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// Versions are compared as numbers, and other libraries do not count.
-    #[test]
-    fn the_newest_glibc_is_required() {
-        let imports = "Name: GLIBC_2.2.5  Flags\nName: GLIBC_2.17  Flags\nName: GLIBC_2.9  Flags";
-        assert_eq!(newest_glibc(imports).unwrap(), "2.17");
-        assert_eq!(newest_glibc("Name: GCC_4.2.0  Flags"), None);
-    }
 
     /// A unit that starts what the package lacks is noticed.
     #[test]

@@ -38,11 +38,10 @@ pub fn run(root: &Path, options: &Options) -> Result<(), String> {
     if options.halves { run_halves(root, options, parts) } else { run_parts(root, options, parts) }
 }
 
-/// Runs the parts that work with the development build in a process beside the others. A compiler
-/// that links and a test that waits leave a core idle, which the other half uses.
+/// Runs half of the parts in a process beside the others. A compiler that links and a test that
+/// waits leave a core idle, which the other half uses.
 fn run_halves(root: &Path, options: &Options, parts: &[Part]) -> Result<(), String> {
-    let (beside, first): (Vec<Part>, Vec<Part>) =
-        parts.iter().partition(|part| part.is_of_development());
+    let (beside, first): (Vec<Part>, Vec<Part>) = parts.iter().partition(|part| part.runs_beside());
     if beside.is_empty() || first.is_empty() {
         return run_parts(root, options, parts);
     }

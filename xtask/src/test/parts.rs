@@ -75,11 +75,11 @@ impl Part {
         name_of(&self)
     }
 
-    /// Whether it works with the development build of the crates. The other parts load what
-    /// `native::build` makes, and two of them at once would be in each other's way.
-    pub const fn is_of_development(self) -> bool {
+    /// Whether it may run beside the others, which share a Python environment, npm's folders and
+    /// Maven's. With these, both halves take about as long.
+    pub const fn runs_beside(self) -> bool {
         use Part::*;
-        matches!(self, Fmt | Deny | Clippy | Docs | Rust | C | Codegen | Prove | Fuzz)
+        matches!(self, Fmt | Deny | Clippy | Docs | Rust | C | Codegen | Cpp | Prove | Fuzz)
     }
 
     /// What it shows.
