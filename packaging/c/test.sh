@@ -48,6 +48,10 @@ if command -v pkg-config >/dev/null; then
     cc program.c -o program $(pkg-config --cflags --libs kimberlite-ffi-static)
     # cut-end
     runs ./program static
+    # A program's own SQLite neither clashes with the library's nor is called by it.
+    printf 'void abort(void);\nvoid sqlite3_open_v2(void) { abort(); }\n' >own_sqlite.c
+    cc program.c own_sqlite.c -o program $(pkg-config --cflags --libs kimberlite-ffi-static)
+    runs ./program static
   }
   echo "pkg-config: passed"
 else

@@ -17,6 +17,7 @@ mod notices;
 mod npm;
 mod python;
 mod sbom;
+mod static_library;
 pub mod system;
 pub mod trees;
 pub mod zip_entries;
@@ -34,6 +35,9 @@ use crate::{files, native};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+/// The profiles whose packages may be published.
+pub const PUBLISHED_PROFILES: [&str; 2] = ["release", "compact"];
+
 /// What a stripped library may come to, whichever optimised profile it was built with.
 const MAX_LIBRARY_BYTES: u64 = 10_000_000;
 
@@ -42,7 +46,7 @@ const MAX_LIBRARY_BYTES: u64 = 10_000_000;
 pub struct Options {
     /// The packages; all by default.
     pub packages: Vec<Package>,
-    /// The build profile.
+    /// The build profile: release, compact for smaller and slower code, or fast and dev for trials.
     #[arg(long, default_value = "release")]
     pub profile: String,
     /// A platform beside this machine's, by Rust's name. It is built for its oldest systems, and so
@@ -128,10 +132,10 @@ pub fn folder(root: &Path) -> PathBuf {
     target(root).join("packages")
 }
 
-/// The file that names the profile which a package was built with.
-pub fn profile_note(root: &Path, package: &Path) -> Result<PathBuf, String> {
+/// The file in the folder of all packages that names the profile which one was built with.
+pub fn profile_note(folder: &Path, package: &Path) -> Result<PathBuf, String> {
     // NuGet takes every .nupkg below a source's folder for a package.
-    Ok(folder(root).join("profiles").join(format!("{}.txt", archive::file_name(package)?)))
+    Ok(folder.join("profiles").join(format!("{}.txt", archive::file_name(package)?)))
 }
 
 /// Installs what the packages are made with, makes them, all where none is named, and ends with
@@ -167,7 +171,7 @@ fn make(builds: &Builds<'_>, packages: &[Package]) -> Result<Vec<Vec<PathBuf>>, 
                 let triples: Vec<&str> = triples.iter().map(String::as_str).collect();
                 sbom::write(root, package.crates(), &triples, path)?;
             }
-            files::write(&profile_note(root, path)?, builds.profile)?;
+            files::write(&profile_note(&folder, path)?, builds.profile)?;
             println!("{} ({:.1} MB)", path.display(), files::size(path)? as f64 / 1e6);
         }
         made.push(files.into_iter().map(|file| file.path).collect());

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use super::builds::Builds;
 use super::contents::licences;
-use super::{VERSION, archive, cpp};
+use super::{VERSION, archive, cpp, static_library};
 use crate::cross::{self, Artifact};
 use crate::process::{cmd, quiet, run, words};
 use crate::targets::Target;
@@ -70,6 +70,9 @@ fn with_library(
     let (root, built) = (builds.root, builds.folder(target, Artifact::Library)?);
     let tree = files::fresh(folder_of(name, target, folder))?;
     quiet(cmd!("sh {root}/packaging/c/install.sh {tree} {built}"))?;
+    for library in files::inside(&tree.join("lib"), "kimberlite_ffi.a")? {
+        static_library::rename_sqlite(&library)?;
+    }
     if target.is_windows() && !builds.is_local(target) {
         // MinGW's own, the .dll.a, is not made for Microsoft's linker.
         let library = files::read_bytes(&built.join(&target.library))?;

@@ -69,12 +69,12 @@ fn row(root: &Path, found: &Findings) -> Result<String, String> {
 }
 
 fn profile(root: &Path, package: &Path) -> Result<String, String> {
-    files::read(&package::profile_note(root, package)?)
+    files::read(&package::profile_note(&package::folder(root), package)?)
 }
 
 /// Only the size of a release says anything.
 fn size(root: &Path, package: &Path, bytes: u64) -> Result<String, String> {
-    let is_release = profile(root, package)? == "release";
+    let is_release = package::PUBLISHED_PROFILES.contains(&profile(root, package)?.as_str());
     Ok(if is_release { format!("{:.2} MB", bytes as f64 / 1e6) } else { NO_SIZE.into() })
 }
 

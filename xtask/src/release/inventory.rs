@@ -9,7 +9,7 @@ use super::{VERSION, archive};
 use crate::files;
 use crate::package::checksums::sha256;
 use crate::package::go::MODULE;
-use crate::package::system;
+use crate::package::{PUBLISHED_PROFILES, profile_note, system};
 use crate::server::hex;
 use crate::targets::{self, Target};
 
@@ -134,6 +134,11 @@ impl Inventory {
         if !name.contains(VERSION) {
             return Err(format!("{name} is not of version {VERSION}"));
         }
+        if let Ok(profile) = files::read(&profile_note(&self.folder, &path)?)
+            && !PUBLISHED_PROFILES.contains(&profile.as_str())
+        {
+            return Err(format!("{name} is left from a build of the profile {profile}; delete it"));
+        }
         // A registry goes by the manifest, whatever the file is called.
         let (manifest, field) = match name.rsplit('.').next() {
             Some("whl") => (".dist-info/METADATA", format!("\nVersion: {VERSION}\n")),
@@ -188,6 +193,18 @@ mod tests {
         }
         let error = refusal(|folder, _| std::fs::remove_file(folder.join(CHECKSUMS)).unwrap());
         assert!(error.contains("SHA256SUMS") && error.contains("--all-targets"), "{error}");
+    }
+
+    /// The tests leave packages in the same folder, which are not optimised as a release is.
+    #[test]
+    fn a_trial_build_is_refused() {
+        let error = refusal(|folder, _| {
+            for (name, profile) in [(nupkg(), "fast"), (sdist(), "release")] {
+                files::write(&profile_note(folder, Path::new(&name)).unwrap(), profile).unwrap();
+            }
+        });
+        assert!(error.contains("nupkg is left from a build of the profile fast"), "{error}");
+        assert!(!error.contains(&sdist()), "{error}");
     }
 
     /// A file of another version stops the release, by its name and by its manifest.
