@@ -85,6 +85,16 @@ pub fn test(root: &Path) -> Result<(), String> {
         println!("left out: Wine is tried on Linux for x86-64");
         return Ok(());
     }
+    let server = |flag: &str| {
+        let mut server = cmd!("wineserver {flag}");
+        configure(&mut server, &prefix(root)?);
+        run(server.stdout(Stdio::null()).stderr(Stdio::null()))
+    };
+    // Debian's server ends with each program, and takes along one that is just starting. This one
+    // stays for a while. Ending it fails where none runs.
+    let _ = server("--kill");
+    server("--wait")?;
+    server("--persistent=3600")?;
     run(command(root, Path::new(SHELL))?.args(words!("/c ver")))?;
     let tests = |selection: &str, filter: &str| {
         let arguments = words!("test --locked --no-fail-fast --target {MINGW_TARGET}");
@@ -99,6 +109,7 @@ pub fn test(root: &Path) -> Result<(), String> {
         tests("-p kimberlite-ffi --lib", "wake_fd"),
         tests("-p kimberlite-server --test windows", "--include-ignored"),
     ];
+    let _ = server("--kill");
     let errors: Vec<String> = results.into_iter().filter_map(Result::err).collect();
     if errors.is_empty() { Ok(()) } else { Err(errors.join("\n")) }
 }

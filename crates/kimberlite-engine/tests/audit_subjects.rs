@@ -6,30 +6,17 @@ mod support;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kimberlite_engine::{Clock, Engine, EngineOptions};
+use kimberlite_engine::{Engine, EngineOptions};
 use kimberlite_wire::*;
 use support::*;
 
 const PAGE: &str = include_str!("../../../docs/guides/audit.md");
 const MINUTE_NS: u64 = 60_000_000_000;
 
-/// The log's clock, which only a test moves. Windows last by the system's, and so stay open.
-#[derive(Debug)]
-struct ManualClock(AtomicU64);
-
-impl Clock for ManualClock {
-    fn wall_ns(&self) -> u64 {
-        self.0.load(Ordering::SeqCst)
-    }
-
-    fn monotonic_ns(&self) -> u64 {
-        self.wall_ns()
-    }
-}
-
 /// A database with the PHI streams of the guide.
 struct Clinic {
     engine: Engine,
+    /// The log's clock. Windows of the audit last by the system's, and so stay open.
     clock: Arc<ManualClock>,
     visits: u64,
     labs: u64,

@@ -2,7 +2,9 @@
 
 mod support;
 
-use kimberlite_engine::{Engine, EngineOptions};
+use std::sync::Arc;
+
+use kimberlite_engine::{Engine, EngineOptions, Storage};
 use kimberlite_wire::*;
 use support::*;
 
@@ -180,7 +182,9 @@ fn repeats_are_found_after_reopening() {
 /// and make space.
 #[test]
 fn outcomes_are_bounded() {
-    let engine = memory();
+    // On a slow machine the first producers would be idle for long enough to be forgotten.
+    let clock = Arc::new(ManualClock(1_000.into()));
+    let engine = open(EngineOptions { storage: Storage::Memory, clock, ..small() });
     let writer = writer(&engine);
     let stream = writer.stream("events");
     let batch = events(["x"]);

@@ -76,22 +76,8 @@ fn engine_kind(writer: &Client, at_kind: u8) -> Result<(), Error> {
     writer.call(Request::Query(request)).map(|_| ())
 }
 
-/// A wall clock that the test sets.
-#[derive(Debug)]
-struct FixedClock(AtomicU64);
-
-impl Clock for FixedClock {
-    fn wall_ns(&self) -> u64 {
-        self.0.load(Ordering::SeqCst)
-    }
-
-    fn monotonic_ns(&self) -> u64 {
-        self.0.load(Ordering::SeqCst)
-    }
-}
-
-fn with_clock() -> (Engine, Arc<FixedClock>) {
-    let clock = Arc::new(FixedClock(AtomicU64::new(1_000)));
+fn with_clock() -> (Engine, Arc<ManualClock>) {
+    let clock = Arc::new(ManualClock(AtomicU64::new(1_000)));
     (open(EngineOptions { clock: clock.clone(), ..small() }), clock)
 }
 

@@ -13,15 +13,21 @@ use kimberlite_wire::{DataClass, Error, EventBatch, StreamInfo, Value};
 
 /// For how long this thread has worked so far. Unlike the time of day, it stands still while a busy
 /// machine runs other threads.
-#[cfg(target_os = "linux")]
+#[cfg(unix)]
 pub fn work_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
-#[cfg(not(target_os = "linux"))]
+#[cfg(windows)]
 pub fn work_time() -> Duration {
-    std::time::UNIX_EPOCH.elapsed().expect("it is after 1970")
+    use windows_sys::Win32::Foundation::FILETIME;
+    use windows_sys::Win32::System::Threading::{GetCurrentThread, GetThreadTimes};
+    let [created, ended, kernel, user] = &mut [FILETIME::default(); 4];
+    // SAFETY: the handle stands for this thread, and each pointer for a time that may be written.
+    assert_ne!(unsafe { GetThreadTimes(GetCurrentThread(), created, ended, kernel, user) }, 0);
+    let ticks = |at: &FILETIME| u64::from(at.dwHighDateTime) << 32 | u64::from(at.dwLowDateTime);
+    Duration::from_nanos((ticks(kernel) + ticks(user)) * 100)
 }
 
 /// A stream of blocks.

@@ -6,6 +6,7 @@ use std::future::Future;
 use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
 use std::time::Duration;
@@ -13,13 +14,27 @@ use std::time::Duration;
 use bytes::Bytes;
 use flate2::read::GzDecoder;
 use kimberlite_engine::{
-    BoxFuture, Caller, Engine, EngineOptions, EngineResponse, PayloadStream, Storage,
+    BoxFuture, Caller, Clock, Engine, EngineOptions, EngineResponse, PayloadStream, Storage,
 };
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::rows::RowBatch;
 use kimberlite_wire::*;
 
 pub const ANY: u64 = u64::MAX;
+
+/// A clock that only the test moves.
+#[derive(Debug)]
+pub struct ManualClock(pub AtomicU64);
+
+impl Clock for ManualClock {
+    fn wall_ns(&self) -> u64 {
+        self.0.load(Ordering::SeqCst)
+    }
+
+    fn monotonic_ns(&self) -> u64 {
+        self.wall_ns()
+    }
+}
 pub const PATIENCE: Duration = Duration::from_secs(20);
 
 struct Unpark(Thread);
