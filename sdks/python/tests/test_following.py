@@ -106,7 +106,9 @@ def test_a_cancelled_wait_does_not_move_the_place() -> None:
                 (info,) = await client.list_readers()
                 assert (info.place, info.lag_events, info.principal) == (reader.place, 1, "local")
 
-    asyncio.run(test())
+    # Only in some rounds does the next wait begin before the cancelled task has run again.
+    for _ in range(200):
+        asyncio.run(asyncio.wait_for(test(), 60))
 
 
 def test_a_collected_reader_is_released(client: Client) -> None:

@@ -38,6 +38,8 @@ class LoopQueue:
         self._pending: dict[int, tuple[asyncio.Future[Completion], Operation[Any]]] = {}
         # The targets of pending operations whose callers are gone, each with a future for its end.
         self._cancelled: dict[int, tuple[object, asyncio.Future[None]]] = {}
+        # The target of each running call whose result is kept if the call is cancelled.
+        self._awaited: list[object] = []
         self._buffer = (Completion * _BATCH)()
         self._count = ctypes.c_size_t()
         self._operation = ctypes.c_uint64()
@@ -95,6 +97,9 @@ class LoopQueue:
 
     async def settle(self, target: object) -> None:
         """Waits for the cancelled operations on a target, which may still bring it a result."""
+        if target in self._awaited:
+            # A task that was cancelled just now learns of it only in its next turn.
+            await asyncio.sleep(0)
         ends = [end for cancelled, end in self._cancelled.values() if cancelled == target]
         if ends:
             self._check_loop()
@@ -115,6 +120,8 @@ class LoopQueue:
         future: asyncio.Future[Completion] = self._loop.create_future()
         self._pending[tag] = (future, operation)
         identifier = 0
+        if operation.unwanted is not None:
+            self._awaited.append(operation.target)
         try:
             code = operation.function(
                 operation.target, self._handle, *operation.arguments, tag, *self._outputs
@@ -141,6 +148,9 @@ class LoopQueue:
             else:
                 del self._pending[tag]
             raise
+        finally:
+            if operation.unwanted is not None:
+                self._awaited.remove(operation.target)
         return operation.finish(completion)
 
     def _drain(self) -> None:
