@@ -5,6 +5,7 @@ mod inspect;
 mod page;
 mod quickstarts;
 mod rooms;
+mod systems;
 
 use std::path::{Path, PathBuf};
 

@@ -5,8 +5,9 @@ use std::path::Path;
 use std::process::Command;
 
 use super::Packages;
-use super::rooms::{Room, RoomKind, Runtimes};
-use crate::package::{self, go, trees};
+use super::rooms::{Room, RoomKind};
+use crate::package::system::{CONFIGURATION, NAME};
+use crate::package::{self, VERSION, go, trees};
 use crate::process::{again, cmd, quiet, shown, words};
 use crate::server::{Server, Setup, Token};
 use crate::targets::Target;
@@ -54,7 +55,24 @@ pub fn run(root: &Path, room: &Room, packages: &Packages) -> Result<Vec<&'static
         expect(room, again(&quickstart).args([address, TOKEN]), "fracture")?;
         ran.push(language);
     }
+    if room.kind == RoomKind::Debian {
+        install_deb(root, room)?;
+        ran.push(".deb");
+    }
     Ok(ran)
+}
+
+/// Installs the .deb, makes a token as its guide says, and purges it.
+fn install_deb(root: &Path, room: &Room) -> Result<(), String> {
+    let name = format!("{NAME}_{VERSION}-1_amd64.deb");
+    files::copy(&package::folder(root).join(&name), &room.folder.join(&name))?;
+    expect(room, room.command("dpkg")?.args(["--install", &name]), "Setting up")?;
+    let token =
+        words!("token --name room --role admin --tenants 1 --config /{CONFIGURATION} --add");
+    let added = expect(room, room.command("kimberlite-server")?.args(token), "");
+    // The room is kept for later runs.
+    expect(room, room.command("dpkg")?.args(["--purge", NAME]), "Purging")?;
+    added
 }
 
 /// The quickstart of each language that the room can run.
@@ -64,25 +82,24 @@ fn install(
     packages: &Packages,
 ) -> Result<Vec<(&'static str, Command)>, String> {
     let (target, folder) = (&packages.target, &room.folder);
-    let mut all = Vec::new();
-    if room.kind != RoomKind::Arm64Musl {
-        let tree = trees::unpack(&packages.c, folder)?;
-        let program = compile_c(root, &tree, target)?;
-        all.push((
-            "C",
-            room.command(Path::new(package::archive::file_name(&tree)?).join(program))?,
-        ));
-    }
+    let tree = trees::unpack(&packages.c, folder)?;
+    let program =
+        Path::new(package::archive::file_name(&tree)?).join(compile_c(root, &tree, target)?);
+    let mut all = vec![("C", room.command(program)?)];
     if target.go.is_some() {
         let program = format!("./{}", target.program("quickstart"));
         let project = go::Project::new(root, folder.join("go"))?;
         project.go(&["build", "-o", &format!(".{program}"), "quickstart.go"], target)?;
         all.push(("Go", room.command(program)?));
     }
-    if let Some(runtimes) = &room.runtimes {
-        all.push(("Python", install_python(root, room, runtimes, packages)?));
-        all.push(("Node", install_node(root, room, runtimes, packages)?));
-        let (jar, mut java) = (folder.join("client.jar"), room.runtime(&runtimes.java)?);
+    if let Some(python) = &room.runtimes.python {
+        all.push(("Python", install_python(root, room, python, packages)?));
+    }
+    if let Some(node) = &room.runtimes.node {
+        all.push(("Node", install_node(root, room, node, packages)?));
+    }
+    if let Some(java) = &room.runtimes.java {
+        let (jar, mut java) = (folder.join("client.jar"), room.runtime(java)?);
         files::copy(&packages.all_jar, &jar)?;
         quiet(cmd!(
             "javac --release 17 -cp {jar} -d {folder} {root}/examples/java/Quickstart.java"
@@ -119,7 +136,7 @@ pub fn compile_c(root: &Path, tree: &Path, target: &Target) -> Result<String, St
 fn install_python(
     root: &Path,
     room: &Room,
-    runtimes: &Runtimes,
+    runtime: &Path,
     packages: &Packages,
 ) -> Result<Command, String> {
     let folder = &room.folder;
@@ -133,9 +150,9 @@ fn install_python(
         let platform = words!("--platform {tag} --only-binary :all:");
         quiet(python::plain(root)?.current_dir(folder).args(install).args(platform))?;
     } else {
-        quiet(room.command(&runtimes.python)?.args(install))?;
+        quiet(room.command(runtime)?.args(install))?;
     }
-    let mut python = room.runtime(&runtimes.python)?;
+    let mut python = room.runtime(runtime)?;
     python.arg("python/quickstart.py");
     Ok(python)
 }
@@ -143,7 +160,7 @@ fn install_python(
 fn install_node(
     root: &Path,
     room: &Room,
-    runtimes: &Runtimes,
+    runtime: &Path,
     packages: &Packages,
 ) -> Result<Command, String> {
     let project = room.folder.join("node");
@@ -156,7 +173,7 @@ fn install_node(
     quiet(cmd!(
         "{esbuild} {root}/examples/typescript/quickstart.ts --target=node18 --outdir={project}"
     ))?;
-    let mut node = room.runtime(&runtimes.node)?;
+    let mut node = room.runtime(runtime)?;
     node.arg("node/quickstart.js");
     Ok(node)
 }
