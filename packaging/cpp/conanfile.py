@@ -23,7 +23,8 @@ class KimberliteCpp(ConanFile):
     def package(self):
         for folder in ("include", "lib", "bin"):
             copy(self, f"{folder}/*", src=self.source_folder, dst=self.package_folder)
-        copy(self, "LICENSE", src=self.source_folder, dst=f"{self.package_folder}/licenses")
+        for name in ("LICENSE", "THIRD-PARTY-NOTICES.txt"):
+            copy(self, name, src=self.source_folder, dst=f"{self.package_folder}/licenses")
 
     def package_info(self):
         # The package contains its own CMake files, which also work without Conan.

@@ -58,6 +58,7 @@ with_conan() {
 }
 quietly with_conan
 check_output conan-build/clinic Conan
+quietly ls "$work"/conan/p/b/*/p/licenses/THIRD-PARTY-NOTICES.txt
 
 # This does not need vcpkg itself, because its port is a CMake script.
 with_vcpkg() {
@@ -67,3 +68,4 @@ with_vcpkg() {
 }
 quietly with_vcpkg
 check_output vcpkg-build/clinic "vcpkg's port"
+quietly grep "Third-party notices" "$work/installed/share/kimberlite-cpp/copyright"

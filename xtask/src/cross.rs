@@ -59,12 +59,17 @@ pub fn has_target(triple: &str) -> bool {
     installed.is_ok_and(|list| list.lines().any(|line| line == triple))
 }
 
-/// What links for WebAssembly. Rustup's toolchain brings one; Debian's rustc has none of its own,
-/// and its /usr/bin/rust-lld leads into a package that may be missing.
+/// What links for WebAssembly.
 pub fn wasm_linker() -> Option<PathBuf> {
+    rust_tool("rust-lld")
+}
+
+/// A tool of LLVM. Rustup's toolchain brings it; Debian's rustc has none of its own, and its links
+/// lead into a package that may be missing.
+pub fn rust_tool(name: &str) -> Option<PathBuf> {
     let libraries = quiet(cmd!("rustc --print target-libdir")).ok()?;
-    let own = Path::new(libraries.trim()).parent()?.join("bin/rust-lld");
-    let on_path = search_path().into_iter().map(|folder| folder.join("rust-lld"));
+    let own = Path::new(libraries.trim()).parent()?.join("bin").join(name);
+    let on_path = search_path().into_iter().map(|folder| folder.join(name));
     std::iter::once(own).chain(on_path).find(|program| program.is_file())
 }
 
@@ -240,14 +245,18 @@ pub fn zig_cc(root: &Path, target: &Target) -> Result<Command, String> {
     zig(root, words!("cc -target {processor}-{system}"))
 }
 
-fn rust_flags(root: &Path, target: &Target, artifact: Artifact) -> Vec<String> {
-    // Messages of panics name source files, whose folders differ from machine to machine.
+/// Messages of panics name source files; these flags leave out the folders, which differ from
+/// machine to machine.
+pub fn portable_flags(root: &Path) -> Vec<String> {
     let home = std::env::home_dir().unwrap_or_default().join(".cargo");
     let home = std::env::var_os("CARGO_HOME").map_or(home, PathBuf::from);
     let sources = files::inside(&home.join("registry/src"), "").unwrap_or_default();
     let folders = sources.into_iter().chain([folder(root)]);
-    let mut flags: Vec<String> =
-        folders.map(|folder| format!("--remap-path-prefix={}=", folder.display())).collect();
+    folders.map(|folder| format!("--remap-path-prefix={}=", folder.display())).collect()
+}
+
+fn rust_flags(root: &Path, target: &Target, artifact: Artifact) -> Vec<String> {
+    let mut flags = portable_flags(root);
     if target.is_musl() && artifact == Artifact::Programs {
         // They are static, with Zig's start files: a library built from Rust's sources has none.
         flags.push("-Clink-self-contained=no".into());

@@ -54,6 +54,7 @@ pub fn browser() -> Option<PathBuf> {
 fn build_module(root: &Path) -> Result<PathBuf, String> {
     let arguments = words!("build --locked --package kimberlite-wasm --target {TARGET}");
     let mut build = cross::cargo(root, TARGET, Vec::new(), arguments)?;
+    build.env("CARGO_ENCODED_RUSTFLAGS", cross::portable_flags(root).join("\x1f"));
     run(build.args(["--profile", PROFILE]))?;
     Ok(cross::folder(root).join(TARGET).join(PROFILE).join("kimberlite_wasm.wasm"))
 }

@@ -10,11 +10,16 @@ use crate::targets::Target;
 /// The file with the notices of others' code in a package.
 pub const NOTICES: &str = "THIRD-PARTY-NOTICES.txt";
 
-/// An SDK's README for those who have no repository: its links lead to the public one.
-pub fn readme(from: &Path, to: &Path) -> Result<(), String> {
-    let text = files::read(&from.join("README.md"))?;
+/// Writes the README of a folder such as `sdks/go` for those who have no repository.
+pub fn readme(root: &Path, folder: &str, to: &Path) -> Result<(), String> {
+    let text = files::read(&root.join(folder).join("README.md"))?;
+    files::write(&to.join("README.md"), &with_public_links(&text, folder))
+}
+
+fn with_public_links(text: &str, folder: &str) -> String {
     let public = concat!("](", env!("CARGO_PKG_REPOSITORY"), "/blob/main/");
-    files::write(&to.join("README.md"), &text.replace("](../../", public))
+    let parent = folder.split('/').next().unwrap_or_default();
+    text.replace("](../../", public).replace("](../", &format!("{public}{parent}/"))
 }
 
 /// The notices of what an artifact has inside on a platform.
@@ -26,4 +31,16 @@ pub fn notices_of(root: &Path, artifact: Artifact, target: &Target) -> Result<St
 pub fn licences(root: &Path, artifact: Artifact, target: &Target, to: &Path) -> Result<(), String> {
     files::copy(&root.join("LICENSE"), &to.join("LICENSE"))?;
     files::write(&to.join(NOTICES), &notices_of(root, artifact, target)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn links_out_of_a_package_lead_to_the_repository() {
+        let text = with_public_links("[a](../../docs/a.md) [b](../c/README.md) [c](#c)", "sdks/go");
+        let text = text.replace(concat!(env!("CARGO_PKG_REPOSITORY"), "/blob/main"), "");
+        assert_eq!(text, "[a](/docs/a.md) [b](/sdks/c/README.md) [c](#c)");
+    }
 }

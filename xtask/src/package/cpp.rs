@@ -24,7 +24,7 @@ pub fn add(root: &Path, staging: &Path) -> Result<(), String> {
     quiet(cmd!("cmake -S {root}/sdks/cpp -B {build} {prefixes...} {headers...}"))?;
     quiet(cmd!("cmake --install {build}"))?;
     let _ = std::fs::remove_dir_all(&build);
-    readme(&root.join("packaging/cpp"), staging)?;
+    readme(root, "packaging/cpp", staging)?;
     for name in ["conanfile.py", "vcpkg/portfile.cmake", "vcpkg/vcpkg.json"] {
         copy(&root.join("packaging/cpp").join(name), &staging.join(name))?;
     }

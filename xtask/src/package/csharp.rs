@@ -20,7 +20,7 @@ pub fn pack(builds: &Builds<'_>, to: &Path) -> Result<PackageFile, String> {
         builds.copy_library(platform, Artifact::Library, &library)?;
         write(&place.join(NOTICES), &notices_of(root, Artifact::Library, platform)?)?;
     }
-    readme(&root.join("sdks/csharp"), &native)?;
+    readme(root, "sdks/csharp", &native)?;
     copy(&root.join("LICENSE"), &native.join("LICENSE"))?;
     run(dotnet(root, words!("pack src --nologo --verbosity quiet --output {to}"))?)?;
     let package = to.join(format!("Kimberlite.Client.{VERSION}.nupkg"));
@@ -29,7 +29,8 @@ pub fn pack(builds: &Builds<'_>, to: &Path) -> Result<PackageFile, String> {
 }
 
 /// Removes what differs each time that NuGet packs: times, the order of files, and the random name
-/// of the file of properties with the id of its relationship.
+/// of the file of properties with the id of its relationship. Names the README, which this old
+/// SDK cannot.
 fn normalize(package: &Path) -> Result<(), String> {
     const PROPERTIES: &str = "package/services/metadata/core-properties/";
     const RELATIONSHIP: &str = "http://schemas.openxmlformats.org/package/2006/relationships";
@@ -46,6 +47,9 @@ fn normalize(package: &Path) -> Result<(), String> {
             *name = format!("{PROPERTIES}core.psmdcp");
         } else if name == "_rels/.rels" {
             *bytes = relationships.clone().into_bytes();
+        } else if name.ends_with(".nuspec") {
+            let readme = "  <readme>README.md</readme>\n  </metadata>";
+            *bytes = String::from_utf8_lossy(bytes).replace("</metadata>", readme).into_bytes();
         }
     }
     entries.sort();

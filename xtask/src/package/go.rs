@@ -31,7 +31,7 @@ pub fn pack(builds: &Builds<'_>) -> Result<PackageFile, String> {
     let module = fresh(proxy(root))?.join("module");
     copy_tracked(&root.join("sdks/go"), &["."], &module)?;
     copy(&root.join("LICENSE"), &module.join("LICENSE"))?;
-    readme(&root.join("sdks/go"), &module)?;
+    readme(root, "sdks/go", &module)?;
     let platforms = || builds.targets.iter().filter(|target| target.go.is_some());
     for target in platforms() {
         embed(builds, &module, target)?;

@@ -12,6 +12,8 @@ use crate::java::{java, package};
 use crate::process::{cmd, command, run, target, words};
 use crate::targets::Target;
 
+const LICENSE: &str = "META-INF/LICENSE";
+
 /// Makes the jars: the classes with the libraries of all platforms, the same with each one alone
 /// under its classifier, sources and reference.
 pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, String> {
@@ -36,7 +38,10 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
     }
     zip_entries::write(&made[0].path, &all)?;
     for jar in ["-sources", "-javadoc"].map(name) {
-        copy(&built.join(&jar), &folder.join(&jar))?;
+        let mut entries = zip_entries::read(&built.join(&jar))?;
+        entries.retain(|(name, _)| name != LICENSE && !name.starts_with("native/"));
+        entries.push((LICENSE.into(), read_bytes(&root.join("LICENSE"))?));
+        zip_entries::write(&folder.join(&jar), &entries)?;
         made.push(PackageFile::new(folder.join(jar), []));
     }
     Ok(made)

@@ -132,7 +132,11 @@ pub fn folder(root: &Path) -> PathBuf {
     target(root).join("packages")
 }
 
-/// The file in the folder of all packages that names the profile which one was built with.
+/// The second line of a package's note, unless it was made for the oldest systems of all platforms.
+pub const PARTIAL: &str = "not all platforms";
+
+/// The file in the folder of all packages whose first line names the profile which one was built
+/// with.
 pub fn profile_note(folder: &Path, package: &Path) -> Result<PathBuf, String> {
     // NuGet takes every .nupkg below a source's folder for a package.
     Ok(folder.join("profiles").join(format!("{}.txt", archive::file_name(package)?)))
@@ -163,6 +167,8 @@ pub fn prepare_and_make(root: &Path, options: &Options) -> Result<(), String> {
 fn make(builds: &Builds<'_>, packages: &[Package]) -> Result<Vec<Vec<PathBuf>>, String> {
     let (root, folder) = (builds.root, folder(builds.root));
     files::create(&folder)?;
+    let is_whole = builds.targets.len() == targets::all()?.len() && !builds.is_local(builds.here());
+    let note = format!("{}\n{}", builds.profile, if is_whole { "" } else { PARTIAL });
     let mut made = Vec::new();
     for package in packages {
         let files = pack(builds, *package, &folder)?;
@@ -171,7 +177,7 @@ fn make(builds: &Builds<'_>, packages: &[Package]) -> Result<Vec<Vec<PathBuf>>, 
                 let triples: Vec<&str> = triples.iter().map(String::as_str).collect();
                 sbom::write(root, package.crates(), &triples, path)?;
             }
-            files::write(&profile_note(&folder, path)?, builds.profile)?;
+            files::write(&profile_note(&folder, path)?, &note)?;
             println!("{} ({:.1} MB)", path.display(), files::size(path)? as f64 / 1e6);
         }
         made.push(files.into_iter().map(|file| file.path).collect());

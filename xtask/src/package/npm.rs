@@ -57,12 +57,13 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
         made.push(PackageFile::new(pack_one(&native, folder)?, [target]));
     }
 
-    let version = &manifest["version"];
-    let addons: Map<String, Json> = targets::all()?
-        .iter()
-        .map(|target| (addon_package(&target.node), version.clone()))
-        .collect();
-    manifest.insert("optionalDependencies".into(), addons.into());
+    // They are only types, which must not stop an installation without a registry.
+    let mut optional = manifest.remove("dependencies").unwrap_or_default();
+    // `npm ci` refuses a lock file that lacks one of these, so only those that exist are named.
+    for target in &builds.targets {
+        optional[addon_package(&target.node)] = manifest["version"].clone();
+    }
+    manifest.insert("optionalDependencies".into(), optional);
     files::write(&main.join("package.json"), &format!("{:#}\n", Json::from(manifest)))?;
     made.push(PackageFile::new(pack_one(&main, folder)?, []));
     Ok(made)
@@ -97,7 +98,7 @@ fn stage_compiled(
     // What only the repository needs would be noise, or worse a script, for those who install it.
     manifest.retain(|key, _| !["scripts", "devDependencies"].contains(&key.as_str()));
     let staging = stage(root, folder, sdk)?;
-    readme(&source, &staging)?;
+    readme(root, &format!("sdks/{sdk}"), &staging)?;
     run(cmd!("cp -R {source}/dist {staging}/dist"))?;
     Ok((staging, manifest))
 }
@@ -155,7 +156,11 @@ Client.connect({ addresses: ['memory:'], tenantId: 1 }).then(async (client) => {
 /// Installs the packages in a new project, compiles the quickstart there against the installed
 /// types, and runs it, and a program without modules.
 pub fn test(root: &Path, packages: &[PathBuf], folder: &Path) -> Result<(), String> {
+    let offline = folder.join("npm-offline");
+    files::write(&offline.join("package.json"), wasm::MODULE_MANIFEST)?;
+    quiet(npm(&offline, words!("install --offline --cache {offline}/empty {packages...}")))?;
     let project = install(folder.join("npm"), packages)?;
+    quiet(npm(&project, words!("ci --prefer-offline")))?;
     files::copy(&root.join("examples/typescript/quickstart.ts"), &project.join("quickstart.ts"))?;
     let tsc = root.join("sdks/typescript/node_modules/typescript/bin/tsc");
     // The types of Node come with the package.

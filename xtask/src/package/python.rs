@@ -20,7 +20,7 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
     let package = root.join("sdks/python");
     files::copy_tracked(&package, &["src", "pyproject.toml", "hatch_build.py"], &staging)?;
     files::copy(&root.join("LICENSE"), &staging.join("LICENSE"))?;
-    readme(&package, &staging)?;
+    readme(root, "sdks/python", &staging)?;
     let mut made = Vec::new();
     for target in &builds.targets {
         let library = staging.join("built").join(&target.library);

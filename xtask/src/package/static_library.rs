@@ -1,18 +1,26 @@
-//! Gives the SQLite inside the static library names of its own. Otherwise a program that has a
-//! SQLite too would not link, or one of the two would silently run the other's code.
+//! Makes Cargo's static library fit for a package.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use goblin::archive::Archive;
 
-use crate::files;
+use crate::process::{cmd, quiet};
+use crate::{cross, files};
 
 const THEIRS: &[u8; 7] = b"sqlite3";
 /// It is as long, so nothing moves: that works in the object files of every system, without a tool
 /// for each.
 const OURS: &[u8; 7] = b"kmbsql3";
 
+/// Removes what only debuggers read, which names the folders of the machine that compiled it.
+pub fn strip(path: &Path) -> Result<(), String> {
+    let objcopy = cross::rust_tool("rust-objcopy").ok_or("Rust's rust-objcopy was not found")?;
+    quiet(cmd!("{objcopy} --strip-debug {path}")).map(drop)
+}
+
+/// Gives its SQLite names of its own. Otherwise a program that has a SQLite too would not link, or
+/// one of the two would silently run the other's code.
 pub fn rename_sqlite(path: &Path) -> Result<(), String> {
     let mut bytes = files::read_bytes(path)?;
     let names = sqlite_symbols(&bytes).map_err(|error| format!("{}: {error}", path.display()))?;

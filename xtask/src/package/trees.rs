@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::builds::Builds;
-use super::contents::licences;
+use super::contents::{licences, readme};
 use super::{VERSION, archive, cpp, static_library};
 use crate::cross::{self, Artifact};
 use crate::process::{cmd, quiet, run, words};
@@ -52,6 +52,7 @@ pub fn unpack(archive: &Path, folder: &Path) -> Result<PathBuf, String> {
 pub fn c(builds: &Builds<'_>, target: &Target, folder: &Path) -> Result<PathBuf, String> {
     let tree = with_library("kimberlite-c", builds, target, folder)?;
     files::copy(&builds.root.join("examples/c/quickstart.c"), &tree.join("quickstart.c"))?;
+    readme(builds.root, "packaging/c", &tree)?;
     Ok(tree)
 }
 
@@ -71,6 +72,9 @@ fn with_library(
     let tree = files::fresh(folder_of(name, target, folder))?;
     quiet(cmd!("sh {root}/packaging/c/install.sh {tree} {built}"))?;
     for library in files::inside(&tree.join("lib"), "kimberlite_ffi.a")? {
+        if !builds.is_local(target) {
+            static_library::strip(&library)?;
+        }
         static_library::rename_sqlite(&library)?;
     }
     if target.is_windows() && !builds.is_local(target) {

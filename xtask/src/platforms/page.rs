@@ -69,7 +69,8 @@ fn row(root: &Path, found: &Findings) -> Result<String, String> {
 }
 
 fn profile(root: &Path, package: &Path) -> Result<String, String> {
-    files::read(&package::profile_note(&package::folder(root), package)?)
+    let note = files::read(&package::profile_note(&package::folder(root), package)?)?;
+    Ok(note.lines().next().unwrap_or_default().into())
 }
 
 /// Only the size of a release says anything.

@@ -9,7 +9,7 @@ use super::{VERSION, archive};
 use crate::files;
 use crate::package::checksums::sha256;
 use crate::package::go::MODULE;
-use crate::package::{PUBLISHED_PROFILES, profile_note, system};
+use crate::package::{PARTIAL, PUBLISHED_PROFILES, profile_note, system};
 use crate::server::hex;
 use crate::targets::{self, Target};
 
@@ -134,10 +134,13 @@ impl Inventory {
         if !name.contains(VERSION) {
             return Err(format!("{name} is not of version {VERSION}"));
         }
-        if let Ok(profile) = files::read(&profile_note(&self.folder, &path)?)
-            && !PUBLISHED_PROFILES.contains(&profile.as_str())
-        {
+        let note = files::read(&profile_note(&self.folder, &path)?).unwrap_or_default();
+        if let Some(profile) = note.lines().next().filter(|it| !PUBLISHED_PROFILES.contains(it)) {
             return Err(format!("{name} is left from a build of the profile {profile}; delete it"));
+        }
+        // A jar or a module has the same name however few platforms it holds.
+        if note.contains(PARTIAL) {
+            return Err(format!("{name} is left from a run without --all-targets; delete it"));
         }
         // A registry goes by the manifest, whatever the file is called.
         let (manifest, field) = match name.rsplit('.').next() {
@@ -199,11 +202,15 @@ mod tests {
     #[test]
     fn a_trial_build_is_refused() {
         let error = refusal(|folder, _| {
-            for (name, profile) in [(nupkg(), "fast"), (sdist(), "release")] {
-                files::write(&profile_note(folder, Path::new(&name)).unwrap(), profile).unwrap();
+            let partial = format!("release\n{PARTIAL}");
+            for (name, note) in
+                [(nupkg(), "fast"), (go_archive(), &partial), (sdist(), "release\n")]
+            {
+                files::write(&profile_note(folder, Path::new(&name)).unwrap(), note).unwrap();
             }
         });
         assert!(error.contains("nupkg is left from a build of the profile fast"), "{error}");
+        assert!(error.contains(".zip is left from a run without --all-targets"), "{error}");
         assert!(!error.contains(&sdist()), "{error}");
     }
 

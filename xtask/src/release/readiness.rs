@@ -10,6 +10,8 @@ use crate::version::UNRELEASED;
 /// It is empty for a key that has none.
 pub const PASSPHRASE: &str = "MAVEN_GPG_PASSPHRASE";
 
+const UNPUBLISHED: &str = "not published yet";
+
 /// The variables that an upload to a registry needs.
 pub fn secrets(registry: Registry) -> &'static [&'static str] {
     match registry {
@@ -38,6 +40,12 @@ pub fn obstacles(release: &Release, registries: &[Registry]) -> Vec<String> {
         ));
     }
     obstacles.extend(notes(release).err());
+    // A registry shows a package's README, and never lets it be replaced.
+    let mut search = cmd!("git grep --files-with-matches {UNPUBLISHED} -- *README.md");
+    if let Ok(pages) = quiet(search.current_dir(&release.root)) {
+        let pages = Vec::from_iter(pages.lines()).join(", ");
+        obstacles.push(format!("these say {UNPUBLISHED:?}; say there how to install: {pages}"));
+    }
     let tags = quiet(cmd!("git tag --points-at HEAD").current_dir(&release.root));
     if !tags.is_ok_and(|tags| tags.lines().any(|tag| tag == format!("v{VERSION}"))) {
         obstacles.push(format!("this commit is not the one of the tag v{VERSION}; tag it"));
