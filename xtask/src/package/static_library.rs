@@ -16,7 +16,9 @@ const OURS: &[u8; 7] = b"kmbsql3";
 /// Removes what only debuggers read, which names the folders of the machine that compiled it.
 pub fn strip(path: &Path) -> Result<(), String> {
     let objcopy = cross::rust_tool("rust-objcopy").ok_or("Rust's rust-objcopy was not found")?;
-    quiet(cmd!("{objcopy} --strip-debug {path}")).map(drop)
+    // It needs the compiler's own LLVM.
+    let libraries = Path::new(quiet(cmd!("rustc --print sysroot"))?.trim()).join("lib");
+    quiet(cmd!("{objcopy} --strip-debug {path}").env("LD_LIBRARY_PATH", libraries)).map(drop)
 }
 
 /// Gives its SQLite names of its own. Otherwise a program that has a SQLite too would not link, or
