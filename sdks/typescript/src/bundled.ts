@@ -1,14 +1,18 @@
 /** Finds the native addon from inside a bundle. @internal */
 
-import { existsSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import type * as fs from 'node:fs';
+import type * as modules from 'node:module';
+import type * as path from 'node:path';
+import type * as url from 'node:url';
 
 /** What a bundler has put in the addon's place: `bundled.mjs` of the platform's package. */
 interface Bundled {
   readonly bundleUrl: string;
   readonly addonUrl: () => string;
+  readonly fs: typeof fs;
+  readonly modules: typeof modules;
+  readonly path: typeof path;
+  readonly url: typeof url;
 }
 
 function isBundled(loaded: unknown): loaded is Bundled {
@@ -17,10 +21,10 @@ function isBundled(loaded: unknown): loaded is Bundled {
 
 function copyOf(bundled: Bundled, bundle: string): string {
   try {
-    return fileURLToPath(bundled.addonUrl());
+    return bundled.url.fileURLToPath(bundled.addonUrl());
   } catch {
     // A bundle without modules has no address.
-    return join(dirname(bundle), 'kimberlite.node');
+    return bundled.path.join(bundled.path.dirname(bundle), 'kimberlite.node');
   }
 }
 
@@ -34,9 +38,11 @@ export function unbundle(loaded: unknown, platform: string): unknown {
   if (!isBundled(loaded)) {
     return loaded;
   }
-  const bundle = typeof __filename === 'string' ? __filename : fileURLToPath(loaded.bundleUrl);
+  const bundle =
+    typeof __filename === 'string' ? __filename : loaded.url.fileURLToPath(loaded.bundleUrl);
+  const { createRequire } = loaded.modules;
   const [copy, fromBundle] = [copyOf(loaded, bundle), createRequire(bundle)];
-  if (existsSync(copy)) {
+  if (loaded.fs.existsSync(copy)) {
     return fromBundle(copy);
   }
   // pnpm shows a package only to those that depend on it.

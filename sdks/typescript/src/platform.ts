@@ -1,9 +1,7 @@
 /** Functions that depend on the runtime: `@kimberlite/wasm` replaces this file with its own. */
 
-import { Buffer } from 'node:buffer';
-import { types } from 'node:util';
-
-export { Buffer };
+// Only as a type: a bundle in the format of ES modules cannot `require` a module of Node.
+export type { Buffer } from 'node:buffer';
 
 /** Allocates uninitialised memory. @internal */
 export const room = (bytes: number): Buffer => Buffer.allocUnsafeSlow(bytes);
@@ -17,7 +15,8 @@ export function view(memory: ArrayBuffer, start: number, bytes: number): Buffer 
 export const utf8Length = (text: string): number => Buffer.byteLength(text);
 
 /** Whether a value is a Uint8Array, from any realm. @internal */
-export const isBytes = (value: unknown): value is Uint8Array => types.isUint8Array(value);
+export const isBytes = (value: unknown): value is Uint8Array =>
+  ArrayBuffer.isView(value) && (value as Uint8Array)[Symbol.toStringTag] === 'Uint8Array';
 
 /**
  * Runs a function in a later iteration of the event loop. This keeps the original setImmediate, so

@@ -189,8 +189,10 @@ require('@vercel/nft').nodeFileTrace([program], { base: '/' }).then(({ fileList 
 fn test_bundled(root: &Path, project: &Path, elsewhere: &Path) -> Result<(), String> {
     let (program, tools) = (project.join("require.cjs"), root.join("sdks/typescript"));
     run(cmd!("node -e {TRACED} {program}").current_dir(&tools))?;
+    let esbuild = words!("--bundle --platform=node --log-level=warning");
     let bundlers = [
-        ("esbuild", "main.cjs", words!("--bundle --platform=node --log-level=warning")),
+        ("esbuild", "main.cjs", esbuild.clone()),
+        ("esbuild", "main.mjs", [esbuild, words!("--format=esm")].concat()),
         ("rollup", "main.mjs", words!("--silent --plugin node-resolve --plugin commonjs")),
         ("webpack", "main.cjs", words!("--mode production --target node --stats errors-only")),
     ];
