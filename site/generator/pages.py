@@ -12,6 +12,7 @@ _TOOLS = {
     "python": "Sphinx",
     "typescript": "TypeDoc",
     "java": "Javadoc",
+    "csharp": "Doxygen",
     "cpp": "Doxygen",
     "rust": "rustdoc",
     "wasm": "TypeDoc",
@@ -19,7 +20,8 @@ _TOOLS = {
 # The references that are pages of the site.
 _PAGES = {
     "c": "[The C ABI](reference/c-abi.md)",
-    "go": "[Overview of the API](languages/go.md#overview)",
+    "go": "[Overview of the API](languages/go.md#overview), "
+    "[pkg.go.dev](https://pkg.go.dev/github.com/kimberlitedb/kimberlite-go)",
     "csharp": "[Overview of the API](languages/csharp.md#overview)",
 }
 

@@ -87,9 +87,11 @@ fn build_references(root: &Path, api: &Path) -> Result<(), String> {
     run(cmd!("mvn --batch-mode --quiet {goals...}").current_dir(java))?;
     copy_folder(&written, &api.join("java"))?;
 
-    let written = files::fresh(sdks.join("cpp/build/html"))?;
-    run(cmd!("doxygen").current_dir(sdks.join("cpp")))?;
-    copy_folder(&written, &api.join("cpp"))?;
+    for language in ["cpp", "csharp"] {
+        let written = files::fresh(sdks.join(language).join("build/html"))?;
+        run(cmd!("doxygen").current_dir(sdks.join(language)))?;
+        copy_folder(&written, &api.join(language))?;
+    }
 
     // The usual folder also holds the crates that only the project itself uses.
     let own = target(root).join("site-rustdoc");
