@@ -47,6 +47,8 @@ jobs:
         with:
           go-version: stable
           cache-dependency-path: sdks/go/go.sum
+      # With it, xtask takes .NET from conda-forge.
+      - uses: mamba-org/setup-micromamba@v3
       # xtask adds the targets of packaging/targets.toml.
       - run: rustup target add wasm32-unknown-unknown
       - run: cargo xtask package --all-targets
