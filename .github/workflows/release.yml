@@ -18,7 +18,18 @@ env:
   CARGO_TERM_COLOR: always
 
 jobs:
+  # The packages take hours.
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: cargo xtask release --check
+
   packages:
+    needs: check
     uses: ./.github/workflows/build-ffi.yml
 
   publish:
@@ -57,3 +68,11 @@ jobs:
           NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
           NUGET_API_KEY: ${{ secrets.NUGET_API_KEY }}
           PYPI_TOKEN: ${{ secrets.PYPI_TOKEN }}
+
+  site:
+    needs: publish
+    uses: ./.github/workflows/site.yml
+    permissions:
+      contents: write
+      id-token: write
+      pages: write

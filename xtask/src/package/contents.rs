@@ -16,7 +16,8 @@ pub fn readme(root: &Path, folder: &str, to: &Path) -> Result<(), String> {
     files::write(&to.join("README.md"), &with_public_links(&text, folder))
 }
 
-fn with_public_links(text: &str, folder: &str) -> String {
+/// Links out of a folder on the second level lead to the public repository.
+pub fn with_public_links(text: &str, folder: &str) -> String {
     let public = concat!("](", env!("CARGO_PKG_REPOSITORY"), "/blob/main/");
     let parent = folder.split('/').next().unwrap_or_default();
     text.replace("](../../", public).replace("](../", &format!("{public}{parent}/"))

@@ -6,7 +6,7 @@
 pub mod archive;
 mod builds;
 pub mod checksums;
-mod contents;
+pub mod contents;
 mod cpp;
 mod csharp;
 pub mod go;

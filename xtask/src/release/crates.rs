@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use serde::Deserialize;
 use toml::{Table, Value};
@@ -9,13 +10,19 @@ use toml::{Table, Value};
 use super::names::{BUILT, Names};
 use super::{Found, Release, Step, VERSION, http};
 use crate::package::checksums::sha256;
+use crate::package::contents::with_public_links;
 use crate::process::{Arguments, cargo, quiet, run, words};
 use crate::{files, version};
+
+/// crates.io takes five new crates at once, and then one in ten minutes.
+const PAUSE: Duration = Duration::from_secs(125);
+const MAX_PAUSES: u32 = 6;
 
 /// What `cargo metadata` tells of a member of the workspace.
 #[derive(Deserialize)]
 struct Member {
     name: String,
+    description: Option<String>,
     manifest_path: PathBuf,
     /// An empty list if it is not published.
     publish: Option<Vec<String>>,
@@ -45,10 +52,25 @@ pub fn steps(release: &Release) -> Result<Vec<Step<'_>>, String> {
         let path = folder.join(format!("target/package/{name}-{VERSION}.crate"));
         let (what, checksum) = (format!("crates.io: {name} {VERSION}"), sha256(&path)?);
         let publish = words!("publish --no-verify --package {name}");
-        let send = move || quiet(cargo_in(release, &publish)).map(drop);
+        let send = move || patiently(PAUSE, || quiet(cargo_in(release, &publish)).map(drop));
         steps.push(Step::new(what, move || find(release, &name, &checksum), send));
     }
     Ok(steps)
+}
+
+/// Repeats an upload that the registry has refused for coming too soon.
+fn patiently(
+    pause: Duration,
+    mut upload: impl FnMut() -> Result<(), String>,
+) -> Result<(), String> {
+    for _ in 0..MAX_PAUSES {
+        match upload() {
+            Err(error) if error.contains("status 429") => println!("crates.io asks to wait"),
+            result => return result,
+        }
+        std::thread::sleep(pause);
+    }
+    upload()
 }
 
 fn cargo_in(release: &Release, arguments: impl Arguments) -> Command {
@@ -74,6 +96,9 @@ fn stage(root: &Path, folder: &Path, names: &Names) -> Result<Vec<String>, Strin
     let Metadata { packages } =
         serde_json::from_str(&metadata).map_err(|e| format!("cargo metadata: {e}"))?;
     let published = ordered(&packages)?;
+    for member in packages.iter().filter(|member| published.contains(&member.name.as_str())) {
+        add_pages(root, member, names)?;
+    }
     if names.name != BUILT {
         let members = packages.iter().map(|member| member.manifest_path.clone());
         for manifest in members.chain([folder.join("Cargo.toml")]) {
@@ -81,6 +106,22 @@ fn stage(root: &Path, folder: &Path, names: &Names) -> Result<Vec<String>, Strin
         }
     }
     Ok(published.iter().map(|name| names.of(name)).collect())
+}
+
+/// Gives a crate the licence, and a README for its page if it has none.
+fn add_pages(root: &Path, member: &Member, names: &Names) -> Result<(), String> {
+    files::copy(&root.join("LICENSE"), &member.manifest_path.with_file_name("LICENSE"))?;
+    let readme = member.manifest_path.with_file_name("README.md");
+    let text = match files::read(&readme) {
+        Ok(text) => with_public_links(&text, "crates"),
+        Err(_) => format!(
+            "# {}\n\n{}.\n\nA part of [Kimberlite]({}), an event database.\n",
+            names.of(&member.name),
+            member.description.as_deref().unwrap_or_default().trim_end_matches('.'),
+            env!("CARGO_PKG_REPOSITORY"),
+        ),
+    };
+    files::write(&readme, &text)
 }
 
 fn ordered(members: &[Member]) -> Result<Vec<&str>, String> {
@@ -154,4 +195,26 @@ fn find(release: &Release, name: &str, checksum: &str) -> Result<Found, String> 
         }
     }
     Ok(Found::Nothing)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Only the limit of the rate is waited out, and not for ever.
+    #[test]
+    fn an_upload_that_came_too_soon_is_repeated() {
+        let tries = |error: &str, refusals: u32| {
+            let mut count = 0;
+            let result = patiently(Duration::ZERO, || {
+                count += 1;
+                if count <= refusals { Err(error.into()) } else { Ok(()) }
+            });
+            (result.is_ok(), count)
+        };
+        let too_soon = "the remote server responded with an error (status 429 Too Many Requests)";
+        assert_eq!(tries(too_soon, 2), (true, 3));
+        assert_eq!(tries(too_soon, u32::MAX), (false, MAX_PAUSES + 1));
+        assert_eq!(tries("status 403 Forbidden", 2), (false, 1));
+    }
 }

@@ -76,7 +76,7 @@ fn upload(release: &Release) -> Result<(), String> {
     let page = match page(release)? {
         Some(page) => page,
         None => {
-            let (tag, notes) = (format!("v{VERSION}"), readiness::notes(release)?);
+            let (tag, notes) = (format!("v{VERSION}"), readiness::notes(&release.root)?);
             let page = json!({ "tag_name": tag, "name": VERSION, "body": notes, "draft": true });
             let create = request(release, "POST", &release.hosts.github_releases);
             http::json(&create.json(&page).send()?)?

@@ -40,6 +40,9 @@ pub struct Options {
     /// Checks and stages everything and prints the steps. It needs no account and uploads nothing.
     #[arg(long)]
     dry_run: bool,
+    /// Only checks the commit: its tag, its changelog and the names. It needs no packages.
+    #[arg(long, conflicts_with = "dry_run")]
+    check: bool,
     /// Does not compile the packed crates, which takes minutes.
     #[arg(long)]
     no_verify: bool,
@@ -120,6 +123,10 @@ impl<'a> Step<'a> {
 }
 
 pub fn run(root: &Path, options: &Options) -> Result<(), String> {
+    if options.check {
+        let obstacles = readiness::obstacles_of_commit(root, &Names::load(root)?);
+        return if obstacles.is_empty() { Ok(()) } else { Err(obstacles.join("\n")) };
+    }
     let folder = options.packages.clone().unwrap_or_else(|| package::folder(root));
     let packages = Inventory::check(&std::path::absolute(&folder).map_err(files::named(&folder))?)?;
     needs::install(root, [PYTHON, NODE, RELEASE].into_iter().flatten())?;

@@ -1,8 +1,10 @@
 //! What must hold of the repository and the environment before anything is published.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
-use super::{Registry, Release, VERSION, names};
+use super::names::{self, Names};
+use super::{Registry, Release, VERSION};
 use crate::files;
 use crate::process::{cmd, or_all, quiet};
 use crate::version::UNRELEASED;
@@ -32,28 +34,7 @@ pub fn secrets_of_environment() -> BTreeMap<String, String> {
 
 /// Everything that is in the way, each with its cure.
 pub fn obstacles(release: &Release, registries: &[Registry]) -> Vec<String> {
-    let mut obstacles = Vec::new();
-    if !release.names.settled {
-        obstacles.push(format!(
-            "the names are not settled; see docs/guides/releasing.md, then set `settled` in {}",
-            names::FILE
-        ));
-    }
-    obstacles.extend(notes(release).err());
-    // A registry shows a package's README, and never lets it be replaced.
-    let mut search = cmd!("git grep --files-with-matches {UNPUBLISHED} -- *README.md");
-    if let Ok(pages) = quiet(search.current_dir(&release.root)) {
-        let pages = Vec::from_iter(pages.lines()).join(", ");
-        obstacles.push(format!("these say {UNPUBLISHED:?}; say there how to install: {pages}"));
-    }
-    let tags = quiet(cmd!("git tag --points-at HEAD").current_dir(&release.root));
-    if !tags.is_ok_and(|tags| tags.lines().any(|tag| tag == format!("v{VERSION}"))) {
-        obstacles.push(format!("this commit is not the one of the tag v{VERSION}; tag it"));
-    }
-    let mut status = cmd!("git status --porcelain --untracked-files=no");
-    if !quiet(status.current_dir(&release.root)).is_ok_and(|changes| changes.is_empty()) {
-        obstacles.push("files differ from the commit; commit or undo the changes".into());
-    }
+    let mut obstacles = obstacles_of_commit(&release.root, &release.names);
     let needed = registries.iter().flat_map(|&registry| secrets(registry)).copied();
     let unset: Vec<&str> = needed.filter(|name| release.secret(name).is_empty()).collect();
     if !unset.is_empty() {
@@ -62,9 +43,36 @@ pub fn obstacles(release: &Release, registries: &[Registry]) -> Vec<String> {
     obstacles
 }
 
+/// Those that can be seen before any package is made.
+pub fn obstacles_of_commit(root: &Path, names: &Names) -> Vec<String> {
+    let mut obstacles = Vec::new();
+    if !names.settled {
+        obstacles.push(format!(
+            "the names are not settled; see docs/guides/releasing.md, then set `settled` in {}",
+            names::FILE
+        ));
+    }
+    obstacles.extend(notes(root).err());
+    // A registry shows a package's README, and never lets it be replaced.
+    let mut search = cmd!("git grep --files-with-matches {UNPUBLISHED} -- *README.md");
+    if let Ok(pages) = quiet(search.current_dir(root)) {
+        let pages = Vec::from_iter(pages.lines()).join(", ");
+        obstacles.push(format!("these say {UNPUBLISHED:?}; say there how to install: {pages}"));
+    }
+    let tags = quiet(cmd!("git tag --points-at HEAD").current_dir(root));
+    if !tags.is_ok_and(|tags| tags.lines().any(|tag| tag == format!("v{VERSION}"))) {
+        obstacles.push(format!("this commit is not the one of the tag v{VERSION}; tag it"));
+    }
+    let mut status = cmd!("git status --porcelain --untracked-files=no");
+    if !quiet(status.current_dir(root)).is_ok_and(|changes| changes.is_empty()) {
+        obstacles.push("files differ from the commit; commit or undo the changes".into());
+    }
+    obstacles
+}
+
 /// This version's section of the changelog.
-pub fn notes(release: &Release) -> Result<String, String> {
-    let changelog = files::read(&release.root.join("CHANGELOG.md"))?;
+pub fn notes(root: &Path) -> Result<String, String> {
+    let changelog = files::read(&root.join("CHANGELOG.md"))?;
     let start = format!("{VERSION}, ");
     let section = changelog.split("\n## ").find(|section| section.starts_with(&start));
     match section.and_then(|section| section.split_once('\n')) {

@@ -2,7 +2,7 @@ use super::*;
 
 /// Where the present number may stand without being the version of a package: the start of a path,
 /// and a part of the line.
-const UNRELATED: [(&str, &str); 6] = [
+const UNRELATED: [(&str, &str); 9] = [
     // An example of the form.
     ("", "such as"),
     // Released data.
@@ -12,6 +12,10 @@ const UNRELATED: [(&str, &str); 6] = [
     ("crates/kimberlite-wire/tests/", ""),
     ("docs/PROTOCOL.md", "30 2e 31"),
     ("xtask/src/version", ""),
+    // Others' versions, and made-up ones, which ours may come to equal.
+    ("benches/peers/go.mod", ""),
+    ("site/test/", ""),
+    ("xtask/src/package/image.rs", "imageLayoutVersion"),
 ];
 
 const NEW: Version = Version([1, 60_001, 7]);

@@ -85,6 +85,7 @@ pub fn repository(real: &Path, root: &Path, index: &str) -> Result<(), String> {
         ("cli/src/main.rs", "fn main() { kimberlite_wire::call() }\n".into()),
         ("wire/Cargo.toml", package("kimberlite-wire")),
         ("wire/src/lib.rs", "pub fn call() {}\n".into()),
+        ("LICENSE", files::read(&real.join("LICENSE"))?),
         ("sdks/java/pom.xml", files::read(&real.join("sdks/java/pom.xml"))?),
         (
             "CHANGELOG.md",
