@@ -16,7 +16,8 @@ export const utf8Length = (text: string): number => Buffer.byteLength(text);
 
 /** Whether a value is a Uint8Array, from any realm. @internal */
 export const isBytes = (value: unknown): value is Uint8Array =>
-  ArrayBuffer.isView(value) && (value as Uint8Array)[Symbol.toStringTag] === 'Uint8Array';
+  ArrayBuffer.isView(value) &&
+  (value as Uint8Array | DataView)[Symbol.toStringTag] === 'Uint8Array';
 
 /**
  * Runs a function in a later iteration of the event loop. This keeps the original setImmediate, so
