@@ -25,7 +25,7 @@ pub const GLIBC: &str = "2.17";
 pub const MACOS: &str = "11.0";
 
 /// The folder with the stubs of its frameworks.
-const FRAMEWORKS: &str = "frameworks";
+pub const FRAMEWORKS: &str = "frameworks";
 
 /// The platform that MinGW links for.
 pub const MINGW_TARGET: &str = "x86_64-pc-windows-gnu";
@@ -210,7 +210,7 @@ pub fn build(
 }
 
 /// Zig, which has C compilers, linkers and the systems' libraries for every platform.
-fn zig(root: &Path, arguments: impl Arguments) -> Result<Command, String> {
+pub fn zig(root: &Path, arguments: impl Arguments) -> Result<Command, String> {
     python::install(root, &ZIG)?;
     let mut zig = python::plain(root)?;
     zig.args(["-m", "ziglang"]).args(arguments);

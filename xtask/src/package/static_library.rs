@@ -5,7 +5,8 @@ use std::path::Path;
 
 use goblin::archive::Archive;
 
-use crate::process::{cmd, quiet};
+use crate::process::{cmd, quiet, words};
+use crate::targets::Target;
 use crate::{cross, files};
 
 const THEIRS: &[u8; 7] = b"sqlite3";
@@ -14,7 +15,20 @@ const THEIRS: &[u8; 7] = b"sqlite3";
 const OURS: &[u8; 7] = b"kmbsql3";
 
 /// Removes what only debuggers read, which names the folders of the machine that compiled it.
-pub fn strip(path: &Path) -> Result<(), String> {
+pub fn strip(root: &Path, target: &Target, path: &Path) -> Result<(), String> {
+    if !(target.is_windows() && target.is_arm()) {
+        return objcopy(path);
+    }
+    // This one lists its imports in members that objcopy refuses, so each object is done alone.
+    let members = quiet(cross::zig(root, words!("ar t {path}"))?)?;
+    let objects = &Vec::from_iter(members.lines().filter(|name| name.ends_with(".o")));
+    let folder = files::fresh(cross::folder(root).join("objects"))?;
+    quiet(cross::zig(root, words!("ar x {path} {objects...}"))?.current_dir(&folder))?;
+    objects.iter().try_for_each(|name| objcopy(&folder.join(name)))?;
+    quiet(cross::zig(root, words!("ar rD {path} {objects...}"))?.current_dir(&folder)).map(drop)
+}
+
+fn objcopy(path: &Path) -> Result<(), String> {
     let objcopy = cross::rust_tool("rust-objcopy").ok_or("Rust's rust-objcopy was not found")?;
     // It needs the compiler's own LLVM.
     let libraries = Path::new(quiet(cmd!("rustc --print sysroot"))?.trim()).join("lib");

@@ -73,7 +73,7 @@ fn with_library(
     quiet(cmd!("sh {root}/packaging/c/install.sh {tree} {built}"))?;
     for library in files::inside(&tree.join("lib"), "kimberlite_ffi.a")? {
         if !builds.is_local(target) {
-            static_library::strip(&library)?;
+            static_library::strip(root, target, &library)?;
         }
         static_library::rename_sqlite(&library)?;
     }

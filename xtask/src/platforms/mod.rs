@@ -138,7 +138,9 @@ fn inspect_packages(root: &Path, packages: &Packages) -> Result<u64, String> {
     for program in files::inside(&trees::unpack(&packages.programs, &folder)?.join("bin"), "")? {
         check(&program.display().to_string(), &files::read_bytes(&program)?, None)?;
     }
-    quickstarts::compile_c(root, &trees::unpack(&packages.c, &folder)?, platform)?;
+    let tree = trees::unpack(&packages.c, &folder)?;
+    quickstarts::compile_c(root, &tree, platform)?;
+    quickstarts::link_c_statically(root, &tree, platform)?;
     check_wheel(root, packages)?;
     if platform.is_musl() {
         let architecture = if platform.is_arm() { "arm64" } else { "amd64" };

@@ -12,7 +12,7 @@ use crate::process::{again, cmd, quiet, shown, words};
 use crate::server::{Server, Setup, Token};
 use crate::targets::Target;
 use crate::typescript::{self, npm};
-use crate::{cross, files, python, wasm};
+use crate::{cross, files, frameworks, python, wasm};
 
 const TOKEN: &str = "a token of the clean room";
 
@@ -131,6 +131,21 @@ pub fn compile_c(root: &Path, tree: &Path, target: &Target) -> Result<String, St
         });
     }
     quiet(cc).map(|_| program)
+}
+
+/// Links it with the static library, and with what pkg-config would name beside that.
+pub fn link_c_statically(root: &Path, tree: &Path, target: &Target) -> Result<(), String> {
+    let description = files::read(&tree.join("lib/pkgconfig/kimberlite-ffi-static.pc"))?;
+    let line = description.lines().find(|line| line.starts_with("Libs:")).unwrap_or_default();
+    let mut cc = cross::zig_cc(root, target)?;
+    cc.args(words!("-O2 {tree}/quickstart.c -I{tree}/include {tree}/lib/libkimberlite_ffi.a"));
+    // Other compilers bring an unwinder and Apple's frameworks by themselves.
+    let frameworks = cross::folder(root).join(cross::FRAMEWORKS);
+    if target.is_macos() {
+        frameworks::write_stubs(root, &frameworks)?;
+    }
+    cc.args(line.split_whitespace().skip(2)).args(words!("-lunwind -F{frameworks}"));
+    quiet(cc.args(words!("-o {tree}/static"))).map(drop)
 }
 
 fn install_python(
