@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
 
-use self::rooms::{Room, RoomKind};
+use self::rooms::Room;
+use self::systems::RoomKind;
 use crate::package::{self, VERSION, trees, zip_entries};
 use crate::process::{cmd, quiet, target};
 use crate::targets::{self, Target};

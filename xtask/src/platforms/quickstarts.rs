@@ -5,7 +5,8 @@ use std::path::Path;
 use std::process::Command;
 
 use super::Packages;
-use super::rooms::{Room, RoomKind};
+use super::rooms::Room;
+use super::systems::RoomKind;
 use crate::package::system::{CONFIGURATION, NAME};
 use crate::package::{self, VERSION, go, trees};
 use crate::process::{again, cmd, quiet, shown, words};

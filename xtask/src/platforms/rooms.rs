@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use super::systems::{self, EMULATOR_INSIDE, Runtimes};
+use super::systems::{self, EMULATOR_INSIDE, RoomKind, Runtimes};
 use crate::needs::{Toolchain, need};
 use crate::process::{self, cmd, exists, target, words};
 use crate::{cross, files, wine};
@@ -18,45 +18,6 @@ pub const NEEDS: Toolchain = &[
     need("debootstrap", "debootstrap", || exists("debootstrap")),
     need("an emulator of arm64", "qemu-user-static", || exists(cross::EMULATOR[0])),
 ];
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum RoomKind {
-    /// Debian 11 by debootstrap.
-    Debian,
-    /// The libraries of glibc 2.17, and no others.
-    Glibc,
-    /// musl and Node, and no other file.
-    Musl,
-    /// Debian 11 on arm64, by QEMU.
-    Arm64,
-    /// musl and Node on arm64, by QEMU.
-    Arm64Musl,
-    /// Windows on x86-64, by Wine.
-    Wine,
-}
-
-impl RoomKind {
-    pub const fn triple(self) -> &'static str {
-        match self {
-            RoomKind::Debian | RoomKind::Glibc => "x86_64-unknown-linux-gnu",
-            RoomKind::Musl => "x86_64-unknown-linux-musl",
-            RoomKind::Arm64 => cross::EMULATED,
-            RoomKind::Arm64Musl => "aarch64-unknown-linux-musl",
-            RoomKind::Wine => cross::MINGW_TARGET,
-        }
-    }
-
-    pub const fn title(self) -> &'static str {
-        match self {
-            RoomKind::Debian => "Debian 11",
-            RoomKind::Glibc => "glibc 2.17",
-            RoomKind::Musl => "musl",
-            RoomKind::Arm64 => "Debian 11 by QEMU",
-            RoomKind::Arm64Musl => "musl by QEMU",
-            RoomKind::Wine => "Wine",
-        }
-    }
-}
 
 pub struct Room {
     pub kind: RoomKind,

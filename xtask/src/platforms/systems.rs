@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use super::rooms::RoomKind;
 use crate::process::{cmd, exists, quiet, search_path, words};
 use crate::typescript::npm;
 use crate::{cross, files, python};
@@ -18,6 +17,45 @@ const MUSL_DEBIAN: &str = "trixie";
 
 /// Where the systems for arm64 have what runs their programs.
 pub const EMULATOR_INSIDE: &str = "/emulator";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum RoomKind {
+    /// Debian 11 by debootstrap.
+    Debian,
+    /// The libraries of glibc 2.17, and no others.
+    Glibc,
+    /// musl and Node, and no other file.
+    Musl,
+    /// Debian 11 on arm64, by QEMU.
+    Arm64,
+    /// musl and Node on arm64, by QEMU.
+    Arm64Musl,
+    /// Windows on x86-64, by Wine.
+    Wine,
+}
+
+impl RoomKind {
+    pub const fn triple(self) -> &'static str {
+        match self {
+            RoomKind::Debian | RoomKind::Glibc => "x86_64-unknown-linux-gnu",
+            RoomKind::Musl => "x86_64-unknown-linux-musl",
+            RoomKind::Arm64 => cross::EMULATED,
+            RoomKind::Arm64Musl => "aarch64-unknown-linux-musl",
+            RoomKind::Wine => cross::MINGW_TARGET,
+        }
+    }
+
+    pub const fn title(self) -> &'static str {
+        match self {
+            RoomKind::Debian => "Debian 11",
+            RoomKind::Glibc => "glibc 2.17",
+            RoomKind::Musl => "musl",
+            RoomKind::Arm64 => "Debian 11 by QEMU",
+            RoomKind::Arm64Musl => "musl by QEMU",
+            RoomKind::Wine => "Wine",
+        }
+    }
+}
 
 /// The programs of a room that run other languages, as they are called in there.
 #[derive(Default)]
