@@ -143,21 +143,14 @@ impl Artifact {
         arguments.extend(crates.iter().flat_map(|name| ["--package", name]));
         arguments
     }
-}
 
-/// Whatever depends on the C library's crate overwrites the libraries in `deps` with ones that are
-/// not optimised as a whole, which Cargo would take for its last build. That one is put back, so a
-/// run that is repeated links nothing anew.
-fn restore_libraries(built: &Path) -> Result<(), String> {
-    for library in files::inside(built, "").unwrap_or_default() {
-        let name = library.file_name().unwrap_or_default().to_string_lossy();
-        if name.contains("kimberlite_ffi.") && !name.ends_with(".d") {
-            let overwritten = built.join("deps").join(&*name);
-            let _ = std::fs::remove_file(&overwritten);
-            std::fs::hard_link(&library, &overwritten).map_err(files::named(&overwritten))?;
+    /// Whatever depends on the C library's crate leaves a library of the same name that is not
+    /// optimised as a whole, and which Cargo would take for this artifact.
+    pub fn remove_lookalike(self, target: &Target, built: &Path) {
+        if self == Artifact::Library {
+            let _ = std::fs::remove_file(built.join("deps").join(&target.library));
         }
     }
-    Ok(())
 }
 
 /// The folder of a profile below a target folder.
@@ -202,9 +195,7 @@ pub fn build(
         frameworks::write_stubs(root, &folder(root).join(FRAMEWORKS))?;
     }
     let built = folder(root).join(triple).join(profile_folder(profile));
-    if artifact == Artifact::Library {
-        restore_libraries(&built)?;
-    }
+    artifact.remove_lookalike(target, &built);
     run(build)?;
     Ok(built)
 }

@@ -82,11 +82,7 @@ impl<'a> Builds<'a> {
         println!("building {}, profile {profile}", artifact.crates().join(" and "));
         let built = target(root).join(cross::profile_folder(profile));
         if profile != native::PROFILE {
-            if artifact == Artifact::Library {
-                // Any other build here may have left one that is not optimised as a whole, and
-                // which Cargo would take for this artifact.
-                let _ = std::fs::remove_file(built.join("deps").join(&self.here().library));
-            }
+            artifact.remove_lookalike(self.here(), &built);
             run(cargo(root, artifact.arguments()).args(["--profile", profile]))?;
         } else if artifact == Artifact::Programs {
             run(native::build(root, profile)
