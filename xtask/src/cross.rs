@@ -143,14 +143,6 @@ impl Artifact {
         arguments.extend(crates.iter().flat_map(|name| ["--package", name]));
         arguments
     }
-
-    /// Whatever depends on the C library's crate leaves a library of the same name that is not
-    /// optimised as a whole, and which Cargo would take for this artifact.
-    pub fn remove_lookalike(self, target: &Target, built: &Path) {
-        if self == Artifact::Library {
-            let _ = std::fs::remove_file(built.join("deps").join(&target.library));
-        }
-    }
 }
 
 /// The folder of a profile below a target folder.
@@ -194,10 +186,8 @@ pub fn build(
     if target.is_macos() {
         frameworks::write_stubs(root, &folder(root).join(FRAMEWORKS))?;
     }
-    let built = folder(root).join(triple).join(profile_folder(profile));
-    artifact.remove_lookalike(target, &built);
     run(build)?;
-    Ok(built)
+    Ok(folder(root).join(triple).join(profile_folder(profile)))
 }
 
 /// Zig, which has C compilers, linkers and the systems' libraries for every platform.

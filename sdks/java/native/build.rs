@@ -7,4 +7,10 @@ fn main() {
         // Its threads outlive a dlclose, which follows the end of the class loader that loaded it.
         println!("cargo:rustc-cdylib-link-arg=-Wl,-z,nodelete");
     }
+    if os == "macos" {
+        // Or it is named by the folder that it was built in.
+        println!("cargo:rustc-cdylib-link-arg=-Wl,-install_name,@rpath/libkimberlite_jni.dylib");
+        // Or it asks for libraries of which it calls nothing.
+        println!("cargo:rustc-cdylib-link-arg=-Wl,-dead_strip_dylibs");
+    }
 }

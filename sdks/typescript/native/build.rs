@@ -8,4 +8,10 @@ fn main() {
         // Node closes an addon when the last worker that used it ends; the library's threads go on.
         println!("cargo:rustc-cdylib-link-arg=-Wl,-z,nodelete");
     }
+    if os == "macos" {
+        // Or it is named by the folder that it was built in.
+        println!("cargo:rustc-cdylib-link-arg=-Wl,-install_name,@rpath/libkimberlite_node.dylib");
+        // Or it asks for libraries of which it calls nothing.
+        println!("cargo:rustc-cdylib-link-arg=-Wl,-dead_strip_dylibs");
+    }
 }

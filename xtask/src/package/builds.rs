@@ -82,7 +82,11 @@ impl<'a> Builds<'a> {
         println!("building {}, profile {profile}", artifact.crates().join(" and "));
         let built = target(root).join(cross::profile_folder(profile));
         if profile != native::PROFILE {
-            artifact.remove_lookalike(self.here(), &built);
+            if artifact == Artifact::Library {
+                // A plain `cargo build` leaves one of the same name that is not optimised as a
+                // whole, and which Cargo would take for this one.
+                let _ = std::fs::remove_file(built.join("deps").join(&self.here().library));
+            }
             run(cargo(root, artifact.arguments()).args(["--profile", profile]))?;
         } else if artifact == Artifact::Programs {
             run(native::build(root, profile)
