@@ -86,6 +86,7 @@ try_go() {
     GOPROXY="file:///${packages#/}/go,$(go env GOPROXY)"
     # A cache of its own: the usual one may hold an earlier build of this version.
     export GOPROXY GONOSUMDB=$module GOMODCACHE=$work/go/modules GOFLAGS=-modcacherw CGO_ENABLED=0
+    case $platform in *-musl) GOFLAGS="$GOFLAGS -tags=musl" ;; esac
     go mod init clinic
     go get "$module@v$version"
     go build -o "quickstart$(go env GOEXE)" quickstart.go

@@ -128,8 +128,8 @@ jobs:
       # Not as the job's container, because actions do not run in Alpine on arm64.
       - run: >-
           docker run --rm --volume "$PWD:/project" --workdir /project alpine:3.22 sh -c
-          'apk add bash nodejs npm openjdk21-jdk python3 &&
-          .github/scripts/quickstarts.sh target/packages ${{ matrix.platform }} python typescript java'
+          'apk add bash go nodejs npm openjdk21-jdk python3 &&
+          .github/scripts/quickstarts.sh target/packages ${{ matrix.platform }} python go typescript java'
 
   # Syncs, locks and renames are written for each system, and an emulator does not have its file system.
   storage:

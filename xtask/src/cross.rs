@@ -216,7 +216,7 @@ pub fn import_library(
 
 /// A C compiler for the oldest system of a platform.
 pub fn zig_cc(root: &Path, target: &Target) -> Result<Command, String> {
-    let processor = if target.is_arm() { "aarch64" } else { "x86_64" };
+    let processor = target.processor();
     let system = match target {
         _ if target.has_glibc() => format!("linux-gnu.{GLIBC}"),
         _ if target.is_musl() => "linux-musl".into(),

@@ -59,7 +59,7 @@ pub fn test(root: &Path) -> Result<(), String> {
         lint(&examples, &source.to_string_lossy())?;
     }
     // Some of the module's files are of one system.
-    let platforms = targets::all()?.into_iter().filter_map(|target| target.go);
+    let platforms = targets::all()?.into_iter().map(|target| target.go);
     let systems = platforms.filter_map(|name| Some(name.split_once('/')?.0.to_string()));
     for system in systems.collect::<BTreeSet<String>>() {
         println!("--- {system}");

@@ -13,6 +13,7 @@ mod frameworks;
 mod fuzz;
 mod go;
 mod java;
+mod names;
 mod native;
 mod needs;
 mod package;

@@ -13,8 +13,8 @@ pub struct Target {
     pub triple: String,
     /// The C library's file name.
     pub library: String,
-    /// GOOS/GOARCH; none where Go programs cannot load the library.
-    pub go: Option<String>,
+    /// GOOS/GOARCH, which do not tell musl from glibc.
+    pub go: String,
     /// What npm's packages call it.
     pub node: String,
     /// The folder inside the JAR.
@@ -26,6 +26,11 @@ pub struct Target {
 }
 
 impl Target {
+    /// What Rust, rpm and musl call it.
+    pub fn processor(&self) -> &str {
+        self.triple.split('-').next().unwrap_or_default()
+    }
+
     pub fn is_linux(&self) -> bool {
         self.triple.contains("-linux-")
     }
@@ -107,7 +112,7 @@ mod tests {
             assert_eq!(names.into_iter().collect::<HashSet<_>>().len(), count, "{name}");
         };
         unique("triple", targets.iter().map(|t| &t.triple).collect());
-        unique("go", targets.iter().filter_map(|t| t.go.as_ref()).collect());
+        unique("go", targets.iter().filter(|t| !t.is_musl()).map(|t| &t.go).collect());
         unique("node", targets.iter().map(|t| &t.node).collect());
         unique("java", targets.iter().map(|t| &t.java).collect());
         unique("dotnet", targets.iter().map(|t| &t.dotnet).collect());

@@ -23,7 +23,7 @@ pub fn proxy(root: &Path) -> PathBuf {
     target(root).join("packages/go")
 }
 
-/// Puts the module together with the libraries that Go can load, and returns its archive, in the
+/// Puts the module together with the libraries, and returns its archive, in the
 /// place where a module proxy has it.
 pub fn pack(builds: &Builds<'_>) -> Result<PackageFile, String> {
     let root = builds.root;
@@ -32,8 +32,7 @@ pub fn pack(builds: &Builds<'_>) -> Result<PackageFile, String> {
     copy_tracked(&root.join("sdks/go"), &["."], &module)?;
     copy(&root.join("LICENSE"), &module.join("LICENSE"))?;
     readme(root, "sdks/go", &module)?;
-    let platforms = || builds.targets.iter().filter(|target| target.go.is_some());
-    for target in platforms() {
+    for target in &builds.targets {
         embed(builds, &module, target)?;
     }
     let folder = proxy(root).join(MODULE).join("@v");
@@ -44,13 +43,18 @@ pub fn pack(builds: &Builds<'_>) -> Result<PackageFile, String> {
     run(plain(&root.join("packaging/go"), zip))?;
     copy(&module.join("go.mod"), &folder.join(format!("{version}.mod")))?;
     write(&folder.join(format!("{version}.info")), &format!("{{\"Version\":\"{version}\"}}\n"))?;
-    Ok(PackageFile::new(archive, platforms()))
+    Ok(PackageFile::new(archive, &builds.targets))
 }
 
 /// Adds a platform's library, compressed, and the file that embeds it only in programs for there.
 fn embed(builds: &Builds<'_>, module: &Path, target: &Target) -> Result<(), String> {
-    let platform = target.go.as_deref().ok_or("Go programs cannot load this library")?;
-    let platform = platform.replace('/', "_");
+    // Go reads the system and the processor from the end of a file's name.
+    let platform = target.go.replace('/', "_");
+    let (platform, constraint) = match target {
+        _ if target.is_musl() => (format!("musl_{platform}"), "//go:build musl\n\n"),
+        _ if target.has_glibc() => (platform, "//go:build !musl\n\n"),
+        _ => (platform, ""),
+    };
     let folder = module.join("internal/native");
     let path = format!("libraries/{platform}/{}.gz", target.library);
     let file = folder.join(&path);
@@ -60,8 +64,8 @@ fn embed(builds: &Builds<'_>, module: &Path, target: &Target) -> Result<(), Stri
     gzip.write_all(&library).and_then(|()| gzip.try_finish()).map_err(named(&file))?;
     write(&file.with_file_name(NOTICES), &notices_of(builds.root, Artifact::Library, target)?)?;
     let text = format!(
-        "// Written by `cargo xtask package go`.\n\npackage native\n\nimport _ \"embed\"\n\n\
-         //go:embed {path}\nvar library []byte\n\n\
+        "// Written by `cargo xtask package go`.\n\n{constraint}package native\n\n\
+         import _ \"embed\"\n\n//go:embed {path}\nvar library []byte\n\n\
          func init() {{ embedded, libraryName = library, {:?} }}\n",
         target.library
     );
@@ -87,8 +91,12 @@ impl Project {
 
     /// Runs Go in it, for a platform.
     pub fn go(&self, arguments: &[&str], target: &Target) -> Result<(), String> {
-        let platform = target.go.as_deref().and_then(|platform| platform.split_once('/'));
-        let (system, architecture) = platform.ok_or("Go programs cannot load this library")?;
+        let (system, architecture) = target.go.split_once('/').ok_or("go is not GOOS/GOARCH")?;
+        let mut flags = String::from("-modcacherw");
+        if target.is_musl() {
+            // Go would name this machine's loader.
+            flags += &format!(" -tags=musl -ldflags=-I=/lib/ld-musl-{}.so.1", target.processor());
+        }
         run(plain(&self.folder, arguments)
             .env("GOOS", system)
             .env("GOARCH", architecture)
@@ -99,7 +107,7 @@ impl Project {
             .env("GOMODCACHE", self.folder.join("modules"))
             // Go remembers what files a version of a module has, and this one was just made again.
             .env("GODEBUG", "goindex=0")
-            .env("GOFLAGS", "-modcacherw"))
+            .env("GOFLAGS", flags))
     }
 }
 

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::system::{self, CONFIGURATION, LICENSES, NAME, PROGRAMS};
 use super::{archive, checksums};
 use crate::files::{self, named};
+use crate::names::Names;
 use crate::process::{cmd, quiet, target as target_folder};
 use crate::targets::Target;
 
@@ -34,14 +35,20 @@ pub fn pack(
         let architecture = system::architecture(target)?;
         let version = env!("CARGO_PKG_VERSION");
         let path = folder.join(format!("{NAME}-image-{version}-linux-{architecture}.tar"));
-        pack_one(tree, architecture, &work, &path)?;
+        pack_one(tree, &Names::load(root)?.name, architecture, &work, &path)?;
         std::fs::remove_dir_all(&work).map_err(named(&work))?;
         made.push(path);
     }
     Ok(made)
 }
 
-fn pack_one(tree: &Path, architecture: &str, work: &Path, to: &Path) -> Result<(), String> {
+fn pack_one(
+    tree: &Path,
+    name: &str,
+    architecture: &str,
+    work: &Path,
+    to: &Path,
+) -> Result<(), String> {
     let layout = work.join("layout");
     let (layer, unpacked_digest) = layer(tree, work, &layout)?;
     let config = config(architecture, &unpacked_digest);
@@ -57,7 +64,7 @@ fn pack_one(tree: &Path, architecture: &str, work: &Path, to: &Path) -> Result<(
     let tag = env!("CARGO_PKG_VERSION").replace('+', "_");
     manifest["platform"] = json!({ "architecture": architecture, "os": "linux" });
     manifest["annotations"] = json!({
-        "io.containerd.image.name": format!("docker.io/library/{NAME}:{tag}"),
+        "io.containerd.image.name": format!("docker.io/library/{name}:{tag}"),
         "org.opencontainers.image.ref.name": tag,
     });
     let index = json!({
@@ -67,7 +74,7 @@ fn pack_one(tree: &Path, architecture: &str, work: &Path, to: &Path) -> Result<(
     });
     let docker = json!([{
         "Config": blob_name(&config),
-        "RepoTags": [format!("{NAME}:{tag}")],
+        "RepoTags": [format!("{name}:{tag}")],
         "Layers": [blob_name(&layer)],
     }]);
     files::write(&layout.join("index.json"), &index.to_string())?;
@@ -216,7 +223,7 @@ mod tests {
             quiet(cmd!("{cc} {flag} main.c -o {name}").current_dir(tree.join("bin")))?;
         }
         LICENSES.iter().try_for_each(|name| files::write(&tree.join(name), name))?;
-        pack_one(&tree, "amd64", work, &work.join("image.tar"))?;
+        pack_one(&tree, NAME, "amd64", work, &work.join("image.tar"))?;
         Ok(work.join("image.tar"))
     }
 

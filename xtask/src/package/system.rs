@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use minijinja::{Environment, UndefinedBehavior, Value, context};
 
 use super::archive::{self, TIME_SECONDS};
+use crate::names::Names;
 use crate::needs::{self, Toolchain, need};
 use crate::process::{cmd, exists, quiet, run, target as target_folder, words};
 use crate::targets::Target;
@@ -19,7 +20,7 @@ pub const NEEDS: Toolchain = &[
     need("readelf", "binutils", || exists("readelf")),
 ];
 
-/// The name of the packages and the image.
+/// How the names of their files begin, and those of the image.
 pub const NAME: &str = "kimberlite";
 pub const PROGRAMS: [&str; 2] = ["kimberlite", "kimberlite-server"];
 pub const LICENSES: [&str; 2] = ["LICENSE", "THIRD-PARTY-NOTICES.txt"];
@@ -28,16 +29,11 @@ const UNIT: &str = "usr/lib/systemd/system/kimberlite.service";
 
 /// What Debian and OCI call a target's processor.
 pub fn architecture(target: &Target) -> Result<&'static str, String> {
-    match processor(target) {
+    match target.processor() {
         "x86_64" => Ok("amd64"),
         "aarch64" => Ok("arm64"),
         other => Err(format!("Debian's name of the processor {other} is missing in {}", file!())),
     }
-}
-
-/// What Rust and rpm call it.
-fn processor(target: &Target) -> &str {
-    target.triple.split('-').next().unwrap_or_default()
 }
 
 /// Makes both packages in `folder` from `tree`, the unpacked archive of the command. A target
@@ -62,9 +58,10 @@ pub fn pack(
     let glibc = cross::newest_glibc(&imports).ok_or("the programs do not link glibc")?;
     // Both systems sort a version with a tilde before the release.
     let version = env!("CARGO_PKG_VERSION").replace('-', "~");
-    let (architecture, processor) = (architecture(target)?, processor(target));
+    let (architecture, processor) = (architecture(target)?, target.processor());
+    let name = &Names::load(root)?.name;
     let facts = context! {
-        name => NAME,
+        name,
         version,
         architecture,
         glibc => format!("2.{glibc}"),
@@ -75,11 +72,12 @@ pub fn pack(
     };
     let deb = folder.join(format!("{NAME}_{version}-1_{architecture}.deb"));
     pack_deb(root, tree, &work.join("deb"), &facts, &deb)?;
-    let name = format!("{NAME}-{version}-1.{processor}.rpm");
     build_rpm(root, tree, &work.join("rpm"), &facts, processor)?;
-    files::copy(&work.join("rpm/RPMS").join(processor).join(&name), &folder.join(&name))?;
+    let end = format!("{version}-1.{processor}.rpm");
+    let rpm = folder.join(format!("{NAME}-{end}"));
+    files::copy(&work.join(format!("rpm/RPMS/{processor}/{name}-{end}")), &rpm)?;
     std::fs::remove_dir_all(&work).map_err(files::named(&work))?;
-    Ok(vec![deb, folder.join(name)])
+    Ok(vec![deb, rpm])
 }
 
 fn render(root: &Path, name: &str, facts: &Value) -> Result<String, String> {
@@ -118,7 +116,7 @@ fn pack_deb(root: &Path, tree: &Path, work: &Path, facts: &Value, to: &Path) -> 
     let zsh = work.join("usr/share/zsh");
     quiet(cmd!("mv {zsh}/site-functions {zsh}/vendor-completions"))?;
     // Of a package's documents, minimal systems keep only this one.
-    let documents = work.join("usr/share/doc").join(NAME);
+    let documents = work.join("usr/share/doc").join(Names::load(root)?.name);
     let texts: Result<Vec<_>, _> = LICENSES.iter().map(|n| files::read(&tree.join(n))).collect();
     let owner = concat!("Copyright ", env!("CARGO_PKG_AUTHORS"));
     files::write(&documents.join("copyright"), &format!("{owner}\n{}", texts?.join("\n")))?;
@@ -151,8 +149,9 @@ fn build_rpm(
 ) -> Result<(), String> {
     let staged = work.join("tree");
     stage(root, tree, &staged)?;
+    let licences = staged.join("usr/share/licenses").join(Names::load(root)?.name);
     for name in LICENSES {
-        files::copy(&tree.join(name), &staged.join("usr/share/licenses").join(NAME).join(name))?;
+        files::copy(&tree.join(name), &licences.join(name))?;
     }
     normalise(&staged)?;
     let spec = work.join("kimberlite.spec");
@@ -175,19 +174,20 @@ fn build_rpm(
 /// if they are for this processor. Nothing is installed.
 pub fn test(root: &Path, packages: &[PathBuf], folder: &Path) -> Result<(), String> {
     needs::install(root, NEEDS)?;
+    let installed = Names::load(root)?.name;
     for package in packages {
         let name = archive::file_name(package)?;
         let unpacked = files::fresh(folder.join(format!("{name}.unpacked")))?;
         let (kept, notices) = if name.ends_with(".deb") {
             quiet(cmd!("dpkg-deb --extract {package} {unpacked}"))?;
             let kept = quiet(cmd!("dpkg-deb --info {package} conffiles"))?;
-            (kept, format!("usr/share/doc/{NAME}/copyright"))
+            (kept, format!("usr/share/doc/{installed}/copyright"))
         } else if name.ends_with(".rpm") {
             let script = r#"rpm2cpio "$0" | (cd "$1" && cpio -id --quiet)"#;
             quiet(cmd!("sh -c {script} {package} {unpacked}"))?;
             let query = words!("--dbpath {unpacked}/database --configfiles");
             let kept = quiet(cmd!("rpm -qp {query...} {package}"))?;
-            (kept, format!("usr/share/licenses/{NAME}/{}", LICENSES[1]))
+            (kept, format!("usr/share/licenses/{installed}/{}", LICENSES[1]))
         } else {
             return Err(format!("{name} is neither a .deb nor an .rpm"));
         };

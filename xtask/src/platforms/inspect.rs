@@ -22,10 +22,18 @@ struct Facts {
     /// What it needs, although the platform's oldest system lacks it.
     lacking: Vec<String>,
     exports: Vec<String>,
+    /// What a library calls itself.
+    name: Option<String>,
 }
 
-/// Checks a file. If `prefix` is given, it must export functions that begin so, and nothing else.
-pub fn check(bytes: &[u8], target: &Target, prefix: Option<&str>) -> Result<(), String> {
+/// Checks a file that was built under this name. If `prefix` is given, it must export functions
+/// that begin so, and nothing else.
+pub fn check(
+    name: &str,
+    bytes: &[u8],
+    target: &Target,
+    prefix: Option<&str>,
+) -> Result<(), String> {
     let facts = match Object::parse(bytes).map_err(|error| error.to_string())? {
         Object::Elf(elf) => of_elf(&elf, target),
         Object::Mach(Mach::Binary(mach)) => of_mach(&mach, target)?,
@@ -37,6 +45,10 @@ pub fn check(bytes: &[u8], target: &Target, prefix: Option<&str>) -> Result<(), 
     }
     if !facts.lacking.is_empty() {
         return Err(format!("it needs {}", facts.lacking.join(", ")));
+    }
+    // A loader takes it for any library of that name, and a folder would be the builder's.
+    if let Some(own) = facts.name.filter(|own| own.trim_start_matches("@rpath/") != name) {
+        return Err(format!("it calls itself {own}"));
     }
     let Some(prefix) = prefix else { return Ok(()) };
     let (own, others): (Vec<String>, Vec<String>) =
@@ -72,6 +84,7 @@ fn of_elf(elf: &Elf<'_>, target: &Target) -> Facts {
         is_for_platform: target.is_linux() && elf.header.e_machine == machine,
         lacking,
         exports: exports.map(String::from).collect(),
+        name: elf.soname.map(String::from),
     }
 }
 
@@ -106,6 +119,7 @@ fn of_mach(mach: &MachO<'_>, target: &Target) -> Result<Facts, String> {
         is_for_platform: target.is_macos() && mach.header.cputype == cpu,
         lacking,
         exports: names.filter(is_plain).map(String::from).collect(),
+        name: mach.name.map(String::from),
     })
 }
 
@@ -118,6 +132,8 @@ fn of_pe(pe: &PE<'_>, target: &Target) -> Facts {
         is_for_platform: target.is_windows() && pe.header.coff_header.machine == machine,
         lacking: pe.libraries.iter().filter(is_foreign).map(ToString::to_string).collect(),
         exports: pe.exports.iter().filter_map(|export| export.name).map(String::from).collect(),
+        // Windows goes by the file's.
+        name: None,
     }
 }
 
@@ -136,11 +152,11 @@ mod tests {
     fn refuses_what_old_systems_cannot_load() {
         let bytes = files::read_bytes(&std::env::current_exe().unwrap()).unwrap();
         let here = targets::here().unwrap();
-        assert!(check(&bytes, &here, None).unwrap_err().contains("GLIBC_2."));
+        assert!(check("", &bytes, &here, None).unwrap_err().contains("GLIBC_2."));
         for target in targets::all().unwrap().iter().filter(|t| !t.is_linux()) {
-            assert!(check(&bytes, target, None).unwrap_err().contains("is not for"));
+            assert!(check("", &bytes, target, None).unwrap_err().contains("is not for"));
         }
-        assert!(check(b"#!/bin/sh\n# no program\n", &here, None).is_err());
+        assert!(check("", b"#!/bin/sh\n# no program\n", &here, None).is_err());
         assert!(numbers("2.2.5") < numbers(GLIBC) && numbers("2.18") > numbers(GLIBC));
     }
 }

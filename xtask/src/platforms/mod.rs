@@ -123,7 +123,7 @@ fn try_platform(root: &Path, target: Target) -> Result<Findings, String> {
 fn inspect_packages(root: &Path, packages: &Packages) -> Result<u64, String> {
     let (platform, folder) = (&packages.target, files::fresh(target(root).join("inspected"))?);
     let check = |name: &str, bytes: &[u8], prefix| {
-        inspect::check(bytes, platform, prefix).map_err(|error| format!("{name}: {error}"))
+        inspect::check(name, bytes, platform, prefix).map_err(|error| format!("{name}: {error}"))
     };
     let entry = |archive: &Path, name: String| {
         let found = zip_entries::read(archive)?.into_iter().find(|(found, _)| *found == name);
@@ -135,7 +135,8 @@ fn inspect_packages(root: &Path, packages: &Packages) -> Result<u64, String> {
     check(&jni, &entry(&packages.all_jar, format!("native/{}/{jni}", platform.java))?, None)?;
     let addon = &packages.npm_addon;
     quiet(cmd!("tar -xzf {addon} -C {folder}"))?;
-    check("the addon", &files::read_bytes(&folder.join("package/kimberlite.node"))?, None)?;
+    let addon = files::read_bytes(&folder.join("package/kimberlite.node"))?;
+    check(&platform.library_of("node"), &addon, None)?;
     for program in files::inside(&trees::unpack(&packages.programs, &folder)?.join("bin"), "")? {
         check(&program.display().to_string(), &files::read_bytes(&program)?, None)?;
     }

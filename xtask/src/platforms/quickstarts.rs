@@ -7,6 +7,7 @@ use std::process::Command;
 use super::Packages;
 use super::rooms::Room;
 use super::systems::RoomKind;
+use crate::names::Names;
 use crate::package::system::{CONFIGURATION, NAME};
 use crate::package::{self, VERSION, go, trees};
 use crate::process::{again, cmd, quiet, shown, words};
@@ -72,7 +73,7 @@ fn install_deb(root: &Path, room: &Room) -> Result<(), String> {
         words!("token --name room --role admin --tenants 1 --config /{CONFIGURATION} --add");
     let added = expect(room, room.command("kimberlite-server")?.args(token), "");
     // The room is kept for later runs.
-    expect(room, room.command("dpkg")?.args(["--purge", NAME]), "Purging")?;
+    expect(room, room.command("dpkg")?.args(["--purge", &Names::load(root)?.name]), "Purging")?;
     added
 }
 
@@ -87,12 +88,10 @@ fn install(
     let program =
         Path::new(package::archive::file_name(&tree)?).join(compile_c(root, &tree, target)?);
     let mut all = vec![("C", room.command(program)?)];
-    if target.go.is_some() {
-        let program = format!("./{}", target.program("quickstart"));
-        let project = go::Project::new(root, folder.join("go"))?;
-        project.go(&["build", "-o", &format!(".{program}"), "quickstart.go"], target)?;
-        all.push(("Go", room.command(program)?));
-    }
+    let program = format!("./{}", target.program("quickstart"));
+    let project = go::Project::new(root, folder.join("go"))?;
+    project.go(&["build", "-o", &format!(".{program}"), "quickstart.go"], target)?;
+    all.push(("Go", room.command(program)?));
     if let Some(python) = &room.runtimes.python {
         all.push(("Python", install_python(root, room, python, packages)?));
     }

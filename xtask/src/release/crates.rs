@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde::Deserialize;
 use toml::{Table, Value};
 
-use super::names::{BUILT, Names};
 use super::{Found, Release, Step, VERSION, http};
+use crate::names::{BUILT, Names};
 use crate::package::checksums::sha256;
 use crate::package::contents::with_public_links;
 use crate::process::{Arguments, cargo, quiet, run, words};

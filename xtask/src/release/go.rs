@@ -12,7 +12,9 @@ use crate::process::{Arguments, command, quiet, words};
 
 pub fn step(release: &Release) -> Result<Step<'_>, String> {
     let (folder, name) = (release.staging.join("go"), format!("{MODULE}@v{VERSION}"));
-    for entry in archive::read(&release.packages.path(&inventory::go_archive()))? {
+    let module = release.names.of_last(MODULE);
+    for mut entry in archive::read(&release.packages.path(&inventory::go_archive()))? {
+        entry.replace(MODULE, &module, usize::MAX);
         let path = entry.path.strip_prefix(&format!("{name}/"));
         let path = folder.join(path.ok_or_else(|| format!("{} is not of {name}", entry.path))?);
         path.parent().map_or(Ok(()), files::create)?;
@@ -38,7 +40,7 @@ pub fn step(release: &Release) -> Result<Step<'_>, String> {
     };
     let ask = remote.clone();
     let find = move || Ok(Found::by(ask(&list)?.split_whitespace().next(), commit.trim()));
-    Ok(Step::new(format!("Go: {name}"), find, move || remote(&push).map(drop)))
+    Ok(Step::new(format!("Go: {module}@v{VERSION}"), find, move || remote(&push).map(drop)))
 }
 
 /// Git with a fixed author and time, so that the same files give the same commit.

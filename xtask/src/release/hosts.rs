@@ -1,5 +1,6 @@
 //! The addresses of the registries.
 
+use crate::names::Names;
 use crate::package::go::MODULE;
 
 /// The project's page on GitHub.
@@ -23,7 +24,7 @@ pub struct Hosts {
 }
 
 impl Hosts {
-    pub fn public() -> Hosts {
+    pub fn public(names: &Names) -> Hosts {
         let repository = REPOSITORY.trim_start_matches("https://github.com/");
         Hosts {
             maven_files: "https://repo1.maven.org/maven2".into(),
@@ -35,7 +36,7 @@ impl Hosts {
             npm: "https://registry.npmjs.org".into(),
             nuget_files: "https://api.nuget.org/v3-flatcontainer".into(),
             nuget_push: "https://www.nuget.org/api/v2/package".into(),
-            go_repository: format!("https://{MODULE}.git"),
+            go_repository: format!("https://{}.git", names.of_last(MODULE)),
             github_releases: format!("https://api.github.com/repos/{repository}/releases"),
         }
     }

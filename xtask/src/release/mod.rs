@@ -12,7 +12,6 @@ mod hosts;
 mod http;
 mod inventory;
 mod maven;
-mod names;
 mod npm;
 mod nuget;
 mod pypi;
@@ -23,12 +22,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::files;
+use crate::names::Names;
 use crate::needs::{self, NODE, PYTHON, RELEASE};
 use crate::package::{self, VERSION};
 use crate::process::{or_all, target};
 use hosts::Hosts;
 use inventory::Inventory;
-use names::Names;
 
 pub use rehearsal::test;
 
@@ -123,8 +122,9 @@ impl<'a> Step<'a> {
 }
 
 pub fn run(root: &Path, options: &Options) -> Result<(), String> {
+    let names = Names::load(root)?;
     if options.check {
-        let obstacles = readiness::obstacles_of_commit(root, &Names::load(root)?);
+        let obstacles = readiness::obstacles_of_commit(root, &names);
         return if obstacles.is_empty() { Ok(()) } else { Err(obstacles.join("\n")) };
     }
     let folder = options.packages.clone().unwrap_or_else(|| package::folder(root));
@@ -134,8 +134,8 @@ pub fn run(root: &Path, options: &Options) -> Result<(), String> {
         root: root.into(),
         packages,
         staging: files::fresh(target(root).join("publish"))?,
-        names: Names::load(root)?,
-        hosts: Hosts::public(),
+        hosts: Hosts::public(&names),
+        names,
         variables: readiness::secrets_of_environment(),
         twine: pypi::install_twine(root)?,
         verify_crates: !options.no_verify,

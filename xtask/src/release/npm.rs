@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use super::names::BUILT;
 use super::{Found, Release, Step, VERSION, archive, http, inventory};
 use crate::files;
+use crate::names::BUILT;
 use crate::process::{quiet, words};
 use crate::typescript::npm;
 

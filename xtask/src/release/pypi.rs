@@ -6,8 +6,8 @@ use base64::prelude::*;
 use sha2::{Digest, Sha256};
 
 use super::archive::{self, Entry};
-use super::names::{BUILT, Names};
 use super::{Found, Release, Step, VERSION, http, inventory};
+use crate::names::{BUILT, Names};
 use crate::package::checksums::sha256;
 use crate::process::{cmd, quiet};
 use crate::python;

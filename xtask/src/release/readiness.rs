@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::names::{self, Names};
 use super::{Registry, Release, VERSION};
 use crate::files;
+use crate::names::{self, Names};
 use crate::process::{cmd, or_all, quiet};
 use crate::version::UNRELEASED;
 

@@ -115,6 +115,10 @@ func loadFrom(sources iter.Seq[source]) error {
 		return fmt.Errorf("this module has no library for %s; build one in the repository with "+
 			"`cargo build --release -p kimberlite-ffi --lib`, and set %s to it", platform, Variable)
 	}
+	if runtime.GOOS == "linux" && os.Getenv(Variable) == "" {
+		tried = append(tried, "\nA program for musl, as on Alpine, is built with `-tags musl`, "+
+			"and one for glibc without.")
+	}
 	return &loadError{
 		fmt.Sprintf("the library for %s could not be loaded; tried:%s",
 			platform, strings.Join(tried, "")),

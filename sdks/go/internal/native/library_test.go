@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -100,7 +101,11 @@ func TestEverySourceIsNamed(t *testing.T) {
 	for _, path := range []string{missing, text} {
 		sources = append(sources, source{path, func() (uintptr, error) { return open(path) }})
 	}
+	t.Setenv(Variable, "")
 	err := loadFrom(slices.Values(sources))
+	if runtime.GOOS == "linux" && (err == nil || !strings.Contains(err.Error(), "-tags musl")) {
+		t.Errorf("the usual cause is not named: %v", err)
+	}
 	for _, path := range []string{missing, text} {
 		if err == nil || strings.Count(err.Error(), "\n  "+path+": ") != 1 {
 			t.Errorf("%s is not named once: %v", path, err)

@@ -12,10 +12,10 @@ use serde_json::json;
 use super::hosts::Hosts;
 use super::inventory::{self, Inventory};
 use super::maven::Keyring;
-use super::names::Names;
 use super::{Registry, Release, VERSION, dry_run, go, publish, pypi, readiness};
+use crate::names::Names;
 use crate::process::{or_all, quiet, target, words};
-use crate::{files, package, python, targets};
+use crate::{files, python, targets};
 use stand_in::{StandIn, TOKEN, unzipped};
 
 const NAME: &str = "blue-ground";
@@ -52,7 +52,8 @@ pub fn test(root: &Path) -> Result<(), String> {
     bundle_is_signed(&stand_in, &keyring, &folder)?;
     renamed_wheel_installs(root, &release)?;
     println!("--- this repository's crates, under their own names and under another");
-    (release.root, release.hosts, release.verify_crates) = (root.into(), Hosts::public(), false);
+    release.hosts = Hosts::public(&release.names);
+    (release.root, release.verify_crates) = (root.into(), false);
     release.variables.clear();
     for names in [Names::load(root)?, release.names.clone()] {
         files::fresh(release.staging.clone())?;
@@ -174,7 +175,7 @@ fn is_taken_up(release: &Release, stand_in: &StandIn) -> Result<(), String> {
     ensure(page["draft"] == false && page["body"] == "The \"news\".", "the page has the notes")?;
     let module = Path::new(&release.hosts.go_repository);
     let manifest = quiet(go::git(module, words!("show v{VERSION}:go.mod")))?;
-    ensure(manifest.contains(package::go::MODULE), "the tag has the Go module")
+    ensure(manifest.contains(&format!("/{NAME}-go\n")), "the tag has the renamed Go module")
 }
 
 /// The POM has the new coordinates, and every file its checksums and a valid signature.

@@ -56,6 +56,12 @@ impl Names {
         built.replacen(BUILT, &self.name, 1)
     }
 
+    /// The same for the last part of a path, such as a Go module's.
+    pub fn of_last(&self, built: &str) -> String {
+        let (before, last) = built.split_at(built.rfind('/').unwrap_or_default());
+        format!("{before}{}", self.of(last))
+    }
+
     /// The name as Python's files spell it.
     pub fn python_file(&self) -> String {
         self.name.replace('-', "_")
@@ -80,6 +86,10 @@ mod tests {
         Names::load(&crate::root()).unwrap();
         let names = parse("blue-ground2", "io.github.9-lives").unwrap();
         assert_eq!(names.of("kimberlite-log"), "blue-ground2-log");
+        assert_eq!(
+            names.of_last("a.org/kimberlite/kimberlite-go"),
+            "a.org/kimberlite/blue-ground2-go"
+        );
         assert_eq!(names.python_file(), "blue_ground2");
         assert_eq!(names.nuget(), "BlueGround2.Client");
         parse(&"a".repeat(40), "com.example").unwrap();
