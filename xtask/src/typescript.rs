@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 
 use crate::files;
 use crate::native::{self, PROFILE};
@@ -24,6 +25,22 @@ pub fn npm(folder: &Path, arguments: impl Arguments) -> Command {
 pub fn script(folder: &Path, name: &str) -> Command {
     println!("--- {}: npm run {name}", folder.display());
     npm(folder, ["run", name])
+}
+
+/// Runs a script that compiles, unless this process has done so: the sources stay the same, and
+/// many tests need what takes the compiler half a minute.
+pub fn compile_once(
+    folder: &Path,
+    name: &'static str,
+    variables: &[(&str, &Path)],
+) -> Result<(), String> {
+    static DONE: Mutex<Vec<(PathBuf, &str)>> = Mutex::new(Vec::new());
+    let (mut done, key) = (DONE.lock().map_err(|e| e.to_string())?, (folder.into(), name));
+    if !done.contains(&key) {
+        run(script(folder, name).envs(variables.iter().copied()))?;
+        done.push(key);
+    }
+    Ok(())
 }
 
 /// Installs what the SDK is built and checked with.
@@ -58,7 +75,7 @@ pub fn build_addon(root: &Path, profile: &str) -> Result<PathBuf, String> {
 /// Compiles the package, and its tests with the scenario runner.
 pub fn compile(root: &Path) -> Result<(), String> {
     install_tools(root)?;
-    run(script(&package(root), "build"))
+    compile_once(&package(root), "build", &[])
 }
 
 /// Builds the scenario runner and the addon that it loads.
@@ -72,7 +89,7 @@ pub fn scenario_runner(root: &Path) -> Result<Command, String> {
 
 /// Compiles the examples, for which the package has to be compiled; returns the programs' folder.
 pub fn build_examples(root: &Path) -> Result<PathBuf, String> {
-    run(script(&package(root), "examples"))?;
+    compile_once(&package(root), "examples", &[])?;
     Ok(root.join("examples/typescript/dist"))
 }
 

@@ -70,7 +70,8 @@ pub fn prepare(root: &Path) -> Result<(), String> {
 /// Compiles the package around the module.
 pub fn compile(root: &Path) -> Result<(), String> {
     typescript::install_tools(root)?;
-    run(script(&package(root), "build").env("KIMBERLITE_WASM_MODULE", build_module(root)?))
+    let module = build_module(root)?;
+    typescript::compile_once(&package(root), "build", &[("KIMBERLITE_WASM_MODULE", &module)])
 }
 
 /// Copies programs that were written for `@kimberlite/client` to a place where they find this
