@@ -261,6 +261,13 @@ pub fn newest_glibc(symbols: &str) -> Option<u32> {
 mod tests {
     use super::*;
 
+    /// Only a build for Windows would miss it, and Git ignores other files of its kind.
+    #[test]
+    fn a_clone_has_what_stands_in_for_libnode() {
+        let path = crate::root().join("sdks/typescript/native/no-libnode/libnode.a");
+        assert_eq!(files::read(&path).unwrap(), "!<arch>\n");
+    }
+
     /// Versions are compared as numbers, and other libraries do not count.
     #[test]
     fn finds_the_newest_glibc() {
