@@ -186,8 +186,11 @@ pub fn build(
     if target.is_macos() {
         frameworks::write_stubs(root, &folder(root).join(FRAMEWORKS))?;
     }
-    run(build)?;
-    Ok(folder(root).join(triple).join(profile_folder(profile)))
+    // Their flags differ from the libraries', and Cargo would throw away one build for the other.
+    let is_static = target.is_musl() && artifact == Artifact::Programs;
+    let folder = if is_static { folder(root).join("static") } else { folder(root) };
+    run(build.env("CARGO_TARGET_DIR", &folder))?;
+    Ok(folder.join(triple).join(profile_folder(profile)))
 }
 
 /// Zig, which has C compilers, linkers and the systems' libraries for every platform.
