@@ -171,7 +171,8 @@ fn rename_dependencies(table: &mut Table, published: &[&str], names: &Names) {
     for (key, value) in table.iter_mut() {
         let Value::Table(inner) = value else { continue };
         if published.contains(&key.as_str()) && inner.contains_key("path") {
-            inner.insert("package".into(), names.of(key).into());
+            // One that names its package is another crate under this name.
+            inner.entry("package").or_insert(names.of(key).into());
         }
         rename_dependencies(inner, published, names);
     }
