@@ -1,6 +1,6 @@
 //! The NuGet package.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::builds::Builds;
 use super::contents::{NOTICES, notices_of, readme};
@@ -68,8 +68,9 @@ const PROJECT: &str = r#"<Project Sdk="Microsoft.NET.Sdk">
 </Project>
 "#;
 
-/// Installs the package in a new project, builds the quickstart there and runs it.
-pub fn test(root: &Path, package: &Path, folder: &Path) -> Result<(), String> {
+/// Installs the package in a new project below `folder` and builds the quickstart there. Returns the
+/// program's path from that folder.
+pub fn build_quickstart(root: &Path, package: &Path, folder: &Path) -> Result<PathBuf, String> {
     let project = folder.join("csharp");
     write(&project.join("Clinic.csproj"), &PROJECT.replace("VERSION", env!("CARGO_PKG_VERSION")))?;
     let place = package.parent().unwrap_or(folder).display();
@@ -83,6 +84,10 @@ pub fn test(root: &Path, package: &Path, folder: &Path) -> Result<(), String> {
     // The folder that packages are usually unpacked to may hold an older one of this version.
     build.env("NUGET_PACKAGES", folder.join("nuget-packages"));
     run(build.current_dir(&project))?;
-    let program = words!("{project}/bin/Debug/netcoreapp3.1/Clinic.dll memory:");
-    run(dotnet(root, program)?.current_dir(folder))
+    Ok("csharp/bin/Debug/netcoreapp3.1/Clinic.dll".into())
+}
+
+pub fn test(root: &Path, package: &Path, folder: &Path) -> Result<(), String> {
+    let program = build_quickstart(root, package, folder)?;
+    run(dotnet(root, words!("{program} memory:"))?.current_dir(folder))
 }

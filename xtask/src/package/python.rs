@@ -8,7 +8,7 @@ use super::contents::{NOTICES, notices_of, readme};
 use super::{PackageFile, VERSION, zip_entries};
 use crate::cross::{self, Artifact};
 use crate::files;
-use crate::process::{cargo, cmd, quiet, run, words};
+use crate::process::{again, cargo, cmd, quiet, run, words};
 use crate::python::{install_tools, plain};
 use crate::targets::Target;
 
@@ -91,8 +91,35 @@ def test_the_fixture_is_there(kimberlite_client):
     assert kimberlite_client.streams() == []
 ";
 
-/// Installs a wheel in an environment of its own and runs the quickstart there, from a copy and
-/// isolated, so that nothing of the sources is in reach.
+/// Makes an environment in `folder`; returns its Python, to which nothing of our sources is in reach.
+fn environment(root: &Path, folder: &Path) -> Result<Command, String> {
+    let place = folder.join("venv");
+    run(plain(root)?.args(["-m", "venv"]).arg(&place))?;
+    let program = place.join(if cfg!(windows) { "Scripts/python.exe" } else { "bin/python" });
+    let mut python = Command::new(program);
+    for name in ["PYTHONPATH", "KIMBERLITE_LIBRARY", "CARGO_TARGET_DIR"] {
+        python.env_remove(name);
+    }
+    python.current_dir(folder).arg("-I");
+    Ok(python)
+}
+
+/// Runs a copy of the quickstart with the package that is installed in an environment.
+fn run_quickstart(root: &Path, python: &Command, folder: &Path) -> Result<(), String> {
+    run(again(python).args(["-c", WHERE]))?;
+    let copy = folder.join("quickstart.py");
+    files::copy(&root.join("examples/python/quickstart.py"), &copy)?;
+    run(again(python).arg(&copy).arg("memory:"))
+}
+
+/// Installs the source distribution, which compiles the library, and runs the quickstart.
+pub fn test_sources(root: &Path, sources: &Path, folder: &Path) -> Result<(), String> {
+    let python = environment(root, folder)?;
+    quiet(again(&python).args(words!("-m pip install --no-cache-dir {sources}")))?;
+    run_quickstart(root, &python, folder)
+}
+
+/// Installs a wheel in an environment of its own, and tries the quickstart and the fixture there.
 pub fn test(root: &Path, wheel: &Path, folder: &Path) -> Result<(), String> {
     let entries = zip_entries::read(wheel)?;
     for name in ["LICENSE", NOTICES] {
@@ -102,25 +129,15 @@ pub fn test(root: &Path, wheel: &Path, folder: &Path) -> Result<(), String> {
             .find(|(found, _)| *found == path)
             .ok_or(format!("the wheel lacks {path}"))?;
     }
-    let place = folder.join("venv");
-    run(plain(root)?.args(["-m", "venv"]).arg(&place))?;
-    let program = place.join(if cfg!(windows) { "Scripts/python.exe" } else { "bin/python" });
-    let isolated = || {
-        let mut python = Command::new(&program);
-        python.env_remove("PYTHONPATH").env_remove("KIMBERLITE_LIBRARY");
-        python.current_dir(folder).arg("-I");
-        python
-    };
+    let python = environment(root, folder)?;
+    let isolated = || again(&python);
     quiet(isolated().args(words!("-m pip install --quiet --no-index")).arg(wheel))?;
-    run(isolated().args(["-c", WHERE]))?;
+    run_quickstart(root, &python, folder)?;
     let requirements = root.join("sdks/python/requirements-test.txt");
     quiet(isolated().args(words!("-m pip install --quiet pytest --constraint {requirements}")))?;
     let tests = folder.join("test_fixture.py");
     files::write(&tests, FIXTURE_TESTS)?;
     run(isolated().args(words!("-m pytest --quiet -p no:cacheprovider")).arg(&tests))?;
-    let copy = folder.join("quickstart.py");
-    files::copy(&root.join("examples/python/quickstart.py"), &copy)?;
-    run(isolated().arg(&copy).arg("memory:"))?;
     // The same by the wheel that pip makes for those who install from the repository.
     let built = folder.join("from-the-repository");
     let pip = words!("-m pip wheel --quiet --no-deps --no-build-isolation --wheel-dir");
@@ -128,6 +145,5 @@ pub fn test(root: &Path, wheel: &Path, folder: &Path) -> Result<(), String> {
     let wheels = files::inside(&built, ".whl")?;
     let install = words!("-m pip install --quiet --no-index --force-reinstall");
     quiet(isolated().args(install).args(wheels))?;
-    run(isolated().args(["-c", WHERE]))?;
-    run(isolated().arg(&copy).arg("memory:"))
+    run_quickstart(root, &python, folder)
 }

@@ -145,6 +145,7 @@ fn numbers(version: &str) -> Vec<u32> {
 #[cfg(all(test, target_os = "linux", target_env = "gnu"))]
 mod tests {
     use super::*;
+    use crate::process::{cmd, quiet};
     use crate::{files, targets};
 
     /// This program was linked for this machine alone, so no package may hold it.
@@ -158,5 +159,18 @@ mod tests {
         }
         assert!(check("", b"#!/bin/sh\n# no program\n", &here, None).is_err());
         assert!(numbers("2.2.5") < numbers(GLIBC) && numbers("2.18") > numbers(GLIBC));
+    }
+
+    /// A library may have neither another's name nor functions beside its own.
+    #[test]
+    fn refuses_what_would_clash() {
+        let folder = tempfile::tempdir().unwrap();
+        let (source, library) = (folder.path().join("a.c"), folder.path().join("a.so"));
+        files::write(&source, "void kmb_call(void) {}").unwrap();
+        quiet(cmd!("cc -shared -nostdlib -Wl,-soname,liba.so {source} -o {library}")).unwrap();
+        let (bytes, here) = (files::read_bytes(&library).unwrap(), targets::here().unwrap());
+        assert_eq!(check("liba.so", &bytes, &here, Some("kmb_")), Ok(()));
+        assert_eq!(check("libb.so", &bytes, &here, None).unwrap_err(), "it calls itself liba.so");
+        assert!(check("liba.so", &bytes, &here, Some("x_")).unwrap_err().contains("kmb_call"));
     }
 }

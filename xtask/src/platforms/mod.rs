@@ -40,6 +40,7 @@ struct Packages {
     npm_client: PathBuf,
     npm_addon: PathBuf,
     all_jar: PathBuf,
+    nuget: PathBuf,
 }
 
 impl Packages {
@@ -60,6 +61,7 @@ impl Packages {
             npm_client: file(format!("kimberlite-client-{VERSION}.tgz"))?,
             npm_addon: file(format!("kimberlite-client-{}-{VERSION}.tgz", target.node))?,
             all_jar: file(format!("kimberlite-client-{VERSION}.jar"))?,
+            nuget: file(format!("Kimberlite.Client.{VERSION}.nupkg"))?,
             target,
         })
     }
@@ -87,8 +89,8 @@ pub fn run(root: &Path, options: &Options) -> Result<(), String> {
     if !cross::TESTS {
         return Err("the clean rooms need Linux on x86-64".into());
     }
-    let languages = [needs::PYTHON, needs::GO, needs::NODE, needs::JAVA, rooms::NEEDS, wine::NEEDS];
-    needs::install(root, languages.into_iter().flatten())?;
+    let languages = [needs::PYTHON, needs::GO, needs::NODE, needs::JAVA, needs::DOTNET];
+    needs::install(root, languages.into_iter().chain([rooms::NEEDS, wine::NEEDS]).flatten())?;
     let (mut all, mut failures) = (Vec::new(), Vec::new());
     let named = options.targets.clone();
     for target in if named.is_empty() { targets::all()? } else { named } {
@@ -106,8 +108,8 @@ pub fn run(root: &Path, options: &Options) -> Result<(), String> {
     if options.write { page::write(root, &all) } else { Ok(()) }
 }
 
-fn try_platform(root: &Path, target: Target) -> Result<Findings, String> {
-    let packages = Packages::find(root, target)?;
+fn try_platform(root: &Path, platform: Target) -> Result<Findings, String> {
+    let packages = Packages::find(root, platform)?;
     let library_bytes = inspect_packages(root, &packages)?;
     let mut ran = Vec::new();
     let is_its = |kind: &&RoomKind| kind.triple() == packages.target.triple;
@@ -115,6 +117,12 @@ fn try_platform(root: &Path, target: Target) -> Result<Findings, String> {
         let names = quickstarts::run(root, &Room::open(root, *kind)?, &packages)?;
         println!("in {}: {}", kind.title(), names.join(", "));
         ran.push((*kind, names));
+    }
+    if packages.target.triple == targets::here()?.triple {
+        println!("--- Python's source distribution");
+        let sources = package::folder(root).join(format!("kimberlite-{VERSION}.tar.gz"));
+        let folder = files::fresh(target(root).join("inspected"))?;
+        package::python::test_sources(root, &sources, &folder)?;
     }
     Ok(Findings { packages, library_bytes, ran })
 }

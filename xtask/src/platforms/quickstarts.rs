@@ -108,6 +108,15 @@ fn install(
         java.args(words!("-cp client.jar{separator}. Quickstart"));
         all.push(("Java", java));
     }
+    if let Some(dotnet) = &room.runtimes.dotnet {
+        let mut dotnet = room.runtime(dotnet)?;
+        dotnet.arg(package::csharp::build_quickstart(root, &packages.nuget, folder)?);
+        // The room has a newer runtime than the program names, and no ICU.
+        dotnet
+            .env("DOTNET_ROLL_FORWARD", "Major")
+            .env("DOTNET_SYSTEM_GLOBALIZATION_INVARIANT", "1");
+        all.push(("C#", dotnet));
+    }
     Ok(all)
 }
 
