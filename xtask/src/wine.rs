@@ -10,6 +10,10 @@ use crate::process::{self, cmd, exists, quiet, run, target, words};
 
 pub const SHELL: &str = "cmd.exe";
 
+const OVERRIDES: &str = "WINEDLLOVERRIDES";
+/// Wine must not offer to download a browser, or add to the user's menus.
+const DISABLED: &str = "mshtml,winemenubuilder.exe=";
+
 /// What builds and runs them.
 pub const NEEDS: Toolchain = &[
     need("Wine", "wine wine64", || !cross::TESTS || exists("wine")),
@@ -55,6 +59,8 @@ fn prefix(root: &Path) -> Result<PathBuf, String> {
     // Wine 8 calls itself Windows 7, on which today's runtimes refuse to start.
     for mut step in [cmd!("wine wineboot --init"), cmd!("wine winecfg -v win10")] {
         configure(&mut step, &prefix);
+        // It must not offer to download .NET either. Programs need this library, to load .NET's files.
+        step.env(OVERRIDES, format!("mscoree,{DISABLED}"));
         run(step.stdout(Stdio::null()))?;
     }
     let library = prefix.join("drive_c/windows/system32").join(RANDOM_LIBRARY);
@@ -72,8 +78,7 @@ fn prefix(root: &Path) -> Result<PathBuf, String> {
 
 fn configure(command: &mut Command, prefix: &Path) {
     command.env("WINEPREFIX", prefix).env("WINEDEBUG", "-all");
-    // Wine must not offer to download .NET and a browser, add to the user's menus, or open windows.
-    command.env("WINEDLLOVERRIDES", "mscoree,mshtml,winemenubuilder.exe=");
+    command.env(OVERRIDES, DISABLED);
     command.env_remove("DISPLAY").env_remove("WAYLAND_DISPLAY");
     // It stores the names of files in the locale's encoding.
     command.env("LC_ALL", "C.UTF-8");

@@ -99,7 +99,11 @@ impl Room {
         // Its /proc is gone with the process.
         let enter = words!("--mount-proc=/proc --root={system} --wd=/work");
         let mut command = cmd!("unshare {enter...} {words...}");
-        command.env_clear().env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin").env("HOME", "/root");
+        // One by one, because a copy of a command cannot know of `env_clear`.
+        for (name, _) in std::env::vars_os() {
+            command.env_remove(name);
+        }
+        command.env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin").env("HOME", "/root");
         command
     }
 }
