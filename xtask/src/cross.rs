@@ -16,7 +16,7 @@ const DEBIAN_CARGO: &str = "/usr/bin/cargo";
 pub const DEBIAN: &str = "rustc-web cargo-web rust-web-src rust-web-llvm";
 const DEBIAN_SOURCES: &str = "/usr/lib/rustlib/src/rust/library/std";
 
-/// The C compiler and the linker for every platform, and Cargo's way to them.
+/// The C compiler for every platform and the linker for most, and Cargo's way to them.
 const ZIG: [&str; 2] = ["ziglang==0.17.1", "cargo-zigbuild==0.24.0"];
 
 /// The oldest glibc that the libraries run with.
@@ -24,7 +24,7 @@ pub const GLIBC: &str = "2.17";
 /// The oldest macOS.
 pub const MACOS: &str = "11.0";
 
-/// The folder with the stubs of its frameworks.
+/// The folder with the stubs of its frameworks and libraries.
 pub const FRAMEWORKS: &str = "frameworks";
 
 /// The platform that MinGW links for.
@@ -59,8 +59,8 @@ pub fn has_target(triple: &str) -> bool {
     installed.is_ok_and(|list| list.lines().any(|line| line == triple))
 }
 
-/// What links for WebAssembly.
-pub fn wasm_linker() -> Option<PathBuf> {
+/// What links for WebAssembly and macOS.
+pub fn lld() -> Option<PathBuf> {
     rust_tool("rust-lld")
 }
 
@@ -89,7 +89,7 @@ pub fn cargo(
         let mut debian = command(DEBIAN_CARGO, arguments);
         debian.current_dir(root).env("RUSTC_BOOTSTRAP", "1");
         debian.arg("-Zbuild-std=std,panic_abort,panic_unwind");
-        if let Some(linker) = wasm_linker() {
+        if let Some(linker) = lld() {
             debian.env("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_LINKER", linker);
         }
         debian.env_remove("RUSTUP_TOOLCHAIN").env_remove("RUSTC").env("CARGO", DEBIAN_CARGO);
@@ -174,18 +174,23 @@ pub fn build(
     let glibc = if target.has_glibc() { format!(".{GLIBC}") } else { String::new() };
     build.args(words!("--locked --profile {profile} --target {triple}{glibc}"));
     build.env(format!("CARGO_PROFILE_{}_STRIP", profile.to_uppercase()), "symbols");
-    build.env("CARGO_ENCODED_RUSTFLAGS", rust_flags(root, target, artifact).join("\x1f"));
     build.env("MACOSX_DEPLOYMENT_TARGET", MACOS);
     let linker = root.join("packaging/link-windows-arm64.sh");
     build.env("CARGO_TARGET_AARCH64_PC_WINDOWS_GNULLVM_LINKER", linker);
     // Linkers for Windows write the time into their output.
     build.env("SOURCE_DATE_EPOCH", "0");
-    if !target.is_linux() {
-        build.env(format!("CFLAGS_{}", triple.replace('-', "_")), "-fvisibility=hidden");
+    let (mut flags, name) = (rust_flags(root, target, artifact), triple.replace('-', "_"));
+    if target.is_windows() {
+        build.env(format!("CFLAGS_{name}"), "-fvisibility=hidden");
+    } else if target.is_macos() {
+        // Debug information names folders, and there its length shifts an object's addresses.
+        build.env(format!("CFLAGS_{name}"), "-fvisibility=hidden -g0");
+        let linker = root.join("packaging/link-macos.sh");
+        build.env(format!("CARGO_TARGET_{}_LINKER", name.to_uppercase()), linker);
+        build.env("KIMBERLITE_LLD", lld().ok_or("Rust's linker rust-lld was not found")?);
+        flags.extend(macos_libraries(root)?);
     }
-    if target.is_macos() {
-        frameworks::write_stubs(root, &folder(root).join(FRAMEWORKS))?;
-    }
+    build.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"));
     // Their flags differ from the libraries', and Cargo would throw away one build for the other.
     let is_static = target.is_musl() && artifact == Artifact::Programs;
     let folder = if is_static { folder(root).join("static") } else { folder(root) };
@@ -248,10 +253,18 @@ fn rust_flags(root: &Path, target: &Target, artifact: Artifact) -> Vec<String> {
         // With the default, Cargo builds no shared library and only warns.
         flags.push("-Ctarget-feature=-crt-static".into());
     }
-    if target.is_macos() {
-        flags.push(format!("-Lframework={}", folder(root).join(FRAMEWORKS).display()));
-    }
     flags
+}
+
+/// The flags by which rustc finds what stands in for Apple's SDK: our stubs, and Zig's of libSystem.
+fn macos_libraries(root: &Path) -> Result<[String; 2], String> {
+    let stubs = folder(root).join(FRAMEWORKS);
+    frameworks::write_stubs(root, &stubs)?;
+    let zig = quiet(python::plain(root)?.args(["-c", "import ziglang; print(*ziglang.__path__)"]))?;
+    let system = files::read(&Path::new(zig.trim()).join("lib/libc/darwin/libSystem.tbd"))?;
+    // LLD refuses a file that names a processor which is newer than itself.
+    files::write(&stubs.join("libSystem.tbd"), &system.replace("arm64e.x1-", "arm64e-"))?;
+    Ok(["framework", "native"].map(|kind| format!("-L{kind}={}", stubs.display())))
 }
 
 /// The N of the newest glibc 2.N among the symbols that objdump or readelf lists.

@@ -39,7 +39,7 @@ fn package(root: &Path) -> PathBuf {
 
 /// Whether Rust can compile and link for it here.
 pub fn is_ready() -> bool {
-    cross::is_ready(TARGET) && (cross::has_target(TARGET) || cross::wasm_linker().is_some())
+    cross::is_ready(TARGET) && (cross::has_target(TARGET) || cross::lld().is_some())
 }
 
 /// The browser of the tests: Chromium, or what KIMBERLITE_CHROMIUM names.

@@ -112,13 +112,11 @@ fn of_mach(mach: &MachO<'_>, target: &Target) -> Result<Facts, String> {
     }
     let exports = mach.exports().map_err(|error| error.to_string())?;
     let names = exports.iter().map(|export| export.name.strip_prefix('_').unwrap_or(&export.name));
-    // Zig's linker also exports the symbols of Rust and its runtime, whose names C reserves.
-    let is_plain = |name: &&str| !name.starts_with('_') && *name != "rust_eh_personality";
     let cpu = if target.is_arm() { CPU_TYPE_ARM64 } else { CPU_TYPE_X86_64 };
     Ok(Facts {
         is_for_platform: target.is_macos() && mach.header.cputype == cpu,
         lacking,
-        exports: names.filter(is_plain).map(String::from).collect(),
+        exports: names.map(String::from).collect(),
         name: mach.name.map(String::from),
     })
 }
