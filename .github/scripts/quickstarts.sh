@@ -131,12 +131,22 @@ try_c() {
     quickstart ./quickstart
 }
 
+try_cpp() {
+    unpack kimberlite-cpp
+    tree=$work/cpp/kimberlite-cpp-$version-$platform
+    cp "$tree/quickstart.cpp" clinic.cpp
+    cp "$root/packaging/cpp/CMakeLists.txt" .
+    cmake -S . -B build -DCMAKE_PREFIX_PATH="$tree"
+    cmake --build build
+    quickstart build/clinic
+}
+
 cd "$work"
 start_server
 for language in "$@"; do
     echo "=== $language"
     if ! declare -F "try_$language" >/dev/null; then
-        echo "there is no quickstart for $language; name python, go, typescript, java, csharp or c" >&2
+        echo "there is no quickstart for $language; name python, go, typescript, java, csharp, c or cpp" >&2
         exit 2
     fi
     mkdir "$language"

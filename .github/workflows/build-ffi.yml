@@ -71,10 +71,10 @@ jobs:
       matrix:
         # The platforms have the names that packaging/targets.toml gives them for Java.
         include:
-          - { os: ubuntu-24.04, platform: x86_64-linux, more: c }
-          - { os: ubuntu-24.04-arm, platform: aarch64-linux, more: c }
-          - { os: macos-15-intel, platform: x86_64-macos, more: c }
-          - { os: macos-15, platform: aarch64-macos, more: c }
+          - { os: ubuntu-24.04, platform: x86_64-linux, more: c cpp }
+          - { os: ubuntu-24.04-arm, platform: aarch64-linux, more: c cpp }
+          - { os: macos-15-intel, platform: x86_64-macos, more: c cpp }
+          - { os: macos-15, platform: aarch64-macos, more: c cpp }
           - { os: windows-2025, platform: x86_64-windows }
           - { os: windows-11-arm, platform: aarch64-windows }
     runs-on: ${{ matrix.os }}

@@ -46,6 +46,11 @@ with_pkg_config() {
 quietly with_pkg_config
 check_output ./clinic pkg-config
 
+# <windows.h> defines these two macros. Standard headers come first, because only Microsoft's bear them.
+grep -h '^#include <[a-z_]*>' "$prefix"/include/kimberlite/*.hpp | grep -v coroutine >macros.cpp
+printf '#define min(a, b) 0\n#define max(a, b) 0\n#include <kimberlite/kimberlite.hpp>\n' >>macros.cpp
+quietly c++ -std=c++17 -fsyntax-only -I"$prefix/include" macros.cpp
+
 with_conan() {
   export CONAN_HOME="$work/conan"
   conan profile detect

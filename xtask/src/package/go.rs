@@ -9,9 +9,9 @@ use flate2::write::GzEncoder;
 
 use super::PackageFile;
 use super::builds::Builds;
-use super::contents::{NOTICES, notices_of, readme};
+use super::contents::{notices_of, readme};
 use crate::cross::{self, Artifact};
-use crate::files::{copy, copy_tracked, fresh, named, read_bytes, write};
+use crate::files::{copy, copy_tracked, fresh, inside, named, read_bytes, write};
 use crate::go::plain;
 use crate::process::{command, quiet, run, target, words};
 use crate::targets::{self, Target};
@@ -62,7 +62,9 @@ fn embed(builds: &Builds<'_>, module: &Path, target: &Target) -> Result<(), Stri
     let library = read_bytes(&file)?;
     let mut gzip = GzEncoder::new(File::create(&file).map_err(named(&file))?, Compression::best());
     gzip.write_all(&library).and_then(|()| gzip.try_finish()).map_err(named(&file))?;
-    write(&file.with_file_name(NOTICES), &notices_of(builds.root, Artifact::Library, target)?)?;
+    // `go mod vendor` takes along the files of a package's folder whose names begin so.
+    let notices = folder.join(format!("NOTICE-{platform}.txt"));
+    write(&notices, &notices_of(builds.root, Artifact::Library, target)?)?;
     let text = format!(
         "// Written by `cargo xtask package go`.\n\n{constraint}package native\n\n\
          import _ \"embed\"\n\n//go:embed {path}\nvar library []byte\n\n\
@@ -126,5 +128,10 @@ pub fn test(root: &Path, folder: &Path, others: &[Target]) -> Result<(), String>
         let words = [emulator, &[&program, "memory:"]].concat();
         run(command(words[0], &words[1..]).env_remove("KIMBERLITE_LIBRARY"))?;
     }
-    Ok(())
+    project.go(&["mod", "vendor"], &own)?;
+    let vendored = project.folder.join("vendor").join(MODULE).join("internal/native");
+    match inside(&vendored, ".txt")?.len() == 1 + others.len() {
+        true => Ok(()),
+        false => Err(format!("{} lacks the notices of a library", vendored.display())),
+    }
 }

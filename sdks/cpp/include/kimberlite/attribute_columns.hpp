@@ -47,7 +47,7 @@ class NewColumns {
 
   /// Adds the values of other events, the first of which gets the index `first`.
   void extend(std::size_t first, const NewColumns &other) {
-    columns_.resize(std::max(columns_.size(), other.columns_.size()));
+    columns_.resize((std::max)(columns_.size(), other.columns_.size()));
     for (std::size_t attribute = 0; attribute < other.columns_.size(); ++attribute) {
       const Values &more = other.columns_[attribute];
       Values &column = columns_[attribute];

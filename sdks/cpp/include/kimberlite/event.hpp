@@ -36,7 +36,7 @@ class EventTime {
   EventTime(std::chrono::time_point<std::chrono::system_clock, Duration> time) noexcept {
     using std::chrono::nanoseconds;
     const std::chrono::duration<long double, std::nano> wide = time.time_since_epoch();
-    const auto bound = -static_cast<long double>(nanoseconds::min().count());
+    const auto bound = -static_cast<long double>((nanoseconds::min)().count());
     fits_ = wide.count() > -bound && wide.count() < bound;
     if (fits_) {
       // A long double may have fewer bits than an integer, and a float has fewer than a double.

@@ -120,7 +120,7 @@ class PackedFilter {
     // A number without a bit becomes the highest one, which the library refuses as unknown.
     constexpr unsigned highest = std::numeric_limits<std::uint32_t>::digits - 1;
     for (const DataClass data_class : classes.values().value_or(std::vector<DataClass>())) {
-      made.counts_.data_classes |= 1U << std::min(static_cast<unsigned>(data_class), highest);
+      made.counts_.data_classes |= 1U << (std::min)(static_cast<unsigned>(data_class), highest);
     }
     return made;
   }

@@ -131,7 +131,7 @@ class Page {
   const std::uint32_t *lengths() const noexcept { return page_ ? page_->lens + skipped_ : nullptr; }
 
   /// Removes the first events, at most all.
-  void drop_front(std::size_t count) noexcept { skipped_ += std::min(count, size()); }
+  void drop_front(std::size_t count) noexcept { skipped_ += (std::min)(count, size()); }
 
   /// The page for functions of the C ABI, such as `kmb_page_arrow`; this object still owns it.
   const KmbPage *get() const noexcept { return page_.get(); }

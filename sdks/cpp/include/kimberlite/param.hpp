@@ -127,7 +127,7 @@ class Param {
   template <typename Integer>
   static constexpr bool fits(Integer value) noexcept {
     if constexpr (std::is_unsigned_v<Integer> && sizeof(Integer) >= sizeof(std::int64_t)) {
-      return value <= static_cast<std::uint64_t>(std::numeric_limits<std::int64_t>::max());
+      return value <= static_cast<std::uint64_t>((std::numeric_limits<std::int64_t>::max)());
     } else {
       return true;
     }

@@ -401,7 +401,7 @@ class QueryResult {
   }
 
   /// Removes the first rows, at most all.
-  void drop_front(std::size_t count) noexcept { skipped_ += std::min(count, size()); }
+  void drop_front(std::size_t count) noexcept { skipped_ += (std::min)(count, size()); }
 
   /// The position that the rows reflect.
   Position position() const noexcept {

@@ -208,7 +208,7 @@ std::optional<Clock<Duration>> in_unit(Parts time) {
     return Wide(std::chrono::duration<long double>(seconds)).count();
   };
   if (count(time.seconds) < static_cast<long double>(std::numeric_limits<Rep>::lowest()) ||
-      count(time.seconds + 1) >= static_cast<long double>(std::numeric_limits<Rep>::max())) {
+      count(time.seconds + 1) >= static_cast<long double>((std::numeric_limits<Rep>::max)())) {
     return std::nullopt;
   }
   return Clock<Duration>(

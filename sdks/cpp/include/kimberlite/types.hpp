@@ -84,7 +84,7 @@ using Timestamp = std::chrono::time_point<std::chrono::system_clock, std::chrono
 using Timeout = std::optional<std::chrono::milliseconds>;
 
 /// Waits without a limit.
-inline constexpr std::chrono::milliseconds forever = std::chrono::milliseconds::max();
+inline constexpr std::chrono::milliseconds forever = (std::chrono::milliseconds::max)();
 
 /// A SHA-256 hash.
 struct Hash {
@@ -185,7 +185,7 @@ class At {
     if constexpr (is_whole) {
       rest += nanoseconds(Duration(1)).count() - 1;
     }
-    constexpr std::uint64_t most = std::numeric_limits<std::uint64_t>::max();
+    constexpr std::uint64_t most = (std::numeric_limits<std::uint64_t>::max)();
     constexpr std::uint64_t unit = nanoseconds(seconds(1)).count();
     const auto count = static_cast<std::uint64_t>(second.count());
     return {KMB_AT_TIMESTAMP,
