@@ -59,7 +59,7 @@ fn prefix(root: &Path) -> Result<PathBuf, String> {
     // Wine 8 calls itself Windows 7, on which today's runtimes refuse to start.
     for mut step in [cmd!("wine wineboot --init"), cmd!("wine winecfg -v win10")] {
         configure(&mut step, &prefix);
-        // It must not offer to download .NET either. Programs need this library, to load .NET's files.
+        // With mscoree, the setup offers to download .NET; without it, .NET's programs fail later.
         step.env(OVERRIDES, format!("mscoree,{DISABLED}"));
         run(step.stdout(Stdio::null()))?;
     }
@@ -79,6 +79,7 @@ fn prefix(root: &Path) -> Result<PathBuf, String> {
 fn configure(command: &mut Command, prefix: &Path) {
     command.env("WINEPREFIX", prefix).env("WINEDEBUG", "-all");
     command.env(OVERRIDES, DISABLED);
+    // It must not open windows.
     command.env_remove("DISPLAY").env_remove("WAYLAND_DISPLAY");
     // It stores the names of files in the locale's encoding.
     command.env("LC_ALL", "C.UTF-8");

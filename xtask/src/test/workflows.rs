@@ -13,6 +13,7 @@ pub fn check(root: &Path) -> Result<(), String> {
     run(go::plain(root, ["install", ACTIONLINT]).env("GOBIN", &tools))?;
     // No workflow has a step in Python.
     run(cmd!("{tools}/actionlint -pyflakes=").current_dir(root))?;
-    let scripts = files::inside(&root.join(".github/scripts"), ".sh")?;
+    let mut scripts = files::inside(&root.join(".github/scripts"), ".sh")?;
+    scripts.extend(files::inside(&root.join("packaging"), ".sh")?);
     run(cmd!("shellcheck {scripts...}"))
 }
