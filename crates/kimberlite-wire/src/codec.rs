@@ -53,6 +53,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Takes `count` bytes.
+    #[inline(always)]
     pub fn take(&mut self, count: usize) -> Result<&'a [u8], DecodeError> {
         let (taken, rest) =
             self.rest.split_at_checked(count).ok_or(DecodeError::new("ends too early"))?;
@@ -61,6 +62,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Takes `N` bytes as an array.
+    #[inline(always)]
     pub fn take_array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let (taken, rest) =
             self.rest.split_first_chunk().ok_or(DecodeError::new("ends too early"))?;
@@ -69,6 +71,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Takes a `u64` length and as many bytes.
+    #[inline(always)]
     pub fn take_bytes(&mut self) -> Result<&'a [u8], DecodeError> {
         let count = u64::take(self)?;
         // A length beyond the address space also exceeds the body.
@@ -107,6 +110,7 @@ macro_rules! number {
                 out.extend_from_slice(&self.to_le_bytes());
             }
 
+            #[inline(always)]
             fn take(reader: &mut Reader<'_>) -> Result<$kind, DecodeError> {
                 reader.take_array().map(<$kind>::from_le_bytes)
             }

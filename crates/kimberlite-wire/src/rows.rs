@@ -1,6 +1,8 @@
 //! Rows: the payload of the response to a query, in batches. A batch is a header of four `u32`
 //! (bytes of the values, CRC-32C of everything behind it, rows, columns) and the values row by row,
 //! each laid out as in a message: its type as one byte, then the value.
+//!
+//! What runs for every cell is inlined by force, because the SDKs' libraries are optimised for size.
 
 use bytes::Bytes;
 
@@ -30,6 +32,7 @@ impl RowBatchBuilder {
         }
     }
 
+    #[inline(always)]
     fn cell(&mut self, kind: ValueType) -> &mut Vec<u8> {
         self.cells += 1;
         self.out.push(kind.number());
@@ -149,10 +152,10 @@ impl<'a> ValueRef<'a> {
         }
     }
 
+    #[inline(always)]
     fn take(reader: &mut Reader<'a>) -> Result<ValueRef<'a>, Error> {
         let number = u8::take(reader)?;
-        let kind = ValueType::from_number(number)
-            .ok_or_else(|| Error::protocol(format!("a cell's type is {number}")))?;
+        let kind = ValueType::from_number(number).ok_or_else(|| unknown_type(number))?;
         Ok(match kind {
             ValueType::Null => ValueRef::Null,
             ValueType::Int64 => ValueRef::Int64(i64::take(reader)?),
@@ -165,6 +168,11 @@ impl<'a> ValueRef<'a> {
             ValueType::Bool => ValueRef::Bool(bool::take(reader)?),
         })
     }
+}
+
+#[cold]
+fn unknown_type(number: u8) -> Error {
+    Error::protocol(format!("a cell's type is {number}"))
 }
 
 /// A batch of rows, read in place. A clone shares the data but copies the index of cells.
@@ -223,6 +231,7 @@ impl RowBatch {
     }
 
     /// One cell; `None` where row or column is out of range.
+    #[inline(always)]
     pub fn cell(&self, row: usize, column: usize) -> Option<ValueRef<'_>> {
         if row >= self.row_count() || column >= self.column_count() {
             return None;

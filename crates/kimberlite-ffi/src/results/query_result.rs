@@ -1,4 +1,6 @@
 //! The result of a query: its cells in one table, by type and name.
+//!
+//! What runs for every cell is inlined by force, because the library is optimised for size.
 
 use std::ffi::{CString, c_char, c_void};
 
@@ -86,20 +88,18 @@ impl ResultTable {
         })
     }
 
+    #[inline(always)]
     fn index(&self, row: usize, column: usize) -> Result<usize, Error> {
         if row >= self.row_count {
-            let rows = self.row_count;
-            return Err(Error::invalid(format!("row is {row}; the result has {rows} rows")));
+            return Err(out_of_range("row", row, self.row_count));
         }
         self.column(column)?;
         Ok(row * self.columns.len() + column)
     }
 
+    #[inline(always)]
     fn column(&self, column: usize) -> Result<&ResultColumn, Error> {
-        let count = self.columns.len();
-        self.columns.get(column).ok_or_else(|| {
-            Error::invalid(format!("column is {column}; the result has {count} columns"))
-        })
+        self.columns.get(column).ok_or_else(|| out_of_range("column", column, self.columns.len()))
     }
 
     fn value_type(&self, index: usize) -> ValueType {
@@ -114,6 +114,7 @@ impl ResultTable {
         ((value >> KMB_CELL_OFFSET_SHIFT) as usize, len as usize)
     }
 
+    #[inline(always)]
     pub(crate) fn cell(&self, row: usize, column: usize) -> Result<CellRef<'_>, Error> {
         let index = self.index(row, column)?;
         let value = self.cells.values[index];
@@ -159,6 +160,11 @@ impl ResultTable {
     }
 }
 
+#[cold]
+fn out_of_range(what: &str, index: usize, count: usize) -> Error {
+    Error::invalid(format!("{what} is {index}; the result has {count} {what}s"))
+}
+
 /// A name for C. SQL allows no NUL in a name; if a server sends one, the name is cut there.
 fn c_name(name: &str) -> CString {
     let until = name.find('\0').unwrap_or(name.len());
@@ -194,6 +200,7 @@ pub(crate) unsafe fn free(result: *mut KmbQueryResult) {
 ///
 /// # Safety
 /// The result must be NULL or not freed yet.
+#[inline(always)]
 pub(crate) unsafe fn table<'a>(result: *const KmbQueryResult) -> Result<&'a ResultTable, Error> {
     if result.is_null() {
         return Err(null("result"));

@@ -193,6 +193,7 @@ impl BlockReader {
         }
     }
 
+    #[inline(always)]
     fn end_of(&self, index: usize) -> Option<usize> {
         let at = self.current.ends_at.checked_add(index.checked_mul(4)?)?;
         let bytes = self.buffer.get(at..at.checked_add(4)?)?;
