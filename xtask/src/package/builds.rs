@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use super::DEFAULT_PROFILE;
 use crate::cross::{self, Artifact};
 use crate::needs::{self, Need, need};
 use crate::process::{cargo, cmd, exists, quiet, run, target, words};
@@ -29,6 +30,12 @@ pub fn install_compilers(root: &Path, targets: &[Target]) -> Result<(), String> 
         }
     }
     needs::install(root, wanted)
+}
+
+/// The profile that an artifact is built with. Only what goes into other people's programs has a
+/// budget of size, so the command and the server are never slowed down for it.
+fn profile_of(artifact: Artifact, asked: &str) -> &str {
+    if artifact == Artifact::Programs && asked == DEFAULT_PROFILE { "release" } else { asked }
 }
 
 pub struct Builds<'a> {
@@ -69,16 +76,17 @@ impl<'a> Builds<'a> {
         if let Some(folder) = self.folders.borrow().get(&key) {
             return Ok(folder.clone());
         }
+        let profile = profile_of(artifact, self.profile);
         let folder = match self.is_local(target) {
-            true => self.build_locally(artifact)?,
-            false => cross::build(self.root, target, self.profile, artifact)?,
+            true => self.build_locally(artifact, profile)?,
+            false => cross::build(self.root, target, profile, artifact)?,
         };
         self.folders.borrow_mut().insert(key, folder.clone());
         Ok(folder)
     }
 
-    fn build_locally(&self, artifact: Artifact) -> Result<PathBuf, String> {
-        let (root, profile) = (self.root, self.profile);
+    fn build_locally(&self, artifact: Artifact, profile: &str) -> Result<PathBuf, String> {
+        let root = self.root;
         println!("building {}, profile {profile}", artifact.crates().join(" and "));
         let built = target(root).join(cross::profile_folder(profile));
         if profile != native::PROFILE {

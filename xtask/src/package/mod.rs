@@ -35,8 +35,11 @@ use crate::{files, native};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+/// The profile whose libraries keep the budgets of size.
+pub const DEFAULT_PROFILE: &str = "compact";
+
 /// The profiles whose packages may be published.
-pub const PUBLISHED_PROFILES: [&str; 2] = ["release", "compact"];
+pub const PUBLISHED_PROFILES: [&str; 2] = [DEFAULT_PROFILE, "release"];
 
 /// What a stripped library may come to, whichever optimised profile it was built with.
 const MAX_LIBRARY_BYTES: u64 = 10_000_000;
@@ -46,8 +49,9 @@ const MAX_LIBRARY_BYTES: u64 = 10_000_000;
 pub struct Options {
     /// The packages; all by default.
     pub packages: Vec<Package>,
-    /// The build profile: release, compact for smaller and slower code, or fast and dev for trials.
-    #[arg(long, default_value = "release")]
+    /// The build profile: compact, release for larger and quicker libraries, or fast and dev for
+    /// trials. With compact, the command and the server are those of release.
+    #[arg(long, default_value = DEFAULT_PROFILE)]
     pub profile: String,
     /// A platform beside this machine's, by Rust's name. It is built for its oldest systems, and so
     /// is this machine's if it is named.

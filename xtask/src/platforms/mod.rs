@@ -77,7 +77,7 @@ struct Findings {
 
 /// Makes every package for every platform, and tries them.
 pub fn test(root: &Path) -> Result<(), String> {
-    let (packages, targets, profile) = (Vec::new(), Vec::new(), "release".into());
+    let (packages, targets, profile) = (Vec::new(), Vec::new(), package::DEFAULT_PROFILE.into());
     package::prepare_and_make(
         root,
         &package::Options { packages, profile, targets, all_targets: true },
