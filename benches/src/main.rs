@@ -78,9 +78,6 @@ struct Arguments {
     /// Certificate and key in PEM format for the server of the cold start.
     #[arg(long, num_args = 2)]
     tls: Vec<PathBuf>,
-    /// The stripped library whose size is reported.
-    #[arg(long)]
-    library: Option<PathBuf>,
 }
 
 fn main() -> ExitCode {

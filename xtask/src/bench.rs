@@ -37,7 +37,7 @@ pub enum Experiment {
     Attributes,
     /// Finding events by type and subject among 10 million.
     Index,
-    /// What SDKs add to the Rust client; the library's size and cold start.
+    /// What SDKs add to the Rust client; the library's cold start.
     Sdks,
     /// Transactions, and following many streams.
     Follow,
@@ -78,8 +78,8 @@ pub struct Options {
     /// Does less of everything: to see that it works, not for figures to quote.
     #[arg(long, conflicts_with = "write")]
     quick: bool,
-    /// Measures what SDKs add, the library's size and its cold start, and fails only where a figure
-    /// exceeds its ceiling.
+    /// Measures what SDKs add and the library's cold start, and fails only where a figure exceeds
+    /// its ceiling.
     #[arg(long, conflicts_with_all = ["write", "experiments"])]
     check: bool,
 }

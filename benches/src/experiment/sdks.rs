@@ -1,5 +1,5 @@
 //! The SDKs' overhead over the Rust client: latency, throughput and native memory. Also the
-//! library's size and cold start, which affect all of them.
+//! library's cold start, which affects all of them.
 
 use std::process::Command;
 
@@ -117,9 +117,9 @@ const SDKS: [Sdk; 10] = [
     Sdk { name: "java-async", added_p50: "", works: &[] },
 ];
 
-/// The ceilings: an SDK's added p99 in µs, native memory relative to the Rust client, the library
-/// in MB, and a cold start in ms.
-const CEILINGS: (f64, f64, f64, f64) = (10_000.0, 1.05, 10.0, 100.0);
+/// The ceilings: an SDK's added p99 in µs, native memory relative to the Rust client, and a cold
+/// start in ms.
+const CEILINGS: (f64, f64, f64) = (10_000.0, 1.05, 100.0);
 
 /// Measures each SDK in turn with the Rust client, round by round.
 pub fn run(context: &BenchContext) -> Result<Report, Failure> {
@@ -156,11 +156,6 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         cold_start(context, &mut library)?;
     }
     server.stop()?;
-    if let Some(path) = &context.arguments.library {
-        let megabytes = std::fs::metadata(path)?.len() as f64 / 1e6;
-        let name = "the stripped library, SQL and embedded database included";
-        library.add_with_ceiling(name, megabytes, "MB", "≤ 5 MB", Some(CEILINGS.2));
-    }
     let mut report = Report::default();
     report.text("One call at a time on a `memory:` database (WebAssembly: on a server, as Rust beside it), and what the SDK adds:");
     report.table(&latency);
@@ -400,6 +395,6 @@ fn cold_start(context: &BenchContext, table: &mut Table) -> Result<(), Failure> 
         millis.push(String::from_utf8(output.stdout)?.trim().parse::<f64>()? / 1e3);
     }
     let name = "C: load the library, connect over TLS, first answer";
-    table.add_with_ceiling(name, median(millis), "ms", "≤ 15 ms", Some(CEILINGS.3));
+    table.add_with_ceiling(name, median(millis), "ms", "≤ 15 ms", Some(CEILINGS.2));
     server.stop()
 }

@@ -1,10 +1,10 @@
 //! What the experiment `sdks` runs beside the Rust client: the work in each language, empty
-//! programs of their runtimes, a cold start, and the stripped library.
+//! programs of their runtimes, and a cold start.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::process::{cmd, quiet, run, target, words};
+use crate::process::{cmd, run, target, words};
 use crate::server::Certificate;
 use crate::{csharp, go, java, native, python, typescript, wasm};
 
@@ -13,8 +13,6 @@ pub fn add(root: &Path, folder: &Path, bench: &mut Command) -> Result<(), String
     let text = |path: PathBuf| path.display().to_string();
     let built = target(root).join("release");
     let library = built.join(native::library_name());
-    let stripped = folder.join(native::library_name());
-    quiet(cmd!("strip --strip-unneeded -o {stripped} {library}"))?;
     let compile = |mut compiler: Command, source: &str, name: &str, libraries: &[&str]| {
         compiler.args(words!("{root}/benches/{source} -o {folder}/{name}"));
         run(compiler.args(words!("-L {built} -Wl,-rpath,{built} {libraries...}")))?;
@@ -64,7 +62,7 @@ pub fn add(root: &Path, folder: &Path, bench: &mut Command) -> Result<(), String
     }
     let cold_start = format!("{cold} {}", library.display());
     let Certificate { certificate_file, key_file } = Certificate::create(folder)?;
-    bench.args(words!("--page {page} --cold-start {cold_start} --library {stripped}"));
+    bench.args(words!("--page {page} --cold-start {cold_start}"));
     bench.args(words!("--tls {certificate_file} {key_file}"));
     bench.env("KIMBERLITE_LIBRARY", library).env("PYTHONPATH", root.join("sdks/python/src"));
     bench.env("KIMBERLITE_NODE_ADDON", addon);

@@ -23,8 +23,12 @@ pub fn proxy(root: &Path) -> PathBuf {
     target(root).join("packages/go")
 }
 
-/// Puts the module together with the libraries, and returns its archive, in the
-/// place where a module proxy has it.
+/// The module's archive, in the place where a module proxy has it.
+pub fn archive(root: &Path) -> PathBuf {
+    proxy(root).join(MODULE).join(format!("@v/v{}.zip", super::VERSION))
+}
+
+/// Puts the module together with the libraries, and returns its archive.
 pub fn pack(builds: &Builds<'_>) -> Result<PackageFile, String> {
     let root = builds.root;
     let version = concat!("v", env!("CARGO_PKG_VERSION"));
@@ -38,7 +42,7 @@ pub fn pack(builds: &Builds<'_>) -> Result<PackageFile, String> {
     let folder = proxy(root).join(MODULE).join("@v");
     // The archive's program does not make its folder.
     write(&folder.join("list"), &format!("{version}\n"))?;
-    let archive = folder.join(format!("{version}.zip"));
+    let archive = archive(root);
     let zip = words!("run zip.go {module} {MODULE}@{version} {archive}");
     run(plain(&root.join("packaging/go"), zip))?;
     copy(&module.join("go.mod"), &folder.join(format!("{version}.mod")))?;

@@ -4,9 +4,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::sizes::profile;
 use super::{Findings, Packages};
 use crate::files;
-use crate::package::{self, VERSION, go};
+use crate::package::{self, go};
 use crate::process::{cmd, quiet};
 use crate::targets::{self, Target};
 
@@ -27,7 +28,7 @@ pub fn write(root: &Path, all: &[Findings]) -> Result<(), String> {
     let targets = targets::all()?;
     let mut lines = all.iter().map(|found| row(root, found)).collect::<Result<Vec<_>, _>>()?;
     if all.len() == targets.len() {
-        let module = go::proxy(root).join(go::MODULE).join(format!("@v/v{VERSION}.zip"));
+        let module = go::archive(root);
         lines.push(format!("{GO_MODULE} {}.", size(root, &module, files::size(&module)?)?));
     }
     let table = table(&targets, lines.iter().map(String::as_str).chain(old.lines()).collect());
@@ -66,11 +67,6 @@ fn row(root: &Path, found: &Findings) -> Result<String, String> {
         size(root, wheel, files::size(wheel)?)?,
         size(root, npm_addon, files::size(npm_addon)?)?,
     ))
-}
-
-fn profile(root: &Path, package: &Path) -> Result<String, String> {
-    let note = files::read(&package::profile_note(&package::folder(root), package)?)?;
-    Ok(note.lines().next().unwrap_or_default().into())
 }
 
 /// Only the size of a release says anything.
