@@ -15,5 +15,6 @@ pub fn check(root: &Path) -> Result<(), String> {
     run(cmd!("{tools}/actionlint -pyflakes=").current_dir(root))?;
     let mut scripts = files::inside(&root.join(".github/scripts"), ".sh")?;
     scripts.extend(files::inside(&root.join("packaging"), ".sh")?);
+    scripts.extend(files::inside(&root.join(".ci"), "")?);
     run(cmd!("shellcheck {scripts...}"))
 }
