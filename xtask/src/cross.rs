@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::process::{
-    self, Arguments, cmd, command, exists, path_with, quiet, run, search_path, target,
-    with_program, words,
+    self, Arguments, cmd, exists, path_with, quiet, run, search_path, target, with_program, words,
 };
 use crate::targets::Target;
 use crate::{files, frameworks, python};
@@ -86,8 +85,8 @@ pub fn cargo(
     } else {
         // Its rustc must come before rustup's, which would read rust-toolchain.toml.
         tools.push("/usr/bin".into());
-        let mut debian = command(DEBIAN_CARGO, arguments);
-        debian.current_dir(root).env("RUSTC_BOOTSTRAP", "1");
+        let mut debian = process::cargo_at(DEBIAN_CARGO, root, arguments);
+        debian.env("RUSTC_BOOTSTRAP", "1");
         debian.arg("-Zbuild-std=std,panic_abort,panic_unwind");
         if let Some(linker) = lld() {
             debian.env("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_LINKER", linker);
@@ -282,6 +281,15 @@ mod tests {
     fn a_clone_has_what_stands_in_for_libnode() {
         let path = crate::root().join("sdks/typescript/native/no-libnode/libnode.a");
         assert_eq!(files::read(&path).unwrap(), "!<arch>\n");
+    }
+
+    /// The build script of ring looks at them, so it and all above it would be compiled again.
+    #[test]
+    fn no_cargo_sees_the_variables_of_this_package() {
+        let build = cargo(&crate::root(), "a-target-that-rustup-lacks", Vec::new(), ["build"]);
+        let build = build.unwrap();
+        assert_eq!(build.get_program(), DEBIAN_CARGO);
+        assert!(build.get_envs().any(|(name, value)| name == "CARGO_PKG_NAME" && value.is_none()));
     }
 
     /// Versions are compared as numbers, and other libraries do not count.

@@ -53,7 +53,11 @@ pub fn library_path() -> Option<OsString> {
 
 /// Cargo, as the one that runs this program, in the repository.
 pub fn cargo(root: &Path, arguments: impl Arguments) -> Command {
-    let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
+    cargo_at(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()), root, arguments)
+}
+
+/// The Cargo of any toolchain, in the repository.
+pub fn cargo_at(program: impl AsRef<OsStr>, root: &Path, arguments: impl Arguments) -> Command {
     let mut command = command(program, arguments);
     command.current_dir(root);
     // What Cargo tells this program: build scripts that look at it would run again, and all that

@@ -34,7 +34,7 @@ pub fn install_compilers(root: &Path, targets: &[Target]) -> Result<(), String> 
 
 /// The profile that an artifact is built with. Only what goes into other people's programs has a
 /// budget of size, so the command and the server are never slowed down for it.
-fn profile_of(artifact: Artifact, asked: &str) -> &str {
+pub fn profile_of(artifact: Artifact, asked: &str) -> &str {
     if artifact == Artifact::Programs && asked == DEFAULT_PROFILE { "release" } else { asked }
 }
 

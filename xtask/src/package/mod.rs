@@ -107,15 +107,25 @@ impl Package {
         C.iter().chain(own.iter().copied().flatten())
     }
 
-    /// The crates whose code it holds.
-    const fn crates(self) -> &'static [&'static str] {
+    /// The native code that it holds.
+    const fn artifact(self) -> Option<Artifact> {
         match self {
-            Package::Typescript => Artifact::Addon.crates(),
-            Package::Java => Artifact::Jni.crates(),
-            Package::Cli | Package::System | Package::Image => Artifact::Programs.crates(),
-            Package::Wasm => &[npm::WASM_CRATE],
-            _ => Artifact::Library.crates(),
+            Package::Typescript => Some(Artifact::Addon),
+            Package::Java => Some(Artifact::Jni),
+            Package::Cli | Package::System | Package::Image => Some(Artifact::Programs),
+            Package::Wasm => None,
+            _ => Some(Artifact::Library),
         }
+    }
+
+    /// The crates whose code it holds.
+    fn crates(self) -> &'static [&'static str] {
+        self.artifact().map_or(&[npm::WASM_CRATE], Artifact::crates)
+    }
+
+    /// The profile that its native code is built with.
+    fn profile(self, asked: &str) -> &str {
+        self.artifact().map_or(asked, |artifact| builds::profile_of(artifact, asked))
     }
 }
 
@@ -172,10 +182,11 @@ fn make(builds: &Builds<'_>, packages: &[Package]) -> Result<Vec<Vec<PathBuf>>, 
     let (root, folder) = (builds.root, folder(builds.root));
     files::create(&folder)?;
     let is_whole = builds.targets.len() == targets::all()?.len() && !builds.is_local(builds.here());
-    let note = format!("{}\n{}", builds.profile, if is_whole { "" } else { PARTIAL });
+    let extent = if is_whole { "" } else { PARTIAL };
     let mut made = Vec::new();
     for package in packages {
         let files = pack(builds, *package, &folder)?;
+        let note = format!("{}\n{extent}", package.profile(builds.profile));
         for PackageFile { path, triples } in &files {
             if !triples.is_empty() {
                 let triples: Vec<&str> = triples.iter().map(String::as_str).collect();
@@ -295,6 +306,13 @@ fn test_some(root: &Path, packages: &[Package], others: &[Target]) -> Result<(),
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_libraries_are_built_for_size() {
+        assert_eq!(Package::Python.profile(DEFAULT_PROFILE), "compact");
+        assert_eq!(Package::Image.profile(DEFAULT_PROFILE), "release");
+        assert_eq!(Package::Image.profile("dev"), "dev");
+    }
 
     /// A library of the greatest size is packed, and one more byte is too much.
     #[test]
