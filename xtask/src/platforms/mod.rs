@@ -2,6 +2,7 @@
 //! writes what it found into docs/reference/platforms.md.
 
 mod inspect;
+mod musl_python;
 mod page;
 mod quickstarts;
 mod rooms;

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use super::musl_python;
 use super::systems::{self, EMULATOR_INSIDE, RoomKind, Runtimes};
 use crate::needs::{Toolchain, need};
 use crate::process::{self, cmd, exists, target, words};
@@ -17,6 +18,11 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 pub const NEEDS: Toolchain = &[
     need("debootstrap", "debootstrap", || exists("debootstrap")),
     need("an emulator of arm64", "qemu-user-static", || exists(cross::EMULATOR[0])),
+    need("a C compiler for musl", "musl-tools", || exists(musl_python::COMPILER)),
+    need("make", "make", || exists("make")),
+    need("pkg-config", "pkg-config", || exists("pkg-config")),
+    need("xz", "xz-utils", || exists("xz")),
+    need("curl", "curl", || exists("curl")),
 ];
 
 pub struct Room {
