@@ -6,6 +6,8 @@ using System.IO;
 using System.Linq;
 using System.Net;
 using System.Net.Sockets;
+using System.Reflection.Metadata;
+using System.Reflection.PortableExecutable;
 using System.Threading.Tasks;
 
 namespace Kimberlite.Client.Tests
@@ -23,6 +25,26 @@ namespace Kimberlite.Client.Tests
             string again = text.Substring(text.Length / 2);
             Check.Equal(again + again, text);
             return again;
+        }
+
+        /// <summary>Otherwise a build in another folder would give other bytes.</summary>
+        [Test]
+        public Task TheAssemblyNamesNoFolderOfThisMachine()
+        {
+            string file = typeof(KimberliteClient).Assembly.Location;
+            using var assembly = new PEReader(File.OpenRead(file));
+            DebugDirectoryEntry entry = assembly.ReadDebugDirectory()
+                .Single(each => each.Type == DebugDirectoryEntryType.EmbeddedPortablePdb);
+            using MetadataReaderProvider symbols =
+                assembly.ReadEmbeddedPortablePdbDebugDirectoryData(entry);
+            MetadataReader reader = symbols.GetMetadataReader();
+            Check.True(reader.Documents.Count > 0, "the assembly names no source file");
+            foreach (DocumentHandle document in reader.Documents)
+            {
+                string path = reader.GetString(reader.GetDocument(document).Name);
+                Check.True(!Path.IsPathRooted(path), path);
+            }
+            return Task.CompletedTask;
         }
 
         /// <summary>If the library is missing, the error lists each path that was tried and the
