@@ -104,7 +104,7 @@ try_typescript() {
     npm install --no-audit --no-fund "$packages/kimberlite-client-$version.tgz" \
         "$packages/kimberlite-client-$addon-$version.tgz" "typescript@$compiler"
     cp "$examples/typescript/quickstart.ts" .
-    npx tsc --types node --strict --module nodenext --target es2022 --lib es2022,esnext.disposable quickstart.ts
+    npx tsc --strict --module nodenext --target es2022 --lib es2022,esnext.disposable quickstart.ts
     quickstart node quickstart.js
 }
 

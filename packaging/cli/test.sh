@@ -34,6 +34,7 @@ for name in LICENSE README.md bin/kimberlite bin/kimberlite-server share/man/man
   share/zsh/site-functions/_kimberlite share/fish/vendor_completions.d/kimberlite.fish; do
   [ -s "$prefix/$name" ] || fail "$prefix has no $name"
 done
+[ "$(uname)" != Linux ] || [ -s "$prefix/systemd/kimberlite.service" ] || fail "$prefix has no unit for systemd"
 version=$(kimberlite --version | sed 's/.* //')
 [ "$(kimberlite-server --version | sed 's/.* //')" = "$version" ] || fail "the programs have different versions"
 case $(basename "$prefix") in kimberlite-"$version"-*) ;; *) fail "$prefix is not named after version $version" ;; esac

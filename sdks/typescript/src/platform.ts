@@ -1,5 +1,8 @@
 /** Functions that depend on the runtime: `@kimberlite/wasm` replaces this file with its own. */
 
+// From version 6 on, TypeScript loads only the types that something names.
+/// <reference types="node" preserve="true" />
+
 // Only as a type: a bundle in the format of ES modules cannot `require` a module of Node.
 export type { Buffer } from 'node:buffer';
 

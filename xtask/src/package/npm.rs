@@ -164,7 +164,7 @@ pub fn test(root: &Path, packages: &[PathBuf], folder: &Path) -> Result<(), Stri
     files::copy(&root.join("examples/typescript/quickstart.ts"), &project.join("quickstart.ts"))?;
     let tsc = root.join("sdks/typescript/node_modules/typescript/bin/tsc");
     // The types of Node come with the package.
-    let mut tsc = cmd!("node {tsc} --types node --strict --module nodenext --target es2022");
+    let mut tsc = cmd!("node {tsc} --strict --module nodenext --target es2022");
     run(tsc.args(words!("--lib es2022,esnext.disposable quickstart.ts")).current_dir(&project))?;
     files::write(&project.join("require.cjs"), COMMONJS)?;
     for program in ["quickstart.js", "require.cjs"] {

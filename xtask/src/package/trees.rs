@@ -96,6 +96,12 @@ pub fn programs(builds: &Builds<'_>, target: &Target, folder: &Path) -> Result<P
     }
     licences(root, Artifact::Programs, target, &tree)?;
     files::copy(&root.join("packaging/cli/README.md"), &tree.join("README.md"))?;
+    if target.is_linux() {
+        for name in ["account.sh", "kimberlite.service", "kimberlite.toml"] {
+            let source = root.join("packaging/server").join(name);
+            files::copy(&source, &tree.join("systemd").join(name))?;
+        }
+    }
     // The command tells both itself, so that they fit it.
     let here = builds.here();
     let program = builds.folder(here, Artifact::Programs)?.join(here.program("kimberlite"));

@@ -12,7 +12,7 @@ use crate::version::UNRELEASED;
 /// It is empty for a key that has none.
 pub const PASSPHRASE: &str = "MAVEN_GPG_PASSPHRASE";
 
-const UNPUBLISHED: &str = "not published yet";
+const UNPUBLISHED: &str = "published yet";
 
 /// The variables that an upload to a registry needs.
 pub fn secrets(registry: Registry) -> &'static [&'static str] {
@@ -54,10 +54,12 @@ pub fn obstacles_of_commit(root: &Path, names: &Names) -> Vec<String> {
     }
     obstacles.extend(notes(root).err());
     // A registry shows a package's README, and never lets it be replaced.
-    let mut search = cmd!("git grep --files-with-matches {UNPUBLISHED} -- *README.md");
+    let mut search =
+        cmd!("git grep --files-with-matches {UNPUBLISHED} -- *README.md *quickstart-*.md");
     if let Ok(pages) = quiet(search.current_dir(root)) {
         let pages = Vec::from_iter(pages.lines()).join(", ");
-        obstacles.push(format!("these say {UNPUBLISHED:?}; say there how to install: {pages}"));
+        obstacles
+            .push(format!("these say that nothing is {UNPUBLISHED}; say how to install: {pages}"));
     }
     let tags = quiet(cmd!("git tag --points-at HEAD").current_dir(root));
     if !tags.is_ok_and(|tags| tags.lines().any(|tag| tag == format!("v{VERSION}"))) {
