@@ -29,7 +29,7 @@ use clap::ValueEnum;
 use self::builds::Builds;
 use crate::cross::{self, Artifact};
 use crate::needs::{self, C, DOTNET, GO, JAVA, NODE, Need, PYTHON, Toolchain, WASM};
-use crate::process::{or_all, target};
+use crate::process::{cmd, or_all, quiet, target};
 use crate::targets::{self, Target};
 use crate::{files, native};
 
@@ -146,7 +146,10 @@ pub fn folder(root: &Path) -> PathBuf {
     target(root).join("packages")
 }
 
-/// The second line of a package's note, unless it was made for the oldest systems of all platforms.
+/// How the line of a package's note begins that names the commit which it was made from.
+pub const COMMIT: &str = "commit ";
+
+/// The last line of a package's note, unless it was made for the oldest systems of all platforms.
 pub const PARTIAL: &str = "not all platforms";
 
 /// The file in the folder of all packages whose first line names the profile which one was built
@@ -183,10 +186,13 @@ fn make(builds: &Builds<'_>, packages: &[Package]) -> Result<Vec<Vec<PathBuf>>, 
     files::create(&folder)?;
     let is_whole = builds.targets.len() == targets::all()?.len() && !builds.is_local(builds.here());
     let extent = if is_whole { "" } else { PARTIAL };
+    // An archive of the sources has no history.
+    let commit = quiet(cmd!("git log -1 --format=%h").current_dir(root));
+    let commit = commit.as_deref().map_or("unknown", str::trim);
     let mut made = Vec::new();
     for package in packages {
         let files = pack(builds, *package, &folder)?;
-        let note = format!("{}\n{extent}", package.profile(builds.profile));
+        let note = format!("{}\n{COMMIT}{commit}\n{extent}", package.profile(builds.profile));
         for PackageFile { path, triples } in &files {
             if !triples.is_empty() {
                 let triples: Vec<&str> = triples.iter().map(String::as_str).collect();

@@ -8,7 +8,6 @@ use super::sizes::profile;
 use super::{Findings, Packages};
 use crate::files;
 use crate::package::{self, go};
-use crate::process::{cmd, quiet};
 use crate::targets::{self, Target};
 
 const PAGE: &str = "docs/reference/platforms.md";
@@ -51,22 +50,31 @@ fn name(target: &Target) -> String {
 
 fn row(root: &Path, found: &Findings) -> Result<String, String> {
     let Packages { target, c, programs, wheel, npm_addon, all_jar, .. } = &found.packages;
-    let commit = quiet(cmd!("git log -1 --format=%h").current_dir(root))?;
-    let profiles = [c, programs, wheel, npm_addon, all_jar].map(|path| profile(root, path));
-    let profiles: BTreeSet<String> = profiles.into_iter().collect::<Result<_, _>>()?;
+    let each_once = |fact: fn(&Path, &Path) -> Result<String, String>| {
+        let facts = [c, programs, wheel, npm_addon, all_jar].map(|path| fact(root, path));
+        let facts: BTreeSet<String> = facts.into_iter().collect::<Result<_, _>>()?;
+        Ok::<_, String>(Vec::from_iter(facts).join(" and "))
+    };
     let rooms =
         found.ran.iter().map(|(kind, names)| format!("{}: {}", kind.title(), names.join(", ")));
     let rooms = rooms.collect::<Vec<_>>().join("; ");
     Ok(format!(
         "{} {}, {} | {} | {} | {} | {} |",
         name(target),
-        commit.trim(),
-        Vec::from_iter(profiles).join(" and "),
+        each_once(commit)?,
+        each_once(profile)?,
         if rooms.is_empty() { "not tried" } else { &rooms },
         size(root, wheel, found.library_bytes)?,
         size(root, wheel, files::size(wheel)?)?,
         size(root, npm_addon, files::size(npm_addon)?)?,
     ))
+}
+
+/// The commit that a package was made from, which need not be this clone's.
+fn commit(root: &Path, package: &Path) -> Result<String, String> {
+    let note = files::read(&package::profile_note(&package::folder(root), package)?)?;
+    let commit = note.lines().find_map(|line| line.strip_prefix(package::COMMIT));
+    commit.map(String::from).ok_or(format!("{} names no commit; make it again", package.display()))
 }
 
 /// Only the size of a release says anything.
