@@ -11,6 +11,7 @@ use super::inventory::{self, sha1};
 use super::readiness::PASSPHRASE;
 use super::{Found, Release, Step, VERSION, http};
 use crate::files;
+use crate::package::zip_entries;
 use crate::process::{Arguments, cmd, quiet, words};
 use crate::server::hex;
 
@@ -18,18 +19,19 @@ use crate::server::hex;
 const TIMEOUT: Duration = Duration::from_secs(90 * 60);
 const PAUSE: Duration = Duration::from_secs(20);
 
+/// The coordinates that the jars are built with.
+const BUILT_GROUP: &str = "com.kimberlite";
+const BUILT_ARTIFACT: &str = "kimberlite-client";
+
 pub fn step(release: &Release) -> Result<Step<'_>, String> {
     let Release { root, packages, names, staging, .. } = release;
-    let (group, artifact) = (&names.maven_group, names.of("kimberlite-client"));
+    let (group, artifact) = (&names.maven_group, names.of(BUILT_ARTIFACT));
     let place = format!("{}/{artifact}/{VERSION}", group.replace('.', "/"));
     let folder = staging.join("maven").join(&place);
     for jar in inventory::jars(&packages.targets) {
-        files::copy(&packages.path(&jar), &folder.join(names.of(&jar)))?;
+        copy_jar(&packages.path(&jar), &folder.join(names.of(&jar)), group, &artifact)?;
     }
-    // The project's own coordinates come before those of its dependencies.
-    let pom = files::read(&root.join("sdks/java/pom.xml"))?
-        .replacen("<groupId>com.kimberlite<", &format!("<groupId>{group}<"), 1)
-        .replacen("<artifactId>kimberlite-client<", &format!("<artifactId>{artifact}<"), 1);
+    let pom = renamed(&files::read(&root.join("sdks/java/pom.xml"))?, group, &artifact);
     if !pom.contains(&format!("<version>{VERSION}</version>")) {
         return Err(format!("sdks/java/pom.xml is not of version {VERSION}"));
     }
@@ -40,6 +42,27 @@ pub fn step(release: &Release) -> Result<Step<'_>, String> {
     let find = move || Ok(Found::by(http::get(&url)?.as_deref().map(str::trim), &checksum));
     let send = move || send(release, &bundle(release, &folder, &place)?);
     Ok(Step::new(format!("Maven Central: {group}:{artifact}:{VERSION}"), find, send))
+}
+
+/// A POM, its properties or their path under other coordinates. The project's own come before those of its
+/// dependencies.
+fn renamed(text: &str, group: &str, artifact: &str) -> String {
+    text.replacen(BUILT_GROUP, group, 1).replacen(BUILT_ARTIFACT, artifact, 1)
+}
+
+/// Maven and scanners read a jar's coordinates from the POM inside it, so that one is renamed too.
+fn copy_jar(from: &Path, to: &Path, group: &str, artifact: &str) -> Result<(), String> {
+    files::copy(from, to)?;
+    if (group, artifact) == (BUILT_GROUP, BUILT_ARTIFACT) {
+        return Ok(());
+    }
+    let mut entries = zip_entries::read(to)?;
+    for (name, bytes) in entries.iter_mut().filter(|(name, _)| name.starts_with("META-INF/maven/"))
+    {
+        *name = renamed(name, group, artifact);
+        *bytes = renamed(&String::from_utf8_lossy(bytes), group, artifact).into();
+    }
+    zip_entries::write(to, &entries)
 }
 
 /// GnuPG with a folder of its own, which leaves neither a key nor an agent behind.
@@ -110,4 +133,26 @@ fn send(release: &Release, bundle: &Path) -> Result<(), String> {
     }
     let minutes = TIMEOUT.as_secs() / 60;
     Err(format!("deployment {id} is not published after {minutes} minutes; wait until it is"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The classes keep their package, which programs import.
+    #[test]
+    fn a_jar_has_its_new_coordinates_inside() {
+        let jar = |group: &str, artifact: &str| {
+            let properties = format!("artifactId={artifact}\ngroupId={group}\n");
+            vec![
+                ("com/kimberlite/Client.class".to_string(), b"com.kimberlite".to_vec()),
+                (format!("META-INF/maven/{group}/{artifact}/pom.properties"), properties.into()),
+            ]
+        };
+        let work = tempfile::tempdir().unwrap();
+        let (from, to) = (work.path().join("built.jar"), work.path().join("renamed.jar"));
+        zip_entries::write(&from, &jar(BUILT_GROUP, BUILT_ARTIFACT)).unwrap();
+        copy_jar(&from, &to, "org.example", "blue-client").unwrap();
+        assert_eq!(zip_entries::read(&to).unwrap(), jar("org.example", "blue-client"));
+    }
 }
