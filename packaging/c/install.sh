@@ -17,7 +17,7 @@ mkdir -p "$prefix/include" "$prefix/lib/pkgconfig" "$prefix/lib/cmake/kimberlite
 cp "$root/crates/kimberlite-ffi/kimberlite-ffi.h" "$prefix/include/"
 
 found=
-private_libs="-lm -ldl -lpthread -lgcc_s"
+private_libs="-lm -ldl -lpthread"
 for file in libkimberlite_ffi.so libkimberlite_ffi.a libkimberlite_ffi.dylib kimberlite_ffi.dll.lib \
   libkimberlite_ffi.dll.a kimberlite_ffi.lib; do
   [ -f "$built/$file" ] || continue

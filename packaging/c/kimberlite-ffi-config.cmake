@@ -18,7 +18,7 @@ if(NOT TARGET kimberlite::ffi)
   else()
     set(_kimberlite_shared "${_kimberlite_prefix}/lib/libkimberlite_ffi.so")
     set(_kimberlite_static "${_kimberlite_prefix}/lib/libkimberlite_ffi.a")
-    set(_kimberlite_system m dl gcc_s)
+    set(_kimberlite_system m dl)
   endif()
 
   if(EXISTS "${_kimberlite_shared}")

@@ -52,6 +52,11 @@ if command -v pkg-config >/dev/null; then
     printf 'void abort(void);\nvoid sqlite3_open_v2(void) { abort(); }\n' >own_sqlite.c
     cc program.c own_sqlite.c -o program $(pkg-config --cflags --libs kimberlite-ffi-static)
     runs ./program static
+    if [ "$(uname)" = Linux ]; then
+      # glibc warns of its functions that load libraries.
+      cc -static program.c -o program $(pkg-config --cflags --libs kimberlite-ffi-static) 2>log || { cat log; exit 1; }
+      runs ./program static
+    fi
   }
   echo "pkg-config: passed"
 else

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds and runs the quickstart with an unpacked C++ package: with CMake, pkg-config, Conan and the vcpkg port.
+# Builds and runs the quickstart with an unpacked C++ package: with CMake, FetchContent, pkg-config, Conan and the vcpkg port.
 # README.md shows the same commands. Usage: test.sh PREFIX
 set -eu
 
@@ -32,6 +32,18 @@ with_cmake() {
 quietly with_cmake
 check_output build/clinic CMake
 
+with_fetch_content() {
+  mkdir fetch
+  cp clinic.cpp fetch/
+  tar -cf package.tar -C "$prefix" CMakeLists.txt include lib
+  fetch="include(FetchContent)\nFetchContent_Declare(kimberlite URL $work/package.tar)\nFetchContent_MakeAvailable(kimberlite)"
+  awk -v fetch="$fetch" '{ print /^find_package/ ? fetch : $0 }' CMakeLists.txt >fetch/CMakeLists.txt
+  cmake -S fetch -B fetch-build
+  cmake --build fetch-build
+}
+quietly with_fetch_content
+check_output fetch-build/clinic FetchContent
+
 with_pkg_config() {
   # pkg-config prints several words, which must be split.
   # shellcheck disable=SC2046
@@ -53,8 +65,8 @@ quietly c++ -std=c++17 -fsyntax-only -I"$prefix/include" macros.cpp
 
 with_conan() {
   export CONAN_HOME="$work/conan"
-  conan profile detect
   # cut-begin conan
+  conan profile detect --exist-ok
   conan export-pkg "$prefix"
   conan install --requires "kimberlite-cpp/[>=0.1]" -g CMakeToolchain --output-folder conan-build
   cmake -S . -B conan-build -DCMAKE_TOOLCHAIN_FILE=conan_toolchain.cmake -DCMAKE_BUILD_TYPE=Release

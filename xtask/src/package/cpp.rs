@@ -28,6 +28,7 @@ pub fn add(root: &Path, staging: &Path) -> Result<(), String> {
     for name in ["conanfile.py", "vcpkg/portfile.cmake", "vcpkg/vcpkg.json"] {
         copy(&root.join("packaging/cpp").join(name), &staging.join(name))?;
     }
+    copy(&root.join("packaging/cpp/archive.cmake"), &staging.join("CMakeLists.txt"))?;
     let port = staging.join("vcpkg/vcpkg.json");
     let text = files::read(&port)?.replace("@VERSION@", env!("CARGO_PKG_VERSION"));
     files::write(&port, &text)?;
