@@ -79,7 +79,7 @@ def _refuse(problems: list[str]) -> None:
 def main() -> None:
     """Builds the site and checks its links."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("work", type=Path, help="holds live.js, and may hold api/LANGUAGE")
+    parser.add_argument("work", type=Path, help="holds the scripts, and may hold api/LANGUAGE")
     parser.add_argument("out", type=Path, help="an empty folder")
     arguments = parser.parse_args()
     work, out = arguments.work.resolve(), arguments.out.resolve()
@@ -97,7 +97,8 @@ def main() -> None:
 
     site = out / version
     shutil.move(_generate(work, _menu(sections, names), version, repository), site)
-    shutil.copyfile(work / "live.js", site / "assets/live.js")
+    for name in ("live.js", "tabs.js"):
+        shutil.copyfile(work / name, site / "assets" / name)
     for name, path in _BORROWED.items():
         shutil.copyfile(SITE / "node_modules" / path, site / "assets" / name)
     if with_references:

@@ -60,10 +60,14 @@ visit('the chosen language stays, in every set of tabs and on other pages', asyn
   assert(await page.getByRole('link', { name: 'Quickstart.cs' }).isVisible());
 });
 
-visit("a link into one language's quickstart opens its tab", async (page) => {
+visit("a link into one language's quickstart opens its tab, which stays", async (page) => {
   await page.goto(new URL('quickstart.html#wasm-the-token', site).href);
   await page.locator('#wasm-the-token').waitFor();
   assert.deepEqual(await chosen(page), ['Browsers']);
+  await page.goto(new URL('references.html', site).href);
+  await page.goto(new URL('quickstart.html#java', site).href);
+  await page.goto(new URL('guides/transactions.html', site).href);
+  assert.deepEqual(new Set(await chosen(page)), new Set(['Java']));
 });
 
 visit('the root leads to the start page, whose search finds an error', async (page) => {

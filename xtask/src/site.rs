@@ -35,7 +35,7 @@ fn build(root: &Path, references: bool) -> Result<PathBuf, String> {
     typescript::install(&sources)?;
     compile_wasm(root)?;
     let work = files::fresh(target(root).join("site-work"))?;
-    run(script(&sources, "live").args(words!("-- --outfile={work}/live.js")))?;
+    run(script(&sources, "live").args(words!("-- --outdir={work}")))?;
     if references {
         build_references(root, &work.join("api"))?;
     }
