@@ -131,9 +131,10 @@ final class NativeLibrary {
         if (NativeLibrary.class.getResource(resource) == null) {
             throw new UnsatisfiedLinkError(
                     String.format(
-                            "this package has no library for this platform: there is no resource"
-                                    + " %s; build it and set the property %s",
-                            resource, PATH_PROPERTY));
+                            "this jar has no resource %s; use the jar without a classifier, or that"
+                                    + " with the classifier %s. If neither exists for this"
+                                    + " platform, build the library and set the property %s",
+                            resource, platform(), PATH_PROPERTY));
         }
         StringBuilder tried = new StringBuilder();
         for (Path folder : folders) {

@@ -105,6 +105,13 @@ class LibraryTest {
         assertTrue(error.contains(missing), error);
     }
 
+    /** A jar of another platform names the classifier that is needed. */
+    @Test
+    void theMissingClassifierIsNamed(@TempDir Path folder) throws Exception {
+        String error = run(folder, "-Dos.name=Mac OS X", "-Dos.arch=riscv64");
+        assertTrue(error.contains("with the classifier riscv64-macos."), error);
+    }
+
     /** A library with another ABI version is refused; the error has both versions and the path. */
     @Test
     void otherVersionsAreRefused(@TempDir Path folder) throws Exception {
