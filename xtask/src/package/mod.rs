@@ -28,6 +28,7 @@ use clap::ValueEnum;
 
 use self::builds::Builds;
 use crate::cross::{self, Artifact};
+use crate::names::Names;
 use crate::needs::{self, C, DOTNET, GO, JAVA, NODE, Need, PYTHON, Toolchain, WASM};
 use crate::process::{cmd, or_all, quiet, target};
 use crate::targets::{self, Target};
@@ -149,6 +150,10 @@ pub fn folder(root: &Path) -> PathBuf {
 /// How the line of a package's note begins that names the commit which it was made from.
 pub const COMMIT: &str = "commit ";
 
+/// How the line of a package's note begins that has the name which it installs under. Only the
+/// packages that a release cannot rename have one.
+pub const INSTALLED_NAME: &str = "name ";
+
 /// The last line of a package's note, unless it was made for the oldest systems of all platforms.
 pub const PARTIAL: &str = "not all platforms";
 
@@ -192,7 +197,11 @@ fn make(builds: &Builds<'_>, packages: &[Package]) -> Result<Vec<Vec<PathBuf>>, 
     let mut made = Vec::new();
     for package in packages {
         let files = pack(builds, *package, &folder)?;
-        let note = format!("{}\n{COMMIT}{commit}\n{extent}", package.profile(builds.profile));
+        let mut note = format!("{}\n{COMMIT}{commit}\n", package.profile(builds.profile));
+        if matches!(package, Package::System | Package::Image) {
+            note += &format!("{INSTALLED_NAME}{}\n", Names::load(root)?.name);
+        }
+        note += extent;
         for PackageFile { path, triples } in &files {
             if !triples.is_empty() {
                 let triples: Vec<&str> = triples.iter().map(String::as_str).collect();

@@ -9,7 +9,7 @@ use super::{VERSION, archive};
 use crate::files;
 use crate::package::checksums::sha256;
 use crate::package::go::MODULE;
-use crate::package::{PARTIAL, PUBLISHED_PROFILES, profile_note, system};
+use crate::package::{INSTALLED_NAME, PARTIAL, PUBLISHED_PROFILES, profile_note, system};
 use crate::server::hex;
 use crate::targets::{self, Target};
 
@@ -87,8 +87,8 @@ pub fn sha1(path: &Path) -> Result<String, String> {
 }
 
 impl Inventory {
-    /// Fails with everything that is wrong with the folder.
-    pub fn check(folder: &Path) -> Result<Inventory, String> {
+    /// Fails with everything that is wrong with the folder for a release under the name `product`.
+    pub fn check(folder: &Path, product: &str) -> Result<Inventory, String> {
         let refusal = |wrong: &str| {
             format!(
                 "nothing was published, because {} does not hold a whole release:\n  {wrong}\n\
@@ -114,8 +114,8 @@ impl Inventory {
                 ));
             }
         }
-        wrong
-            .extend(inventory.checksums.keys().filter_map(|name| inventory.check_file(name).err()));
+        let names = inventory.checksums.keys();
+        wrong.extend(names.filter_map(|name| inventory.check_file(name, product).err()));
         if wrong.is_empty() { Ok(inventory) } else { Err(refusal(&wrong.join("\n  "))) }
     }
 
@@ -123,7 +123,7 @@ impl Inventory {
         self.folder.join(name)
     }
 
-    fn check_file(&self, name: &str) -> Result<(), String> {
+    fn check_file(&self, name: &str, product: &str) -> Result<(), String> {
         let path = self.path(name);
         if !path.is_file() {
             return Err(format!("{name} is missing"));
@@ -141,6 +141,10 @@ impl Inventory {
         // A jar or a module has the same name however few platforms it holds.
         if note.contains(PARTIAL) {
             return Err(format!("{name} is left from a run without --all-targets; delete it"));
+        }
+        let installed = note.lines().find_map(|line| line.strip_prefix(INSTALLED_NAME));
+        if let Some(old) = installed.filter(|installed| *installed != product) {
+            return Err(format!("{name} was made under the name {old}, not {product}"));
         }
         // A registry goes by the manifest, whatever the file is called.
         let (manifest, field) = match name.rsplit('.').next() {
@@ -168,9 +172,9 @@ mod tests {
     fn refusal(change: impl FnOnce(&Path, &mut Vec<String>)) -> String {
         let folder = tempfile::tempdir().unwrap();
         samples::packages(folder.path()).unwrap();
-        let mut names = Inventory::check(folder.path()).unwrap().checksums.into_keys().collect();
-        change(folder.path(), &mut names);
-        Inventory::check(folder.path()).err().unwrap()
+        let check = || Inventory::check(folder.path(), "blue");
+        change(folder.path(), &mut check().unwrap().checksums.into_keys().collect());
+        check().err().unwrap()
     }
 
     /// One file that is missing, unlisted or changed stops the release, and each is named.
@@ -212,6 +216,20 @@ mod tests {
         assert!(error.contains("nupkg is left from a build of the profile fast"), "{error}");
         assert!(error.contains(".zip is left from a run without --all-targets"), "{error}");
         assert!(!error.contains(&sdist()), "{error}");
+    }
+
+    /// The name inside a .deb or an image is fixed when it is made.
+    #[test]
+    fn a_package_of_an_earlier_name_is_refused() {
+        let [old, new] = ["amd64", "arm64"].map(|end| format!("kimberlite_{VERSION}-1_{end}.deb"));
+        let error = refusal(|folder, _| {
+            for (name, product) in [(&old, "red"), (&new, "blue")] {
+                let note = format!("release\n{INSTALLED_NAME}{product}\n");
+                files::write(&profile_note(folder, Path::new(name)).unwrap(), &note).unwrap();
+            }
+        });
+        assert!(error.contains(&format!("{old} was made under the name red, not blue")), "{error}");
+        assert!(!error.contains(&new), "{error}");
     }
 
     /// A file of another version stops the release, by its name and by its manifest.

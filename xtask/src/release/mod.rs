@@ -128,7 +128,8 @@ pub fn run(root: &Path, options: &Options) -> Result<(), String> {
         return if obstacles.is_empty() { Ok(()) } else { Err(obstacles.join("\n")) };
     }
     let folder = options.packages.clone().unwrap_or_else(|| package::folder(root));
-    let packages = Inventory::check(&std::path::absolute(&folder).map_err(files::named(&folder))?)?;
+    let folder = std::path::absolute(&folder).map_err(files::named(&folder))?;
+    let packages = Inventory::check(&folder, &names.name)?;
     needs::install(root, [PYTHON, NODE, RELEASE].into_iter().flatten())?;
     let release = Release {
         root: root.into(),

@@ -100,7 +100,7 @@ fn sample_release(
     }
     Ok(Release {
         root: folder.join("repository"),
-        packages: Inventory::check(&folder.join("packages"))?,
+        packages: Inventory::check(&folder.join("packages"), NAME)?,
         staging: folder.join("staging"),
         names: Names { name: NAME.into(), maven_group: "org.example".into(), settled: true },
         hosts,
