@@ -36,13 +36,14 @@ pub struct Room {
 }
 
 impl Room {
-    /// Makes the room's system where it is missing.
+    /// Makes the room's system where it is missing, or was made by other instructions.
     pub fn open(root: &Path, kind: RoomKind) -> Result<Room, String> {
         let system = target(root).join("rooms").join(format!("{kind:?}").to_lowercase());
-        if !system.join("ready").exists() {
+        let instructions = concat!(include_str!("systems.rs"), include_str!("musl_python.rs"));
+        if !files::read(&system.join("ready")).is_ok_and(|made_by| made_by == instructions) {
             println!("making {}", system.display());
             systems::build(root, kind, &system)?;
-            files::write(&system.join("ready"), "")?;
+            files::write(&system.join("ready"), instructions)?;
         }
         let runtimes = systems::runtimes(kind, &system);
         let folder = files::fresh(system.join("work"))?;
