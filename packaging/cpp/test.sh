@@ -76,6 +76,11 @@ with_conan() {
 quietly with_conan
 check_output conan-build/clinic Conan
 quietly ls "$work"/conan/p/b/*/p/licenses/THIRD-PARTY-NOTICES.txt
+if conan export-pkg "$prefix" --settings arch=riscv64 >log 2>&1 || ! grep -q "on riscv64; take" log; then
+  cat log >&2
+  echo "Conan did not refuse the tree for another platform" >&2
+  exit 1
+fi
 
 # This does not need vcpkg itself, because its port is a CMake script.
 with_vcpkg() {

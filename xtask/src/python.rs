@@ -60,8 +60,10 @@ pub fn test(root: &Path) -> Result<(), String> {
     let target = target(root);
     let allowed = "tests/typing/stubtest-allowed.txt";
     let checks = [
-        words!("ruff check --config=pyproject.toml . ../../examples/python"),
-        words!("ruff format --check --config=pyproject.toml . ../../examples/python"),
+        words!("ruff check --config=pyproject.toml . ../../examples/python ../../packaging"),
+        words!(
+            "ruff format --check --config=pyproject.toml . ../../examples/python ../../packaging"
+        ),
         words!("mypy"),
         // It asks the `python` on the path where nobody names another, and there may be none.
         words!("pyright --pythonpath {interpreter}"),

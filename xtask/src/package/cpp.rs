@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
+use super::VERSION;
 use super::contents::readme;
 use crate::files::{self, copy};
 use crate::needs::{Toolchain, need};
@@ -15,7 +16,7 @@ pub const CMAKE: Toolchain =
     &[need("CMake and make", "cmake make", || exists("cmake") && exists("make"))];
 
 /// Adds the C++ part to a C package's tree.
-pub fn add(root: &Path, staging: &Path) -> Result<(), String> {
+pub fn add(root: &Path, platform: &Target, staging: &Path) -> Result<(), String> {
     let build = staging.join("build");
     let _ = std::fs::remove_dir_all(&build);
     let prefixes = words!("-DCMAKE_PREFIX_PATH={staging} -DCMAKE_INSTALL_PREFIX={staging}");
@@ -26,12 +27,11 @@ pub fn add(root: &Path, staging: &Path) -> Result<(), String> {
     let _ = std::fs::remove_dir_all(&build);
     readme(root, "packaging/cpp", staging)?;
     for name in ["conanfile.py", "vcpkg/portfile.cmake", "vcpkg/vcpkg.json"] {
-        copy(&root.join("packaging/cpp").join(name), &staging.join(name))?;
+        let text = files::read(&root.join("packaging/cpp").join(name))?;
+        let text = text.replace("@VERSION@", VERSION).replace("@PLATFORM@", &platform.java);
+        files::write(&staging.join(name), &text)?;
     }
     copy(&root.join("packaging/cpp/archive.cmake"), &staging.join("CMakeLists.txt"))?;
-    let port = staging.join("vcpkg/vcpkg.json");
-    let text = files::read(&port)?.replace("@VERSION@", env!("CARGO_PKG_VERSION"));
-    files::write(&port, &text)?;
     copy(&root.join("examples/cpp/quickstart.cpp"), &staging.join("quickstart.cpp"))
 }
 

@@ -58,7 +58,7 @@ pub fn c(builds: &Builds<'_>, target: &Target, folder: &Path) -> Result<PathBuf,
 
 pub fn cpp(builds: &Builds<'_>, target: &Target, folder: &Path) -> Result<PathBuf, String> {
     let tree = with_library("kimberlite-cpp", builds, target, folder)?;
-    cpp::add(builds.root, &tree)?;
+    cpp::add(builds.root, target, &tree)?;
     Ok(tree)
 }
 
