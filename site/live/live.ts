@@ -8,6 +8,7 @@ import moduleBytes from 'kimberlite-module';
 const STREAM = 'site_visits';
 const SHOWN_EVENTS = 8;
 const CONNECT_TIMEOUT_MS = 5000;
+const WATCH_MS = 2000;
 const COUNTS = `SELECT data ->> '$.reason' AS reason, COUNT(*) AS visits FROM ${STREAM}
   GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT ${SHOWN_EVENTS}`;
 
@@ -126,10 +127,27 @@ async function connect(): Promise<void> {
   const own = session;
   controls.disabled = false;
   state.textContent = `Connected to ${typed('address')}.`;
+  void watch(own, state.textContent);
   own.follow().catch((error: unknown) => {
     // A new connection ends the subscription of the old one.
     if (session === own) report(error);
   });
+}
+
+/** Says when the server goes and returns, which the subscription waits out in silence. */
+async function watch(own: Session, connected: string): Promise<void> {
+  let answered = true;
+  while (session === own) {
+    const answers = await own.client.streamInfo(own.stream, { timeoutMs: CONNECT_TIMEOUT_MS }).then(
+      () => true,
+      () => false,
+    );
+    if (session === own && answers !== answered) {
+      state.textContent = answers ? connected : 'The server does not answer. Trying again…';
+    }
+    answered = answers;
+    await new Promise((resolve) => setTimeout(resolve, WATCH_MS));
+  }
 }
 
 function on(selector: string, type: string, act: () => Promise<void> | undefined): void {

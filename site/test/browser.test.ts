@@ -64,10 +64,15 @@ visit("a link into one language's quickstart opens its tab, which stays", async 
   await page.goto(new URL('quickstart.html#wasm-the-token', site).href);
   await page.locator('#wasm-the-token').waitFor();
   assert.deepEqual(await chosen(page), ['Browsers']);
-  await page.goto(new URL('references.html', site).href);
+  await page.goto(new URL('guides/transactions.html', site).href);
+  assert.deepEqual(new Set(await chosen(page)), new Set(['TypeScript']));
   await page.goto(new URL('quickstart.html#java', site).href);
   await page.goto(new URL('guides/transactions.html', site).href);
   assert.deepEqual(new Set(await chosen(page)), new Set(['Java']));
+  await page.goto(new URL('quickstart.html', site).href);
+  await page.locator('.tabbed-labels').first().getByText('Browsers').click();
+  await page.goto(new URL('guides/transactions.html', site).href);
+  assert.deepEqual(new Set(await chosen(page)), new Set(['TypeScript']));
 });
 
 visit('the root leads to the start page, whose search finds an error', async (page) => {
@@ -116,4 +121,24 @@ visit('the live example appends, follows, queries the past and verifies', async 
   assert.deepEqual(await page.locator('#counts li').allTextContents(), ['1check-up']);
   await press('Verify the chain');
   await page.getByText('The chain of 2 events is valid').waitFor();
+});
+
+visit('the live example says when the server goes and returns', async (page) => {
+  let cut = (): unknown => undefined;
+  let isReachable = true;
+  await page.routeWebSocket(/./, (socket) => {
+    cut = () => socket.close();
+    if (isReachable) socket.connectToServer();
+    else cut();
+  });
+  await page.goto(new URL('live.html', site).href);
+  await page.getByLabel('Address').fill(address);
+  await page.getByLabel('Token').fill(token);
+  await page.getByRole('button', { name: 'Connect' }).click();
+  await page.getByText('Connected to').waitFor();
+  isReachable = false;
+  await cut();
+  await page.getByText('The server does not answer').waitFor();
+  isReachable = true;
+  await page.getByText('Connected to').waitFor();
 });
