@@ -44,8 +44,8 @@ function load(): Addon {
   throw new Error(
     `@kimberlite/client found no native addon for ${process.platform}-${process.arch}. ` +
       'It comes as an optional dependency: install without --omit=optional, on the platform ' +
-      'where the program runs. A bundle that runs without node_modules needs kimberlite.node ' +
-      "from the platform's package beside it. " +
+      "where the program runs; from files, install the platform's package too. A bundle that " +
+      "runs without node_modules needs kimberlite.node from the platform's package beside it. " +
       `Tried:\n  ${tried.join('\n  ')}`,
   );
 }

@@ -257,7 +257,9 @@ class Queue implements NativeQueue {
     };
     this.#calls.set(tag, { instance: undefined, decode: nothing });
     start().catch((error: unknown) => {
-      const detail = `the WebAssembly module could not be loaded: ${String(error)}`;
+      const detail =
+        `the WebAssembly module could not be loaded: ${String(error)}. Bundle as an ES module ` +
+        "and copy the package's dist/kimberlite.wasm beside the bundle, or call loadModule(source)";
       this.#end(tag, new ConnectionFailedError(detail));
     });
     return tag;

@@ -113,9 +113,9 @@ function byMessages(): Later {
 
 /**
  * When a request ends, Cloudflare's workers drop its pending callbacks, although others may need
- * them; microtasks still run.
+ * them; microtasks still run. Node 20, in which frameworks prerender pages, has no navigator.
  */
-const isWorker = navigator.userAgent === 'Cloudflare-Workers';
+const isWorker = typeof navigator === 'object' && navigator.userAgent === 'Cloudflare-Workers';
 
 const { setImmediate } = globalThis as { setImmediate?: Later };
 
