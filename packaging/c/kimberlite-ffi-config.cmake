@@ -21,6 +21,16 @@ if(NOT TARGET kimberlite::ffi)
     set(_kimberlite_system m dl)
   endif()
 
+  # Only a warning, because a cross compiler without a toolchain file leaves CMake's processor wrong.
+  if(CMAKE_SYSTEM_NAME STREQUAL "Linux" AND EXISTS "${_kimberlite_shared}")
+    # The field e_machine of the ELF header.
+    file(READ "${_kimberlite_shared}" _kimberlite_machine OFFSET 18 LIMIT 2 HEX)
+    if("${_kimberlite_machine} ${CMAKE_SYSTEM_PROCESSOR}" MATCHES "^(3e00 aarch64|b700 x86_64)$")
+      message(WARNING "${_kimberlite_shared} is for another processor than ${CMAKE_SYSTEM_PROCESSOR}; "
+        "take the archive for ${CMAKE_SYSTEM_PROCESSOR}-linux")
+    endif()
+  endif()
+
   if(EXISTS "${_kimberlite_shared}")
     add_library(kimberlite::ffi SHARED IMPORTED)
     set_target_properties(kimberlite::ffi PROPERTIES

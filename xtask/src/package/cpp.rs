@@ -31,7 +31,6 @@ pub fn add(root: &Path, platform: &Target, staging: &Path) -> Result<(), String>
         let text = text.replace("@VERSION@", VERSION).replace("@PLATFORM@", &platform.java);
         files::write(&staging.join(name), &text)?;
     }
-    copy(&root.join("packaging/cpp/archive.cmake"), &staging.join("CMakeLists.txt"))?;
     copy(&root.join("examples/cpp/quickstart.cpp"), &staging.join("quickstart.cpp"))
 }
 

@@ -84,6 +84,7 @@ fn with_library(
         let names: Vec<&str> = exports.iter().filter_map(|export| export.name).collect();
         cross::import_library(root, target, &names, &tree.join("lib/kimberlite_ffi.dll.lib"))?;
     }
+    files::copy(&root.join("packaging/c/archive.cmake"), &tree.join("CMakeLists.txt"))?;
     licences(root, Artifact::Library, target, &tree)?;
     Ok(tree)
 }

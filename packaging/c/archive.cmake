@@ -1,7 +1,8 @@
 # The CMakeLists.txt of the archive, by which FetchContent takes it without compiling the library.
 cmake_minimum_required(VERSION 3.14)
 include("${CMAKE_CURRENT_LIST_DIR}/lib/cmake/kimberlite-ffi/kimberlite-ffi-config.cmake")
-include("${CMAKE_CURRENT_LIST_DIR}/lib/cmake/Kimberlite/KimberliteTargets.cmake")
+# Only the archive for C++ has it.
+include("${CMAKE_CURRENT_LIST_DIR}/lib/cmake/Kimberlite/KimberliteTargets.cmake" OPTIONAL)
 
 # An imported target is otherwise seen only in this folder.
 foreach(name kimberlite::ffi kimberlite::ffi-static Kimberlite::Kimberlite Kimberlite::Static)
