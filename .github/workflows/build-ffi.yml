@@ -58,6 +58,8 @@ jobs:
         run: |
           mkdir ../upload
           cut -c 67- SHA256SUMS | xargs cp --parents --target-directory ../upload SHA256SUMS
+          # By these notes, a release refuses trial builds and packages of an earlier name.
+          cp --recursive profiles ../upload
       - uses: actions/upload-artifact@v7
         with:
           name: packages
