@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::notices;
+use super::{VERSION, notices};
 use crate::cross::Artifact;
 use crate::files;
 use crate::targets::Target;
@@ -16,9 +16,9 @@ pub fn readme(root: &Path, folder: &str, to: &Path) -> Result<(), String> {
     files::write(&to.join("README.md"), &with_public_links(&text, folder))
 }
 
-/// Links out of a folder on the second level lead to the public repository.
+/// Links out of a folder on the second level lead to this version in the public repository.
 pub fn with_public_links(text: &str, folder: &str) -> String {
-    let public = concat!("](", env!("CARGO_PKG_REPOSITORY"), "/blob/main/");
+    let public = &format!("]({}/blob/v{VERSION}/", env!("CARGO_PKG_REPOSITORY"));
     let parent = folder.split('/').next().unwrap_or_default();
     text.replace("](../../", public).replace("](../", &format!("{public}{parent}/"))
 }
@@ -41,7 +41,7 @@ mod tests {
     #[test]
     fn links_out_of_a_package_lead_to_the_repository() {
         let text = with_public_links("[a](../../docs/a.md) [b](../c/README.md) [c](#c)", "sdks/go");
-        let text = text.replace(concat!(env!("CARGO_PKG_REPOSITORY"), "/blob/main"), "");
+        let text = text.replace(&format!("{}/blob/v{VERSION}", env!("CARGO_PKG_REPOSITORY")), "");
         assert_eq!(text, "[a](/docs/a.md) [b](/sdks/c/README.md) [c](#c)");
     }
 }
