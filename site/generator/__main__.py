@@ -103,6 +103,7 @@ def main() -> None:
         shutil.copyfile(SITE / "node_modules" / path, site / "assets" / name)
     if with_references:
         shutil.copytree(work / "api", site / "api", ignore=shutil.ignore_patterns(".*"))
+        check.unlink_dead(out, site / "api")
     _redirect(out, version, names)
     _refuse(check.problems(out))
 

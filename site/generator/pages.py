@@ -8,6 +8,13 @@ from . import errors, markdown
 from .addresses import ERRORS, QUICKSTARTS, TROUBLESHOOTING, Links, address, error_address
 from .languages import LANGUAGES
 
+# Where a reference's index.html is missing or nearly empty.
+_FIRST_PAGES = {
+    "rust": "kimberlite/index.html",
+    "typescript": "modules/index.html",
+    "csharp": "annotated.html",
+}
+
 _TOOLS = {
     "python": "Sphinx",
     "typescript": "TypeDoc",
@@ -85,7 +92,7 @@ class Pages:
     def _reference(self, key: str) -> str | None:
         if not self._with_references or key not in _TOOLS:
             return None
-        return f"api/{key}/{'kimberlite/' if key == 'rust' else ''}index.html"
+        return f"api/{key}/{_FIRST_PAGES.get(key, 'index.html')}"
 
     def _with_reference(self, text: str, source: str) -> str:
         """A language's page gets a button to its API reference below the heading."""

@@ -64,6 +64,13 @@ def test_a_dead_link_in_a_finished_page_is_noticed(tmp_path: Path, html: str) ->
     assert len(check.problems(tmp_path)) == 1
 
 
+def test_a_dead_link_of_a_reference_becomes_text(tmp_path: Path) -> None:
+    sound = '<a name="1" href="#1-9">lines</a>'
+    write(tmp_path, {"api/a.html": sound + '<a class="b" href="gone?a&amp;b">c</a>'})
+    check.unlink_dead(tmp_path, tmp_path / "api")
+    assert (tmp_path / "api/a.html").read_text("utf-8") == sound + '<a class="b">c</a>'
+
+
 def test_code_is_neither_link_nor_heading() -> None:
     text = "`As[T](row)` [a](b)\n\n```sh\n# [c](d)\n```\n\n# C#\n# C++\n"
     assert markdown.with_links(text, str.upper) == text.replace("(b)", "(B)")
