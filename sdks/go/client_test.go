@@ -136,6 +136,9 @@ func TestErrorsAreFound(t *testing.T) {
 		failure.Detail == "" {
 		t.Errorf("%+v", failure)
 	}
+	if !strings.HasSuffix(failure.HelpURL(), ".github.io/kimberlite/errors/OFFSET_MISMATCH.html") {
+		t.Error(failure.HelpURL())
+	}
 	if text := err.Error(); !strings.Contains(text, "OFFSET_MISMATCH (16)") ||
 		!strings.Contains(text, failure.Detail) {
 		t.Error(text)

@@ -79,6 +79,9 @@ func (e *Error) Unwrap() []error {
 // Timeout returns whether the deadline passed, like errors of package net.
 func (e *Error) Timeout() bool { return e.Code == ErrTimeout }
 
+// HelpURL returns the address of the page with the error's causes and remedies.
+func (e *Error) HelpURL() string { return errorPages + e.Code.Name() + ".html" }
+
 // failed creates an error that this package reports itself.
 func failed(code ErrorCode, format string, arguments ...any) *Error {
 	return &Error{Code: code, Detail: fmt.Sprintf(format, arguments...)}

@@ -297,3 +297,6 @@ func (c *Config) apply(to *options) {
 	to.text("tls_server_name", c.TLSServerName)
 	to.text("client_name", c.ClientName)
 }
+
+// errorPages is the site's folder with a page for each error.
+const errorPages = "https://kimberlitedb.github.io/kimberlite/errors/"

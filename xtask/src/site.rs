@@ -15,6 +15,15 @@ const TOKEN: &str = "site-token";
 
 const DOXYGEN: &[Need] = &[need("Doxygen", "doxygen", || exists("doxygen"))];
 
+/// Where GitHub Pages serves the site of the repository.
+pub fn address() -> Result<String, String> {
+    let repository = env!("CARGO_PKG_REPOSITORY");
+    let path = repository.strip_prefix("https://github.com/").and_then(|it| it.split_once('/'));
+    let (owner, name) =
+        path.ok_or(format!("{repository} is not on GitHub; name its site in {}", file!()))?;
+    Ok(format!("https://{owner}.github.io/{name}"))
+}
+
 /// `cargo xtask site`.
 pub fn prepare_and_build(root: &Path, references: bool) -> Result<(), String> {
     let mut toolchains = vec![PYTHON, NODE, WASM];

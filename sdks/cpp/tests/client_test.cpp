@@ -254,6 +254,7 @@ TEST_F(ClientTest, ErrorsHaveDetails) {
   EXPECT_THAT(error.what(), HasSubstr("STREAM_NOT_FOUND (4): "));
   EXPECT_THAT(std::string(error.detail()), HasSubstr("99"));
   EXPECT_THAT(error.remedy(), HasSubstr("Create the stream"));
+  EXPECT_THAT(error.help_url(), HasSubstr(".github.io/kimberlite/errors/STREAM_NOT_FOUND.html"));
   EXPECT_FALSE(error.retryable());
 }
 

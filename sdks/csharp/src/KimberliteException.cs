@@ -6,7 +6,7 @@ namespace Kimberlite.Client
     /// <remarks>Each kind of error has its own subclass, such as
     /// <see cref="StreamNotFoundException"/>. The <see cref="Detail"/> names the field or limit
     /// that was wrong and says what to do; it never contains a token, event data or a parameter's
-    /// value.</remarks>
+    /// value. <see cref="Exception.HelpLink"/> leads to its causes and remedies.</remarks>
     public abstract class KimberliteException : Exception
     {
         private readonly Failure failure;
@@ -16,6 +16,7 @@ namespace Kimberlite.Client
         {
             this.failure = failure;
             ErrorName = errorName;
+            base.HelpLink = $"{Abi.ErrorPages}{errorName}.html";
         }
 
         /// <summary>The error's number, the same in every language.</summary>

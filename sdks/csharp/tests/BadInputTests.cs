@@ -224,6 +224,8 @@ namespace Kimberlite.Client.Tests
                 () => client.AppendAtAsync(stream, 5, "x"));
             Check.Equal(16, error.Code);
             Check.Equal("OFFSET_MISMATCH", error.ErrorName);
+            var page = ".github.io/kimberlite/errors/OFFSET_MISMATCH.html";
+            Check.True(error.HelpLink!.EndsWith(page), error.HelpLink);
             Check.Equal(0L, error.Value);
             Check.True(!error.Retryable && error.AppendKey == null, "it is not retryable");
             Check.True(error.Message.StartsWith("OFFSET_MISMATCH (16): "), error.Message);

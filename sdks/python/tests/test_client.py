@@ -537,6 +537,7 @@ def test_errors_have_number_name_and_detail(client: Client) -> None:
     error = caught.value
     assert (error.code, error.name, error.retryable) == (4, "STREAM_NOT_FOUND", False)
     assert str(error).startswith("STREAM_NOT_FOUND (4): ")
+    assert error.help_url.endswith(".github.io/kimberlite/errors/STREAM_NOT_FOUND.html")
     assert error.append_key is None
     assert all(kind.code == code for code, kind in ERROR_CLASSES.items())
     assert issubclass(TimedOutError, TimeoutError)

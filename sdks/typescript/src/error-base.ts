@@ -39,6 +39,8 @@ export interface ErrorKind {
   readonly meaning: string;
   /** Whether a new call may succeed later. */
   readonly retryable: boolean;
+  /** The address of the error's page. */
+  readonly helpUrl?: string;
 }
 
 /**
@@ -66,6 +68,8 @@ export class KimberliteError extends Error {
   readonly value: number | bigint;
   /** If an append was sent and its outcome is unknown, the key that settles it. */
   readonly appendKey: AppendKey | undefined;
+  /** The address of the page with the error's causes and remedies. */
+  readonly helpUrl: string;
 
   /** Created by the library; in tests, create one of the subclasses. */
   constructor(kind: ErrorKind, detail: string, facts: ErrorFacts) {
@@ -80,5 +84,6 @@ export class KimberliteError extends Error {
     this.retryAfterMs = facts.retryAfterMs ?? 0;
     this.value = facts.value ?? 0;
     this.appendKey = facts.appendKey;
+    this.helpUrl = kind.helpUrl ?? '';
   }
 }

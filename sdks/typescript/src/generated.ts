@@ -5,6 +5,9 @@ import { type ErrorFacts, KimberliteError } from './error-base.js';
 /** The package's version, which is its native addon's too. */
 export const VERSION = '0.1.0';
 
+/** The site's folder with a page for each error. */
+const ERROR_PAGES = 'https://kimberlitedb.github.io/kimberlite/errors/';
+
 /** The port of a server where none is named. */
 export const DEFAULT_PORT = 5432;
 
@@ -86,6 +89,7 @@ export class NullPointerError extends KimberliteError {
       number: 1,
       meaning: "A required pointer is null.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}NULL_POINTER.html`,
     };
     super(kind, detail, facts);
   }
@@ -103,6 +107,7 @@ export class InvalidUtf8Error extends KimberliteError {
       number: 2,
       meaning: "A string is not valid UTF-8.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}INVALID_UTF8.html`,
     };
     super(kind, detail, facts);
   }
@@ -120,6 +125,7 @@ export class ConnectionFailedError extends KimberliteError {
       number: 3,
       meaning: "No server could be reached.",
       retryable: true,
+      helpUrl: `${ERROR_PAGES}CONNECTION_FAILED.html`,
     };
     super(kind, detail, facts);
   }
@@ -137,6 +143,7 @@ export class StreamNotFoundError extends KimberliteError {
       number: 4,
       meaning: "The stream does not exist in this tenant.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}STREAM_NOT_FOUND.html`,
     };
     super(kind, detail, facts);
   }
@@ -154,6 +161,7 @@ export class PermissionDeniedError extends KimberliteError {
       number: 5,
       meaning: "The token does not allow this.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}PERMISSION_DENIED.html`,
     };
     super(kind, detail, facts);
   }
@@ -171,6 +179,7 @@ export class InvalidDataClassError extends KimberliteError {
       number: 6,
       meaning: "The data class is unknown.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}INVALID_DATA_CLASS.html`,
     };
     super(kind, detail, facts);
   }
@@ -188,6 +197,7 @@ export class OffsetOutOfRangeError extends KimberliteError {
       number: 7,
       meaning: "The offset lies beyond the end of the stream.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}OFFSET_OUT_OF_RANGE.html`,
     };
     super(kind, detail, facts);
   }
@@ -205,6 +215,7 @@ export class QuerySyntaxError extends KimberliteError {
       number: 8,
       meaning: "The SQL statement is not valid.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}QUERY_SYNTAX.html`,
     };
     super(kind, detail, facts);
   }
@@ -222,6 +233,7 @@ export class QueryExecutionError extends KimberliteError {
       number: 9,
       meaning: "The SQL statement failed while it ran.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}QUERY_EXECUTION.html`,
     };
     super(kind, detail, facts);
   }
@@ -239,6 +251,7 @@ export class TenantNotFoundError extends KimberliteError {
       number: 10,
       meaning: "The tenant does not exist.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}TENANT_NOT_FOUND.html`,
     };
     super(kind, detail, facts);
   }
@@ -256,6 +269,7 @@ export class AuthFailedError extends KimberliteError {
       number: 11,
       meaning: "The token is missing or unknown.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}AUTH_FAILED.html`,
     };
     super(kind, detail, facts);
   }
@@ -273,6 +287,7 @@ export class TimeoutError extends KimberliteError {
       number: 12,
       meaning: "The deadline passed before the call was done.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}TIMEOUT.html`,
     };
     super(kind, detail, facts);
   }
@@ -290,6 +305,7 @@ export class InternalError extends KimberliteError {
       number: 13,
       meaning: "Kimberlite has an internal error.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}INTERNAL.html`,
     };
     super(kind, detail, facts);
   }
@@ -307,6 +323,7 @@ export class ClusterUnavailableError extends KimberliteError {
       number: 14,
       meaning: "The database could not be reached, or the connection was lost during its answer; nothing was changed.",
       retryable: true,
+      helpUrl: `${ERROR_PAGES}CLUSTER_UNAVAILABLE.html`,
     };
     super(kind, detail, facts);
   }
@@ -324,6 +341,7 @@ export class UnknownError extends KimberliteError {
       number: 15,
       meaning: "An error that this version does not know.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}UNKNOWN.html`,
     };
     super(kind, detail, facts);
   }
@@ -341,6 +359,7 @@ export class OffsetMismatchError extends KimberliteError {
       number: 16,
       meaning: "The stream's next offset is not the expected one.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}OFFSET_MISMATCH.html`,
     };
     super(kind, detail, facts);
   }
@@ -358,6 +377,7 @@ export class StreamExistsError extends KimberliteError {
       number: 17,
       meaning: "A stream of this name exists with another data class.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}STREAM_EXISTS.html`,
     };
     super(kind, detail, facts);
   }
@@ -375,6 +395,7 @@ export class InvalidArgumentError extends KimberliteError {
       number: 18,
       meaning: "An argument is not valid.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}INVALID_ARGUMENT.html`,
     };
     super(kind, detail, facts);
   }
@@ -392,6 +413,7 @@ export class LimitExceededError extends KimberliteError {
       number: 19,
       meaning: "A limit was exceeded.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}LIMIT_EXCEEDED.html`,
     };
     super(kind, detail, facts);
   }
@@ -409,6 +431,7 @@ export class ClosedError extends KimberliteError {
       number: 20,
       meaning: "The client, cursor or subscription is closed.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}CLOSED.html`,
     };
     super(kind, detail, facts);
   }
@@ -426,6 +449,7 @@ export class CancelledError extends KimberliteError {
       number: 21,
       meaning: "The call was cancelled.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}CANCELLED.html`,
     };
     super(kind, detail, facts);
   }
@@ -443,6 +467,7 @@ export class ProtocolError extends KimberliteError {
       number: 22,
       meaning: "The other side broke the protocol.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}PROTOCOL.html`,
     };
     super(kind, detail, facts);
   }
@@ -460,6 +485,7 @@ export class StorageError extends KimberliteError {
       number: 23,
       meaning: "The disk or the data folder failed.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}STORAGE.html`,
     };
     super(kind, detail, facts);
   }
@@ -477,6 +503,7 @@ export class OverloadedError extends KimberliteError {
       number: 24,
       meaning: "The server has no room for this request now.",
       retryable: true,
+      helpUrl: `${ERROR_PAGES}OVERLOADED.html`,
     };
     super(kind, detail, facts);
   }
@@ -494,6 +521,7 @@ export class ForkedError extends KimberliteError {
       number: 25,
       meaning: "The process was forked after the library was used.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}FORKED.html`,
     };
     super(kind, detail, facts);
   }
@@ -511,6 +539,7 @@ export class PanicError extends KimberliteError {
       number: 26,
       meaning: "A defect inside Kimberlite was caught; this call failed.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}PANIC.html`,
     };
     super(kind, detail, facts);
   }
@@ -528,6 +557,7 @@ export class VersionMismatchError extends KimberliteError {
       number: 27,
       meaning: "Two parts have incompatible versions.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}VERSION_MISMATCH.html`,
     };
     super(kind, detail, facts);
   }
@@ -545,6 +575,7 @@ export class CorruptionError extends KimberliteError {
       number: 28,
       meaning: "Stored data is damaged.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}CORRUPTION.html`,
     };
     super(kind, detail, facts);
   }
@@ -562,6 +593,7 @@ export class ProducerExpiredError extends KimberliteError {
       number: 29,
       meaning: "The producer of this append has expired, so the outcome can no longer be determined.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}PRODUCER_EXPIRED.html`,
     };
     super(kind, detail, facts);
   }
@@ -579,6 +611,7 @@ export class ReaderTakenError extends KimberliteError {
       number: 30,
       meaning: "The named reader has another owner, or was deleted.",
       retryable: false,
+      helpUrl: `${ERROR_PAGES}READER_TAKEN.html`,
     };
     super(kind, detail, facts);
   }

@@ -433,7 +433,11 @@ test('log messages reach a logger, and stop when logging is turned off', async (
   const { port } = hangingUp.address() as AddressInfo;
   // The lost connection ends the call and is logged; a deadline that came first would not be.
   const options = { addresses: [`127.0.0.1:${port}`], tenantId: 1, connectTimeoutMs: 60_000 };
-  await assert.rejects(Client.connect(options), { code: 'CONNECTION_FAILED', retryable: true });
+  await assert.rejects(Client.connect(options), {
+    code: 'CONNECTION_FAILED',
+    retryable: true,
+    helpUrl: /\.github\.io\/kimberlite\/errors\/CONNECTION_FAILED\.html$/,
+  });
   while (lines.length === 0) {
     await new Promise((resolve) => setImmediate(resolve));
   }

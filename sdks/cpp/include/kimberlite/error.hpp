@@ -38,6 +38,8 @@ class Error : public std::exception {
   const char *name() const noexcept { return kmb_error_name(static_cast<KmbError>(code())); }
   /// What to do about it.
   const char *remedy() const noexcept { return kmb_error_remedy(static_cast<KmbError>(code())); }
+  /// The address of the page with its causes and remedies.
+  std::string help_url() const { return std::string(error_pages) + name() + ".html"; }
   /// The name, the number, what it means, and the detail.
   const char *what() const noexcept override { return state_->text.c_str(); }
   /// Which field or limit was wrong, and how. It never contains a token, event data or a

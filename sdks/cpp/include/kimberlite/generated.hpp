@@ -16,6 +16,9 @@ inline namespace KIMBERLITE_MODE {
 /// The version of this SDK, and of the library that it was made for.
 inline constexpr const char *version = "0.1.0";
 
+/// The site's folder with a page for each error.
+inline constexpr const char *error_pages = "https://kimberlitedb.github.io/kimberlite/errors/";
+
 /// The port of a server where an address names none.
 inline constexpr std::uint16_t default_port = 5432;
 

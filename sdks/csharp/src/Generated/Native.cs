@@ -11,6 +11,9 @@ namespace Kimberlite.Client
         /// <summary>The version of the C ABI that this package was made for.</summary>
         internal const uint Version = 1;
 
+        /// <summary>The site's folder with a page for each error.</summary>
+        internal const string ErrorPages = "https://kimberlitedb.github.io/kimberlite/errors/";
+
         /// <summary>The expected offset of an append that may land anywhere.</summary>
         internal const ulong AnyOffset = ulong.MaxValue;
 

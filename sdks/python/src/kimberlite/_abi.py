@@ -9,6 +9,7 @@ from typing import Any, Final
 
 ABI_VERSION: Final = 1
 UNKNOWN_CODE: Final = 15
+ERROR_PAGES: Final = "https://kimberlitedb.github.io/kimberlite/errors/"
 ANY_OFFSET: Final = 18446744073709551615
 """The expected offset of an append that may land anywhere."""
 NO_OFFSET: Final = 18446744073709551615

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import ClassVar, NamedTuple
 
-from kimberlite._abi import UNKNOWN_CODE
+from kimberlite._abi import ERROR_PAGES, UNKNOWN_CODE
 
 
 class AppendKey(NamedTuple):
@@ -57,6 +57,11 @@ class KimberliteError(Exception):
         """How long to wait before trying again, in milliseconds, if the error is retryable."""
         self.append_key = append_key
         """If an append was sent and its outcome is unknown, the key that settles it."""
+
+    @property
+    def help_url(self) -> str:
+        """The address of the page with the error's causes and remedies."""
+        return f"{ERROR_PAGES}{self.name}.html"
 
     def __str__(self) -> str:
         text = f"{self.name} ({self.code}): {self.message}"

@@ -11,6 +11,11 @@ final class Abi {
     static final int VERSION = 1;
 
     /**
+     * The site's folder with a page for each error.
+     */
+    static final String ERROR_PAGES = "https://kimberlitedb.github.io/kimberlite/errors/";
+
+    /**
      * The expected offset of an append that may land anywhere.
      */
     static final long ANY_OFFSET = -1L;

@@ -48,6 +48,15 @@ public abstract class KimberliteException extends RuntimeException {
     }
 
     /**
+     * The page with the error's causes and remedies.
+     *
+     * @return its address
+     */
+    public String helpUrl() {
+        return Abi.ERROR_PAGES + errorName + ".html";
+    }
+
+    /**
      * Which field or limit was wrong, and how.
      *
      * @return the detail; may be empty

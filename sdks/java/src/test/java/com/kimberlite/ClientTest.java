@@ -311,6 +311,7 @@ class ClientTest {
                         () -> client.appendAt(stream, 5, numbers(1)));
         assertEquals(16, error.code());
         assertEquals("OFFSET_MISMATCH", error.errorName());
+        assertTrue(error.helpUrl().endsWith(".github.io/kimberlite/errors/OFFSET_MISMATCH.html"));
         assertEquals(0, error.value());
         assertFalse(error.retryable());
         assertEquals(Optional.empty(), error.appendKey());
