@@ -76,8 +76,8 @@ if command -v cmake >/dev/null; then
     cmake -S . -B other -DCMAKE_PREFIX_PATH="$prefix" -DCMAKE_SYSTEM_NAME=Linux -DCMAKE_SYSTEM_PROCESSOR=aarch64 >log 2>&1
     grep -q aarch64-linux log || { echo "CMake did not warn of another processor" >&2; exit 1; }
   fi
-  # A tree that install.sh made is not an archive.
-  if [ -f "$prefix/CMakeLists.txt" ]; then
+  # FetchContent takes only an archive, which unlike the tree of install.sh has the quickstart.
+  if [ -f "$prefix/quickstart.c" ]; then
     fetch="include(FetchContent)\nFetchContent_Declare(kimberlite SOURCE_DIR $prefix)\nFetchContent_MakeAvailable(kimberlite)"
     awk -v fetch="$fetch" '{ print /^find_package/ ? fetch : $0 }' "$here/CMakeLists.txt" >CMakeLists.txt
     { cmake -S . -B fetched && cmake --build fetched; } >log 2>&1 || { cat log; exit 1; }

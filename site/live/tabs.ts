@@ -1,4 +1,4 @@
-/** Remembers the language of a tab that a link opens; the theme remembers only a click on it. */
+/** Remembers what the theme does not: a tab that a link opens, and a language's second choice. */
 
 // The theme's own storage, in which the first label that a set of tabs has is the chosen one.
 declare function __md_get(key: '__tabs'): string[] | null;
