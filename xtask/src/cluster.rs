@@ -4,11 +4,12 @@
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use kimberlite_testbed::{Cluster, Direction, Filter, MEMBERS, Relay};
 use serde::Deserialize;
 
+use crate::process::lock;
 use crate::server::Setup;
 
 /// Half the default. An election that a busy machine causes by mistake fails no test.
@@ -47,11 +48,6 @@ struct State {
 type Shared = Arc<Mutex<State>>;
 /// Unset before the first connection, and `None` if choosing has failed.
 type Target = Arc<OnceLock<Option<SocketAddr>>>;
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A panic has been printed, and leaves servers that must still be stopped.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// Three running servers; dropping it stops them.
 pub struct TestCluster {

@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use crate::native::{self, PROFILE};
 use crate::process::{cargo, cmd, output, path_with, quiet, run, target, words};
-use crate::{csharp, files, go, python, typescript, version};
+use crate::{csharp, files, go, python, typescript};
 
 const RELEASED: &str = "2dc948e";
 
@@ -83,7 +83,7 @@ fn assemble(root: &Path) -> Result<PathBuf, String> {
     })?;
     quiet(cmd!("tar -xf {folder}/released.tar -C {folder}"))?;
     let replaced = quiet(cmd!("git ls-files {RELEASED_FILES...}").current_dir(root))?;
-    for path in version::tracked(root)? {
+    for path in files::tracked(root)? {
         if path.starts_with("sdks/") && !replaced.lines().any(|line| line == path) {
             files::copy(&root.join(&path), &folder.join(&path))?;
         }
@@ -102,7 +102,7 @@ fn run_example(tree: &Tree<'_>, program: &mut Command) -> Result<(), String> {
 fn command(tree: &Tree<'_>) -> Result<(), String> {
     let Tree { root, folder, .. } = tree;
     run(native::build(root, PROFILE).args(["--bin", "kimberlite"]))?;
-    let path = path_with(&[target(root).join(PROFILE)], &[])?;
+    let path = path_with(&[native::built(root)], &[])?;
     run_example(tree, cmd!("sh -e {folder}/examples/cli/tour.sh").env("PATH", path))
 }
 
@@ -181,7 +181,7 @@ fn typescript(tree: &Tree<'_>) -> Result<(), String> {
 fn java(tree: &Tree<'_>) -> Result<(), String> {
     let mut tests = "-Dtest=ExamplesTest,ClientTest,AsyncTest,TypesTest,ExtensionTest".to_string();
     tests.extend(tree.differences.java.iter().map(|test| format!(",!{test}")));
-    let native = target(tree.root).join(PROFILE);
+    let native = native::built(tree.root);
     let mut maven = crate::java::maven(tree.root, PROFILE)?;
     maven.args(words!("test {tests} -Dnative.folder={native}"));
     run(maven.current_dir(tree.folder.join("sdks/java")))

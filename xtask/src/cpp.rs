@@ -12,21 +12,30 @@ pub fn build(root: &Path, source: &str, name: &str) -> Result<PathBuf, String> {
     native::compile(root, "c++", &[root.join(source)], name, &more)
 }
 
-/// The reference, style and clang-tidy; the tests with each compiler and sanitizer, and the
-/// examples.
-pub fn test(root: &Path) -> Result<(), String> {
+fn step(root: &Path, program: &str, arguments: &[&str]) -> Result<(), String> {
+    println!("--- {program} {}", arguments.join(" "));
+    run(command(program, arguments).current_dir(root.join("sdks/cpp")))
+}
+
+fn test_preset(root: &Path, preset: &str) -> Result<(), String> {
     native::build_library(root)?;
-    let step = |program: &str, arguments: &[&str]| {
-        println!("--- {program} {}", arguments.join(" "));
-        run(command(program, arguments).current_dir(root.join("sdks/cpp")))
-    };
-    step("doxygen", &[])?;
-    // The checks run beside the compilers, so that no core is idle.
-    let builds = [("test", &["--target", "all", "lint"][..]), ("address", &[]), ("thread", &[])];
-    for (preset, more) in builds {
-        step("cmake", &["--preset", preset])?;
-        step("cmake", &[&["--build", "--preset", preset], more].concat())?;
-        step("ctest", &["--preset", preset])?;
-    }
-    Ok(())
+    step(root, "cmake", &["--preset", preset])?;
+    step(root, "cmake", &["--build", "--preset", preset])?;
+    step(root, "ctest", &["--preset", preset])
+}
+
+pub fn test(root: &Path) -> Result<(), String> {
+    test_preset(root, "test")
+}
+
+pub fn sanitizers(root: &Path) -> Result<(), String> {
+    test_preset(root, "address")?;
+    test_preset(root, "thread")
+}
+
+pub fn lint(root: &Path) -> Result<(), String> {
+    native::build_library(root)?;
+    step(root, "doxygen", &[])?;
+    step(root, "cmake", &["--preset", "test"])?;
+    step(root, "cmake", &["--build", "--preset", "lint"])
 }

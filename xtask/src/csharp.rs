@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::files::{inside, write};
-use crate::native::{self, PROFILE};
+use crate::native;
 use crate::process::{Arguments, cmd, command, exists, quiet, run, target, words};
 use crate::typescript::npm;
 
@@ -125,12 +125,12 @@ pub fn scenario_runner(root: &Path) -> Result<Command, String> {
 pub fn example(root: &Path, name: &str) -> Result<Command, String> {
     let examples = program(root, "examples/csharp/Examples.csproj")?;
     let mut command = dotnet(root, words!("{examples} {name}"))?;
-    command.env("KIMBERLITE_LIBRARY", target(root).join(PROFILE).join(native::library_name()));
+    command.env("KIMBERLITE_LIBRARY", native::built(root).join(native::library_name()));
     Ok(command)
 }
 
 /// Style, the compiler with every warning an error, and the tests, which run the examples too.
-pub fn test(root: &Path) -> Result<(), String> {
+pub fn lint(root: &Path) -> Result<(), String> {
     // What the compiler does not look at: the width of lines, tabs, and blanks at their ends.
     let mut untidy = command("git", ["grep", "--untracked", "-nP", r"(*UTF).{101}|\t|\s$", "--"]);
     untidy.args(["*.cs", ":!*/Generated/*"]).current_dir(root);
@@ -138,6 +138,10 @@ pub fn test(root: &Path) -> Result<(), String> {
     if untidy.status().map_err(|e| format!("git: {e}"))?.code() != Some(1) {
         return Err("C# has more than 100 columns, tabs or blanks at the end, see above".into());
     }
+    Ok(())
+}
+
+pub fn test(root: &Path) -> Result<(), String> {
     native::build_library(root)?;
     run(dotnet(root, words!("run --project tests"))?)
 }

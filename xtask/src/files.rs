@@ -84,3 +84,14 @@ pub fn below(folder: &Path, end: &str, skipped: &[&str]) -> Vec<PathBuf> {
     found.sort();
     found
 }
+
+pub fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// The files that Git knows, by their paths from the root.
+pub fn tracked(root: &Path) -> Result<Vec<String>, String> {
+    let listed = quiet(cmd!("git ls-files -z").current_dir(root))?;
+    let paths = listed.split_terminator('\0').filter(|path| root.join(path).is_file());
+    Ok(paths.map(String::from).collect())
+}

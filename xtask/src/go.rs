@@ -35,7 +35,7 @@ pub fn build(root: &Path, folder: &str, source: &str, name: &str) -> Result<Path
 
 /// Style, the checkers, every system's build, and the tests: without cgo, with the race detector,
 /// and with the lowest and the newest Go.
-pub fn test(root: &Path) -> Result<(), String> {
+pub fn lint(root: &Path) -> Result<(), String> {
     let folders = ["sdks/go", "examples/go", "benches/go", "packaging/go"].map(|f| root.join(f));
     let unformatted = quiet(cmd!("gofmt -l").args(&folders))?;
     let [package, examples, benches, _] = folders;
@@ -65,11 +65,21 @@ pub fn test(root: &Path) -> Result<(), String> {
         println!("--- {system}");
         run(plain(&package, ["build", "."]).env("GOOS", system))?;
     }
+    Ok(())
+}
+
+pub fn test(root: &Path) -> Result<(), String> {
     native::build_library(root)?;
-    check(&mut plain(&package, ["test", "-count=1", "./..."]))?;
+    let package = root.join("sdks/go");
+    run(plain(&package, ["test", "-count=1", "./..."]))
+}
+
+pub fn versions(root: &Path) -> Result<(), String> {
+    native::build_library(root)?;
+    let package = root.join("sdks/go");
     // The detector needs cgo; the library is called in the same way. It takes memory of its own.
     let race = words!("test -count=1 -race -skip=Leaks|Examples ./...");
-    check(plain(&package, race).env("CGO_ENABLED", "1"))?;
+    run(plain(&package, race).env("CGO_ENABLED", "1"))?;
     VERSIONS.into_iter().try_for_each(|version| other_version(&package, version))
 }
 

@@ -21,7 +21,7 @@ pub fn java() -> PathBuf {
 
 /// Maven for the package, whose native library is built first.
 pub fn maven(root: &Path, profile: &str) -> Result<Command, String> {
-    run(native::build(root, profile).args(["--package", "kimberlite-jni", "--lib"]))?;
+    native::build_package(root, "kimberlite-jni", profile)?;
     let mut maven = cmd!("mvn --batch-mode --no-transfer-progress");
     maven.current_dir(package(root));
     if profile != PROFILE {
@@ -77,7 +77,14 @@ fn default_version() -> Result<u32, String> {
 /// Style, the compiler's and Error Prone's checks, the reference without a warning and the tests;
 /// the tests once more on the lowest and the newest Java that are here.
 pub fn test(root: &Path) -> Result<(), String> {
-    run(maven(root, PROFILE)?.arg("verify"))?;
+    run(maven(root, PROFILE)?.arg("test"))
+}
+
+pub fn lint(root: &Path) -> Result<(), String> {
+    run(maven(root, PROFILE)?.args(["verify", "-DskipTests"]))
+}
+
+pub fn versions(root: &Path) -> Result<(), String> {
     let default = default_version()?;
     let others = installed();
     let lowest = others.iter().find(|(version, _)| *version == LOWEST);

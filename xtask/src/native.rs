@@ -3,45 +3,57 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+pub use xtask_launcher::built;
+
 use crate::files;
+use crate::once::once;
 use crate::process::{cargo, cmd, exists, run, target, words};
 
-/// The profile of what other languages load: quick at run time, without the cost of a release.
-pub const PROFILE: &str = "fast";
+/// The profile of the development build, which the quickstart and all tests share.
+pub const PROFILE: &str = "dev";
 
-/// What is shipped, and what the tests load and run beside it.
+/// The packages whose features a release build has; those of tests stay out of it.
 const SHIPPED: [&str; 3] = ["kimberlite-ffi", "kimberlite-server", "kimberlite-cli"];
-const TESTED: [&str; 4] =
-    ["kimberlite-node", "kimberlite-jni", "kimberlite-scenarios", "kimberlite-reliability"];
 
-/// Cargo, to build something of the workspace. Packages that are built together share the features
-/// of what they depend on: as these are always named, nothing is compiled again with other features
-/// for the next thing that is built. What is built of them, the caller adds: `--lib`, `--bin NAME`.
+/// `cargo build` with the same features whichever targets the caller adds: `--lib`, `--bin NAME`.
 pub fn build(root: &Path, profile: &str) -> Command {
-    let mut build = cargo(root, ["build", "--profile", profile]);
-    // A release has the features that users need, and none for the sake of tests.
-    let tested = if profile == PROFILE { &TESTED[..] } else { &[] };
-    for package in SHIPPED.iter().chain(tested) {
-        build.args(["--package", package]);
+    if profile == PROFILE {
+        return xtask_launcher::build(root);
     }
+    let mut build = cargo(root, ["build", "--profile", profile]);
+    build.args(SHIPPED.iter().flat_map(|package| ["--package", package]));
     build
 }
 
-/// Builds the C library; returns the folder that it is in.
+/// Builds everything that the SDKs' tests load or run.
+pub fn build_all(root: &Path) -> Result<(), String> {
+    let programs = words!("--bin kimberlite-server --bin kimberlite --bin kimberlite-scenarios");
+    once("native", || run(build(root, PROFILE).arg("--lib").args(programs)))
+}
+
+/// Builds the C, Node and JNI libraries; returns their directory.
 pub fn build_library(root: &Path) -> Result<PathBuf, String> {
-    run(build(root, PROFILE).arg("--lib"))?;
-    Ok(target(root).join(PROFILE))
+    build_all(root).map(|()| built(root))
 }
 
 /// Builds the server; returns its path.
 pub fn build_server(root: &Path) -> Result<PathBuf, String> {
-    build_program(root, "kimberlite-server")
+    build_all(root).map(|()| built(root).join("kimberlite-server"))
 }
 
-/// Builds the program that is called like its package; returns its path.
-pub fn build_program(root: &Path, package: &str) -> Result<PathBuf, String> {
-    run(build(root, PROFILE).args(["--bin", package]))?;
-    Ok(target(root).join(PROFILE).join(package))
+/// Builds any program of the workspace; returns its path.
+pub fn build_program(root: &Path, name: &str) -> Result<PathBuf, String> {
+    once(name, || run(build(root, PROFILE).args(["--bin", name])))?;
+    Ok(built(root).join(name))
+}
+
+/// Builds a package's library in any profile; returns its directory.
+pub fn build_package(root: &Path, package: &str, profile: &str) -> Result<PathBuf, String> {
+    if profile == PROFILE {
+        return build_library(root);
+    }
+    run(build(root, profile).args(["--package", package, "--lib"]))?;
+    Ok(target(root).join(profile))
 }
 
 /// The C library's file name on this platform.
@@ -77,7 +89,7 @@ pub fn compile(
     let folder = target(root).join("c");
     files::create(&folder)?;
     let program = folder.join(name);
-    let mut compiler = cmd!("{compiler} -O1 -g -Wall -Wextra -Wpedantic -Werror");
+    let mut compiler = cmd!("{compiler} -Wall -Wextra -Wpedantic -Werror");
     compiler.args(words!("-I {root}/crates/kimberlite-ffi {sources...} -o {program}"));
     run(compiler.args(words!("-L {library} -lkimberlite_ffi -Wl,-rpath,{library} {more...}")))?;
     Ok(program)

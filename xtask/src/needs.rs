@@ -2,10 +2,9 @@
 
 use std::collections::HashSet;
 use std::path::Path;
-use std::process::Stdio;
 
 use crate::process::{cmd, command, exists, quiet, run};
-use crate::{csharp, go, native, typescript, wasm};
+use crate::{cross, csharp, go, native, typescript, wasm};
 
 /// Something that must be installed.
 pub struct Need {
@@ -13,19 +12,35 @@ pub struct Need {
     /// The packages of Debian and its kin, separated by spaces.
     pub package: &'static str,
     pub present: fn() -> bool,
+    /// How to get it, if there is a better way than Debian's packages.
+    pub command: Option<&'static str>,
+}
+
+impl Need {
+    pub const fn enabled_by(self, command: &'static str) -> Need {
+        Need { command: Some(command), ..self }
+    }
 }
 
 pub const fn need(what: &'static str, package: &'static str, present: fn() -> bool) -> Need {
-    Need { what, package, present }
+    Need { what, package, present, command: None }
 }
 
 /// What a language's programs are built and run with.
 pub type Toolchain = &'static [Need];
 
-/// The labels of what is not here.
-pub fn missing<'a>(needs: impl IntoIterator<Item = &'a Need>) -> Vec<String> {
-    let missing = needs.into_iter().filter(|need| !(need.present)());
-    missing.map(|need| format!("{} (Debian: {})", need.what, need.package)).collect()
+/// What is missing and the commands that install it; `None` if nothing is missing.
+pub fn advice<'a>(needs: impl IntoIterator<Item = &'a Need>) -> Option<String> {
+    let missing: Vec<&Need> = needs.into_iter().filter(|need| !(need.present)()).collect();
+    let names: Vec<&str> = missing.iter().map(|need| need.what).collect();
+    let mut text = format!("needs {}", names.join("; "));
+    text.extend(missing.iter().filter_map(|need| Some(format!("\n    {}", need.command?))));
+    let from_debian = missing.iter().filter(|need| need.command.is_none());
+    let packages: Vec<&str> = from_debian.map(|need| need.package).collect();
+    if !packages.is_empty() {
+        text += &format!("\n    sudo apt-get install {}", packages.join(" "));
+    }
+    (!missing.is_empty()).then_some(text)
 }
 
 pub const C: Toolchain = &[
@@ -43,11 +58,8 @@ pub const PYTHON: Toolchain = &[
     }),
 ];
 
-pub const GO: Toolchain = &[need(
-    "Go 1.21 or newer, which fetches the version that it needs (or: https://go.dev/dl)",
-    "golang-go",
-    go::is_ready,
-)];
+pub const GO: Toolchain = &[need("Go 1.21 or newer", "golang-go", go::is_ready)
+    .enabled_by("sudo apt-get install golang-go    # or https://go.dev/dl if that is older")];
 
 pub const NODE: Toolchain =
     &[need("Node 18 or newer, with npm", "nodejs npm", typescript::is_ready)];
@@ -57,17 +69,16 @@ pub const JAVA: Toolchain = &[
     need("Maven", "maven", || exists("mvn")),
 ];
 
-pub const DOTNET: Toolchain = &[need(
-    "the SDK of .NET Core 3.1, or on Linux on x86-64 npm and pip, which fetch it",
-    "npm python3-pip",
-    csharp::is_ready,
-)];
+pub const DOTNET: Toolchain =
+    &[need("the .NET SDK 8 or newer, or micromamba", "", csharp::is_ready)
+        .enabled_by("sudo apt-get install dotnet-sdk-8.0    # Ubuntu; otherwise https://dot.net")];
 
-pub const WASM: Toolchain = &[need(
-    "Rust for WebAssembly (or: rustup target add wasm32-unknown-unknown)",
-    "rustc-web cargo-web rust-web-src rust-web-llvm",
-    wasm::is_ready,
-)];
+pub const CONDA: Toolchain =
+    &[need("micromamba", "", || exists("micromamba"))
+        .enabled_by("see https://mamba.readthedocs.io")];
+
+pub const WASM: Toolchain = &[need("Rust for WebAssembly", cross::DEBIAN, wasm::is_ready)
+    .enabled_by("rustup target add wasm32-unknown-unknown")];
 
 /// What a release is sent and signed with.
 pub const RELEASE: Toolchain = &[
@@ -79,9 +90,7 @@ pub const RELEASE: Toolchain = &[
 pub fn has_header(name: &str) -> bool {
     // The preprocessor also takes C++ headers, if the language is given.
     let language = if name.ends_with(".hpp") || name.starts_with("gmock") { "c++" } else { "c" };
-    let mut compiler = command(native::cc(), ["-E", "-x", language, "-include", name, "-"]);
-    compiler.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    compiler.status().is_ok_and(|status| status.success())
+    quiet(command(native::cc(), ["-M", "-x", language, "-include", name, "-"])).is_ok()
 }
 
 /// The words before a command that changes the machine; none if this process may not change it.
@@ -102,11 +111,12 @@ pub fn install(root: &Path, needs: impl IntoIterator<Item = &'static Need>) -> R
     if missing.is_empty() {
         return Ok(());
     }
-    let mut packages: Vec<&str> = missing.iter().flat_map(|need| need.package.split(' ')).collect();
+    let mut packages: Vec<&str> =
+        missing.iter().flat_map(|need| need.package.split_whitespace()).collect();
     packages.sort_unstable();
     packages.dedup();
     let names = packages.join(" ");
-    if let Some(before) = as_root().filter(|_| exists("apt-get")) {
+    if let Some(before) = as_root().filter(|_| exists("apt-get") && !packages.is_empty()) {
         println!("installing {names}");
         let install = [&["install", "--yes", "--no-install-recommends"], &packages[..]].concat();
         for arguments in [&["update"], &install[..]] {
@@ -115,9 +125,5 @@ pub fn install(root: &Path, needs: impl IntoIterator<Item = &'static Need>) -> R
             run(apt.current_dir(root).env("DEBIAN_FRONTEND", "noninteractive"))?;
         }
     }
-    let missing = self::missing(missing).join("\n  ");
-    if missing.is_empty() {
-        return Ok(());
-    }
-    Err(format!("missing:\n  {missing}\nOn Debian and Ubuntu: sudo apt-get install {names}"))
+    advice(missing).map_or(Ok(()), |advice| Err(format!("this command {advice}")))
 }

@@ -1,23 +1,33 @@
-//! Runs other programs, so that a failure names the command that failed.
+//! Runs other programs. Each has a time limit, and an error names the command that failed.
 
 use std::borrow::BorrowMut;
+use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
-use std::io::{BufRead, BufReader};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::sync::mpsc;
-use std::time::{Duration, Instant};
+use std::process::{Command, ExitStatus, Stdio};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tempfile::NamedTempFile;
+pub use xshell;
+use xtask_launcher::deadline;
+pub use xtask_launcher::deadline::DEFAULT_LIMIT;
+pub use xtask_launcher::target;
 
 /// The words of a line, as xshell splits it: `{name}` is a variable, which stays one word whatever
 /// it holds, and `{names...}` a list of words. No shell runs.
+#[macro_export]
 macro_rules! words {
     ($line:literal) => {{
-        let shell = xshell::Shell::new().expect("the current folder exists");
-        $crate::process::words_of(&xshell::cmd!(shell, $line).into())
+        let shell = $crate::process::xshell::Shell::new().expect("the current folder exists");
+        $crate::process::words_of(&$crate::process::xshell::cmd!(shell, $line).into())
     }};
 }
 
 /// The [`command`] that a line of [`words!`] spells.
+#[macro_export]
 macro_rules! cmd {
     ($line:literal) => {{
         let words = $crate::process::words!($line);
@@ -25,7 +35,7 @@ macro_rules! cmd {
     }};
 }
 
-pub(crate) use {cmd, words};
+pub use {cmd, words};
 
 /// The program and its arguments.
 pub fn words_of(command: &Command) -> Vec<OsString> {
@@ -43,41 +53,16 @@ pub fn command(program: impl AsRef<OsStr>, arguments: impl Arguments) -> Command
 pub trait Arguments: IntoIterator<Item: AsRef<OsStr>> {}
 impl<T: IntoIterator<Item: AsRef<OsStr>>> Arguments for T {}
 
-/// Where programs find libraries, without the folders of this program's own build: Cargo adds them,
-/// and a program would load that build's library instead of the one that it was linked against.
-pub fn library_path() -> Option<OsString> {
-    let given = std::env::var_os("LD_LIBRARY_PATH")?;
-    let own = std::env::current_exe().ok()?.parent()?.to_path_buf();
-    std::env::join_paths(std::env::split_paths(&given).filter(|path| !path.starts_with(&own))).ok()
-}
-
 /// Cargo, as the one that runs this program, in the repository.
 pub fn cargo(root: &Path, arguments: impl Arguments) -> Command {
-    cargo_at(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()), root, arguments)
+    cargo_at(xtask_launcher::cargo_program(), root, arguments)
 }
 
 /// The Cargo of any toolchain, in the repository.
 pub fn cargo_at(program: impl AsRef<OsStr>, root: &Path, arguments: impl Arguments) -> Command {
-    let mut command = command(program, arguments);
-    command.current_dir(root);
-    // What Cargo tells this program: build scripts that look at it would run again, and all that
-    // depends on them, wherever somebody builds without xtask in between.
-    let set = configured(root);
-    for (name, value) in std::env::vars_os() {
-        let (Some(name), Some(value)) = (name.to_str(), value.to_str()) else { continue };
-        let own = name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
-        if own || set.get(name).is_some_and(|set| set.as_str() == Some(value)) {
-            command.env_remove(name);
-        }
-    }
-    command
-}
-
-/// The variables that .cargo/config.toml sets, which Cargo reads there by itself.
-fn configured(root: &Path) -> toml::Table {
-    let text = std::fs::read_to_string(root.join(".cargo/config.toml")).unwrap_or_default();
-    let config = text.parse::<toml::Table>().unwrap_or_default();
-    config.get("env").and_then(|env| env.as_table()).cloned().unwrap_or_default()
+    let mut cargo = xtask_launcher::cargo(program, root);
+    cargo.args(arguments);
+    cargo
 }
 
 /// The same command once more, to be run with further arguments.
@@ -123,73 +108,123 @@ pub fn shown(command: &Command) -> String {
 }
 
 /// Runs it with its output visible.
-pub fn run(mut command: impl BorrowMut<Command>) -> Result<(), String> {
-    let command = command.borrow_mut();
-    let status = command.status().map_err(|e| format!("{}: {e}", shown(command)))?;
-    if status.success() { Ok(()) } else { Err(format!("{} ended with {status}", shown(command))) }
+pub fn run(command: impl BorrowMut<Command>) -> Result<(), String> {
+    run_within(command, DEFAULT_LIMIT)
 }
 
-/// Runs it and hands out each line of its output as it comes; its errors stay visible. Returns
-/// whether it succeeded. One that runs longer than `limit` is stopped, which is an error.
-pub fn lines(
+/// The same with another time limit.
+pub fn run_within(mut command: impl BorrowMut<Command>, limit: Duration) -> Result<(), String> {
+    let command = command.borrow_mut();
+    let status = status(command, limit)?;
+    if status.success() { Ok(()) } else { Err(format!("{} failed with {status}", shown(command))) }
+}
+
+/// Runs it and returns its exit status. Exceeding the limit is an error.
+pub fn status(command: &mut Command, limit: Duration) -> Result<ExitStatus, String> {
+    let status = command.spawn().and_then(|mut child| deadline::wait(&mut child, limit, || ()));
+    status.map_err(|e| format!("{}: {e}", shown(command)))
+}
+
+/// Runs a command that writes to `log`, and passes on each line as it appears there. Returns whether
+/// it succeeded.
+pub fn follow(
     command: &mut Command,
+    log: &Path,
     limit: Duration,
     mut each: impl FnMut(&str),
 ) -> Result<bool, String> {
     let name = shown(command);
-    let start = Instant::now();
-    let mut child = command
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .spawn()
-        .map_err(|e| format!("{name}: {e}"))?;
-    let output = child.stdout.take().ok_or_else(|| format!("{name}: no standard output"))?;
-    let (sender, receiver) = mpsc::channel();
-    let reader = std::thread::spawn(move || {
-        let _ = BufReader::new(output)
-            .lines()
-            .map_while(Result::ok)
-            .try_for_each(|line| sender.send(line));
-    });
-    loop {
-        match receiver.recv_timeout(limit.saturating_sub(start.elapsed())) {
-            Ok(line) => each(&line),
-            Err(mpsc::RecvTimeoutError::Disconnected) => break,
-            Err(mpsc::RecvTimeoutError::Timeout) => {
-                // It may end by itself at this moment; then there is nothing to stop.
-                let _ = child.kill();
-                let _ = child.wait();
-                let seconds = limit.as_secs();
-                return Err(format!("{name} took longer than {seconds} s and was stopped"));
-            }
+    let failed = |error: io::Error| format!("{name}: {error}");
+    let (mut log, mut line) = (BufReader::new(File::open(log).map_err(failed)?), Vec::new());
+    let mut drain = |has_exited: bool| {
+        while log.read_until(b'\n', &mut line).is_ok()
+            && (line.ends_with(b"\n") || (has_exited && !line.is_empty()))
+        {
+            each(String::from_utf8_lossy(&line).trim_end_matches(['\r', '\n']));
+            line.clear();
         }
-    }
-    let status = child.wait().map_err(|e| format!("{name}: {e}"))?;
-    reader.join().map_err(|_| format!("{name}: its output could not be read"))?;
-    Ok(status.success())
+    };
+    let status = deadline::wait(&mut command.spawn().map_err(failed)?, limit, || drain(false));
+    drain(true);
+    Ok(status.map_err(failed)?.success())
+}
+
+/// A file with these bytes, and a handle for a child. A pipe would block its reader for as long as
+/// any process that the child left behind keeps it open.
+fn stream(bytes: &[u8]) -> Result<(NamedTempFile, File), String> {
+    let create = || {
+        let file = NamedTempFile::new()?;
+        std::fs::write(&file, bytes)?;
+        File::options().read(true).append(true).open(&file).map(|handle| (file, handle))
+    };
+    create().map_err(|e| format!("cannot create a temporary file: {e}"))
+}
+
+/// Runs it and passes on each line of its output; its errors stay visible. Returns whether it
+/// succeeded.
+pub fn lines(
+    command: &mut Command,
+    limit: Duration,
+    each: impl FnMut(&str),
+) -> Result<bool, String> {
+    let (output, handle) = stream(b"")?;
+    follow(command.stdin(Stdio::null()).stdout(handle), output.path(), limit, each)
 }
 
 /// Runs it and returns what it printed, whatever its exit code; its errors stay visible.
 pub fn output(command: &mut Command) -> Result<(bool, String), String> {
-    let output = command
-        .stdin(Stdio::null())
-        .stderr(Stdio::inherit())
-        .output()
-        .map_err(|e| format!("{}: {e}", shown(command)))?;
-    Ok((output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned()))
+    let mut text = String::new();
+    let succeeded = lines(command, DEFAULT_LIMIT, |line| text.extend([line, "\n"]))?;
+    Ok((succeeded, text))
 }
 
-/// Runs it silently; its output appears in the error.
+/// Runs it silently and returns its output, which also appears in the error.
 pub fn quiet(mut command: impl BorrowMut<Command>) -> Result<String, String> {
-    let command = command.borrow_mut();
-    let output =
-        command.stdin(Stdio::null()).output().map_err(|e| format!("{}: {e}", shown(command)))?;
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    if output.status.success() {
-        return Ok(text);
+    captured(command.borrow_mut(), b"", DEFAULT_LIMIT)
+}
+
+/// The same with standard input, which passes through a temporary file, and a time limit.
+pub fn captured(command: &mut Command, input: &[u8], limit: Duration) -> Result<String, String> {
+    let (input, output, errors) = (stream(input)?, stream(b"")?, stream(b"")?);
+    let result = run_within(command.stdin(input.1).stdout(output.1).stderr(errors.1), limit);
+    let read = |file: NamedTempFile| match std::fs::read(&file) {
+        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+        Err(error) => Err(format!("{}: {error}", file.path().display())),
+    };
+    match result {
+        Ok(()) => read(output.0),
+        Err(error) => Err(format!("{error}\n{}{}", read(output.0)?, read(errors.0)?)),
     }
-    let errors = String::from_utf8_lossy(&output.stderr);
-    Err(format!("{} ended with {}\n{text}{errors}", shown(command), output.status))
+}
+
+pub fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// Ignores poisoning: the panic has been printed, and child processes must still be stopped.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Maps the items on `threads` threads, and returns the results in the items' order.
+pub fn in_parallel<T, R: Send>(
+    threads: usize,
+    items: impl Iterator<Item = T> + Send,
+    work: impl Fn(T) -> R + Sync,
+) -> Vec<R> {
+    let (items, results) = (Mutex::new(items.enumerate()), Mutex::new(BTreeMap::new()));
+    let next = || lock(&items).next();
+    std::thread::scope(|scope| {
+        for _ in 0..threads.max(1) {
+            scope.spawn(|| {
+                while let Some((index, item)) = next() {
+                    let result = work(item);
+                    lock(&results).insert(index, result);
+                }
+            });
+        }
+    });
+    std::mem::take(&mut *lock(&results)).into_values().collect()
 }
 
 /// Whether a program of this name is on PATH.
@@ -209,7 +244,31 @@ pub fn path_with(before: &[PathBuf], behind: &[PathBuf]) -> Result<OsString, Str
         .map_err(|e| format!("PATH: {e}"))
 }
 
-/// The folder of everything that is built and installed here.
-pub fn target(root: &Path) -> PathBuf {
-    std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from)
+#[cfg(all(test, unix))]
+mod tests {
+    use std::io::Read;
+
+    use super::*;
+
+    /// A timeout also kills what the child started: the pipe closes only when all of it is gone.
+    #[test]
+    fn a_timeout_kills_descendants() {
+        let mut shell = command("sh", ["-c", "(sleep 100 && echo survived & echo; wait) & wait"]);
+        let mut child = shell.stdout(Stdio::piped()).spawn().unwrap();
+        let mut pipe = child.stdout.take().unwrap();
+        pipe.read_exact(&mut [0]).unwrap();
+        let error = deadline::wait(&mut child, Duration::from_millis(200), || ()).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+        assert_eq!(io::read_to_string(pipe).unwrap(), "");
+    }
+
+    /// Errors name the command and include its output, even if that is not UTF-8.
+    #[test]
+    fn errors_say_what_happened() {
+        let mut failing = command("sh", ["-c", r"cat; printf '\377two' >&2; exit 3"]);
+        let error = captured(&mut failing, b"one", DEFAULT_LIMIT).unwrap_err();
+        assert!(error.ends_with("exit status: 3\none\u{fffd}two"), "{error}");
+        let error = run_within(cmd!("sleep 100"), Duration::ZERO).unwrap_err();
+        assert!(error.starts_with("sleep 100: timed out"), "{error}");
+    }
 }

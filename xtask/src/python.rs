@@ -53,7 +53,7 @@ pub fn install_tools(root: &Path) -> Result<(), String> {
 
 /// Style, types, the types against what runs, the reference without a warning, and the tests with
 /// their coverage; the tests once more on the lowest and the newest Python.
-pub fn test(root: &Path) -> Result<(), String> {
+pub fn lint(root: &Path) -> Result<(), String> {
     println!("installing sdks/python/requirements-dev.txt");
     install_tools(root)?;
     let interpreter = interpreter(root)?;
@@ -71,22 +71,34 @@ pub fn test(root: &Path) -> Result<(), String> {
         words!("mypy.stubtest kimberlite --mypy-config-file=pyproject.toml --allowlist={allowed}"),
         words!("sphinx -q -W --keep-going -b html docs {target}/python-docs"),
     ];
-    let check = |python: &mut Command, arguments: Vec<OsString>| {
-        python.arg("-m").args(arguments).current_dir(root.join("sdks/python"));
-        println!("--- {}", shown(python));
-        run(python)
-    };
     for arguments in checks {
-        check(&mut command(root)?, arguments)?;
+        check(root, &mut command(root)?, arguments)?;
     }
+    Ok(())
+}
+
+fn check(root: &Path, python: &mut Command, arguments: Vec<OsString>) -> Result<(), String> {
+    python.arg("-m").args(arguments).current_dir(root.join("sdks/python"));
+    println!("--- {}", shown(python));
+    run(python)
+}
+
+pub fn test(root: &Path) -> Result<(), String> {
+    install_tools(root)?;
     // The tests find the library by themselves, and start servers of their own.
     native::build_server(root)?;
     // pyproject.toml holds the coverage that is demanded.
-    check(&mut plain(root)?, words!("pytest --quiet --cov"))?;
+    check(root, &mut plain(root)?, words!("pytest --quiet --cov"))
+}
+
+pub fn versions(root: &Path) -> Result<(), String> {
+    install_tools(root)?;
+    native::build_all(root)?;
+    let target = target(root);
     // Where CI is set, a Python that is not here is a failure.
     let skip = if std::env::var_os("CI").is_some() { "false" } else { "config" };
     let others = words!("tox --workdir {target}/tox --skip-missing-interpreters {skip}");
-    check(plain(root)?.env("PATH", path_with_pyenv()?), others)
+    check(root, plain(root)?.env("PATH", path_with_pyenv()?), others)
 }
 
 /// The search path, and behind it the interpreters that pyenv installed.

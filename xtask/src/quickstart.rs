@@ -1,17 +1,16 @@
-//! `cargo xtask quickstart`: shows a first database working, then the same program in each language
-//! that is found here, on an embedded database and against a server over TLS, and on request
-//! against a cluster.
+//! `cargo xtask quickstart`: runs the same program in each installed language, embedded, over TLS
+//! and optionally against a cluster. The launcher shows the first database before this runs.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
 use clap::ValueEnum;
 
 use crate::cluster::TestCluster;
-use crate::native::{PROFILE, build, build_server, compile_c, library_name};
+use crate::native::{self, PROFILE, build_server, compile_c, library_name};
 use crate::needs;
-use crate::process::{again, cargo, name_of, or_all, run, shown, target, words};
+use crate::process::{again, name_of, or_all, run, shown, target};
 use crate::server::{Certificate, Server, Setup, Token};
 use crate::{cpp, csharp, files, go, java, python, typescript};
 
@@ -36,9 +35,9 @@ pub enum Language {
 }
 
 impl Language {
-    /// What is not here of the tools that build and run it.
-    fn missing(self) -> Vec<String> {
-        needs::missing(match self {
+    /// How to install its missing tools, if any are missing.
+    fn missing(self) -> Option<String> {
+        needs::advice(match self {
             Language::Rust | Language::C => needs::C,
             Language::Python => needs::PYTHON,
             Language::Go => needs::GO,
@@ -52,7 +51,7 @@ impl Language {
     /// Compiles its program; the command's arguments will be ADDRESS [TOKEN CA_FILE].
     fn program(self, root: &Path) -> Result<Command, String> {
         Ok(match self {
-            Language::Rust => Command::new(build_rust(root)?),
+            Language::Rust => Command::new(native::build_program(root, "quickstart")?),
             Language::C => {
                 let source = root.join("examples/c/quickstart.c");
                 Command::new(compile_c(root, &[source], "quickstart", &[])?)
@@ -65,7 +64,7 @@ impl Language {
             Language::Go => {
                 let program = go::build(root, "examples/go", "quickstart.go", "quickstart")?;
                 let mut program = Command::new(program);
-                program.env("KIMBERLITE_LIBRARY", target(root).join(PROFILE).join(library_name()));
+                program.env("KIMBERLITE_LIBRARY", native::built(root).join(library_name()));
                 program
             }
             Language::Typescript => {
@@ -83,17 +82,12 @@ impl Language {
     }
 }
 
-/// Shows a first database working, in Rust, then the languages that are named and those that are
-/// found here where none is; ends with those that were left out, and what they need.
+/// Runs the named languages, or all that are installed, and lists those that were skipped.
 pub fn run_programs(root: &Path, named: &[Language], cluster: bool) -> Result<(), String> {
     let (present, left_out): (Vec<Language>, Vec<Language>) =
-        or_all(named).iter().partition(|language| language.missing().is_empty());
+        or_all(named).iter().partition(|language| language.missing().is_none());
     let start = Instant::now();
     let folder = files::fresh(target(root).join("quickstart"))?;
-    if present.contains(&Language::Rust) {
-        run_first(root, &folder)?;
-        println!("\na first database works after {:.0} s", start.elapsed().as_secs_f64());
-    }
     let ran = if present.is_empty() { 0 } else { run_languages(root, &folder, &present, cluster)? };
     let ways =
         if cluster { "embedded, over TLS and on a cluster" } else { "embedded and over TLS" };
@@ -102,7 +96,7 @@ pub fn run_programs(root: &Path, named: &[Language], cluster: bool) -> Result<()
         start.elapsed().as_secs_f64()
     );
     for language in &left_out {
-        println!("left out: {}, which needs {}", name_of(language), language.missing().join(", "));
+        println!("skipped: {} {}", name_of(language), language.missing().unwrap_or_default());
     }
     println!("next: README.md, docs/guides, and the programs themselves in examples/");
     if named.is_empty() || left_out.is_empty() {
@@ -111,18 +105,9 @@ pub fn run_programs(root: &Path, named: &[Language], cluster: bool) -> Result<()
     Err("not every language that was named could run, see above".into())
 }
 
-/// The program in Rust, which needs nothing else and is compiled first.
-fn run_first(root: &Path, folder: &Path) -> Result<(), String> {
-    step("compiling a first program, examples/rust/quickstart.rs");
-    let program = build_rust(root)?;
-    let data = folder.join("first");
-    step(&format!("a database in {}", data.display()));
-    show(Command::new(program).arg(format!("embedded:{}", data.display())))
-}
-
-fn build_rust(root: &Path) -> Result<PathBuf, String> {
-    run(cargo(root, words!("build --package kimberlite --example quickstart")))?;
-    Ok(target(root).join("debug/examples/quickstart"))
+/// Runs every language, also against a cluster.
+pub fn test(root: &Path) -> Result<(), String> {
+    run_programs(root, Language::value_variants(), true)
 }
 
 /// Runs each language's program as soon as it is compiled; returns how many there were.
@@ -133,8 +118,7 @@ fn run_languages(
     with_cluster: bool,
 ) -> Result<usize, String> {
     step("building the C library and kimberlite-server (the first time takes some minutes)");
-    // Not quiet, so that there is something to see meanwhile.
-    run(build(root, PROFILE).args(["--lib", "--bin", "kimberlite-server"]))?;
+    native::build_all(root)?;
     let certificate = Certificate::create(folder)?;
     let ca_file = certificate.certificate_file.clone();
     step("starting kimberlite-server over TLS with a certificate made just now");

@@ -2,15 +2,11 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
+use ring::digest::{SHA256, digest};
 use serde_json::json;
-use sha2::{Digest, Sha256};
 
 use crate::{files, process};
-
-/// How long a server may take to start; it needs some milliseconds.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A token of the configuration.
 pub struct Token {
@@ -88,12 +84,8 @@ impl Setup {
 /// that a fixed salt is as good as any.
 fn hash(token: &str) -> String {
     let salt = [0x6b; 16];
-    let digest = Sha256::new().chain_update(salt).chain_update(token.as_bytes()).finalize();
-    format!("sha256:{}:{}", hex(&salt), hex(&digest))
-}
-
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    let digest = digest(&SHA256, &[&salt, token.as_bytes()].concat());
+    format!("sha256:{}:{}", files::hex(&salt), files::hex(digest.as_ref()))
 }
 
 /// A running server; dropping it stops it.
@@ -131,21 +123,16 @@ impl Server {
     }
 
     fn wait(&mut self, port_file: &Path, log: &Path) -> Result<String, String> {
-        let start = Instant::now();
-        loop {
+        let started = kimberlite_testbed::poll(|| {
             let text = std::fs::read_to_string(port_file).unwrap_or_default();
-            // A line that is not yet whole has no end.
-            if let Some(line) = text.lines().next().filter(|_| text.ends_with('\n')) {
-                return Ok(match line.parse::<u16>() {
-                    Ok(port) => format!("127.0.0.1:{port}"),
-                    Err(_) => line.to_string(),
-                });
-            }
-            let ended = self.child.try_wait().map_err(|e| e.to_string())?;
-            if ended.is_some() || start.elapsed() > START_TIMEOUT {
-                return Err(format!("kimberlite-server does not start:\n{}", files::read(log)?));
-            }
-            std::thread::sleep(Duration::from_millis(10));
+            // A partly written line has no newline.
+            let line = text.split_once('\n').map(|(line, _)| line.trim().to_string());
+            (line.is_some() || !matches!(self.child.try_wait(), Ok(None))).then_some(line)
+        });
+        match started.flatten() {
+            Some(port) if port.parse::<u16>().is_ok() => Ok(format!("127.0.0.1:{port}")),
+            Some(address) => Ok(address),
+            None => Err(format!("kimberlite-server did not start:\n{}", files::read(log)?)),
         }
     }
 }

@@ -3,6 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::files;
+use crate::once::once;
 use crate::process::{cargo, cmd, command, exists, quiet, run, target, words};
 
 /// The program of exactly this version, installed where it is not there; `settings` are the
@@ -52,4 +54,24 @@ pub fn host() -> Result<String, String> {
     })?;
     let host = about.lines().find_map(|line| line.strip_prefix("host: "));
     host.map(str::to_string).ok_or_else(|| "rustc -vV does not name its host".to_string())
+}
+
+/// Installs conda-forge packages under target/tools if they are missing; returns their prefix.
+pub fn from_conda(root: &Path, packages: &[&str]) -> Result<PathBuf, String> {
+    let name = packages.join("-").replace('=', "-");
+    let prefix = target(root).join("tools").join(&name);
+    let complete = prefix.join("complete");
+    once(&name, || {
+        if complete.exists() {
+            return Ok(());
+        }
+        println!("installing {} from conda-forge in {}", packages.join(" "), prefix.display());
+        let _ = std::fs::remove_dir_all(&prefix);
+        let mut create = cmd!("micromamba create --yes --override-channels --channel conda-forge");
+        // Otherwise it lists the environment in the user's home directory.
+        create.env("MAMBA_REGISTER_ENVS", "false");
+        quiet(create.args(words!("--prefix {prefix} {packages...}")))?;
+        files::write(&complete, "")
+    })?;
+    Ok(prefix)
 }

@@ -3,10 +3,10 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Mutex;
 
 use crate::files;
 use crate::native::{self, PROFILE};
+use crate::once::once;
 use crate::process::{Arguments, cmd, command, exists, quiet, run, target};
 
 fn package(root: &Path) -> PathBuf {
@@ -34,13 +34,8 @@ pub fn compile_once(
     name: &'static str,
     variables: &[(&str, &Path)],
 ) -> Result<(), String> {
-    static DONE: Mutex<Vec<(PathBuf, &str)>> = Mutex::new(Vec::new());
-    let (mut done, key) = (DONE.lock().map_err(|e| e.to_string())?, (folder.into(), name));
-    if !done.contains(&key) {
-        run(script(folder, name).envs(variables.iter().copied()))?;
-        done.push(key);
-    }
-    Ok(())
+    let step = format!("{} {name}", folder.display());
+    once(&step, || run(script(folder, name).envs(variables.iter().copied())))
 }
 
 /// Installs what the SDK is built and checked with.
@@ -61,9 +56,8 @@ pub fn install(package: &Path) -> Result<(), String> {
 
 /// Builds the addon; returns it under the name by which Node knows addons.
 pub fn build_addon(root: &Path, profile: &str) -> Result<PathBuf, String> {
-    run(native::build(root, profile).args(["--package", "kimberlite-node", "--lib"]))?;
     let library = native::library_name().replace("_ffi", "_node");
-    let built = target(root).join(if profile == "dev" { "debug" } else { profile }).join(library);
+    let built = native::build_package(root, "kimberlite-node", profile)?.join(library);
     let addon = target(root).join("typescript").join(profile).join("kimberlite.node");
     let new = addon.with_extension("new");
     // Put into its place at once: another process may have the old one loaded.
@@ -107,7 +101,7 @@ pub fn test(root: &Path) -> Result<(), String> {
     build_addon(root, PROFILE)?;
     install_tools(root)?;
     // The first one also compiles the package, which the others look at.
-    for name in ["test", "test:runtimes", "types", "format", "examples", "lint", "docs"] {
+    for name in ["test", "examples"] {
         run(script(&package(root), name))?;
     }
     run_examples(root)
@@ -131,4 +125,16 @@ pub fn is_ready() -> bool {
             let major = version.trim_start_matches('v').split('.').next().unwrap_or_default();
             major.parse::<u32>().is_ok_and(|major| major >= 18)
         })
+}
+
+pub fn lint(root: &Path) -> Result<(), String> {
+    compile(root)?;
+    ["types", "format", "lint", "docs"]
+        .into_iter()
+        .try_for_each(|name| run(script(&package(root), name)))
+}
+
+pub fn versions(root: &Path) -> Result<(), String> {
+    compile(root)?;
+    ["test:runtimes"].into_iter().try_for_each(|name| run(script(&package(root), name)))
 }

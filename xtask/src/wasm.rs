@@ -152,7 +152,7 @@ pub fn test(root: &Path) -> Result<(), String> {
     typescript::install_tools(root)?;
     typescript::install(&package(root))?;
     // The first one also compiles the package, which the others look at.
-    for name in ["test", "test:bun", "test:deno", "format", "lint", "docs"] {
+    for name in ["test"] {
         run(script(&package(root), name).env("KIMBERLITE_WASM_MODULE", &module))?;
     }
     run_examples(root)
@@ -164,4 +164,14 @@ pub fn open_page(root: &Path, project: &Path, page: &str) -> Result<(), String> 
     let server = start_server(root)?;
     let (node, address) = (node(root)?, &server.address);
     run(cmd!("{node} {tests}/programs/open.mjs {project} {page}?address={address}&token={TOKEN}"))
+}
+
+pub fn lint(root: &Path) -> Result<(), String> {
+    compile(root)?;
+    ["format", "lint", "docs"].into_iter().try_for_each(|name| run(script(&package(root), name)))
+}
+
+pub fn versions(root: &Path) -> Result<(), String> {
+    compile(root)?;
+    ["test:bun", "test:deno"].into_iter().try_for_each(|name| run(script(&package(root), name)))
 }

@@ -1,12 +1,16 @@
-//! Runs three real servers as a cluster on one machine, for tests that break it: the failover
-//! scenarios, the quickstart, and `cargo xtask prove`.
+//! Shared test utilities: waiting for a condition, process isolation, and a cluster of three real
+//! servers for tests that inject faults.
 
 mod cluster;
+mod isolation;
 mod member;
 mod ports;
 mod relay;
+mod wait;
 
 pub use cluster::{Cluster, MEMBERS};
+pub use isolation::in_own_process;
 pub use member::Member;
 pub use ports::{reserve_address, wait_until_free};
 pub use relay::{Direction, Filter, Relay};
+pub use wait::{TIMEOUT, poll, wait_for, wait_until};

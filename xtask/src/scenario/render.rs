@@ -9,7 +9,7 @@ use serde_yaml_ng::{Mapping, Value as Yaml};
 use super::file::{Backend, Scenario, Step};
 use super::language::{Kind, Role};
 use crate::cluster::{Action, TestCluster};
-use crate::server::hex;
+use crate::files::hex;
 
 /// Tenants that one rendered scenario may use; its own are multiples of this apart.
 pub const TENANTS_EACH: u64 = 100;

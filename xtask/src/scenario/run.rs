@@ -3,7 +3,6 @@
 use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
 use serde_json::Value as Json;
@@ -13,9 +12,8 @@ use super::render::ServerPlace;
 use super::report::{self, Report};
 use super::runners::Sdk;
 use crate::cluster::TestCluster;
-use crate::native;
-use crate::process;
 use crate::server::{Server, Setup, Token};
+use crate::{files, native, process};
 
 /// A tenant that no scenario uses; the token `stranger` belongs to it.
 const STRANGERS_TENANT: u64 = 1;
@@ -40,50 +38,66 @@ pub struct ScenarioOptions {
 /// Runs the scenarios, prints the table and fails on any failure or difference.
 pub fn run(root: &Path, options: &ScenarioOptions, mutate: bool) -> Result<(), String> {
     let plan = Plan::load(root, options.file.as_deref(), mutate)?;
-    let server_program = native::build_server(root)?;
-    let mut reports = Vec::new();
-    let mut wrong = Vec::new();
-    let (built, runners) = sync_channel(1);
-    std::thread::scope(|scope| {
-        // Compilers leave a core idle, and so do scenarios: the next runner is built beside them.
-        scope.spawn(move || {
-            for &sdk in process::or_all(&options.sdks) {
-                let path = folder(root, sdk).join("scenarios.json");
-                let runner = sdk.scenario_runner(root, &path);
-                if built.send((sdk, path, runner)).is_err() {
-                    break;
-                }
-            }
-        });
-        for (sdk, path, runner) in runners {
-            let kind = if mutate { "mutated" } else { "all" };
-            println!("--- {kind} scenarios, {}", sdk.name());
-            let (place, _server) = prepare(&plan, &server_program, &folder(root, sdk))?;
-            let mut json = plan.json(Some(&place))?;
-            let backends = backends(&mut json, sdk);
-            let (success, text) = run_one(&mut runner?, &path, &json, mutate)?;
-            let report = Report::parse(&text);
-            if mutate {
-                wrong.extend(survivors(&sdk.name(), &json, &report));
-            } else if !success || report.backends.values().any(|counts| counts.failed > 0) {
-                wrong.push(format!("{}: see its FAIL lines above", sdk.name()));
-            }
-            if let Some(Err(error)) = place.cluster.as_ref().map(TestCluster::check) {
-                wrong.push(format!("{}: {error}", sdk.name()));
-            }
-            for backend in report.missing(&backends) {
-                let name = sdk.name();
-                wrong.push(format!(
-                    "{name}: it printed no line `scenarios {backend}: … executed, …`"
-                ));
-            }
-            reports.push((sdk.name(), report));
-        }
-        Ok::<(), String>(())
-    })?;
+    let sdks = process::or_all(&options.sdks);
+    // Runners share build directories, so one is built at a time. They run concurrently, because
+    // they mostly wait for elections.
+    let runners = sdks.iter().map(|&sdk| (sdk, sdk.scenario_runner(root, &rendered(root, sdk))));
+    let results = process::in_parallel(process::cores() + 2, runners, |(sdk, runner)| {
+        run_sdk(root, &plan, sdk, &mut runner?)
+    });
+    let (mut reports, mut wrong) = (Vec::new(), Vec::new());
+    for (sdk, result) in sdks.iter().zip(results) {
+        let (report, errors) = result.unwrap_or_else(|error| (Report::default(), vec![error]));
+        wrong.extend(errors.iter().map(|error| format!("{}: {error}", sdk.name())));
+        reports.push((sdk.name(), report));
+    }
     print!("{}", report::table(&reports));
     wrong.extend(report::differences(&reports));
     if wrong.is_empty() { Ok(()) } else { Err(wrong.join("\n")) }
+}
+
+/// Runs one SDK's runner against its own servers; returns its report and what went wrong.
+fn run_sdk(
+    root: &Path,
+    plan: &Plan,
+    sdk: Sdk,
+    runner: &mut Command,
+) -> Result<(Report, Vec<String>), String> {
+    println!("--- {}", sdk.name());
+    let (place, _server) = prepare(plan, &native::build_server(root)?, &folder(root, sdk))?;
+    let mut json = plan.json(Some(&place))?;
+    let backends = backends(&mut json, sdk);
+    files::write(&rendered(root, sdk), &json.to_string())?;
+    let mut text = String::new();
+    let succeeded = process::lines(runner, RUNNER_TIMEOUT, |line| {
+        // Mutants are meant to fail.
+        let is_expected = plan.mutants && line.starts_with("FAIL ");
+        if !is_expected && !line.starts_with("scenarios ") {
+            println!("{line} ({})", sdk.name());
+        }
+        text.extend([line, "\n"]);
+    })?;
+    let report = Report::parse(&text);
+    let executed: u64 = report.backends.values().map(|counts| counts.executed).sum();
+    let failed: u64 = report.backends.values().map(|counts| counts.failed).sum();
+    let passed = executed.saturating_sub(failed);
+    let mut wrong = Vec::new();
+    if plan.mutants {
+        println!("mutants/{}: {failed} passed, {passed} failed", sdk.name());
+        wrong.extend(survivors(&json, &report));
+    } else {
+        println!("scenarios/{}: {passed} passed, {failed} failed", sdk.name());
+        wrong.extend((!succeeded || failed > 0).then(|| "see its FAIL lines above".into()));
+    }
+    wrong.extend(place.cluster.as_ref().and_then(|cluster| cluster.check().err()));
+    let missing = report.missing(&backends).into_iter();
+    wrong.extend(missing.map(|backend| format!("it printed no line `scenarios {backend}: …`")));
+    Ok((report, wrong))
+}
+
+/// The file that a runner reads.
+fn rendered(root: &Path, sdk: Sdk) -> PathBuf {
+    folder(root, sdk).join("scenarios.json")
 }
 
 /// Where a runner's scenarios and its server's data lie.
@@ -97,25 +111,6 @@ fn backends(json: &mut Json, sdk: Sdk) -> Vec<String> {
     scenarios.retain(|scenario| sdk.embeds() || scenario["backend"] != "embedded");
     let backends = scenarios.iter().filter_map(|scenario| scenario["backend"].as_str());
     backends.map(String::from).collect::<BTreeSet<String>>().into_iter().collect()
-}
-
-/// Runs one runner; failures appear as they come, but those of mutants are what is wanted.
-fn run_one(
-    command: &mut Command,
-    path: &Path,
-    json: &Json,
-    mutate: bool,
-) -> Result<(bool, String), String> {
-    std::fs::write(path, json.to_string()).map_err(|e| format!("{}: {e}", path.display()))?;
-    let mut text = String::new();
-    let success = process::lines(command, RUNNER_TIMEOUT, |line| {
-        if !(mutate && line.starts_with("FAIL ")) {
-            println!("{line}");
-        }
-        text.push_str(line);
-        text.push('\n');
-    })?;
-    Ok((success, text))
 }
 
 /// A server and a cluster for this runner alone.
@@ -149,7 +144,7 @@ fn setup(tenants: Vec<u64>, data_dir: Option<PathBuf>) -> Setup {
 }
 
 /// The mutants that a runner did not fail.
-fn survivors(sdk: &str, json: &Json, report: &Report) -> Vec<String> {
+fn survivors(json: &Json, report: &Report) -> Vec<String> {
     let mutants: HashSet<(String, String)> = json["scenarios"]
         .as_array()
         .into_iter()
@@ -158,12 +153,12 @@ fn survivors(sdk: &str, json: &Json, report: &Report) -> Vec<String> {
         .collect();
     let mut alive: Vec<String> = mutants
         .difference(&report.failures)
-        .map(|(backend, name)| format!("{sdk}: the mutant {name} ({backend}) passes"))
+        .map(|(backend, name)| format!("the mutant {name} ({backend}) passes"))
         .collect();
     alive.sort();
     let executed: u64 = report.backends.values().map(|counts| counts.executed).sum();
     if executed != mutants.len() as u64 {
-        alive.push(format!("{sdk}: executed {executed} of {} mutants", mutants.len()));
+        alive.push(format!("executed {executed} of {} mutants", mutants.len()));
     }
     alive
 }

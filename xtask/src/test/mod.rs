@@ -1,94 +1,189 @@
-//! `cargo xtask test`: sets up what the tests need and runs them, part by part.
+//! `cargo xtask test`: selects the parts, runs those whose tools are installed, and summarizes.
 
+pub mod counts;
 mod deny;
 mod parts;
+pub mod rust;
+mod schedule;
 mod setup;
 mod workflows;
 
-use std::fs::File;
+use std::ffi::OsString;
+use std::num::NonZeroUsize;
 use std::path::Path;
-use std::process::Stdio;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crate::process::{cmd, or_all, shown, target};
-use crate::{needs, scenario};
+use self::counts::Counts;
+use self::parts::{PARTS, Part, Tier};
+use self::schedule::{Outcome, clock};
+use crate::needs::{self, Need};
+use crate::process::{cmd, cores, or_all, target};
+use crate::scenario::run::ScenarioOptions;
+use crate::scenario::runners::Sdk;
+use crate::{files, once};
 
-use parts::Part;
-
-/// What the command line asks for.
+/// The command-line options.
 #[derive(clap::Args)]
+#[command(after_help = parts::help())]
 pub struct Options {
-    /// The parts to run, in this order.
-    parts: Vec<Part>,
-    #[command(flatten)]
-    scenarios: scenario::run::ScenarioOptions,
-    /// Runs the parts in two halves at the same time, and prints the second's output last.
+    /// The parts to run instead of the default tests.
+    #[arg(value_parser = parts::named)]
+    parts: Vec<&'static Part>,
+    /// Run every part except `platforms`. With a language, run all parts of that language.
     #[arg(long)]
+    all: bool,
+    /// Run the checks that CI adds to the default tests.
+    #[arg(long, conflicts_with_all = ["all", "parts"])]
+    checks: bool,
+    /// Fail if a tool is missing, instead of skipping the parts that need it.
+    #[arg(long)]
+    no_skip: bool,
+    /// Install missing system packages with apt-get first; needs root.
+    #[arg(long)]
+    install: bool,
+    /// How many parts run at a time. With 1, their full output is shown.
+    #[arg(long, short)]
+    jobs: Option<NonZeroUsize>,
+    #[command(flatten)]
+    scenarios: ScenarioOptions,
+    /// Accepted for compatibility: parts run concurrently by default.
+    #[arg(long, hide = true)]
     halves: bool,
+    /// Run the parts in this process. The scheduler starts each part with this flag.
+    #[arg(long, hide = true)]
+    in_process: bool,
 }
 
-/// Runs the parts, all of them even where one fails, and ends with a table of what happened.
-pub fn run(root: &Path, options: &Options) -> Result<(), String> {
-    let mut parts = or_all(&options.parts).to_vec();
-    // It takes hours and needs root, so it runs only when it is named.
-    parts.retain(|part| *part != Part::Platforms || !options.parts.is_empty());
-    let parts = &parts[..];
-    let sdks = &options.scenarios.sdks;
-    needs::install(root, parts.iter().flat_map(|&part| setup::needs(part, sdks)))?;
-    if options.halves { run_halves(root, options, parts) } else { run_parts(root, options, parts) }
-}
-
-/// Runs half of the parts in a process beside the others. A compiler that links and a test that
-/// waits leave a core idle, which the other half uses.
-fn run_halves(root: &Path, options: &Options, parts: &[Part]) -> Result<(), String> {
-    let (beside, first): (Vec<Part>, Vec<Part>) = parts.iter().partition(|part| part.runs_beside());
-    if beside.is_empty() || first.is_empty() {
-        return run_parts(root, options, parts);
-    }
-    let path = target(root).join("test-beside.txt");
-    let failed = |e: std::io::Error| format!("{}: {e}", path.display());
-    let log = File::create(&path).map_err(failed)?;
-    let program = std::env::current_exe().map_err(|e| format!("xtask: {e}"))?;
-    let mut other = cmd!("{program} test");
-    other.args(beside.iter().map(|part| part.name())).stdin(Stdio::null());
-    other.stdout(log.try_clone().map_err(failed)?).stderr(log);
-    let mut running = other.spawn().map_err(|e| format!("{}: {e}", shown(&other)))?;
-    let result = run_parts(root, options, &first);
-    let status = running.wait().map_err(|e| format!("{}: {e}", shown(&other)))?;
-    println!("\n=== meanwhile: {}", shown(&other));
-    // As bytes: a test may print invalid UTF-8.
-    std::io::copy(&mut File::open(&path).map_err(failed)?, &mut std::io::stdout())
-        .map_err(failed)?;
-    match (result, status.success()) {
-        (result, true) => result,
-        (Ok(()), false) => Err("the other half failed, see above".into()),
-        (Err(error), false) => Err(format!("{error}\nand the other half failed, see above")),
-    }
-}
-
-fn run_parts(root: &Path, options: &Options, parts: &[Part]) -> Result<(), String> {
-    let mut table = String::from("\npart           seconds  result\n");
-    let mut failed = Vec::new();
-    let mut total = 0.0;
-    for (i, part) in parts.iter().enumerate() {
-        let (name, again) = (part.name(), part.again(&options.scenarios));
-        println!("\n=== {}/{} {name}: {}", i + 1, parts.len(), part.about());
-        let start = Instant::now();
-        let result = part.run(root, &options.scenarios);
-        let seconds = start.elapsed().as_secs_f64();
-        match &result {
-            Ok(()) => println!("=== {name} passed in {seconds:.0} s"),
-            Err(error) => {
-                eprintln!("{error}");
-                println!("=== {name} FAILED after {seconds:.0} s; again: {again}");
-                // Repeated at the end, because the failure may be thousands of lines above.
-                failed.push(format!("{name}: {error}\n  again: {again}"));
-            }
+impl Options {
+    fn selects(&self, part: &Part) -> bool {
+        let language = part.name.split('-').next().filter(|_| self.all);
+        match &self.parts[..] {
+            [] if self.all => part.tier != Tier::Manual,
+            [] => part.tier == if self.checks { Tier::Check } else { Tier::Default },
+            named => named.iter().any(|it| it.name == part.name || Some(it.name) == language),
         }
-        let word = if result.is_ok() { "passed" } else { "FAILED" };
-        table += &format!("{name:13} {seconds:>8.0}  {word}\n");
-        total += seconds;
     }
-    println!("{table}{} parts in {total:.0} s, {} failed", parts.len(), failed.len());
-    if failed.is_empty() { Ok(()) } else { Err(failed.join("\n")) }
+}
+
+/// Runs the selected parts and ends with a table of the results.
+pub fn run(root: &Path, options: &Options) -> Result<(), String> {
+    if options.in_process {
+        return options.parts.iter().try_for_each(|part| part.run(root, &options.scenarios));
+    }
+    let start = Instant::now();
+    let mut parts: Vec<&Part> = PARTS.iter().filter(|part| options.selects(part)).collect();
+    let has_scenarios = parts.iter().any(|part| part.runs_scenarios());
+    let mut sdks = if has_scenarios { or_all(&options.scenarios.sdks).to_vec() } else { vec![] };
+    if options.install {
+        let runners = sdks.iter().flat_map(|&sdk| setup::of_runner(sdk));
+        needs::install(root, parts.iter().flat_map(|part| part.needs()).chain(runners))?;
+    }
+    let skipped = remove_unavailable(options, &mut parts, &mut sdks)?;
+    let logs = target(root).join("test-logs");
+    files::create(&logs)?;
+    println!("The full output of each part is in {}", logs.display());
+    let program = std::env::current_exe().map_err(|e| format!("xtask: {e}"))?;
+    let arguments = scenario_arguments(&options.scenarios, &sdks);
+    let commands = parts.iter().map(|&part| {
+        let name = part.name;
+        let mut command = cmd!("{program} test --in-process {name}");
+        once::share_with(command.args(arguments.iter().filter(|_| part.runs_scenarios())));
+        (part, command)
+    });
+    let jobs = options.jobs.map_or((cores() + 1).min(6), NonZeroUsize::get).min(parts.len());
+    let mut outcomes = schedule::run(commands.collect(), jobs, &logs);
+    outcomes.sort_by_key(|outcome| parts.iter().position(|part| part.name == outcome.part.name));
+    print!("{}", summary(&outcomes, &skipped, start.elapsed()));
+    let failed: Vec<&str> = outcomes.iter().filter(|o| !o.passed).map(|o| o.part.name).collect();
+    match &failed[..] {
+        [] => Ok(()),
+        _ => Err(format!("tests failed; to run them again: cargo xtask test {}", failed.join(" "))),
+    }
+}
+
+/// Removes the parts and scenario runners that lack a tool, and says how to enable each. Whatever
+/// was requested by name must be available.
+fn remove_unavailable(
+    options: &Options,
+    parts: &mut Vec<&Part>,
+    sdks: &mut Vec<Sdk>,
+) -> Result<Vec<String>, String> {
+    let (mut skipped, mut is_error) = (Vec::new(), false);
+    let mut is_available = |name: &str, needs: Vec<&Need>, is_named: bool| {
+        let Some(advice) = needs::advice(needs) else { return true };
+        skipped.push(format!("{name} {advice}"));
+        is_error |= is_named || options.no_skip;
+        false
+    };
+    parts.retain(|part| is_available(part.name, part.needs(), !options.parts.is_empty()));
+    sdks.retain(|&sdk| {
+        let name = format!("scenarios --sdk {}", sdk.name());
+        is_available(&name, setup::of_runner(sdk), !options.scenarios.sdks.is_empty())
+    });
+    if is_error || parts.is_empty() { Err(skipped.join("\n")) } else { Ok(skipped) }
+}
+
+fn scenario_arguments(options: &ScenarioOptions, sdks: &[Sdk]) -> Vec<OsString> {
+    let sdks = sdks.iter().map(|sdk| format!("--sdk={}", sdk.name()).into());
+    let file = options.file.iter().flat_map(|file| ["--file".into(), file.into()]);
+    sdks.chain(file).chain(options.mutate.then(|| "--mutate".into())).collect()
+}
+
+fn summary(outcomes: &[Outcome], skipped: &[String], time: Duration) -> String {
+    let mut text = String::from("\npart                  passed  failed skipped    time\n");
+    let mut total = Counts::default();
+    for Outcome { part, counts, time, passed, log } in outcomes {
+        let numbers = [counts.passed, counts.failed, counts.skipped].map(|n| format!("{n:8}"));
+        let numbers = if *counts == Counts::default() { String::new() } else { numbers.concat() };
+        let result = if *passed { "ok".into() } else { format!("FAILED, see {}", log.display()) };
+        text += &format!("{:20}{numbers:24}{:>8}  {result}\n", part.name, clock(*time));
+        total += *counts;
+    }
+    text.extend(skipped.iter().map(|line| format!("skipped: {line}\n")));
+    let failed = outcomes.iter().filter(|outcome| !outcome.passed).count();
+    let (parts, time) = (outcomes.len(), clock(time));
+    text + &format!("\n{} of {parts} parts succeeded in {time}\ntests: {total}\n", parts - failed)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        options: Options,
+    }
+
+    fn options(line: &str) -> Options {
+        Line::parse_from(line.split(' ')).options
+    }
+
+    fn selected(line: &str) -> Vec<&'static str> {
+        PARTS.iter().filter(|part| options(line).selects(part)).map(|part| part.name).collect()
+    }
+
+    /// `--all` leaves out only `platforms`, and extends a language to its other parts.
+    #[test]
+    fn selects_parts() {
+        assert_eq!(selected("test --all").len(), PARTS.len() - 1);
+        assert_eq!(selected("test go"), ["go"]);
+        assert_eq!(selected("test go --all"), ["go", "go-lint", "go-versions"]);
+        assert!(selected("test").contains(&"rust") && !selected("test").contains(&"clippy"));
+        assert!(selected("test --checks").contains(&"schedules"));
+    }
+
+    /// A missing tool skips a part with advice, unless the part was named or skipping is forbidden.
+    #[test]
+    fn a_missing_tool_is_never_silent() {
+        const ABSENT: &[Need] = &[needs::need("a tool", "its-package", || false)];
+        let lacking = PARTS[0].needing(&[ABSENT]);
+        let check =
+            |line| remove_unavailable(&options(line), &mut vec![&lacking, &PARTS[0]], &mut vec![]);
+        assert!(check("test").unwrap()[0].ends_with("sudo apt-get install its-package"));
+        assert!(check("test --no-skip").unwrap_err().contains("a tool"));
+        assert!(check("test rust").is_err());
+    }
 }

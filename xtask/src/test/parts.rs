@@ -1,168 +1,238 @@
-//! The parts of the tests, in the order in which they run: what is quick to fail comes first.
+//! The parts of the tests. Within a tier they start in this order, the longest first.
 
 use std::path::Path;
-use std::process::Command;
+use std::time::Duration;
 
-use clap::ValueEnum;
-
-use super::{deny, workflows};
-use crate::process::{cargo, name_of, run, target, words};
+use super::setup::{
+    ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, GTEST, JSON, OPENSSL, SANITIZERS, SHELLCHECK,
+    VALGRIND,
+};
+use super::{deny, rust, workflows};
+use crate::needs::{C, CONDA, CPP, DOTNET, GO, JAVA, NODE, Need, PYTHON, RELEASE, Toolchain, WASM};
+use crate::process::{cargo, cmd, run, run_within, words};
 use crate::scenario::run::ScenarioOptions;
-use crate::{codegen, cpp, csharp, go, java, python, scenario, typescript, wasm};
+use crate::{compatibility, cpp, csharp, fuzz, go, java, native, once, prove, python};
+use crate::{quickstart, scenario, site, typescript, wasm, wine};
 
-/// A part of the tests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Part {
-    /// Rust is formatted.
-    Fmt,
-    /// The hosted workflows and their scripts pass actionlint and ShellCheck.
-    Workflows,
-    /// Dependencies' licences and sources are allowed.
-    Deny,
-    /// Clippy finds nothing in any crate.
-    Clippy,
-    /// Rust's documentation builds without a warning.
-    Docs,
-    /// The crates' own tests.
-    Rust,
-    /// The C programs, plain and under Valgrind.
-    C,
-    /// Generated files are up to date, and nothing that was released has changed.
-    Codegen,
-    /// The Python package: types, style, tests.
-    Python,
-    /// The Go module: style, checkers, every platform, tests, old and new Go.
-    Go,
-    /// The TypeScript package: types, style, tests on Node and Bun.
-    Typescript,
-    /// The Java package: types, style, reference, tests.
-    Java,
-    /// The C++ headers: style, reference, checkers, tests, sanitizers.
-    Cpp,
-    /// The C# package: style, the compiler, tests, examples.
-    Csharp,
-    /// The WebAssembly package: types, style, tests on Node, Deno and Bun, and in Chromium.
-    Wasm,
-    /// The site: no dead link; tabs, search and the live example in Chromium.
-    Site,
-    /// The shared scenarios in every SDK, embedded, on a server and on a cluster.
-    Scenarios,
-    /// Scenarios made false: every runner must notice.
-    Mutants,
-    /// Kills, cuts and pauses of a real server under load; histories of its clients, judged.
-    Prove,
-    /// The fuzz targets: their seeds on stable Rust, then each for a minute.
-    Fuzz,
-    /// The packages, installed in a clean place.
-    Package,
-    /// A release: its dry run, and one to stand-ins of the registries, interrupted and taken up.
-    Release,
-    /// The examples and public tests of the released commit, against today's SDKs.
-    Compatibility,
-    /// The library for Linux on arm64, in Go and in a device's program in C++, by an emulator.
-    Arm64,
-    /// The log, the engine and the service for Windows, under Wine.
-    Wine,
-    /// The releases of every platform, inspected and run in clean rooms; takes hours, and needs root.
-    Platforms,
-    /// The quickstart, as a newcomer runs it.
-    Quickstart,
+/// When a part runs without being named.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Tier {
+    /// In `cargo xtask test`.
+    Default,
+    /// With `--checks` or `--all`.
+    Check,
+    /// With `--all`.
+    Long,
+    /// Never.
+    Manual,
 }
 
+impl Tier {
+    /// The time limit of a part, including a cold build on a busy machine.
+    pub fn limit(self) -> Duration {
+        let minutes = match self {
+            Tier::Default | Tier::Check => 60,
+            Tier::Long => 180,
+            Tier::Manual => 24 * 60,
+        };
+        Duration::from_secs(minutes * 60)
+    }
+}
+
+type Test = fn(&Path) -> Result<(), String>;
+
+#[derive(Clone, Copy)]
+enum Action {
+    Run(Test),
+    Scenarios { mutate: bool },
+}
+
+/// A unit of testing that can be named on the command line.
+#[derive(Clone, Copy)]
+pub struct Part {
+    pub name: &'static str,
+    pub about: &'static str,
+    pub tier: Tier,
+    toolchains: &'static [Toolchain],
+    action: Action,
+}
+
+const fn part(tier: Tier, name: &'static str, about: &'static str, test: Test) -> Part {
+    Part { name, about, tier, toolchains: &[], action: Action::Run(test) }
+}
+
+const fn scenarios(tier: Tier, name: &'static str, about: &'static str, mutate: bool) -> Part {
+    Part { name, about, tier, toolchains: &[], action: Action::Scenarios { mutate } }
+}
+
+/// Toolchains that build in a shared directory, such as node_modules. One part uses each at a time.
+const EXCLUSIVE: [Toolchain; 5] = [PYTHON, NODE, JAVA, DOTNET, GTEST];
+
+const SDKS: &[Toolchain] = &[CPP, PYTHON, GO, NODE, JAVA, DOTNET];
+const PACKAGES: &[Toolchain] =
+    &[CPP, PYTHON, GO, NODE, JAVA, DOTNET, WASM, CMAKE, BINUTILS, CHROMIUM];
+
+pub static PARTS: &[Part] = {
+    use Tier::{Check, Default, Long, Manual};
+    &[
+        part(Default, "rust", "Rust tests, doctests and seeded fuzzing", rust::test),
+        part(Default, "wasm", "WebAssembly tests on Node and in Chromium", wasm::test)
+            .needing(&[NODE, WASM, CHROMIUM, OPENSSL]),
+        part(Default, "java", "Java tests", java::test).needing(&[JAVA]),
+        part(Default, "python", "Python tests", python::test).needing(&[PYTHON]),
+        part(Default, "typescript", "TypeScript tests", typescript::test).needing(&[NODE]),
+        part(Default, "csharp", "C# tests", csharp::test).needing(&[DOTNET]),
+        scenarios(Default, "scenarios", "shared scenarios in every SDK", false),
+        part(Default, "cpp", "C++ tests", cpp::test).needing(&[CPP, CMAKE, GTEST]),
+        part(Default, "go", "Go tests", go::test).needing(&[GO]),
+        part(Default, "c", "C ABI tests", |root| c(root, &["header", "symbols", "plain", "panic"])),
+        part(Check, "fmt", "Rust formatting", |root| run(cargo(root, ["fmt", "--all", "--check"]))),
+        part(Check, "compatibility", "programs of the released commits", compatibility::test)
+            .needing(SDKS),
+        part(Check, "codegen", "generated files and the frozen ABI", codegen).needing(&[BINUTILS]),
+        part(Check, "package", "packages, installed in clean projects", package).needing(PACKAGES),
+        part(Check, "schedules", "concurrent code under many schedules", prove::test_schedules),
+        part(Check, "python-lint", "style, types and reference", python::lint).needing(&[PYTHON]),
+        part(Check, "typescript-lint", "style, types and reference", typescript::lint)
+            .needing(&[NODE]),
+        part(Check, "wasm-lint", "style and reference", wasm::lint).needing(&[NODE, WASM]),
+        part(Check, "java-lint", "style, Error Prone and reference", java::lint).needing(&[JAVA]),
+        part(Check, "cpp-lint", "style, clang-tidy and reference", cpp::lint).needing(&[
+            CPP,
+            CMAKE,
+            GTEST,
+            JSON,
+            CPP_LINTERS,
+        ]),
+        part(Check, "clippy", "Rust lints", clippy),
+        part(Check, "go-lint", "style, vet and Staticcheck", go::lint).needing(&[GO]),
+        part(Check, "csharp-lint", "style", csharp::lint).needing(&[DOTNET]),
+        part(Check, "site", "links, and the site in Chromium", site::test)
+            .needing(&[PYTHON, NODE, WASM, CHROMIUM]),
+        part(Check, "quickstart", "the quickstart in every language", quickstart::test)
+            .needing(SDKS),
+        part(Check, "docs", "Rust reference", docs),
+        part(Check, "deny", "licenses and sources of dependencies", deny::check),
+        part(Check, "workflows", "actionlint and ShellCheck", workflows::check)
+            .needing(&[GO, SHELLCHECK]),
+        part(Long, "release", "a release to mock registries", |root| packaging(root, "release"))
+            .needing(&[PYTHON, NODE, RELEASE]),
+        part(Long, "prove", "real servers under faults", prove::test).needing(&[PYTHON, GO, NODE]),
+        part(Long, "fuzz", "coverage-guided fuzzing on nightly Rust", fuzz::test).needing(&[CPP]),
+        part(Long, "wine", "Windows tests under Wine", wine::test).needing(&[wine::NEEDS]),
+        part(Long, "arm64", "Go and C++ on emulated arm64", |root| packaging(root, "arm64"))
+            .needing(&[CPP, PYTHON, GO, ARM64, CMAKE, BINUTILS]),
+        scenarios(Long, "mutants", "falsified scenarios, which must all fail", true),
+        part(Long, "c-sanitizers", "Valgrind and sanitizers", |root| {
+            c(root, &["valgrind", "asan"])
+        })
+        .needing(&[SANITIZERS, VALGRIND]),
+        part(Long, "cpp-sanitizers", "sanitizers and C++20", cpp::sanitizers)
+            .needing(&[CPP, CMAKE, GTEST, SANITIZERS]),
+        part(Long, "python-versions", "oldest and newest Python", python::versions)
+            .needing(&[PYTHON]),
+        part(Long, "go-versions", "race detector, oldest and newest Go", go::versions)
+            .needing(&[GO]),
+        part(Long, "typescript-versions", "oldest and newest Node, Bun", typescript::versions)
+            .needing(&[NODE, CONDA]),
+        part(Long, "wasm-versions", "other JavaScript runtimes", wasm::versions)
+            .needing(&[NODE, WASM, CONDA, OPENSSL]),
+        part(Long, "java-versions", "oldest and newest installed Java", java::versions)
+            .needing(&[JAVA]),
+        part(Manual, "platforms", "all eight platforms; takes hours and needs root", |root| {
+            packaging(root, "platforms")
+        })
+        .needing(PACKAGES),
+    ]
+};
+
 impl Part {
-    /// The name on the command line.
-    pub fn name(self) -> String {
-        name_of(&self)
+    pub const fn needing(self, toolchains: &'static [Toolchain]) -> Part {
+        Part { toolchains, ..self }
     }
 
-    /// Whether it may run beside the others, which share a Python environment, npm's folders and
-    /// Maven's. With these, both halves take about as long.
-    pub const fn runs_beside(self) -> bool {
-        use Part::*;
-        matches!(self, Fmt | Deny | Clippy | Docs | Rust | C | Codegen | Cpp | Prove | Fuzz)
+    /// The tools that it needs, except those of scenario runners.
+    pub fn needs(&self) -> Vec<&'static Need> {
+        C.iter().chain(self.toolchains.iter().copied().flatten()).collect()
     }
 
-    /// What it shows.
-    pub fn about(self) -> String {
-        let value = self.to_possible_value();
-        value.and_then(|v| v.get_help().map(ToString::to_string)).unwrap_or_default()
+    pub fn runs_scenarios(&self) -> bool {
+        matches!(self.action, Action::Scenarios { .. })
     }
 
-    /// The command that runs just this part.
-    pub fn again(self, options: &ScenarioOptions) -> String {
-        let mut text = format!("cargo xtask test {}", self.name());
-        if self == Part::Scenarios || self == Part::Mutants {
-            if let Some(file) = &options.file {
-                text += &format!(" --file {}", file.display());
-            }
-            if options.mutate {
-                text += " --mutate";
-            }
-            for sdk in &options.sdks {
-                text += &format!(" --sdk {}", sdk.name());
-            }
-        }
-        text
+    /// Whether the two parts write to the same directories.
+    pub fn conflicts(&self, other: &Part) -> bool {
+        let uses = |part: &Part, toolchain: Toolchain| {
+            let used = if part.runs_scenarios() { SDKS } else { part.toolchains };
+            used.iter().any(|used| used[0].what == toolchain[0].what)
+        };
+        EXCLUSIVE.into_iter().any(|toolchain| uses(self, toolchain) && uses(other, toolchain))
     }
 
-    pub fn run(self, root: &Path, options: &ScenarioOptions) -> Result<(), String> {
-        match self {
-            Part::Fmt => {
-                run(cargo(root, words!("fmt --all --check")))?;
-                run(cargo(root, words!("fmt --manifest-path fuzz/Cargo.toml --check")))
-            }
-            Part::Workflows => workflows::check(root),
-            Part::Release => crate::release::test(root),
-            Part::Compatibility => crate::compatibility::test(root),
-            Part::Deny => deny::check(root),
-            Part::Codegen => codegen::check(root),
-            Part::Clippy => {
-                let (clippy, target) =
-                    (words!("clippy --quiet --all-targets --locked"), target(root));
-                run(cargo(root, &clippy).args(words!("--workspace -- -D warnings")))?;
-                // The fuzz targets are a workspace of their own, which no other quick part
-                // compiles.
-                let fuzz = words!("--manifest-path fuzz/Cargo.toml --no-default-features");
-                run(cargo(root, &clippy)
-                    .args(words!("--target-dir {target} {fuzz...} -- -D warnings")))
-            }
-            Part::Docs => {
-                let mut doc = cargo(root, words!("doc --quiet --workspace --no-deps --locked"));
-                run(doc.env("RUSTDOCFLAGS", "-D warnings"))
-            }
-            Part::Rust => {
-                let mut tests = cargo(root, words!("test --workspace --locked --no-fail-fast"));
-                // The same cases in every run. `cargo test` by itself looks at others each time.
-                let seed = std::env::var("PROPTEST_RNG_SEED").unwrap_or_else(|_| "1".into());
-                tests.env("PROPTEST_RNG_SEED", seed);
-                // This one is for those who run `cargo test`: the part for C does the same, and
-                // more.
-                run(tests.args(["--", "--skip", "c_tests_pass"]))
-            }
-            Part::Wasm => wasm::test(root),
-            Part::Site => crate::site::test(root),
-            // A development build keeps its debug assertions.
-            Part::C => {
-                run(Command::new(root.join("crates/kimberlite-ffi/tests/c/run.sh")).arg("dev"))
-            }
-            Part::Python => python::test(root),
-            Part::Go => go::test(root),
-            Part::Typescript => typescript::test(root),
-            Part::Java => java::test(root),
-            Part::Cpp => cpp::test(root),
-            Part::Csharp => csharp::test(root),
-            Part::Scenarios => scenario::run::run(root, options, options.mutate),
-            Part::Mutants => scenario::run::run(root, options, true),
-            Part::Prove => crate::prove::test(root),
-            Part::Fuzz => crate::fuzz::test(root),
-            Part::Package => crate::package::test(root),
-            Part::Arm64 => crate::package::test_emulated(root),
-            Part::Wine => crate::wine::test(root),
-            Part::Platforms => crate::platforms::test(root),
-            Part::Quickstart => {
-                let all = crate::quickstart::Language::value_variants();
-                crate::quickstart::run_programs(root, all, true)
+    pub fn run(&self, root: &Path, options: &ScenarioOptions) -> Result<(), String> {
+        match self.action {
+            Action::Run(test) => test(root),
+            Action::Scenarios { mutate } => {
+                scenario::run::run(root, options, mutate || options.mutate)
             }
         }
     }
+}
+
+pub fn named(name: &str) -> Result<&'static Part, String> {
+    let found = PARTS.iter().find(|part| part.name == name);
+    found.ok_or_else(|| format!("there is no such part\n\n{}", help()))
+}
+
+/// The list of parts for `--help`.
+pub fn help() -> String {
+    let sections = PARTS.chunk_by(|a, b| a.tier == b.tier).map(|parts| {
+        let heading = match parts[0].tier {
+            Tier::Default => "Default parts:",
+            Tier::Check => "Parts of --checks and --all:",
+            Tier::Long => "Parts of --all:",
+            Tier::Manual => "Only by name:",
+        };
+        let rows = parts.iter().map(|part| format!("\n  {:21}{}", part.name, part.about));
+        rows.fold(heading.to_string(), |text, row| text + &row)
+    });
+    sections.collect::<Vec<_>>().join("\n\n")
+}
+
+fn c(root: &Path, modes: &[&str]) -> Result<(), String> {
+    let library = native::build_library(root)?.join(native::library_name());
+    let mut tests = cmd!("{root}/crates/kimberlite-ffi/tests/c/run.sh dev {modes...}");
+    run(tests
+        .env("KIMBERLITE_LIBRARY", library)
+        .env("KIMBERLITE_SERVER", native::build_server(root)?))
+}
+
+fn clippy(root: &Path) -> Result<(), String> {
+    run(cargo(
+        root,
+        words!("clippy --workspace --all-targets --locked --keep-going -- -D warnings"),
+    ))
+}
+
+fn docs(root: &Path) -> Result<(), String> {
+    let mut doc = cargo(root, words!("doc --workspace --no-deps --locked"));
+    run(doc.env("RUSTDOCFLAGS", "-D warnings"))
+}
+
+fn codegen(root: &Path) -> Result<(), String> {
+    let program = native::build_program(root, "xtask-codegen")?;
+    run(cmd!("{program} --check"))?;
+    rust::run(&rust::build(root, &["--bin", "xtask-codegen"])?, &[])
+}
+
+fn package(root: &Path) -> Result<(), String> {
+    let unit_tests = rust::run(&rust::build(root, &["--bin", "xtask-packaging"])?, &[]);
+    packaging(root, "package").and(unit_tests)
+}
+
+fn packaging(root: &Path, part: &str) -> Result<(), String> {
+    let program = native::build_program(root, "xtask-packaging")?;
+    let mut test = cmd!("{program} test {part}");
+    once::share_with(&mut test);
+    run_within(test, named(part)?.tier.limit())
 }

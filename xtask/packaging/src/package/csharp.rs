@@ -1,0 +1,94 @@
+//! The NuGet package.
+
+use std::path::{Path, PathBuf};
+
+use xtask::cross::Artifact;
+use xtask::csharp::dotnet;
+use xtask::files::{copy, fresh, write};
+use xtask::process::{run, target, words};
+
+use super::builds::Builds;
+use super::contents::{NOTICES, notices_of, readme};
+use super::{PackageFile, VERSION, zip_entries};
+
+/// Makes the package with the library of each platform.
+pub fn pack(builds: &Builds<'_>, to: &Path) -> Result<PackageFile, String> {
+    let root = builds.root;
+    let native = fresh(target(root).join("csharp/native"))?;
+    for platform in &builds.targets {
+        let place = native.join("runtimes").join(&platform.dotnet);
+        let library = place.join("native").join(&platform.library);
+        builds.copy_library(platform, Artifact::Library, &library)?;
+        write(&place.join(NOTICES), &notices_of(root, Artifact::Library, platform)?)?;
+    }
+    readme(root, "sdks/csharp", &native)?;
+    copy(&root.join("LICENSE"), &native.join("LICENSE"))?;
+    run(dotnet(root, words!("pack src --nologo --verbosity quiet --output {to}"))?)?;
+    let package = to.join(format!("Kimberlite.Client.{VERSION}.nupkg"));
+    normalize(&package).map_err(|e| format!("{e}; does the project have this version?"))?;
+    Ok(PackageFile::new(package, &builds.targets))
+}
+
+/// Removes what differs each time that NuGet packs: times, the order of files, and the random name
+/// of the file of properties with the id of its relationship. Names the README, which this old
+/// SDK cannot.
+fn normalize(package: &Path) -> Result<(), String> {
+    const PROPERTIES: &str = "package/services/metadata/core-properties/";
+    const RELATIONSHIP: &str = "http://schemas.openxmlformats.org/package/2006/relationships";
+    let mut entries = zip_entries::read(package)?;
+    let relationships = format!(
+        r#"<?xml version="1.0" encoding="utf-8"?>
+<Relationships xmlns="{RELATIONSHIP}">
+  <Relationship Type="http://schemas.microsoft.com/packaging/2010/07/manifest" Target="/Kimberlite.Client.nuspec" Id="R1" />
+  <Relationship Type="{RELATIONSHIP}/metadata/core-properties" Target="/{PROPERTIES}core.psmdcp" Id="R2" />
+</Relationships>"#
+    );
+    for (name, bytes) in &mut entries {
+        if name.starts_with(PROPERTIES) {
+            *name = format!("{PROPERTIES}core.psmdcp");
+        } else if name == "_rels/.rels" {
+            *bytes = relationships.clone().into_bytes();
+        } else if name.ends_with(".nuspec") {
+            let readme = "  <readme>README.md</readme>\n  </metadata>";
+            *bytes = String::from_utf8_lossy(bytes).replace("</metadata>", readme).into_bytes();
+        }
+    }
+    entries.sort();
+    zip_entries::write(package, &entries)
+}
+
+/// A project that knows nothing of our sources.
+const PROJECT: &str = r#"<Project Sdk="Microsoft.NET.Sdk">
+  <PropertyGroup>
+    <OutputType>Exe</OutputType>
+    <TargetFramework>netcoreapp3.1</TargetFramework>
+  </PropertyGroup>
+  <ItemGroup>
+    <PackageReference Include="Kimberlite.Client" Version="VERSION" />
+  </ItemGroup>
+</Project>
+"#;
+
+/// Installs the package in a new project below `folder` and builds the quickstart there. Returns the
+/// program's path from that folder.
+pub fn build_quickstart(root: &Path, package: &Path, folder: &Path) -> Result<PathBuf, String> {
+    let project = folder.join("csharp");
+    write(&project.join("Clinic.csproj"), &PROJECT.replace("VERSION", env!("CARGO_PKG_VERSION")))?;
+    let place = package.parent().unwrap_or(folder).display();
+    let sources = format!(
+        "<configuration><packageSources><clear /><add key=\"here\" value=\"{place}\" />\
+         </packageSources></configuration>\n"
+    );
+    write(&project.join("nuget.config"), &sources)?;
+    copy(&root.join("examples/csharp/Quickstart.cs"), &project.join("Quickstart.cs"))?;
+    let mut build = dotnet(root, words!("build --nologo --verbosity quiet"))?;
+    // The folder that packages are usually unpacked to may hold an older one of this version.
+    build.env("NUGET_PACKAGES", folder.join("nuget-packages"));
+    run(build.current_dir(&project))?;
+    Ok("csharp/bin/Debug/netcoreapp3.1/Clinic.dll".into())
+}
+
+pub fn test(root: &Path, package: &Path, folder: &Path) -> Result<(), String> {
+    let program = build_quickstart(root, package, folder)?;
+    run(dotnet(root, words!("{program} memory:"))?.current_dir(folder))
+}

@@ -1,0 +1,141 @@
+//! The Go module as users get it: the sources, with the native libraries inside.
+
+use std::fs::File;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use xtask::cross::{self, Artifact};
+use xtask::files::{copy, copy_tracked, fresh, inside, named, read_bytes, write};
+use xtask::go::plain;
+use xtask::process::{command, quiet, run, target, words};
+use xtask::targets::{self, Target};
+
+use super::PackageFile;
+use super::builds::Builds;
+use super::contents::{notices_of, readme};
+
+pub const MODULE: &str = "github.com/kimberlitedb/kimberlite-go";
+
+/// The folder of a module proxy's files, which GOPROXY=file://… takes.
+pub fn proxy(root: &Path) -> PathBuf {
+    target(root).join("packages/go")
+}
+
+/// The module's archive, in the place where a module proxy has it.
+pub fn archive(root: &Path) -> PathBuf {
+    proxy(root).join(MODULE).join(format!("@v/v{}.zip", super::VERSION))
+}
+
+/// Puts the module together with the libraries, and returns its archive.
+pub fn pack(builds: &Builds<'_>) -> Result<PackageFile, String> {
+    let root = builds.root;
+    let version = concat!("v", env!("CARGO_PKG_VERSION"));
+    let module = fresh(proxy(root))?.join("module");
+    copy_tracked(&root.join("sdks/go"), &["."], &module)?;
+    copy(&root.join("LICENSE"), &module.join("LICENSE"))?;
+    readme(root, "sdks/go", &module)?;
+    for target in &builds.targets {
+        embed(builds, &module, target)?;
+    }
+    let folder = proxy(root).join(MODULE).join("@v");
+    // The archive's program does not make its folder.
+    write(&folder.join("list"), &format!("{version}\n"))?;
+    let archive = archive(root);
+    let zip = words!("run zip.go {module} {MODULE}@{version} {archive}");
+    run(plain(&root.join("packaging/go"), zip))?;
+    copy(&module.join("go.mod"), &folder.join(format!("{version}.mod")))?;
+    write(&folder.join(format!("{version}.info")), &format!("{{\"Version\":\"{version}\"}}\n"))?;
+    Ok(PackageFile::new(archive, &builds.targets))
+}
+
+/// Adds a platform's library, compressed, and the file that embeds it only in programs for there.
+fn embed(builds: &Builds<'_>, module: &Path, target: &Target) -> Result<(), String> {
+    // Go reads the system and the processor from the end of a file's name.
+    let platform = target.go.replace('/', "_");
+    let (platform, constraint) = match target {
+        _ if target.is_musl() => (format!("musl_{platform}"), "//go:build musl\n\n"),
+        _ if target.has_glibc() => (platform, "//go:build !musl\n\n"),
+        _ => (platform, ""),
+    };
+    let folder = module.join("internal/native");
+    let path = format!("libraries/{platform}/{}.gz", target.library);
+    let file = folder.join(&path);
+    builds.copy_library(target, Artifact::Library, &file)?;
+    let library = read_bytes(&file)?;
+    let mut gzip = GzEncoder::new(File::create(&file).map_err(named(&file))?, Compression::best());
+    gzip.write_all(&library).and_then(|()| gzip.try_finish()).map_err(named(&file))?;
+    // `go mod vendor` takes along the files of a package's folder whose names begin so.
+    let notices = folder.join(format!("NOTICE-{platform}.txt"));
+    write(&notices, &notices_of(builds.root, Artifact::Library, target)?)?;
+    let text = format!(
+        "// Written by `cargo xtask package go`.\n\n{constraint}package native\n\n\
+         import _ \"embed\"\n\n//go:embed {path}\nvar library []byte\n\n\
+         func init() {{ embedded, libraryName = library, {:?} }}\n",
+        target.library
+    );
+    write(&folder.join(format!("embedded_{platform}.go")), &text)
+}
+
+/// A new module with the quickstart, which gets ours through the proxy of files.
+pub struct Project {
+    folder: PathBuf,
+    proxies: String,
+}
+
+impl Project {
+    pub fn new(root: &Path, folder: PathBuf) -> Result<Project, String> {
+        copy(&root.join("examples/go/quickstart.go"), &folder.join("quickstart.go"))?;
+        let usual = quiet(plain(&folder, ["env", "GOPROXY"]))?;
+        let proxies = format!("file://{},{}", proxy(root).display(), usual.trim());
+        let (project, own) = (Project { folder, proxies }, targets::here()?);
+        project.go(&["mod", "init", "clinic"], &own)?;
+        project.go(&["get", &format!("{MODULE}@v{}", env!("CARGO_PKG_VERSION"))], &own)?;
+        Ok(project)
+    }
+
+    /// Runs Go in it, for a platform.
+    pub fn go(&self, arguments: &[&str], target: &Target) -> Result<(), String> {
+        let (system, architecture) = target.go.split_once('/').ok_or("go is not GOOS/GOARCH")?;
+        let mut flags = String::from("-modcacherw");
+        if target.is_musl() {
+            // Go would name this machine's loader.
+            flags += &format!(" -tags=musl -ldflags=-I=/lib/ld-musl-{}.so.1", target.processor());
+        }
+        run(plain(&self.folder, arguments)
+            .env("GOOS", system)
+            .env("GOARCH", architecture)
+            .env("GOPROXY", &self.proxies)
+            .env("GONOSUMDB", MODULE)
+            // Its own cache: a module of the same version may be in the usual one, from an earlier
+            // build.
+            .env("GOMODCACHE", self.folder.join("modules"))
+            // Go remembers what files a version of a module has, and this one was just made again.
+            .env("GODEBUG", "goindex=0")
+            .env("GOFLAGS", flags))
+    }
+}
+
+/// Runs the quickstart in a new module; the same for `others`, whose programs an emulator runs.
+pub fn test(root: &Path, folder: &Path, others: &[Target]) -> Result<(), String> {
+    let project = Project::new(root, folder.join("go"))?;
+    let own = targets::here()?;
+    let program = folder.join("go/quickstart").display().to_string();
+    for target in std::iter::once(&own).chain(others) {
+        println!("--- {}", target.triple);
+        let emulator = if target.triple == own.triple { &[][..] } else { &cross::EMULATOR };
+        project.go(&["build", "-o", &program, "quickstart.go"], target)?;
+        // The module's own tests of loading take the embedded library.
+        let tests = format!("{MODULE}/internal/native");
+        project.go(&["test", "-exec", &emulator.join(" "), &tests], target)?;
+        let words = [emulator, &[&program, "memory:"]].concat();
+        run(command(words[0], &words[1..]).env_remove("KIMBERLITE_LIBRARY"))?;
+    }
+    project.go(&["mod", "vendor"], &own)?;
+    let vendored = project.folder.join("vendor").join(MODULE).join("internal/native");
+    match inside(&vendored, ".txt")?.len() == 1 + others.len() {
+        true => Ok(()),
+        false => Err(format!("{} lacks the notices of a library", vendored.display())),
+    }
+}

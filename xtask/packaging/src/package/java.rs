@@ -1,0 +1,117 @@
+//! The jars.
+
+use std::path::Path;
+
+use xtask::cross::Artifact;
+use xtask::files::{copy, read_bytes, write};
+use xtask::java::{java, package};
+use xtask::process::{cmd, command, run, target, words};
+use xtask::targets::Target;
+
+use super::builds::Builds;
+use super::contents::{NOTICES, notices_of};
+use super::zip_entries::{self, Entries};
+use super::{PackageFile, VERSION};
+
+const LICENSE: &str = "META-INF/LICENSE";
+
+/// Makes the jars: the classes with the libraries of all platforms, the same with each one alone
+/// under its classifier, sources and reference.
+pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, String> {
+    let (root, here) = (builds.root, builds.here());
+    let native = builds.folder(here, Artifact::Jni)?;
+    let mut maven = cmd!("mvn --batch-mode --no-transfer-progress -Dnative.folder={native}");
+    run(maven.current_dir(package(root)).args(words!("--quiet package -DskipTests")))?;
+    let name = |suffix: &str| format!("kimberlite-client-{VERSION}{suffix}.jar");
+    let built = package(root).join("target");
+    let mut classes = zip_entries::read(&built.join(name("")))
+        .map_err(|e| format!("{e}; does pom.xml have the workspace's version?"))?;
+    classes.retain(|(name, _)| !name.starts_with("native/"));
+
+    let mut made = vec![PackageFile::new(folder.join(name("")), &builds.targets)];
+    let mut all = classes.clone();
+    for platform in &builds.targets {
+        let own = native_entries(builds, platform)?;
+        let jar = folder.join(name(&format!("-{}", platform.java)));
+        zip_entries::write(&jar, classes.iter().chain(&own))?;
+        made.push(PackageFile::new(jar, [platform]));
+        all.extend(own);
+    }
+    zip_entries::write(&made[0].path, &all)?;
+    for jar in ["-sources", "-javadoc"].map(name) {
+        let mut entries = zip_entries::read(&built.join(&jar))?;
+        entries.retain(|(name, _)| name != LICENSE && !name.starts_with("native/"));
+        entries.push((LICENSE.into(), read_bytes(&root.join("LICENSE"))?));
+        zip_entries::write(&folder.join(&jar), &entries)?;
+        made.push(PackageFile::new(folder.join(jar), []));
+    }
+    Ok(made)
+}
+
+fn native_entries(builds: &Builds<'_>, platform: &Target) -> Result<Entries, String> {
+    let (name, folder) = (platform.library_of("jni"), format!("native/{}", platform.java));
+    let library = target(builds.root).join("java").join(&folder).join(&name);
+    builds.copy_library(platform, Artifact::Jni, &library)?;
+    let notices = notices_of(builds.root, Artifact::Jni, platform)?;
+    Ok(vec![
+        (format!("{folder}/{name}"), read_bytes(&library)?),
+        (format!("{folder}/{NOTICES}"), notices.into_bytes()),
+    ])
+}
+
+/// A project that knows nothing of our sources.
+const PROJECT: &str = r#"<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>example</groupId>
+  <artifactId>clinic</artifactId>
+  <version>1</version>
+  <properties>
+    <maven.compiler.release>17</maven.compiler.release>
+    <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
+  </properties>
+  <dependencies>
+    <dependency>
+      <groupId>com.kimberlite</groupId>
+      <artifactId>kimberlite-client</artifactId>
+      <version>VERSION</version>
+    </dependency>
+  </dependencies>
+  <build>
+    <plugins>
+      <plugin>
+        <artifactId>maven-compiler-plugin</artifactId>
+        <version>3.14.1</version>
+      </plugin>
+    </plugins>
+  </build>
+</project>
+"#;
+
+/// Installs the jars into a repository that never saw them, builds the quickstart in a new project,
+/// and runs it with the jar as a module.
+pub fn test(root: &Path, jar: &Path, folder: &Path) -> Result<(), String> {
+    let repository = folder.join("maven-repository");
+    let maven = |what: &str| {
+        cmd!(
+            "mvn --batch-mode --quiet --no-transfer-progress {what} -Dmaven.repo.local={repository}"
+        )
+    };
+    let project = folder.join("clinic");
+    let version = env!("CARGO_PKG_VERSION");
+    write(&project.join("pom.xml"), &PROJECT.replace("VERSION", version))?;
+    let place = project.join("src/main/java/Quickstart.java");
+    copy(&root.join("examples/java/Quickstart.java"), &place)?;
+    let mut install = maven("org.apache.maven.plugins:maven-install-plugin:3.1.4:install-file");
+    run(install.current_dir(folder).arg(format!("-Dfile={}", jar.display())))?;
+    run(maven("compile").current_dir(&project))?;
+    let installed =
+        format!("com/kimberlite/kimberlite-client/{version}/kimberlite-client-{version}.jar");
+    let installed = repository.join(installed);
+    // A program made of modules compiles with nothing else, JUnit among it.
+    let module = project.join("module-info.java");
+    write(&module, "module clinic { requires com.kimberlite.client; }")?;
+    run(cmd!("javac -d {project}/module --module-path {installed} {module}"))?;
+    let modules = words!("--add-modules com.kimberlite.client --module-path {installed}");
+    let program = words!("-cp {project}/target/classes Quickstart memory:");
+    run(command(java(), modules).args(program).current_dir(folder))
+}

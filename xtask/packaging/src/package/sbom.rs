@@ -1,0 +1,112 @@
+//! The software bill of materials of a package, in CycloneDX 1.6. It has no time and no random
+//! number, so that the same package gets the same bytes.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+use xtask::files;
+
+use super::linked::{self, Component, Components, Origin};
+use super::{archive, checksums};
+
+/// Where the SBOM of a package is.
+pub fn path(package: &Path) -> PathBuf {
+    let mut path = package.as_os_str().to_owned();
+    path.push(".cdx.json");
+    path.into()
+}
+
+/// Writes the SBOM beside a package that holds these crates, built for each of the targets.
+pub fn write(root: &Path, crates: &[&str], triples: &[&str], package: &Path) -> Result<(), String> {
+    let mut all = Components::new();
+    for triple in triples {
+        for (key, component) in linked::components(root, crates, triple)? {
+            let dependencies = component.dependencies.clone();
+            all.entry(key).or_insert(component).dependencies.extend(dependencies);
+        }
+    }
+    let name = archive::file_name(package)?;
+    let mut direct: Vec<String> = crates.iter().map(|name| linked::key_of_own(name)).collect();
+    direct.retain(|key| all.contains_key(key));
+    let mut dependencies = vec![json!({ "ref": name, "dependsOn": direct })];
+    dependencies
+        .extend(all.iter().map(|(key, c)| json!({ "ref": key, "dependsOn": c.dependencies })));
+    let targets = triples.iter().map(|t| json!({ "name": "kimberlite:target", "value": t }));
+    let sum = checksums::sha256(package)?;
+    let bom = json!({
+        "bomFormat": "CycloneDX",
+        "specVersion": "1.6",
+        "serialNumber": serial_number(&sum),
+        "version": 1,
+        "metadata": {
+            "component": {
+                "type": "file",
+                "bom-ref": name,
+                "name": name,
+                "version": env!("CARGO_PKG_VERSION"),
+                "hashes": [{ "alg": "SHA-256", "content": sum }],
+                "licenses": [{ "expression": env!("CARGO_PKG_LICENSE") }],
+                "externalReferences": [{ "type": "vcs", "url": env!("CARGO_PKG_REPOSITORY") }],
+            },
+            "properties": targets.collect::<Vec<_>>(),
+        },
+        "components": all.iter().map(|(key, c)| describe(key, c)).collect::<Vec<_>>(),
+        "dependencies": dependencies,
+    });
+    files::write(&path(package), &format!("{bom:#}\n"))
+}
+
+/// A UUID of version 8, made of the package's hash.
+fn serial_number(sum: &str) -> String {
+    let [a, b, c, d, e] = [0..8, 8..12, 13..16, 17..20, 20..32].map(|range| &sum[range]);
+    format!("urn:uuid:{a}-{b}-8{c}-8{d}-{e}")
+}
+
+fn describe(key: &str, component: &Component) -> Value {
+    let kind = if matches!(component.origin, Origin::Registry(_)) { "cargo" } else { "generic" };
+    let mut value = json!({
+        "type": "library",
+        "bom-ref": key,
+        "name": component.name,
+        "purl": format!("pkg:{kind}/{}", key.replace('+', "%2B")),
+        "licenses": [{ "expression": component.license }],
+    });
+    if let Some(version) = &component.version {
+        value["version"] = json!(version);
+    }
+    if let Some(website) = &component.website {
+        value["externalReferences"] = json!([{ "type": "website", "url": website }]);
+    }
+    value
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::linked::tests::root;
+    use super::*;
+
+    /// The SBOM names the package by its hash and has the components of all its targets, each of
+    /// which something depends on.
+    #[test]
+    fn it_describes_the_package() {
+        let work = tempfile::tempdir().unwrap();
+        let package = work.path().join("client.jar");
+        files::write(&package, "abc").unwrap();
+        let triples = ["x86_64-unknown-linux-musl", "x86_64-pc-windows-gnu"];
+        write(root(), &["kimberlite-jni"], &triples, &package).unwrap();
+        let text = files::read(&work.path().join("client.jar.cdx.json")).unwrap();
+        let bom: Value = serde_json::from_str(&text).unwrap();
+        let sum = &bom["metadata"]["component"]["hashes"][0]["content"];
+        assert_eq!(sum, "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
+        for purl in ["cargo/ring@0.", "cargo/windows-sys@", "generic/sqlite@3.", "generic/musl"] {
+            assert!(text.contains(&format!("\"pkg:{purl}")), "{purl}");
+        }
+        let list = |value: &Value| value.as_array().unwrap().clone();
+        let components = list(&bom["components"]).into_iter().map(|c| c["bom-ref"].to_string());
+        let used = list(&bom["dependencies"]).into_iter().flat_map(|d| list(&d["dependsOn"]));
+        let used: BTreeSet<String> = used.map(|key| key.to_string()).collect();
+        assert_eq!(components.collect::<BTreeSet<_>>(), used);
+    }
+}

@@ -1,0 +1,129 @@
+//! The archives for C, for C++, and of the command and the server: trees like /usr/local.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use xtask::cross::{self, Artifact};
+use xtask::process::{cmd, quiet, run, words};
+use xtask::targets::Target;
+use xtask::{files, native};
+
+use super::builds::Builds;
+use super::contents::{licences, readme};
+use super::{VERSION, archive, cpp, static_library};
+
+/// Where completions are looked for below a prefix such as /usr/local.
+const COMPLETIONS: [(&str, &str); 3] = [
+    ("bash", "share/bash-completion/completions/kimberlite"),
+    ("zsh", "share/zsh/site-functions/_kimberlite"),
+    ("fish", "share/fish/vendor_completions.d/kimberlite.fish"),
+];
+
+/// The folder of a tree, which is called like its archive.
+pub fn folder_of(name: &str, target: &Target, folder: &Path) -> PathBuf {
+    folder.join(format!("{name}-{VERSION}-{}", target.java))
+}
+
+/// The archive of a tree.
+pub fn archive_of(tree: &Path, target: &Target) -> PathBuf {
+    let ending = if target.is_windows() { "zip" } else { "tar.gz" };
+    PathBuf::from(format!("{}.{ending}", tree.display()))
+}
+
+pub fn pack(tree: &Path, target: &Target) -> Result<PathBuf, String> {
+    let path = archive_of(tree, target);
+    if target.is_windows() { archive::zip(tree, &path) } else { archive::tar_gz(tree, &path) }?;
+    Ok(path)
+}
+
+/// Unpacks an archive in `folder`; returns its one folder.
+pub fn unpack(archive: &Path, folder: &Path) -> Result<PathBuf, String> {
+    let name = archive::file_name(archive)?;
+    files::create(folder)?;
+    if name.ends_with(".zip") {
+        let file = std::fs::File::open(archive).map_err(files::named(archive))?;
+        let unpacked = zip::ZipArchive::new(file).and_then(|mut zip| zip.extract(folder));
+        unpacked.map_err(|error| format!("{}: {error}", archive.display()))?;
+    } else {
+        run(cmd!("tar -xzf {archive} -C {folder}"))?;
+    }
+    Ok(folder.join(name.trim_end_matches(".tar.gz").trim_end_matches(".zip")))
+}
+
+pub fn c(builds: &Builds<'_>, target: &Target, folder: &Path) -> Result<PathBuf, String> {
+    let tree = with_library("kimberlite-c", builds, target, folder)?;
+    files::copy(&builds.root.join("examples/c/quickstart.c"), &tree.join("quickstart.c"))?;
+    readme(builds.root, "packaging/c", &tree)?;
+    Ok(tree)
+}
+
+pub fn cpp(builds: &Builds<'_>, target: &Target, folder: &Path) -> Result<PathBuf, String> {
+    let tree = with_library("kimberlite-cpp", builds, target, folder)?;
+    cpp::add(builds.root, target, &tree)?;
+    Ok(tree)
+}
+
+fn with_library(
+    name: &str,
+    builds: &Builds<'_>,
+    target: &Target,
+    folder: &Path,
+) -> Result<PathBuf, String> {
+    let (root, built) = (builds.root, builds.folder(target, Artifact::Library)?);
+    let tree = files::fresh(folder_of(name, target, folder))?;
+    quiet(cmd!("sh {root}/packaging/c/install.sh {tree} {built}"))?;
+    for library in files::inside(&tree.join("lib"), "kimberlite_ffi.a")? {
+        if !builds.is_local(target) {
+            static_library::strip(root, target, &library)?;
+        }
+        static_library::rename_sqlite(&library)?;
+    }
+    if target.is_windows() && !builds.is_local(target) {
+        // MinGW's own, the .dll.a, is not made for Microsoft's linker.
+        let library = files::read_bytes(&built.join(&target.library))?;
+        let exports = goblin::pe::PE::parse(&library).map_err(|e| e.to_string())?.exports;
+        let names: Vec<&str> = exports.iter().filter_map(|export| export.name).collect();
+        cross::import_library(root, target, &names, &tree.join("lib/kimberlite_ffi.dll.lib"))?;
+    }
+    files::copy(&root.join("packaging/c/archive.cmake"), &tree.join("CMakeLists.txt"))?;
+    licences(root, Artifact::Library, target, &tree)?;
+    Ok(tree)
+}
+
+pub fn programs(builds: &Builds<'_>, target: &Target, folder: &Path) -> Result<PathBuf, String> {
+    let (root, built) = (builds.root, builds.folder(target, Artifact::Programs)?);
+    let tree = files::fresh(folder_of("kimberlite", target, folder))?;
+    for name in ["kimberlite", "kimberlite-server"].map(|name| target.program(name)) {
+        files::copy(&built.join(&name), &tree.join("bin").join(&name))?;
+    }
+    licences(root, Artifact::Programs, target, &tree)?;
+    files::copy(&root.join("packaging/cli/README.md"), &tree.join("README.md"))?;
+    if target.is_linux() {
+        for name in ["account.sh", "kimberlite.service", "kimberlite.toml"] {
+            let source = root.join("packaging/server").join(name);
+            files::copy(&source, &tree.join("systemd").join(name))?;
+        }
+    }
+    // The command tells both itself, so that they fit it.
+    let here = builds.here();
+    let program = builds.folder(here, Artifact::Programs)?.join(here.program("kimberlite"));
+    quiet(Command::new(&program).args(["man", "--dir"]).arg(tree.join("share/man/man1")))?;
+    for (shell, path) in COMPLETIONS {
+        let text = quiet(Command::new(&program).args(["completions", shell]))?;
+        files::write(&tree.join(path), &text)?;
+    }
+    Ok(tree)
+}
+
+pub fn test_script(root: &Path, name: &str, unpacked: &Path) -> Result<(), String> {
+    if cfg!(unix) { run(cmd!("sh {root}/packaging/{name}/test.sh {unpacked}")) } else { Ok(()) }
+}
+
+pub fn test_c(root: &Path, unpacked: &Path) -> Result<(), String> {
+    test_script(root, "c", unpacked)?;
+    let (cc, program) = (native::cc(), unpacked.join("quickstart"));
+    let mut compiler = cmd!("{cc} -std=c11 -D_POSIX_C_SOURCE=200809L {unpacked}/quickstart.c");
+    compiler.args(words!("-I{unpacked}/include -L{unpacked}/lib -lkimberlite_ffi -lpthread"));
+    run(compiler.args(words!("-o {program} -Wl,-rpath,{unpacked}/lib")))?;
+    run(Command::new(&program).arg("memory:"))
+}

@@ -1,0 +1,56 @@
+//! Go: the module with its libraries is a tagged commit in a repository of its own.
+
+use std::path::Path;
+use std::process::Command;
+
+use base64::prelude::*;
+use xtask::files;
+use xtask::process::{Arguments, command, quiet, words};
+
+use super::{Found, Release, Step, VERSION, archive, inventory};
+use crate::package::go::MODULE;
+
+pub fn step(release: &Release) -> Result<Step<'_>, String> {
+    let (folder, name) = (release.staging.join("go"), format!("{MODULE}@v{VERSION}"));
+    let module = release.names.of_last(MODULE);
+    for mut entry in archive::read(&release.packages.path(&inventory::go_archive()))? {
+        entry.replace(MODULE, &module, usize::MAX);
+        let path = entry.path.strip_prefix(&format!("{name}/"));
+        let path = folder.join(path.ok_or_else(|| format!("{} is not of {name}", entry.path))?);
+        path.parent().map_or(Ok(()), files::create)?;
+        std::fs::write(&path, entry.bytes).map_err(files::named(&path))?;
+    }
+    // Without a parent: nobody fetches the libraries of earlier versions along with it.
+    for arguments in [
+        words!("init --quiet"),
+        words!("-c core.autocrlf=false add --all --force"),
+        words!("commit --quiet --no-gpg-sign --no-verify --message v{VERSION}"),
+    ] {
+        quiet(git(&folder, arguments))?;
+    }
+    let commit = quiet(git(&folder, ["rev-parse", "HEAD"]))?;
+    let (url, tag) = (&release.hosts.go_repository, format!("refs/tags/v{VERSION}"));
+    let (list, push) = (words!("ls-remote {url} {tag}"), words!("push {url} HEAD:{tag}"));
+    let remote = move |arguments: &[_]| {
+        let login = format!("x-access-token:{}", release.secret("GO_REPOSITORY_TOKEN"));
+        let header = format!("Authorization: Basic {}", BASE64_STANDARD.encode(login));
+        let mut git = git(&folder, arguments);
+        git.env("GIT_CONFIG_COUNT", "1").env("GIT_CONFIG_KEY_0", "http.extraHeader");
+        quiet(git.env("GIT_CONFIG_VALUE_0", header).env("GIT_TERMINAL_PROMPT", "0"))
+    };
+    let ask = remote.clone();
+    let find = move || Ok(Found::by(ask(&list)?.split_whitespace().next(), commit.trim()));
+    Ok(Step::new(format!("Go: {module}@v{VERSION}"), find, move || remote(&push).map(drop)))
+}
+
+/// Git with a fixed author and time, so that the same files give the same commit.
+pub fn git(folder: &Path, arguments: impl Arguments) -> Command {
+    let mut git = command("git", arguments);
+    for role in ["AUTHOR", "COMMITTER"] {
+        git.env(format!("GIT_{role}_NAME"), env!("CARGO_PKG_AUTHORS"));
+        git.env(format!("GIT_{role}_EMAIL"), "");
+        git.env(format!("GIT_{role}_DATE"), "2026-01-01T00:00:00Z");
+    }
+    git.current_dir(folder);
+    git
+}

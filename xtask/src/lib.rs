@@ -1,0 +1,51 @@
+//! Builds and tests Kimberlite. The code generator and the packaging commands use this library from
+//! crates of their own, so that tests need not compile their dependencies.
+
+// The items are public only for those two crates.
+#![allow(missing_docs)]
+
+pub mod bench;
+pub mod cluster;
+pub mod compatibility;
+pub mod contract;
+pub mod cpp;
+pub mod cross;
+pub mod csharp;
+pub mod files;
+pub mod frameworks;
+pub mod fuzz;
+pub mod go;
+pub mod java;
+pub mod native;
+pub mod needs;
+pub mod once;
+pub mod process;
+pub mod prove;
+pub mod python;
+pub mod quickstart;
+pub mod scenario;
+pub mod server;
+pub mod site;
+pub mod targets;
+pub mod test;
+pub mod tools;
+pub mod typescript;
+pub mod wasm;
+pub mod wine;
+
+use std::path::Path;
+use std::process::ExitCode;
+
+pub use xtask_launcher::root;
+
+/// Runs a command in the repository and reports its error.
+pub fn main_with(command: impl FnOnce(&Path) -> Result<(), String>) -> ExitCode {
+    let root = root();
+    match once::begin(&root).and_then(|_run| command(&root)) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(message) => {
+            eprintln!("error: {message}");
+            ExitCode::FAILURE
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! Runs Rust tests, each in its own process, so that one that hangs is killed and named.
+//!
+//! Cargo's runner has no timeout, and cargo-nextest takes longer to compile than the tests to run.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use serde_json::Value as Json;
+
+use super::counts::Counts;
+use crate::native;
+use crate::process::{self, again, captured, cargo, in_parallel, quiet, shown, words};
+
+/// Longer than the tests' own waits, whose errors say what they were waiting for.
+const TEST_LIMIT: Duration = Duration::from_secs(300);
+
+/// Tests that take longer are reported, and still pass.
+const SLOW: Duration = Duration::from_secs(10);
+
+/// The test programs that compile first, because they do not need SQLite.
+const FIRST: [&str; 2] = ["--test", "wire"];
+
+/// This test is for users of plain `cargo test`; the part `c` runs the same programs.
+const C_TESTS: &str = "c_tests_pass";
+
+/// A compiled test program.
+pub struct Suite {
+    name: String,
+    command: Command,
+}
+
+/// The workspace's tests and doctests.
+pub fn test(root: &Path) -> Result<(), String> {
+    let first = build(root, &FIRST)?;
+    let first_result = run(&first, &[]);
+    // Other parts wait for these, and can run while the remaining tests compile.
+    native::build_all(root)?;
+    let mut others = build(root, &["--tests"])?;
+    others.retain(|suite| first.iter().all(|done| done.name != suite.name));
+    let result = run(&others, &["--skip", C_TESTS]);
+    let doctests = cargo(root, words!("test --quiet --workspace --locked --no-fail-fast --doc"));
+    first_result.and(result).and(process::run(doctests))
+}
+
+/// Compiles these targets of the shared development build as tests.
+pub fn build(root: &Path, targets: &[&str]) -> Result<Vec<Suite>, String> {
+    compile(&mut cargo(root, words!("test --workspace --locked {targets...}")), |program| {
+        Ok(Command::new(program))
+    })
+}
+
+/// Compiles what a `cargo test` command selects. `start` returns the command for a test program.
+pub fn compile(
+    cargo: &mut Command,
+    start: impl Fn(&Path) -> Result<Command, String>,
+) -> Result<Vec<Suite>, String> {
+    cargo.args(["--no-run", "--message-format=json-render-diagnostics"]);
+    let (succeeded, messages) = process::output(cargo)?;
+    if !succeeded {
+        return Err(format!("{} failed", shown(cargo)));
+    }
+    let mut suites = Vec::new();
+    for message in messages.lines().filter_map(|line| serde_json::from_str::<Json>(line).ok()) {
+        let path = |key: &str| message[key].as_str().map(PathBuf::from);
+        if let (Some(program), Some(mut package)) = (path("executable"), path("manifest_path"))
+            && message["profile"]["test"] == true
+        {
+            package.pop();
+            let mut command = start(&program)?;
+            command.current_dir(&package).env("CARGO_MANIFEST_DIR", &package);
+            // Every run tests the same cases. Plain `cargo test` picks new ones each time.
+            let seed = std::env::var_os("PROPTEST_RNG_SEED").unwrap_or_else(|| "1".into());
+            command.env("PROPTEST_RNG_SEED", seed);
+            let target = &message["target"];
+            let kind = if target["kind"][0] == "test" { target["name"].as_str() } else { None };
+            let package = package.file_name().unwrap_or_default().display();
+            suites.push(Suite { name: format!("{package}/{}", kind.unwrap_or("src")), command });
+        }
+    }
+    suites.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(suites)
+}
+
+/// Runs the tests that `filter`, a list of libtest arguments, selects.
+pub fn run(suites: &[Suite], filter: &[&str]) -> Result<(), String> {
+    let mut tests = Vec::new();
+    let mut progress = Vec::new();
+    for (index, suite) in suites.iter().enumerate() {
+        let listed = quiet(again(&suite.command).args(["--list", "--format=terse"]).args(filter))?;
+        let names = listed.lines().filter_map(|line| line.strip_suffix(": test"));
+        progress.push(Mutex::new((names.clone().count(), Counts::default())));
+        tests.extend(names.map(|name| (index, name.to_string())));
+    }
+    if tests.is_empty() {
+        return Err("no Rust test was found".into());
+    }
+    let ignored = filter.iter().find(|word| **word == "--include-ignored");
+    // Many tests wait for the disk or a timer.
+    let failures = in_parallel(2 * process::cores(), tests.iter(), |(index, test)| {
+        let Suite { name, command } = &suites[*index];
+        let label = format!("{name} {test}");
+        let counts = run_one(&label, again(command).args(["--exact", test]).args(ignored));
+        let (left, sum) = &mut *process::lock(&progress[*index]);
+        *sum += counts;
+        *left -= 1;
+        if *left == 0 {
+            println!("{name}: {sum}");
+        }
+        (counts.failed > 0).then_some(label)
+    });
+    let failures: Vec<String> = failures.into_iter().flatten().collect();
+    if failures.is_empty() { Ok(()) } else { Err(format!("failed: {}", failures.join(", "))) }
+}
+
+fn run_one(label: &str, test: &mut Command) -> Counts {
+    let start = Instant::now();
+    let result = captured(test.args(["--nocapture", "--color=never"]), b"", TEST_LIMIT);
+    if start.elapsed() > SLOW {
+        println!("slow: {label} took {} s", start.elapsed().as_secs());
+    }
+    let summary = |output: String| {
+        let counts = output.lines().rev().find_map(Counts::parse);
+        counts.ok_or_else(|| format!("the process exited before the test finished\n{output}"))
+    };
+    result.and_then(summary).unwrap_or_else(|error| {
+        // The suite's summary counts this test.
+        let lines: Vec<&str> = error.lines().filter(|l| !l.starts_with("test result:")).collect();
+        println!("FAILED: {label}\n{}", lines.join("\n"));
+        Counts { failed: 1, ..Counts::default() }
+    })
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    /// A test that fails, crashes or exits early is named, and one that passes is not.
+    #[test]
+    fn names_every_kind_of_failure() {
+        let script = r#"case "$1 $2" in
+            --list*) printf '%s: test\n' passes fails crashes exits ;;
+            *passes) echo 'test result: ok. 1 passed; 0 failed' ;;
+            *fails) exit 101 ;;
+            *crashes) kill -KILL $$ ;;
+        esac"#;
+        let suite =
+            Suite { name: "a".into(), command: process::command("sh", ["-c", script, "sh"]) };
+        assert_eq!(run(&[suite], &[]).unwrap_err(), "failed: a fails, a crashes, a exits");
+        assert!(run(&[], &[]).is_err());
+    }
+}
