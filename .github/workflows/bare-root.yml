@@ -20,7 +20,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        command: [quickstart, package, test]
+        include:
+          - { command: quickstart, user: builder }
+          - { command: test, user: builder }
+          - { command: package c python go typescript cpp java wasm cli system, user: root }
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:
@@ -36,4 +39,4 @@ jobs:
           cache: false
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends debootstrap
       # sudo would look for Rust and Go in folders of its own.
-      - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/bare-root cargo xtask ${{ matrix.command }}
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" BARE_USER=${{ matrix.user }} .ci/bare-root cargo xtask ${{ matrix.command }}

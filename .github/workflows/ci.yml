@@ -1,5 +1,5 @@
 # The same commands as on a developer's machine: what fails here fails there too. On a hosted
-# runner, xtask installs the system packages that a part needs with sudo.
+# runner, --install installs the system packages that a part needs with sudo.
 name: ci
 
 on:
@@ -23,14 +23,17 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # Without a part, .ci/run runs its own list; the other rows have what that leaves out.
-        parts: ["", mutants compatibility, arm64 wine]
+        # The first row is the gate. The parts `prove` and `fuzz` have their own workflows.
+        parts:
+          - ""
+          - release mutants rust-long c-sanitizers cpp-sanitizers
+          - python-versions go-versions typescript-versions wasm-versions java-versions
+          - arm64 wine
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     env:
       # The folder that the cache keeps.
       CARGO_TARGET_DIR: ${{ github.workspace }}/target
-      CARGO_INCREMENTAL: "0"
     steps:
       - uses: actions/checkout@v7
         with:
@@ -49,6 +52,7 @@ jobs:
         with:
           go-version: stable
           cache-dependency-path: sdks/go/go.sum
+      - uses: mamba-org/setup-micromamba@v2
       - run: rustup target add wasm32-unknown-unknown aarch64-unknown-linux-gnu x86_64-pc-windows-gnu
       - uses: Swatinem/rust-cache@v2
         with:
@@ -78,51 +82,6 @@ jobs:
           python-version: ${{ matrix.python }}
       - uses: Swatinem/rust-cache@v2
       - run: cargo xtask test scenarios --sdk python --sdk python-asyncio
-
-  go:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v7
-      - uses: actions/setup-go@v7
-        with:
-          go-version: stable
-          cache-dependency-path: sdks/go/go.sum
-      - uses: Swatinem/rust-cache@v2
-      - run: cargo xtask test go scenarios mutants --sdk go
-
-  csharp:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v7
-      - uses: actions/setup-python@v7
-        with:
-          python-version: "3.11"
-      - uses: Swatinem/rust-cache@v2
-      # xtask fetches the SDK of .NET Core 3.1, which the hosted runners no longer have.
-      - run: cargo xtask test csharp
-      - run: cargo xtask test scenarios --sdk csharp
-
-  cpp:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v7
-      - uses: Swatinem/rust-cache@v2
-      - run: cargo xtask test cpp
-      - run: cargo xtask test scenarios --sdk cpp
-
-  # The hosted runners have Chrome, which serves as well.
-  wasm:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v7
-      - uses: Swatinem/rust-cache@v2
-      - run: rustup target add wasm32-unknown-unknown
-      - run: cargo xtask test wasm
-      - run: cargo xtask test scenarios --sdk wasm
 
   nodes:
     strategy:

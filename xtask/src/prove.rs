@@ -4,12 +4,14 @@
 mod simulation;
 mod threads;
 
+use std::borrow::BorrowMut;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use clap::Subcommand;
 
-use crate::process::{cargo, cmd, exists, run, target, words};
+use crate::process::{cargo, cmd, exists, run_within, target, words};
 use crate::{files, go, native, python, typescript};
 
 /// What to prove.
@@ -120,6 +122,11 @@ pub struct ClusterRuns {
     faults: Option<String>,
 }
 
+/// The user chooses how long a proof runs, and may choose days.
+fn run(command: impl BorrowMut<Command>) -> Result<(), String> {
+    run_within(command, Duration::from_secs(7 * 24 * 3600))
+}
+
 /// Builds what it needs and runs it.
 pub fn run_proof(root: &Path, proof: &Proof) -> Result<(), String> {
     match proof {
@@ -171,7 +178,7 @@ fn backup(root: &Path) -> Result<(), String> {
         let how = "conda-forge has both, as minio-server and curl";
         return Err(format!("this needs the programs minio and curl on the PATH; {how}"));
     }
-    run(cargo(root, words!("test -p kimberlite-cli --test cli bucket:: -- --include-ignored")))
+    run(cargo(root, words!("test --workspace --test cli bucket:: -- --include-ignored")))
 }
 
 /// kimberlite-reliability with one of its tasks, a server and an empty folder.

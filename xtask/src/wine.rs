@@ -7,6 +7,7 @@ use crate::cross::{self, MINGW_COMPILER, MINGW_TARGET};
 use crate::files;
 use crate::needs::{Toolchain, need};
 use crate::process::{self, cmd, exists, quiet, run, target, words};
+use crate::test::rust;
 
 pub const SHELL: &str = "cmd.exe";
 
@@ -102,18 +103,16 @@ pub fn test(root: &Path) -> Result<(), String> {
     server("--wait")?;
     server("--persistent=3600")?;
     run(command(root, Path::new(SHELL))?.args(words!("/c ver")))?;
-    let tests = |selection: &str, filter: &str| {
-        let arguments = words!("test --locked --no-fail-fast --target {MINGW_TARGET}");
+    let tests = |selection: &str, filter: &[&str]| {
+        let selection = selection.split(' ');
+        let arguments = words!("test --locked --target {MINGW_TARGET} {selection...}");
         let mut cargo = cross::cargo(root, MINGW_TARGET, Vec::new(), arguments)?;
-        configure(&mut cargo, &prefix(root)?);
-        cargo.env("CARGO_TARGET_X86_64_PC_WINDOWS_GNU_RUNNER", "wine");
-        cargo.env("PROPTEST_RNG_SEED", std::env::var_os("PROPTEST_RNG_SEED").unwrap_or("1".into()));
-        run(cargo.args(selection.split(' ')).arg("--").args(filter.split_whitespace()))
+        rust::run(&rust::compile(&mut cargo, |program| command(root, program))?, filter)
     };
     let results = [
-        tests("-p kimberlite-log -p kimberlite-engine --tests", ""),
-        tests("-p kimberlite-ffi --lib", "wake_fd"),
-        tests("-p kimberlite-server --test windows", "--include-ignored"),
+        tests("-p kimberlite-log -p kimberlite-engine --tests", &[]),
+        tests("-p kimberlite-ffi --lib", &["wake_fd"]),
+        tests("-p kimberlite-server --test windows", &["--include-ignored"]),
     ];
     let _ = server("--kill");
     let errors: Vec<String> = results.into_iter().filter_map(Result::err).collect();

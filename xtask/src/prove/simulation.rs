@@ -6,7 +6,7 @@ use std::process::Command;
 use serde::Deserialize;
 
 use crate::files;
-use crate::process::{cargo, output, run, target, words};
+use crate::process::{cargo, output, target, words};
 
 const TEST: &str = "clusters_keep_their_promises";
 const SEEDS_AT_A_TIME: u64 = 200;
@@ -51,7 +51,7 @@ fn command(root: &Path, first: u64, seeds: u64) -> Command {
 
 /// Runs seeds one after the other, optimised, until one fails.
 pub fn simulate(root: &Path, first: u64, seeds: u64) -> Result<(), String> {
-    run(command(root, first, seeds))
+    super::run(command(root, first, seeds))
 }
 
 /// Plants each fault whose name contains `only` in a copy of the sources. One of the first `seeds`

@@ -5,10 +5,10 @@
 
 use std::path::Path;
 
-use crate::process::{cmd, run, words};
+use crate::process::{cmd, exists, run};
 use crate::tools;
 
-const CARGO_DENY: &str = "0.20.2";
+const CARGO_DENY: &str = "0.19.0";
 
 /// Built without optimisation: that takes 80 s of one core's time, and a check still only one.
 const QUICKLY_BUILT: [(&str, &str); 3] = [
@@ -17,15 +17,14 @@ const QUICKLY_BUILT: [(&str, &str); 3] = [
     ("CARGO_PROFILE_RELEASE_DEBUG", "false"),
 ];
 
-/// Checks what each lock file holds.
+/// Checks the lock file, with conda-forge's build of the tool where micromamba is installed.
 pub fn check(root: &Path) -> Result<(), String> {
-    let tool = tools::installed(root, "cargo-deny", CARGO_DENY, &QUICKLY_BUILT)?;
-    for manifest in ["Cargo.toml", "fuzz/Cargo.toml"] {
-        println!("{manifest}:");
-        let mut deny = cmd!("{tool} --locked --config deny.toml");
-        // Warnings, such as of two versions of one crate, are many and change nothing.
-        deny.args(words!("--log-level error --manifest-path {manifest}"));
-        run(deny.args(words!("check licenses bans sources")).current_dir(root))?;
-    }
-    Ok(())
+    let tool = if exists("micromamba") {
+        tools::from_conda(root, &[&format!("cargo-deny={CARGO_DENY}")])?.join("bin/cargo-deny")
+    } else {
+        tools::installed(root, "cargo-deny", CARGO_DENY, &QUICKLY_BUILT)?
+    };
+    // The many warnings, such as those about two versions of one crate, do not affect the result.
+    let mut deny = cmd!("{tool} --locked --all-features --log-level error");
+    run(deny.args(["check", "licenses", "bans", "sources"]).current_dir(root))
 }

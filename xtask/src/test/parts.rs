@@ -122,6 +122,7 @@ pub static PARTS: &[Part] = {
         part(Long, "wine", "Windows tests under Wine", wine::test).needing(&[wine::NEEDS]),
         part(Long, "arm64", "Go and C++ on emulated arm64", |root| packaging(root, "arm64"))
             .needing(&[CPP, PYTHON, GO, ARM64, CMAKE, BINUTILS]),
+        part(Long, "rust-long", "Rust tests with larger inputs and more seeds", rust::test_long),
         scenarios(Long, "mutants", "falsified scenarios, which must all fail", true),
         part(Long, "c-sanitizers", "Valgrind and sanitizers", |root| {
             c(root, &["valgrind", "asan"])

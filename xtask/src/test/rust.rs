@@ -44,6 +44,15 @@ pub fn test(root: &Path) -> Result<(), String> {
     first_result.and(result).and(process::run(doctests))
 }
 
+/// The same tests with the larger inputs and additional seeds that KIMBERLITE_LONG selects.
+pub fn test_long(root: &Path) -> Result<(), String> {
+    let mut suites = build(root, &["--tests"])?;
+    for suite in &mut suites {
+        suite.command.env("KIMBERLITE_LONG", "1");
+    }
+    run(&suites, &["--skip", C_TESTS])
+}
+
 /// Compiles these targets of the shared development build as tests.
 pub fn build(root: &Path, targets: &[&str]) -> Result<Vec<Suite>, String> {
     compile(&mut cargo(root, words!("test --workspace --locked {targets...}")), |program| {
