@@ -18,6 +18,7 @@ mod follow;
 mod guide;
 mod options;
 mod pipes;
+mod released;
 mod resume;
 mod tables;
 #[cfg(target_os = "linux")]

@@ -1,0 +1,241 @@
+//! Directories, backups and frames that a released version wrote, recorded by
+//! test-fixtures/record.py.
+
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+
+use flate2::read::GzDecoder;
+use kimberlite_server::{ClusterConfig, Server, ServerConfig};
+use kimberlite_testbed::TIMEOUT;
+use kimberlite_wire::frame::{Frame, FrameDecoder, FrameHeader, encode_frame_head, flag};
+use kimberlite_wire::{FrameKind, Operation, Response};
+use serde_json::Value;
+
+use crate::common::{Home, TOKEN, json_lines};
+
+/// The address in the recorded membership. It only names the member, which listens on a free port.
+const MEMBER_ADDRESS: &str = "127.0.0.1:25433";
+
+/// This fixture of every release that has it.
+fn fixtures(name: &str) -> Vec<PathBuf> {
+    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../test-fixtures/data");
+    let paths = fs::read_dir(data).unwrap().map(|release| release.unwrap().path().join(name));
+    let found = Vec::from_iter(paths.filter(|path| path.exists()));
+    assert!(!found.is_empty(), "no release has {name}");
+    found
+}
+
+/// Decompresses a directory's files whose names start with `prefix`.
+fn unpack(from: &Path, to: &Path, prefix: &str) {
+    fs::create_dir_all(to).unwrap();
+    for entry in fs::read_dir(from).unwrap() {
+        let path = entry.unwrap().path();
+        let name = path.file_stem().unwrap().to_str().unwrap();
+        if path.is_dir() {
+            unpack(&path, &to.join(name), prefix);
+        } else if name.starts_with(prefix) {
+            let mut packed = GzDecoder::new(File::open(&path).unwrap());
+            std::io::copy(&mut packed, &mut File::create(to.join(name)).unwrap()).unwrap();
+        }
+    }
+}
+
+fn run(home: &Home, command: &str) -> String {
+    home.ok(&Vec::from_iter(command.split(' ')))
+}
+
+fn column(home: &Home, command: &str, name: &str) -> Vec<Value> {
+    let rows = json_lines(&run(home, &format!("{command} --format=ndjson")));
+    rows.iter().map(|row| row[name].clone()).collect()
+}
+
+/// Serves the home's directory `db`, and points its commands at the server.
+fn serve(home: &mut Home, cluster: ClusterConfig) -> Server {
+    let (data_dir, development) = (home.path("db"), ServerConfig::development(TOKEN));
+    let config = ServerConfig { memory: false, data_dir, cluster, ..development };
+    let server = Server::start(config).unwrap();
+    home.address = server.local_addr().to_string();
+    server
+}
+
+/// Each recorded command returns the rows that it returned in the release; new fields are allowed.
+/// The rows include each stream's hash chain head, against which all its events are then verified.
+fn assert_contents(home: &Home, fixture: &Path) {
+    for record in json_lines(&fs::read_to_string(fixture.with_extension("jsonl")).unwrap()) {
+        let words = record["command"].as_array().unwrap().iter().filter_map(Value::as_str);
+        let command = Vec::from_iter(words.chain(["--format=ndjson"]));
+        let (found, expected) =
+            (json_lines(&home.ok(&command)), record["rows"].as_array().unwrap());
+        assert_eq!(found.len(), expected.len(), "{fixture:?} {command:?}");
+        for (found, expected) in found.iter().zip(expected) {
+            for (field, value) in expected.as_object().unwrap() {
+                assert_eq!(&found[field], value, "{fixture:?} {command:?} {field}");
+            }
+        }
+    }
+    run(home, "verify");
+}
+
+fn continue_writing(home: &Home) {
+    run(home, "transact --append stock two --expected-offset stock=3 --append orders third");
+    let follow = "follow --reader billing --prefix orders --limit 2";
+    assert_eq!(column(home, follow, "data"), ["second", "third"]);
+}
+
+fn assert_continued(home: &Home) {
+    assert_eq!(column(home, "read stock", "data"), ["five", "four", "three", "two"]);
+    assert_eq!(column(home, "readers", "lag_events"), [0]);
+    run(home, "verify");
+}
+
+/// A data directory opens from its checkpoints and footers, and from its segments alone.
+#[test]
+fn a_data_directory_opens_and_accepts_writes() {
+    for fixture in fixtures("database") {
+        for prefix in ["", "segment"] {
+            let home = Home::new();
+            unpack(&fixture, &home.path("db"), prefix);
+            assert_contents(&home, &fixture);
+            continue_writing(&home);
+            assert_continued(&home);
+        }
+    }
+}
+
+/// A backup of two runs restores to the database that the release restored from it.
+#[test]
+fn a_backup_restores_and_accepts_writes() {
+    for fixture in fixtures("backup") {
+        let home = Home::new();
+        unpack(&fixture, &home.path("backup"), "");
+        run(&home, "restore backup db");
+        assert_contents(&home, &fixture);
+        continue_writing(&home);
+        assert_continued(&home);
+    }
+}
+
+/// After an upgrade, the next incremental run extends the existing backup.
+#[test]
+fn a_backup_is_extended() {
+    for fixture in fixtures("backup") {
+        let mut home = Home::new();
+        unpack(&fixture, &home.path("backup"), "");
+        unpack(&fixture.with_file_name("database"), &home.path("db"), "");
+        continue_writing(&home);
+        run(&home, "backup backup");
+        run(&home, "restore backup restored");
+        home.address = "embedded:restored".into();
+        assert_continued(&home);
+    }
+}
+
+/// A cluster's only member reads its vote and membership, leads again, and survives a restart.
+#[test]
+fn a_member_restarts_and_accepts_writes() {
+    for fixture in fixtures("member") {
+        let mut home = Home::new();
+        unpack(&fixture, &home.path("db"), "");
+        let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_string()]).unwrap();
+        home.write("member.pem", identity.cert.pem());
+        home.write("member.key", identity.signing_key.serialize_pem());
+        let cluster = ClusterConfig {
+            members: vec![MEMBER_ADDRESS.into()],
+            address: MEMBER_ADDRESS.into(),
+            listen: "127.0.0.1:0".into(),
+            certificate_file: home.path("member.pem"),
+            key_file: home.path("member.key"),
+            ca_file: home.path("member.pem"),
+            ..ClusterConfig::default()
+        };
+        let server = serve(&mut home, cluster.clone());
+        assert_contents(&home, &fixture);
+        continue_writing(&home);
+        drop(server);
+        let _server = serve(&mut home, cluster);
+        assert_continued(&home);
+    }
+}
+
+/// The recorded connections: each is a command, followed by a frame on each line.
+fn sessions(fixture: &Path) -> Vec<Vec<Frame>> {
+    let frame = |line: &str| {
+        let byte = |at| u8::from_str_radix(&line[at..at + 2], 16).unwrap();
+        let mut decoder = FrameDecoder::for_client();
+        decoder.push(&Vec::from_iter((0..line.len()).step_by(2).map(byte)));
+        decoder.next().unwrap().expect("a complete frame")
+    };
+    let text = fs::read_to_string(fixture).unwrap();
+    text.split("\n\n").map(|session| session.lines().skip(1).map(frame).collect()).collect()
+}
+
+fn is_success(frame: &&Frame) -> bool {
+    frame.header.kind == FrameKind::Response && !frame.header.has(flag::ERROR)
+}
+
+/// Sends each request that succeeded in the recording, and expects the recorded payload.
+fn replay(session: &[Frame], server: &Server) {
+    let mut socket = TcpStream::connect(server.local_addr()).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let (mut decoder, mut buffer) = (FrameDecoder::for_client(), [0; 4096]);
+    for Frame { header, body, payload } in session {
+        let FrameHeader { kind, flags, operation, request_id, .. } = *header;
+        let responses = session.iter().filter(is_success);
+        let responses = responses.filter(|frame| frame.header.request_id == request_id);
+        let recorded = Vec::from_iter(responses.map(|frame| &frame.payload[..]));
+        if kind != FrameKind::Request || recorded.is_empty() {
+            continue;
+        }
+        // The recorded timeout is dropped, because it could expire on a busy machine.
+        let (mut bytes, length) = (Vec::new(), header.payload_len);
+        encode_frame_head(kind, flags, operation, request_id, 0, body, length, &mut bytes);
+        bytes.extend_from_slice(payload);
+        socket.write_all(&bytes).unwrap();
+        let (expected, mut found) = (recorded.concat(), Vec::new());
+        loop {
+            let Some(frame) = decoder.next().unwrap() else {
+                let count = socket.read(&mut buffer).unwrap();
+                assert_ne!(count, 0, "the server closed the connection after {header:?}");
+                decoder.push(&buffer[..count]);
+                continue;
+            };
+            if frame.header.request_id == request_id {
+                assert!(is_success(&&frame), "{header:?}: {frame:?}");
+                found.extend_from_slice(&frame.payload);
+                if frame.header.has(flag::END) || found.len() >= expected.len() {
+                    break;
+                }
+            }
+        }
+        assert_eq!(found, expected, "{header:?}");
+    }
+}
+
+/// A released client's requests return the same events and have the same effects.
+#[test]
+fn released_requests_are_served() {
+    for fixture in fixtures("wire.txt") {
+        let mut home = Home::new();
+        unpack(&fixture.with_file_name("database"), &home.path("db"), "");
+        let server = serve(&mut home, ClusterConfig::default());
+        sessions(&fixture).iter().for_each(|session| replay(session, &server));
+        assert_eq!(column(&home, "follow --type visit.moved --limit 1", "acting_for"), ["dr-kim"]);
+        assert_eq!(column(&home, "read orders", "data"), ["first", "second", "third"]);
+        assert_eq!(column(&home, "readers", "name"), ["wire"]);
+        assert_eq!(column(&home, "readers", "lag_events"), [1]);
+    }
+}
+
+/// A released server's responses decode without loss. Later versions may only append fields.
+#[test]
+fn released_responses_are_decoded() {
+    let frames = Vec::from_iter(fixtures("wire.txt").iter().flat_map(|f| sessions(f)).flatten());
+    for frame in frames.iter().filter(is_success).filter(|frame| !frame.body.is_empty()) {
+        let operation = Operation::ALL.into_iter().find(|o| *o as u16 == frame.header.operation);
+        let mut encoded = Vec::new();
+        Response::decode(operation.unwrap(), &frame.body).unwrap().encode(&mut encoded);
+        assert!(encoded.starts_with(&frame.body), "{frame:?}");
+    }
+}
