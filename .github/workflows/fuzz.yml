@@ -31,10 +31,6 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: Swatinem/rust-cache@v2
-        with:
-          workspaces: |
-            .
-            fuzz
       - run: rustup toolchain install nightly --profile minimal
       - uses: actions/cache@v6
         with:

@@ -1,12 +1,12 @@
 //! Writes the seeds that are made from what the repository knows: golden bytes, the shared
 //! scenarios' statements, the server's template; and for the targets that run scripts, scripts.
 //!
-//! `cargo run --example seeds --no-default-features` writes into `seeds/<target>/`; what the fuzzer
-//! found stays there. `cargo xtask fuzz --minimise` then keeps what adds coverage.
+//! `cargo run --example seeds` writes into `seeds/<target>/`; what the fuzzer found stays there.
+//! `cargo xtask fuzz --minimise` then keeps what adds coverage.
 
 use std::path::{Path, PathBuf};
 
-use kimberlite_wire::Operation;
+use kimberlite_wire::{EventBatch, NewEvent, Operation};
 
 /// Scripts that are made by chance, for each target that runs them.
 const SCRIPTS: u64 = 24;
@@ -17,6 +17,7 @@ fn main() -> Done {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut seeds = Seeds { folder: Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds") };
     golden(&mut seeds, &root)?;
+    current_formats(&mut seeds)?;
     statements(&mut seeds, &root)?;
     configuration(&mut seeds)?;
     calls(&mut seeds)?;
@@ -59,8 +60,10 @@ fn golden_item(seeds: &mut Seeds, name: &str, bytes: &[u8]) -> Done {
         seeds.put("frames", name, &[&[0, 3, 2, 7, 40], bytes])?;
     } else if bytes.starts_with(b"KMBK") {
         seeds.put("blocks", name, &[&[0, 0], bytes])?;
+        seeds.put("blocks", &format!("{name}-checksummed"), &[&[0, 1], bytes])?;
     } else if name.contains("row") {
         seeds.put("blocks", name, &[&[2, 0], bytes])?;
+        seeds.put("blocks", &format!("{name}-checksummed"), &[&[2, 1], bytes])?;
     }
     for (number, operation) in (0..).zip(Operation::ALL) {
         let (kind, known) = match name.split_once(['.', '-', '_']) {
@@ -75,6 +78,25 @@ fn golden_item(seeds: &mut Seeds, name: &str, bytes: &[u8]) -> Done {
     let alone = [("error", 2), ("credit", 3), ("goaway", 4)];
     for (part, kind) in alone.into_iter().filter(|(part, _)| name.contains(part)) {
         seeds.put("messages", &format!("{part}-body"), &[&[kind, 0], bytes])?;
+    }
+    Ok(())
+}
+
+/// Messages and payloads that have no golden bytes.
+fn current_formats(seeds: &mut Seeds) -> Done {
+    for (number, operation) in (0..).zip(Operation::ALL) {
+        for (choice, kind) in [(0, "request"), (1, "response")] {
+            let name = format!("{kind}-{}", operation.name());
+            if !seeds.folder.join("messages").join(&name).exists() {
+                seeds.put("messages", &name, &[&[choice, number], &[0; 64]])?;
+            }
+        }
+    }
+    let plain = NewEvent::new("data");
+    let full = plain.clone().event_type("x").subject("y").event_id("1").time_ns(-1).metadata("{}");
+    for (name, event) in [("events", &plain), ("events-attributes", &full)] {
+        let batch = EventBatch::from_events([event.clone(), event.clone(), plain.clone()])?;
+        seeds.put("blocks", name, &[&[3, 3, 1, 1], batch.payload()])?;
     }
     Ok(())
 }
@@ -103,6 +125,14 @@ fn statements(seeds: &mut Seeds, root: &Path) -> Done {
     for (number, sql) in found.iter().enumerate() {
         // Text, asked by a reader, now, with one parameter.
         seeds.put("sql", &format!("scenario-{number}"), &[&[0, 0, 0, 1, 1, 7], sql.as_bytes()])?;
+    }
+    for column in 0..10 {
+        // The generator's `SELECT id, data FROM orders WHERE column = 'k1'`.
+        seeds.put(
+            "sql",
+            &format!("column-{column}"),
+            &[&[2, 0, 0, 0, 0, 4, column, 0, 3, 1, 2]],
+        )?;
     }
     Ok(())
 }
@@ -153,6 +183,12 @@ fn calls(seeds: &mut Seeds) -> Done {
             seeds.put("ffi", &format!("call-{choice}-{part}"), &[&call, &then])?;
         }
     }
+    // Calls with length-prefixed arguments get a result and a cursor to work on.
+    let (query, cursor) = ([19, 0, 0, 0, 0, 0, 0, 0], [31, 0, 0, 0, 0, 0, 0, 0]);
+    for choice in 213..224 {
+        let (call, poll) = ([choice, 5, 0, 0, 0, 0, 0], [27, 0, 4, 4, 0, 0]);
+        seeds.put("ffi", &format!("call-{choice}"), &[&query, &cursor, &call, &poll])?;
+    }
     // Calls that have a blocking and a submitted form are chosen by the highest bytes.
     for choice in 224..=u8::MAX {
         for part in 0..3 {
@@ -184,6 +220,12 @@ fn sessions(seeds: &mut Seeds) -> Done {
         &[&options, &append, &open, &answer, &answer, &append, &[5, 199], &open, &answer],
     )?;
     let cut = [9, 0, 3, 0];
+    let transact = [0, 0, 5, 0, 0, 0, 199];
+    seeds.put(
+        "session",
+        "transaction",
+        &[&options, &transact, &open, &answer, &cut, &[5, 120], &open, &answer, &transact],
+    )?;
     seeds.put(
         "session",
         "cut",

@@ -2,16 +2,18 @@
 
 use bytes::Bytes;
 use kimberlite_wire::block::{
-    BLOCK_HEADER_BYTES, BLOCK_MAGIC, BlockDraft, BlockError, BlockView, ChainVerifier,
-    content_hash, genesis, write_block,
+    BLOCK_HEADER_BYTES, BLOCK_MAGIC, BlockDraft, BlockError, BlockView, BlockWriter, ChainVerifier,
+    genesis, hide_writer_number, write_block_by,
 };
 use kimberlite_wire::rows::{ROW_BATCH_HEADER_BYTES, RowBatch, RowBatchBuilder};
-use kimberlite_wire::{DataClass, EventBatch};
+use kimberlite_wire::{DataClass, EventBatch, NewEvent, Origin};
 
 use crate::INJECTED;
 use crate::input::Input;
 
 const NAME: &str = "orders";
+/// The header field `writer` in docs/PROTOCOL.md.
+const WRITER_NUMBER: std::ops::Range<usize> = 60..64;
 
 /// The input: which of the formats, then its script.
 pub fn run(input: &[u8]) {
@@ -58,10 +60,28 @@ fn fix_block(bytes: &mut [u8]) {
     bytes[4..8].copy_from_slice(&crc.to_le_bytes());
 }
 
+/// A stored block as readers get it: without the writer number, which the chain does not cover.
+fn as_sent(block: &[u8]) -> Vec<u8> {
+    let mut block = block.to_vec();
+    block[WRITER_NUMBER].fill(0);
+    fix_block(&mut block);
+    block
+}
+
 /// What must hold of a block that was taken for good.
 fn check_view(view: &BlockView<'_>, bytes: &[u8]) {
     let header = &view.header;
-    assert_eq!(header.encode()[..], bytes[..BLOCK_HEADER_BYTES], "a header reads otherwise");
+    let sent = as_sent(bytes);
+    assert_eq!(header.encode()[..], sent[..BLOCK_HEADER_BYTES], "a header encodes differently");
+    assert_eq!(view.writer_number().to_le_bytes(), bytes[WRITER_NUMBER]);
+    let mut hidden = bytes.to_vec();
+    hide_writer_number(&mut hidden);
+    assert_eq!(hidden, sent, "hiding the writer number changes another field");
+    // Parsing does not validate attribute values, so reading them must tolerate any bytes.
+    std::hint::black_box(view.attributes().origin());
+    for (_, values) in view.attributes().columns() {
+        assert!(values.count() <= header.count as usize, "more attribute values than events");
+    }
     assert_eq!(header.block_len(), bytes.len());
     assert!(bytes.len().is_multiple_of(8) && header.count > 0);
     assert_eq!(view.events().len(), header.count as usize);
@@ -91,7 +111,8 @@ fn chain(input: &mut Input<'_>) {
         check_view(&view, block);
         rest = after;
         if check(&mut verifier, &view).is_ok() {
-            assert!(blocks.get(taken).is_some_and(|b| b == block), "a block that nobody wrote");
+            let written = blocks.get(taken).map(|written| as_sent(written));
+            assert_eq!(written, Some(as_sent(block)), "a block that nobody wrote");
             assert_eq!(verifier.next_offset(), view.end_offset());
             assert_eq!(*verifier.head(), view.header.chain);
             taken += 1;
@@ -113,25 +134,40 @@ fn write_chain(input: &mut Input<'_>, start: [u8; 32]) -> Vec<Vec<u8>> {
     let (mut head, mut first_offset, mut timestamp_ns) = (start, 0, 0);
     let mut blocks = Vec::new();
     for _ in 0..input.below(6) {
-        let count = 1 + input.below(5);
-        let events: Vec<&[u8]> = (0..count).map(|_| input.short()).collect();
+        let shape = input.u8();
+        let (count, has_attributes) = (1 + shape % 5, shape >= 192);
+        let events: Vec<NewEvent> =
+            (0..count).map(|_| event(input.short(), has_attributes)).collect();
+        let writer = match shape {
+            ..128 => BlockWriter::Number(u32::from(shape / 5)),
+            128.. => BlockWriter::Field(Origin::new("writer", None).field()),
+        };
         let Ok(batch) = EventBatch::from_events(&events) else { continue };
         timestamp_ns += input.number() >> 8;
+        let (content, body_crc) = writer.digests(batch.payload(), batch.crc());
         let draft = BlockDraft {
             tenant_id: 1,
             stream_id: 7,
             first_offset,
             timestamp_ns,
             count: batch.count(),
-            content: content_hash(batch.payload()),
-            body_crc: batch.crc(),
+            content,
+            body_crc,
         };
         let mut block = Vec::new();
-        head = write_block(&mut block, &head, &draft, batch.payload());
+        head = write_block_by(&mut block, &head, &draft, batch.payload(), &writer);
         first_offset += u64::from(batch.count());
         blocks.push(block);
     }
     blocks
+}
+
+fn event(data: &[u8], has_attributes: bool) -> NewEvent {
+    let event = NewEvent::new(data);
+    match data.first().filter(|_| has_attributes) {
+        Some(byte) => event.event_type("x").subject(byte.to_string()).time_ns(i64::from(*byte)),
+        None => event,
+    }
 }
 
 /// Changes bytes, repeats, removes and swaps blocks, and mends checksums as an attacker would.

@@ -1,5 +1,7 @@
 //! The server's configuration: TOML as an operator writes it, and the flags over it.
 
+use std::sync::LazyLock;
+
 use clap::Parser;
 use kimberlite_server::{Purpose, ServerConfig, TEMPLATE, Tenants};
 use kimberlite_wire::{Error, Role};
@@ -14,6 +16,15 @@ mod args;
 
 /// A text that stands for a secret; no refusal may repeat it.
 pub const SECRET: &str = "kmb_5ecre7";
+
+/// The configuration that flags override. Without a token, no flags would pass validation.
+static WITH_TOKEN: LazyLock<ServerConfig> = LazyLock::new(|| {
+    let hash = format!("sha256:{}:{}", "00".repeat(16), "11".repeat(32));
+    let text = format!("[[token]]\nname = 'a'\nrole = 'admin'\ntenants = '*'\nhash = '{hash}'");
+    let config = ServerConfig::from_toml(&text).expect("the base configuration parses");
+    config.check().expect("the base configuration is valid");
+    config
+});
 
 /// The input: TOML or flags, then the text; flags are lines.
 pub fn run(input: &[u8]) {
@@ -52,13 +63,17 @@ fn flags(text: &str) {
     let words = std::iter::once("kimberlite-server").chain(text.lines());
     // Of the file that --config names nothing is read: TOML has its own part.
     let Ok(args) = args::Args::try_parse_from(words) else { return };
-    let mut config = ServerConfig::default();
+    let mut config = WITH_TOKEN.clone();
     args.apply(&mut config);
-    let assembled = ServerConfig::assemble(None, Purpose::Check, |config| {
-        args.apply(config);
-        Vec::new()
-    });
-    assert_eq!(assembled.is_ok(), config.check().is_ok(), "two checks, two answers");
+    // Fuzzed host names and paths must not be looked up. A reload resolves no address and opens
+    // only certificates.
+    if config.tls.is_none() && config.cluster.members.is_empty() {
+        let assembled = ServerConfig::assemble(None, Purpose::Reload, |assembled| {
+            assembled.clone_from(&config);
+            Vec::new()
+        });
+        assert_eq!(assembled.is_ok(), config.check().is_ok(), "assemble and check disagree");
+    }
     if check(&config).is_ok() {
         is_sound(&config);
     }

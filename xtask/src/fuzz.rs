@@ -1,4 +1,4 @@
-//! `cargo xtask fuzz`: sets up cargo-fuzz and runs the targets of `fuzz/`, two at a time.
+//! `cargo xtask fuzz`: builds the targets of `fuzz/` for libFuzzer and runs them, two at a time.
 //!
 //! The fuzzer keeps new inputs in `fuzz/corpus`, which stays on this machine; the committed
 //! `fuzz/seeds` change only with `--minimise`.
@@ -7,17 +7,33 @@ mod stats;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use clap::Parser;
 
 use crate::files;
-use crate::process::{cargo, cmd, command, quiet, run, target, words};
-use crate::tools::{self, host, nightly};
+use crate::process::{
+    cargo_at, command, in_parallel, quiet, run, run_within, status, target, words,
+};
+use crate::tools::{host, nightly};
 use stats::Stats;
 
-/// The version of cargo-fuzz that is installed if it is missing.
-const CARGO_FUZZ: &str = "0.13.1";
+/// The address sanitizer and the coverage instrumentation that cargo-fuzz would select.
+const RUSTFLAGS: [&str; 8] = [
+    "--cfg=fuzzing",
+    "-Zsanitizer=address",
+    "-Cpasses=sancov-module",
+    "-Cllvm-args=-sanitizer-coverage-level=4",
+    "-Cllvm-args=-sanitizer-coverage-inline-8bit-counters",
+    "-Cllvm-args=-sanitizer-coverage-pc-table",
+    "-Cllvm-args=-sanitizer-coverage-trace-compares",
+    // Folded branches would hide progress through a compound condition.
+    "-Cllvm-args=-simplifycfg-branch-fold-threshold=0",
+];
+/// How long a fuzzer may run beyond its time, to load its corpus and report a finding.
+const GRACE: Duration = Duration::from_secs(600);
+/// Seeds with this prefix reproduce a former failure, and `--minimise` keeps them.
+const REGRESSION: &str = "regression-";
 /// One input may take this long before it counts as a hang.
 const TIMEOUT_S: u64 = 25;
 const MEMORY_MB: u64 = 3072;
@@ -72,30 +88,16 @@ pub fn run_all(root: &Path, options: &Options) -> Result<(), String> {
     if options.minimise {
         return targets.iter().try_for_each(|target| fuzzer.minimise(target));
     }
-    let waiting = Mutex::new(targets.into_iter());
-    let next = || waiting.lock().ok()?.next();
-    let results = Mutex::new(Vec::new());
-    std::thread::scope(|scope| {
-        for _ in 0..options.jobs.max(1) {
-            scope.spawn(|| {
-                while let Some(target) = next() {
-                    println!("{target} runs");
-                    let result = fuzzer.fuzz(&target, options.seconds);
-                    results.lock().unwrap_or_else(PoisonError::into_inner).push((target, result));
-                }
-            });
-        }
+    let results = in_parallel(options.jobs, targets.into_iter(), |target| {
+        println!("fuzzing {target}");
+        let result = fuzzer.fuzz(&target, options.seconds);
+        (target, result)
     });
-    let results = results.into_inner().unwrap_or_else(PoisonError::into_inner);
     stats::print(&results, options.injected)
 }
 
-/// The part `fuzz` of the tests: the seeds on stable Rust, then every target for a minute.
+/// The part `fuzz` of the tests: every target for a minute.
 pub fn test(root: &Path) -> Result<(), String> {
-    let tests =
-        words!("test --quiet --manifest-path fuzz/Cargo.toml --no-default-features --locked");
-    // The parts before this one have compiled the dependencies already.
-    run(cargo(root, tests).env("CARGO_TARGET_DIR", target(root)))?;
     run_all(root, &Options::parse_from(["fuzz"]))
 }
 
@@ -117,20 +119,22 @@ impl Fuzzer {
     /// Builds every target, or says what is missing.
     fn build(root: &Path, injected: bool) -> Result<Fuzzer, String> {
         let host = host()?;
-        let tool = tools::installed(root, "cargo-fuzz", CARGO_FUZZ, &[])?;
-        let folder = root.join("fuzz");
-        let own = || folder.join("target");
-        let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(own, PathBuf::from);
-        // By itself it builds each crate in one unit, so that large ones keep a core idle.
-        let mut build = cmd!("{tool} fuzz build --codegen-units 16");
-        if injected {
-            build.args(["--features", "injected"]);
+        let (folder, target) = (root.join("fuzz"), target(root).join("fuzz"));
+        let features = if injected { "libfuzzer,injected" } else { "libfuzzer" };
+        let mut build = cargo_at("cargo", root, words!("build --locked --package kimberlite-fuzz"));
+        // An explicit target keeps the flags away from build scripts and procedural macros.
+        build.args(words!("--bins --features {features} --target {host} --target-dir {target}"));
+        let mut flags = RUSTFLAGS.join(" ");
+        if host.contains("-linux-") {
+            flags += " -Cllvm-args=-sanitizer-coverage-stack-depth";
         }
-        build.arg("--target-dir").arg(&target).current_dir(&folder);
+        build.env("RUSTFLAGS", flags);
+        // Unlike the release profile, dev has debug assertions, overflow checks and symbols.
+        build.env("CARGO_PROFILE_DEV_OPT_LEVEL", "2").env("CARGO_INCREMENTAL", "0");
         // Cargo's own variables name the stable toolchain that runs this program.
         build.env("RUSTUP_TOOLCHAIN", nightly()).env_remove("CARGO").env_remove("RUSTC");
         run(&mut build)?;
-        let programs = target.join(host).join("release");
+        let programs = target.join(host).join("debug");
         Ok(Fuzzer { folder, target, programs, injected })
     }
 
@@ -175,7 +179,7 @@ impl Fuzzer {
         program.arg(format!("-max_total_time={seconds}")).arg("-print_final_stats=1");
         program.args(words!("-artifact_prefix={artifacts}/ {corpus}")).arg(self.seeds(target));
         program.stdin(Stdio::null()).stdout(Stdio::null()).stderr(file);
-        let status = program.status().map_err(|e| format!("{target}: {e}"))?;
+        let status = status(&mut program, Duration::from_secs(seconds).saturating_add(GRACE))?;
         let text = std::fs::read(&log).map_err(|e| format!("{}: {e}", log.display()))?;
         let text = String::from_utf8_lossy(&text);
         let found = if status.success() { None } else { Some(self.finding(target, &text, &log)) };
@@ -191,7 +195,7 @@ impl Fuzzer {
         let file = file.map_or("(no input was kept)", |(_, file)| file.trim());
         format!(
             "{}\n  the input: {file}\n  the log: {}\n  again: cargo xtask fuzz {target} --replay \
-             {file}\n  after the fix, keep it: cp {file} fuzz/seeds/{target}/",
+             {file}\n  after the fix, keep it: cp {file} fuzz/seeds/{target}/{REGRESSION}NAME",
             what.join("\n  "),
             log.display()
         )
@@ -199,7 +203,7 @@ impl Fuzzer {
 
     fn replay(&self, target: &str, file: &Path) -> Result<(), String> {
         let path = file.canonicalize().map_err(|e| format!("{}: {e}", file.display()))?;
-        run(self.program(target).arg(path))
+        run_within(self.program(target).arg(path), GRACE)
     }
 
     /// Keeps the fewest and smallest inputs that reach what all of them reach.
@@ -215,7 +219,11 @@ impl Fuzzer {
         kept.retain(small);
         kept.sort_by_key(|path| path.metadata().map_or(0, |about| about.len()));
         kept.truncate(MAX_SEEDS);
-        let seeds = files::fresh(seeds)?;
+        for path in files::inside(&seeds, "")? {
+            if !path.file_name().unwrap_or_default().to_string_lossy().starts_with(REGRESSION) {
+                std::fs::remove_file(&path).map_err(files::named(&path))?;
+            }
+        }
         for path in &kept {
             let name = path.file_name().unwrap_or_default();
             files::copy(path, &seeds.join(name))?;

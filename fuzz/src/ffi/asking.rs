@@ -44,6 +44,20 @@ impl World {
         }
     }
 
+    pub(super) fn verify_locally(&mut self, submit: bool, input: &mut Input<'_>) {
+        let client = self.handle(&self.clients, input);
+        let (stream, call) = (stream_id(input), self.arena.call(input));
+        let found: Option<KmbVerification> = self.either(
+            submit,
+            input,
+            |out, detail| unsafe { kmb_verify_locally(client, stream, call, out, detail) },
+            |queue, out, detail| unsafe {
+                kmb_submit_verify_locally(client, queue, stream, call, 0, out, detail)
+            },
+        );
+        assert!(found.is_none_or(|found| found.valid == 1), "an intact chain fails verification");
+    }
+
     fn read_page(&mut self, client: *mut KmbClient, input: &mut Input<'_>) {
         let (stream, from) = (stream_id(input), u64::from(input.u8() % 4));
         let (max_events, max_bytes) = (input.number(), input.number());

@@ -55,6 +55,11 @@ impl World {
         }
     }
 
+    pub(super) fn set_quiet(&mut self, input: &mut Input<'_>) {
+        let (queue, quiet) = (self.handle(&self.queues, input), !input.flag());
+        self.called(|detail| unsafe { kmb_queue_set_quiet(queue, quiet, detail) });
+    }
+
     fn poll(&mut self, input: &mut Input<'_>) {
         let queue = self.handle(&self.queues, input);
         let (max, timeout_ms) = (usize::from(input.u8() % 5), u64::from(input.u8()) % PATIENCE_MS);
@@ -99,6 +104,7 @@ impl World {
                 }
                 KMB_COMPLETION_QUERY_CURSOR => self.cursors.push(result.cast()),
                 KMB_COMPLETION_SUBSCRIBE => self.subscriptions.push(result.cast()),
+                KMB_COMPLETION_VERIFY => unsafe { kmb_verification_free(result.cast()) },
                 _ => return unsafe { kmb_completion_free(completion) },
             }
             completion.result = std::ptr::null_mut();
@@ -184,6 +190,28 @@ impl World {
             }
         });
         self.operations.extend(slot.take(error));
+    }
+
+    pub(super) fn submit_close(&mut self, input: &mut Input<'_>) {
+        let (client, timeout_ms) = (self.handle(&self.clients, input), u64::from(input.u8()));
+        self.submit_with(input, |queue, out, detail| unsafe {
+            kmb_submit_close(client, queue, timeout_ms, 0, out, detail)
+        });
+    }
+
+    pub(super) fn submit_delete_tenant(&mut self, input: &mut Input<'_>) {
+        let (client, call) = (self.handle(&self.clients, input), self.arena.call(input));
+        let tenant_id = (1 + u64::from(input.u8())) % 6;
+        self.submit_with(input, |queue, out, detail| unsafe {
+            kmb_submit_delete_tenant(client, queue, tenant_id, call, 0, out, detail)
+        });
+    }
+
+    pub(super) fn submit_cursor_next(&mut self, input: &mut Input<'_>) {
+        let cursor = self.handle(&self.cursors, input);
+        self.submit_with(input, |queue, out, detail| unsafe {
+            kmb_submit_cursor_next(cursor, queue, 0, out, detail)
+        });
     }
 
     fn cursor(&mut self, input: &mut Input<'_>) {

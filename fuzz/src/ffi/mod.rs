@@ -12,6 +12,7 @@ mod arrow;
 mod asking;
 mod events;
 mod following;
+mod library;
 mod live;
 mod results;
 mod writing;
@@ -36,6 +37,9 @@ pub fn run(input: &[u8]) {
         let byte = input.u8();
         match usize::from(byte % 40) {
             _ if byte >= FIRST_PAIR => world.paired(byte - FIRST_PAIR, &mut input),
+            _ if byte >= FIRST_FRAMED => {
+                world.framed(byte - FIRST_FRAMED, &mut Input::new(input.short()))
+            }
             choice @ 0..=5 => world.connecting(choice, &mut input),
             choice @ 6..=13 => world.writing(choice - 6, &mut input),
             choice @ 14..=24 => world.asking(choice - 14, &mut input),
@@ -47,6 +51,9 @@ pub fn run(input: &[u8]) {
     }
     world.end();
 }
+
+/// From this byte on, each chooses a call whose arguments have a length prefix.
+const FIRST_FRAMED: u8 = 213;
 
 /// From this byte on, each two choose a call: in its blocking form, then in its submitted one.
 const FIRST_PAIR: u8 = 224;
@@ -98,6 +105,21 @@ impl World {
         assert_eq!(made, KMB_OK);
     }
 
+    fn framed(&mut self, choice: u8, input: &mut Input<'_>) {
+        match choice {
+            0 | 1 => self.verify_locally(choice == 1, input),
+            2 => self.submit_cursor_next(input),
+            3 => self.submit_delete_tenant(input),
+            4 => self.submit_close(input),
+            5 => self.set_quiet(input),
+            6 => self.look_at_boolean(input),
+            7 => self.look_at_position(input),
+            8 => self.set_log_callback(input),
+            9 => _ = self.shutdown(input.u8().into()),
+            _ => library::check_versions(),
+        }
+    }
+
     fn paired(&mut self, choice: u8, input: &mut Input<'_>) {
         let second = choice & 1 == 1;
         match choice / 2 {
@@ -122,14 +144,23 @@ impl World {
         submitted: impl FnOnce(*mut KmbQueue, *mut u64, *mut *mut KmbDetail) -> KmbError,
     ) -> Option<T> {
         if submit {
-            let (queue, mut slot) = (self.handle(&self.queues, input), Slot::new(input));
-            let error = self.called(|detail| submitted(queue, slot.pointer(), detail));
-            self.operations.extend(slot.take(error));
+            self.submit_with(input, submitted);
             return None;
         }
         let mut slot = Slot::new(input);
         let error = self.called(|detail| blocking(slot.pointer(), detail));
         slot.take(error)
+    }
+
+    /// Calls a function that submits an operation to a queue.
+    fn submit_with(
+        &mut self,
+        input: &mut Input<'_>,
+        call: impl FnOnce(*mut KmbQueue, *mut u64, *mut *mut KmbDetail) -> KmbError,
+    ) {
+        let (queue, mut slot) = (self.handle(&self.queues, input), Slot::new(input));
+        let error = self.called(|detail| call(queue, slot.pointer(), detail));
+        self.operations.extend(slot.take(error));
     }
 
     /// Frees everything, as a careful program does.
@@ -162,6 +193,8 @@ impl World {
         for options in &self.options {
             unsafe { kmb_options_free(*options) };
         }
+        // The next input must not inherit the log callback.
+        assert_eq!(self.shutdown(KMB_FOREVER), KMB_OK);
     }
 
     /// Calls a function that reads the library's own data, which is not damaged.

@@ -77,6 +77,7 @@ impl World {
                 kmb_page_free(std::ptr::null_mut());
                 kmb_query_result_free(std::ptr::null_mut());
                 kmb_stream_list_free(std::ptr::null_mut());
+                kmb_verification_free(std::ptr::null_mut());
                 kmb_detail_free(std::ptr::null_mut());
                 kmb_completion_free(std::ptr::null_mut());
                 kmb_client_disconnect(std::ptr::null_mut());
@@ -143,12 +144,33 @@ impl World {
         }
     }
 
-    fn look_at_cell(&mut self, input: &mut Input<'_>) {
+    /// One of the query results, or NULL.
+    fn result(&self, input: &mut Input<'_>) -> *mut KmbQueryResult {
         let choice = usize::from(input.u8());
-        let result = match self.results.get(choice % self.results.len().max(1)) {
+        match self.results.get(choice % self.results.len().max(1)) {
             Some(result) if choice < 250 => *result,
             _ => std::ptr::null_mut(),
-        };
+        }
+    }
+
+    pub(super) fn look_at_position(&mut self, input: &mut Input<'_>) {
+        let (result, mut slot) = (self.result(input), Slot::<u64>::new(input));
+        let error = self
+            .called(|detail| unsafe { kmb_query_result_position(result, slot.pointer(), detail) });
+        slot.take(error);
+    }
+
+    pub(super) fn look_at_boolean(&mut self, input: &mut Input<'_>) {
+        let (result, mut slot) = (self.result(input), Slot::<u8>::new(input));
+        let (row, column) = (input.number() as usize, input.number() as usize);
+        let error = self.called(|detail| unsafe {
+            kmb_query_result_get_bool(result, row, column, slot.pointer().cast(), detail)
+        });
+        assert!(slot.take(error).is_none_or(|byte| byte <= 1), "a boolean is neither 0 nor 1");
+    }
+
+    fn look_at_cell(&mut self, input: &mut Input<'_>) {
+        let result = self.result(input);
         let (row, column) = (input.number() as usize, input.number() as usize);
         match input.below(8) {
             0 => {

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use kimberlite_wire::frame::Frame;
 use kimberlite_wire::session::{Answer, Call, CallId, CallKind, ConnectionId};
-use kimberlite_wire::{AppendKey, Error, ErrorCode, EventBatch, FrameKind, Operation, Request};
+use kimberlite_wire::{
+    AppendKey, AppendRequest, Error, ErrorCode, EventBatch, FrameKind, Operation, Request,
+};
 
 use super::MAX_RESPONSE_BYTES;
 use super::connections::Connection;
@@ -75,7 +77,7 @@ impl Calls {
     }
 
     pub(super) fn started(&mut self, id: CallId, tag: u64, call: &Call) {
-        let (stream_id, given) = match &call.request {
+        let (stream_id, given) = match as_append(call.request.clone()) {
             Request::Append(append) => {
                 let key = AppendKey { producer_id: append.producer_id, sequence: append.sequence };
                 (Some(append.stream_id), Some(key).filter(|key| key.producer_id != 0))
@@ -221,7 +223,7 @@ impl Calls {
             return;
         }
         let operation = Operation::from_number(frame.header.operation).expect("it exists");
-        let request = Request::decode(operation, &frame.body).expect("a good body");
+        let request = as_append(Request::decode(operation, &frame.body).expect("a good body"));
         let Some(tag) = tag_of(&request, frame) else { return };
         let id = *self.by_tag.get(&tag).expect("a tag of ours");
         let key = match &request {
@@ -244,7 +246,7 @@ impl Calls {
     }
 
     /// No server may be told to forget what a caller, or the session itself, may still ask for.
-    fn check_acked_below(&self, id: CallId, append: &kimberlite_wire::AppendRequest) {
+    fn check_acked_below(&self, id: CallId, append: &AppendRequest) {
         let producer_id = append.producer_id;
         assert!(producer_id != 0, "an append without a producer");
         assert!(append.acked_below <= append.sequence, "an append is acknowledged by itself");
@@ -304,6 +306,19 @@ impl Calls {
         let shared = others.flat_map(|(_, call)| &call.copies).any(|copy| copy.key == Some(key));
         assert!(!shared, "two appends have one number");
     }
+}
+
+/// Transactions have the guarantees of appends, and are ordered like appends to a stream 0.
+fn as_append(request: Request) -> Request {
+    let Request::Transact(transaction) = request else { return request };
+    Request::Append(AppendRequest {
+        producer_id: transaction.producer_id,
+        sequence: transaction.sequence,
+        acked_below: transaction.acked_below,
+        count: transaction.count,
+        payload_crc: transaction.payload_crc,
+        ..AppendRequest::default()
+    })
 }
 
 /// One copy at a time; and once one may have been carried out, always the same number.

@@ -63,7 +63,11 @@ impl World {
             _ => {
                 let (request, bytes) = self.append(tag, input);
                 payload = bytes;
-                Request::Append(request)
+                if request.stream_id == 0 {
+                    transaction(&request)
+                } else {
+                    Request::Append(request)
+                }
             }
         };
         let kind = if payload.is_empty() { kind } else { CallKind::Collect };
@@ -128,7 +132,11 @@ impl World {
         };
         let members = if choice & 32 == 32 { 0..2 + (choice >> 7) } else { 0..0 };
         let welcome = HelloResponse {
-            protocol_version: if choice & 6 == 6 { input.u16() } else { 1 },
+            protocol_version: match choice & 6 {
+                6 => input.u16(),
+                4 => MINIMUM_PROTOCOL_VERSION,
+                _ => PROTOCOL_VERSION,
+            },
             log_id: [if choice & 24 == 24 { input.u8() } else { 7 }; 16],
             leader,
             members: members.map(|number| format!("server{number}:5432")).collect(),
@@ -173,6 +181,7 @@ impl World {
             let code = ErrorCode::ALL[input.below(ErrorCode::ALL.len())];
             let mut error = Error::new(code, "").with_value(input.number());
             error.retry_after_ms = input.number() as u32;
+            error.no_effect = shape >= 240;
             let mut body = Vec::new();
             error.to_body().encode(&mut body);
             response(request_id, operation.number(), flag::ERROR | flag::END, &body, &[])
@@ -238,6 +247,20 @@ impl World {
     }
 }
 
+/// A transaction with the events and the key of this append.
+fn transaction(append: &AppendRequest) -> Request {
+    let AppendRequest { expected_offset, producer_id, sequence, count, payload_crc, .. } = *append;
+    let appends = vec![StreamAppend { stream_id: 1, expected_offset, count }];
+    Request::Transact(TransactRequest {
+        appends,
+        producer_id,
+        sequence,
+        count,
+        payload_crc,
+        ..Default::default()
+    })
+}
+
 /// A body that the operation's answer may have.
 fn good_body(operation: Operation, number: u64) -> Vec<u8> {
     let mut body = Vec::new();
@@ -247,6 +270,9 @@ fn good_body(operation: Operation, number: u64) -> Vec<u8> {
             OpenProducerResponse { producer_id: number, position: 1 }.encode(out);
         }
         Operation::Append => AppendResponse { count: 1, ..Default::default() }.encode(out),
+        Operation::Transact => {
+            TransactResponse { first_offsets: vec![0], ..Default::default() }.encode(out);
+        }
         Operation::Read => ReadResponse::default().encode(out),
         Operation::Subscribe => SubscribeResponse::default().encode(out),
         Operation::Query => QueryResponse::default().encode(out),

@@ -5,7 +5,6 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use kimberlite_engine::{Caller, Engine, EngineOptions, EngineResponse, PayloadStream};
@@ -101,7 +100,17 @@ impl Database {
         let Ok(Response::CreateStream(created)) = created.map(|answer| answer.body) else {
             panic!("the stream {name} is made");
         };
-        for events in events.chunks(batch) {
+        let subject = if who == 3 { FOREIGN } else { "k" };
+        let event = |(index, data): (usize, &Vec<u8>)| match NewEvent::new(data.clone()) {
+            // Blocks with and without attributes record their writer differently.
+            plain if (index / batch).is_multiple_of(3) || index.is_multiple_of(4) => plain,
+            event => event
+                .event_type(format!("k{}", index % 3))
+                .subject(format!("{subject}{}", index % 5))
+                .event_id(index.to_string())
+                .time_ns(100 - index as i64),
+        };
+        for events in events.iter().enumerate().map(event).collect::<Vec<_>>().chunks(batch) {
             let batch = EventBatch::from_events(events).expect("small events are a batch");
             let append = AppendRequest {
                 stream_id: created.stream_id,
@@ -116,8 +125,7 @@ impl Database {
     }
 
     fn call(&self, who: usize, request: Request, payload: Bytes) -> Result<EngineResponse, Error> {
-        let timeout = Some(Duration::from_secs(10));
-        block_on(self.engine.handle(&self.callers[who], request, payload, timeout))
+        block_on(self.engine.handle(&self.callers[who], request, payload, None))
     }
 
     fn streams(&self, who: usize) -> Vec<StreamInfo> {

@@ -117,7 +117,11 @@ fn compare(
     at: (u8, u64),
 ) {
     let Ok(mut direct_rows) = ask(database, who, direct, params.to_vec(), at) else { return };
-    let Ok(mut copied_rows) = ask(database, who, copied, params.to_vec(), at) else { return };
+    let mut copied_rows = match ask(database, who, copied, params.to_vec(), at) {
+        Ok(rows) => rows,
+        // The copy may exceed a limit. An invalid copy would silently disable the comparison.
+        Err(e) => return assert_ne!(e.code, ErrorCode::QuerySyntax, "{copied}: {e}"),
+    };
     if !direct.contains("ORDER BY") {
         let order = |row: &Vec<Value>| format!("{row:?}");
         direct_rows.sort_by_cached_key(order);

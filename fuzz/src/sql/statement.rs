@@ -136,6 +136,15 @@ const WORDS: &[&str] = &[
     "fts5",
     "generate_series(1, 5)",
     "NULLS LAST",
+    "type",
+    "subject",
+    "event_id",
+    "time",
+    "time_ns",
+    "metadata",
+    "written_by",
+    "acting_for",
+    "purpose",
 ];
 
 /// Words one after the other; some come from the script itself.
@@ -156,14 +165,24 @@ pub(super) fn soup(input: &mut Input<'_>) -> String {
 }
 
 const TABLES: [&str; 5] = ["orders", "notes", "empty", "\"Odd \"\"name\"\" ; --\"", "patients"];
-const COLUMNS: [&str; 5] = ["id", "timestamp", "timestamp_ns", "data", "text"];
-/// What a copy is made of: nothing is pushed down into a part that has a LIMIT.
-const COPY: &str = "SELECT id, timestamp, timestamp_ns, data, text FROM ";
+const COLUMNS: [&str; 10] = [
+    "id",
+    "timestamp",
+    "timestamp_ns",
+    "data",
+    "text",
+    "type",
+    "subject",
+    "event_id",
+    "time_ns",
+    "written_by",
+];
 
 /// A statement straight over a stream, and the same over a copy of it.
 pub(super) fn pair(input: &mut Input<'_>) -> (String, String) {
     let table = TABLES[input.below(TABLES.len())];
-    let copy = format!("({COPY}{table} LIMIT -1)");
+    // Nothing is pushed down into a subquery that has a LIMIT.
+    let copy = format!("(SELECT s.{} FROM {table} s LIMIT -1)", COLUMNS.join(", s."));
     let condition = condition(input, 3);
     let what = match input.below(6) {
         0 => "count(*), total(@id), min(@id), max(@timestamp_ns)".to_string(),
@@ -226,7 +245,7 @@ fn condition(input: &mut Input<'_>, depth: usize) -> String {
 
 fn expression(input: &mut Input<'_>, depth: usize) -> String {
     let inner = |input: &mut Input<'_>| match depth {
-        0 => format!("@{}", COLUMNS[input.below(5)]),
+        0 => format!("@{}", COLUMNS[input.below(COLUMNS.len())]),
         _ => expression(input, depth - 1),
     };
     match input.below(8) {
@@ -237,14 +256,15 @@ fn expression(input: &mut Input<'_>, depth: usize) -> String {
         4 => "json_valid(@data)".to_string(),
         5 => format!("iif({}, {}, 0)", inner(input), value(input, 0)),
         6 => format!("cast({} AS INTEGER)", inner(input)),
-        _ => format!("@{}", COLUMNS[input.below(5)]),
+        _ => format!("@{}", COLUMNS[input.below(COLUMNS.len())]),
     }
 }
 
 /// A constant, or a parameter.
 fn value(input: &mut Input<'_>, depth: usize) -> String {
     match input.below(14) {
-        0..=3 => i64::from(input.u8()).to_string(),
+        0..=2 => i64::from(input.u8()).to_string(),
+        3 => format!("'k{}'", input.below(6)),
         4 => format!("{}", input.number() as i64),
         5 => format!("{}.5", i64::from(input.u8()) - 100),
         6 => format!("'{}'", i64::from(input.u8()) - 50),

@@ -89,7 +89,6 @@ fn no_place_is_forgotten() {
     );
     // These would pass above if they had another number than the workspace.
     for manifest in [
-        "fuzz/Cargo.toml",
         "sdks/csharp/src/Kimberlite.Client.csproj",
         "sdks/java/pom.xml",
         "sdks/python/pyproject.toml",

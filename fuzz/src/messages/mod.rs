@@ -1,8 +1,11 @@
 //! Messages: every body of every operation, decoded, encoded and decoded again.
 
+mod reference;
+
 use kimberlite_wire::codec::DecodeError;
 use kimberlite_wire::{
-    Column, CreditBody, ErrorBody, GoawayBody, Operation, Request, Response, StreamInfo, Value,
+    Actor, Column, CreditBody, ErrorBody, GoawayBody, Operation, Request, Response, StreamInfo,
+    Value,
 };
 
 use crate::INJECTED;
@@ -11,12 +14,21 @@ use crate::INJECTED;
 type Again = fn(Operation, &[u8]) -> Result<Vec<u8>, DecodeError>;
 
 /// Every kind of body: those that belong to an operation, then those that stand alone.
-const KINDS: [Again; 7] = [request, response, error, credit, goaway, column, stream_info];
+const KINDS: [(&str, Again); 8] = [
+    ("request", request),
+    ("response", response),
+    ("ErrorBody", error),
+    ("CreditBody", credit),
+    ("GoawayBody", goaway),
+    ("Column", column),
+    ("StreamInfo", stream_info),
+    ("Actor", actor),
+];
 
 /// The input: which body, of which operation, then its bytes.
 pub fn run(input: &[u8]) {
     let [choice, operation, body @ ..] = input else { return };
-    let again = KINDS[usize::from(*choice) % KINDS.len()];
+    let (kind, again) = KINDS[usize::from(*choice) % KINDS.len()];
     let operation = Operation::ALL[usize::from(*operation) % Operation::ALL.len()];
     let Ok(written) = again(operation, body) else { return };
     let twice = again(operation, &written).expect("what was written can be read");
@@ -25,17 +37,12 @@ pub fn run(input: &[u8]) {
     longer.extend_from_slice(b"of a newer peer");
     let longer = again(operation, &longer).expect("bytes behind the fields are passed over");
     assert_eq!(longer, written, "bytes behind the fields change a message");
-    if !has_lists(*choice, operation) {
-        // An older peer's message is a prefix of ours, a newer one's goes on behind it.
-        let is_prefix = written.starts_with(body) || body.starts_with(&written);
-        assert!(is_prefix, "a field was read as something else than was there");
-    }
-}
-
-/// Whether structs are in lists inside the message: they may grow, each in its own place.
-fn has_lists(choice: u8, operation: Operation) -> bool {
-    let of_structs = [Operation::Query, Operation::ListStreams, Operation::StreamInfo];
-    usize::from(choice) % KINDS.len() == 1 && of_structs.contains(&operation)
+    let fields = match kind {
+        "request" | "response" => reference::fields("operation", operation.name(), kind),
+        name => reference::fields("struct", name, "fields"),
+    };
+    let expected = reference::canonical(fields, body).expect("a malformed body was accepted");
+    assert_eq!(written, expected, "the codec and the specification disagree");
 }
 
 fn request(operation: Operation, body: &[u8]) -> Result<Vec<u8>, DecodeError> {
@@ -81,6 +88,10 @@ fn column(_: Operation, body: &[u8]) -> Result<Vec<u8>, DecodeError> {
 
 fn stream_info(_: Operation, body: &[u8]) -> Result<Vec<u8>, DecodeError> {
     StreamInfo::decode(body).map(|body| written(|out| body.encode(out)))
+}
+
+fn actor(_: Operation, body: &[u8]) -> Result<Vec<u8>, DecodeError> {
+    Actor::decode(body).map(|body| written(|out| body.encode(out)))
 }
 
 fn written(encode: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
