@@ -8,6 +8,8 @@ mod process_signal;
 mod run;
 #[cfg(windows)]
 mod service;
+#[cfg(windows)]
+mod service_manager;
 mod signals;
 mod token;
 

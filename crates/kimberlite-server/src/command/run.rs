@@ -55,7 +55,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         write_port(file, server.local_addr().port())?;
     }
     #[cfg(windows)]
-    super::service::report_running();
+    super::service_manager::report_running();
     runtime.block_on(serve(signals, server, args, &config, &development))
 }
 
@@ -208,7 +208,7 @@ async fn serve(
         }
     };
     #[cfg(windows)]
-    super::service::report_stopping();
+    super::service_manager::report_stopping();
     let requested_at = Instant::now();
     let grace = Duration::from_millis(config.shutdown_grace_ms);
     let (done, mut finished) = oneshot::channel();

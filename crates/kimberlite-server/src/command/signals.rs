@@ -8,7 +8,7 @@ use tokio::signal::windows;
 
 use super::process_signal::ProcessSignal;
 #[cfg(windows)]
-use super::service;
+use super::service_manager;
 
 fn failed(error: std::io::Error) -> Error {
     Error::new(ErrorCode::Internal, format!("cannot listen for signals: {error}"))
@@ -68,10 +68,10 @@ impl Signals {
             _ = self.ctrl_break.recv() => ProcessSignal::End("Ctrl-Break"),
             _ = self.close.recv() => ProcessSignal::End("console closed"),
             // A service has begun to stop before this event, which must not cut that short.
-            _ = self.shutdown.recv(), if !service::is_service() => {
+            _ = self.shutdown.recv(), if !service_manager::is_service() => {
                 ProcessSignal::End("system shutdown")
             }
-            control = service::next_control() => control,
+            control = service_manager::next_control() => control,
         }
     }
 }
