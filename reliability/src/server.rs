@@ -4,13 +4,11 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+
+use kimberlite_testbed::{poll, send_signal};
 
 /// The token of the tested servers.
 pub const TOKEN: &str = "storm";
-
-/// The time limit for starting and for stopping gracefully.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A signal to the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,15 +53,12 @@ impl Server {
     /// Sends a signal; if it ends the process, waits for that.
     pub fn signal(&mut self, signal: Signal) -> Result<(), String> {
         let name = match signal {
-            Signal::Kill => "-KILL",
-            Signal::Term => "-TERM",
-            Signal::Stop => "-STOP",
-            Signal::Continue => "-CONT",
+            Signal::Kill => "KILL",
+            Signal::Term => "TERM",
+            Signal::Stop => "STOP",
+            Signal::Continue => "CONT",
         };
-        let sent = Command::new("kill").args([name, &self.child.id().to_string()]).status();
-        if !sent.map_err(|e| e.to_string())?.success() {
-            return Err(format!("the server ended before kill {name}:\n{}", self.log()));
-        }
+        send_signal(&self.child, name).map_err(|e| format!("the server {e}:\n{}", self.log()))?;
         if matches!(signal, Signal::Kill | Signal::Term) {
             let status = self.wait()?;
             if signal == Signal::Term && !status.success() {
@@ -74,15 +69,9 @@ impl Server {
     }
 
     fn wait(&mut self) -> Result<std::process::ExitStatus, String> {
-        let start = Instant::now();
-        loop {
-            if let Some(status) = self.child.try_wait().map_err(|e| e.to_string())? {
-                return Ok(status);
-            }
-            if start.elapsed() > TIMEOUT {
-                return Err(format!("the server does not stop:\n{}", self.log()));
-            }
-            std::thread::sleep(Duration::from_millis(2));
+        match poll(|| self.child.try_wait().transpose()) {
+            Some(status) => status.map_err(|e| e.to_string()),
+            None => Err(format!("the server does not stop:\n{}", self.log())),
         }
     }
 
@@ -134,19 +123,12 @@ fn spawn(program: &Path, folder: &Path) -> Result<(Child, SocketAddr), String> {
         .stderr(errors)
         .spawn()
         .map_err(|e| format!("{}: {e}", program.display()))?;
-    let start = Instant::now();
-    loop {
-        let text = std::fs::read_to_string(&port_file).unwrap_or_default();
-        if let Some(address) = text.strip_suffix('\n').and_then(address_of) {
-            return Ok((child, address));
-        }
-        let ended = child.try_wait().map_err(|e| e.to_string())?;
-        if ended.is_some() || start.elapsed() > TIMEOUT {
-            let log = std::fs::read_to_string(&log).unwrap_or_default();
-            return Err(format!("the server does not start on {}:\n{log}", folder.display()));
-        }
-        std::thread::sleep(Duration::from_millis(2));
-    }
+    let address = || address_of(std::fs::read_to_string(&port_file).ok()?.strip_suffix('\n')?);
+    poll(|| (address().is_some() || !matches!(child.try_wait(), Ok(None))).then_some(()));
+    address().map(|address| (child, address)).ok_or_else(|| {
+        let log = std::fs::read_to_string(&log).unwrap_or_default();
+        format!("the server does not start on {}:\n{log}", folder.display())
+    })
 }
 
 fn address_of(line: &str) -> Option<SocketAddr> {

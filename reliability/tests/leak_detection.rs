@@ -22,20 +22,29 @@ fn leaks(leak: &str) -> (bool, String) {
     (output.status.success(), output_text.into_owned())
 }
 
-/// Each deliberate leak is found and named, and a program without one passes.
 #[test]
-fn deliberate_leaks_are_found() {
-    let (passed, output_text) = leaks("");
-    assert!(passed, "{output_text}");
-    for (leak, phase, words) in [
-        ("memory", "calls, client", "memory grows"),
-        ("file", "connects, client", "files"),
-        ("thread", "connects, client", "threads"),
-    ] {
-        let (passed, output_text) = leaks(leak);
-        assert!(
-            !passed && output_text.contains(phase) && output_text.contains(words),
-            "{leak}: {output_text}"
-        );
-    }
+fn a_program_without_leaks_passes() {
+    let (passed, output) = leaks("");
+    assert!(passed, "{output}");
+}
+
+#[track_caller]
+fn assert_found(leak: &str, phase: &str, words: &str) {
+    let (passed, output) = leaks(leak);
+    assert!(!passed && output.contains(phase) && output.contains(words), "{output}");
+}
+
+#[test]
+fn a_memory_leak_is_found() {
+    assert_found("memory", "calls, client", "memory grows");
+}
+
+#[test]
+fn a_file_leak_is_found() {
+    assert_found("file", "connects, client", "files");
+}
+
+#[test]
+fn a_thread_leak_is_found() {
+    assert_found("thread", "connects, client", "threads");
 }

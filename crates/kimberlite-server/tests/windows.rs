@@ -4,8 +4,8 @@
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
 
+use kimberlite_testbed::poll;
 use windows_service::service::{
     Service, ServiceAccess, ServiceErrorControl, ServiceExitCode, ServiceInfo, ServiceStartType,
     ServiceState, ServiceType,
@@ -70,11 +70,7 @@ impl Registered {
     }
 
     fn wait_until(&self, what: &str, is_so: impl Fn() -> bool) {
-        let start = Instant::now();
-        while !is_so() {
-            assert!(start.elapsed() < Duration::from_secs(60), "not {what}:\n{}", self.log());
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        assert!(poll(|| is_so().then_some(())).is_some(), "not {what}:\n{}", self.log());
     }
 
     fn wait_for(&self, state: ServiceState) -> ServiceExitCode {

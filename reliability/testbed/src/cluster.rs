@@ -1,16 +1,13 @@
 //! The three servers together: their configuration, and waiting for them.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use crate::member::Member;
 use crate::ports::Ports;
+use crate::wait::{TIMEOUT, poll};
 
 /// The number of servers.
 pub const MEMBERS: usize = 3;
-
-/// How long a cluster without faults may take for anything; it needs a second or two.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Three servers that form a cluster. The public fields count from the next start on.
 pub struct Cluster {
@@ -83,27 +80,22 @@ impl Cluster {
         self.members.iter().position(|member| member.metric("is_leader") == Some(1))
     }
 
-    /// Waits until `find` finds something. Fails if a server ends, or after a minute.
+    /// Waits until `find` finds something. Fails if a server ends, or after [`TIMEOUT`].
     pub fn wait_for<T>(
         &mut self,
         what: &str,
         find: impl Fn(&Cluster) -> Option<T>,
     ) -> Result<T, String> {
-        let start = Instant::now();
-        loop {
-            self.members.iter_mut().try_for_each(Member::check)?;
-            if let Some(found) = find(self) {
-                return Ok(found);
-            }
-            if start.elapsed() > TIMEOUT {
-                let describe = |member: &Member| {
-                    member.failure(if member.is_ready() { "is ready" } else { "is not ready" })
-                };
-                let states = self.members.each_ref().map(describe).join("\n");
-                return Err(format!("waited {} s for {what}:\n{states}", TIMEOUT.as_secs()));
-            }
-            std::thread::sleep(Duration::from_millis(25));
-        }
+        let found = poll(|| {
+            self.members.iter_mut().try_for_each(Member::check).map(|()| find(self)).transpose()
+        });
+        found.unwrap_or_else(|| {
+            let describe = |member: &Member| {
+                member.failure(if member.is_ready() { "is ready" } else { "is not ready" })
+            };
+            let states = self.members.each_ref().map(describe).join("\n");
+            Err(format!("waited {} s for {what}:\n{states}", TIMEOUT.as_secs()))
+        })
     }
 }
 

@@ -6,6 +6,8 @@ mod isolation;
 mod member;
 mod ports;
 mod relay;
+mod signal;
+mod size;
 mod wait;
 
 pub use cluster::{Cluster, MEMBERS};
@@ -13,4 +15,6 @@ pub use isolation::in_own_process;
 pub use member::Member;
 pub use ports::{reserve_address, wait_until_free};
 pub use relay::{Direction, Filter, Relay};
+pub use signal::send_signal;
+pub use size::test_size;
 pub use wait::{TIMEOUT, poll, wait_for, wait_until};

@@ -6,11 +6,13 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use crate::signal::send_signal;
+use crate::wait::poll;
 
 /// How long the admin port may take to answer; that of a paused server never does.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(2);
-const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A server and its folder. Dropping it kills the server.
 pub struct Member {
@@ -78,16 +80,11 @@ impl Member {
     /// Asks the server to shut down, and waits until it has.
     pub fn stop(&mut self) -> Result<(), String> {
         self.signal("TERM")?;
-        let start = Instant::now();
-        while let Some(child) = &mut self.child {
-            match child.try_wait().map_err(|e| e.to_string())? {
-                Some(status) if status.success() => self.child = None,
-                Some(status) => return Err(self.failure(&format!("shut down with {status}"))),
-                None if start.elapsed() > STOP_TIMEOUT => {
-                    return Err(self.failure("does not shut down"));
-                }
-                None => std::thread::sleep(Duration::from_millis(10)),
-            }
+        let Some(child) = &mut self.child else { return Ok(()) };
+        match poll(|| child.try_wait().transpose()).transpose().map_err(|e| e.to_string())? {
+            Some(status) if status.success() => self.child = None,
+            Some(status) => return Err(self.failure(&format!("shut down with {status}"))),
+            None => return Err(self.failure("does not shut down")),
         }
         Ok(())
     }
@@ -96,10 +93,7 @@ impl Member {
     pub fn signal(&mut self, name: &str) -> Result<(), String> {
         self.check()?;
         let Some(child) = &self.child else { return Ok(()) };
-        match Command::new("kill").arg(format!("-{name}")).arg(child.id().to_string()).status() {
-            Ok(status) if status.success() => Ok(()),
-            other => Err(self.failure(&format!("did not get SIG{name}: {other:?}"))),
-        }
+        send_signal(child, name).map_err(|e| self.failure(&e))
     }
 
     /// Whether `/readyz` says that clients should connect.

@@ -2,12 +2,12 @@
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, ToSocketAddrs};
 use std::ops::Range;
-use std::time::{Duration, Instant};
+
+use crate::wait::{TIMEOUT, poll};
 
 /// Below the ports that systems hand out by themselves, one of which any connection could take.
 const RANGE: Range<u16> = 20_000..32_000;
 const BLOCK: u16 = 10;
-const FREE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Nine ports. Listening on the one before them keeps other test clusters away.
 pub(crate) struct Ports {
@@ -48,14 +48,8 @@ fn is_free(address: impl ToSocketAddrs) -> bool {
 /// Waits until a server of this process that has ended can be started again at its address. A child
 /// that another thread has forked keeps the server's listener until its exec.
 pub fn wait_until_free(address: &str) -> Result<(), String> {
-    let start = Instant::now();
-    while !is_free(address) {
-        if start.elapsed() > FREE_TIMEOUT {
-            return Err(format!("{address} is still in use after {} s", FREE_TIMEOUT.as_secs()));
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    }
-    Ok(())
+    poll(|| is_free(address).then_some(()))
+        .ok_or_else(|| format!("{address} is still in use after {} s", TIMEOUT.as_secs()))
 }
 
 /// An address that no other test takes for as long as this process runs, nor the eight ports after

@@ -6,6 +6,7 @@ use kimberlite::Error;
 use kimberlite::ErrorCode::{Corruption, OffsetMismatch, OffsetOutOfRange, Storage};
 use kimberlite_backup::{RepairedSegment, Source, repair};
 use kimberlite_log::segment_file;
+use kimberlite_testbed::wait_until;
 
 use crate::common::*;
 
@@ -30,13 +31,8 @@ fn indexed(place: &Place, folder: &str, upto: u64) -> Database {
     let database = Database::open(&place.path(folder));
     database.append(upto as usize * 16 + 50, 4000);
     let footer = place.path(folder).join(format!("footer-0-{upto:020}"));
-    for _ in 0..6000 {
-        if footer.exists() {
-            return database;
-        }
-        std::thread::sleep(std::time::Duration::from_millis(10));
-    }
-    panic!("{footer:?} was not written");
+    wait_until("the footer is written", || footer.exists());
+    database
 }
 
 fn remove_index(place: &Place) {

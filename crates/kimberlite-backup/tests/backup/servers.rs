@@ -7,6 +7,7 @@ use kimberlite::{Client, Config, DataClass, ErrorCode, StreamId};
 use kimberlite_backup::RestorePoint::Latest;
 use kimberlite_backup::*;
 use kimberlite_server::{Server, ServerConfig};
+use kimberlite_testbed::{TIMEOUT, reserve_address};
 
 use crate::common::*;
 
@@ -21,16 +22,6 @@ async fn connect(server: &Server) -> (Client, StreamId, Source) {
     let client = Client::connect(config).await.unwrap();
     let stream = client.create_stream("visits", DataClass::Phi).await.unwrap();
     (client.clone(), stream, Source::server(client).await.unwrap())
-}
-
-async fn until(is_true: impl Fn() -> bool) {
-    for _ in 0..12_000 {
-        if is_true() {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    panic!("waited for a minute");
 }
 
 /// Entries longer than a read and than an object arrive whole, and the server learns how far the
@@ -61,12 +52,20 @@ fn a_follower_outlasts_outages_but_not_another_history() {
     Database::open(&place.path("db")).append(3, 10);
     place.copy("db", "fork");
     Database::open(&place.path("fork")).append(200, 10);
-    let server = serve(&place, "db", "127.0.0.1:0");
+    let address = reserve_address().unwrap();
+    let server = serve(&place, "db", &address);
+    let reported = tokio::sync::Notify::new();
+    let until = async |condition: &dyn Fn() -> bool| {
+        while !condition() {
+            reported.notified().await;
+        }
+    };
     let (stored, errors) = (Cell::new(0), Cell::new(0));
     // The store goes and comes in two steps each, between which it looks deleted. So that happens
     // while the follower reports, and cannot look.
     let (is_leaving, is_returning) = (Cell::new(false), Cell::new(false));
     let mut observe = |state: Result<BackupReport, &kimberlite::Error>| {
+        reported.notify_one();
         match state {
             Ok(report) => stored.set(report.position),
             Err(_) => errors.set(errors.get() + 1),
@@ -86,26 +85,25 @@ fn a_follower_outlasts_outages_but_not_another_history() {
         let story = async {
             for _ in 0..20 {
                 let position = append().await;
-                until(|| stored.get() >= position).await;
+                until(&|| stored.get() >= position).await;
             }
-            until(|| stored.get() == server.engine().position()).await;
+            until(&|| stored.get() == server.engine().position()).await;
             is_leaving.set(true);
             append().await;
-            until(|| !is_leaving.get()).await;
+            until(&|| !is_leaving.get()).await;
             let (position, before) = (append().await, errors.get());
-            until(|| errors.get() > before + 1).await;
+            until(&|| errors.get() > before + 1).await;
             assert!(server.engine().backup_progress().unwrap().position < position);
             is_returning.set(true);
-            until(|| stored.get() >= position).await;
-            let address = server.local_addr().to_string();
+            until(&|| stored.get() >= position).await;
             server.shutdown(Duration::from_secs(1)).unwrap();
             let _fork = serve(&place, "fork", &address);
-            until(|| false).await;
+            std::future::pending::<()>().await;
         };
         let store = place.store();
         tokio::select! {
             ended = follow(&mut source, &store, small(), &mut observe) => ended,
-            () = story => unreachable!(),
+            _ = tokio::time::timeout(TIMEOUT, story) => panic!("stuck at {stored:?}"),
         }
     });
     assert_refused(ended, ErrorCode::OffsetMismatch, "another history");

@@ -1,10 +1,10 @@
 //! The person behind a token, and who counts as the writer of what is imported.
 
 use kimberlite_server::{Server, ServerConfig, Tenants, TokenConfig};
+use kimberlite_testbed::wait_until;
 use kimberlite_wire::Role;
 use serde_json::json;
 
-use crate::backup::wait_until;
 use crate::common::{Home, TOKEN, failed, json_lines, ran};
 
 /// Options and variables name the person of what is written and read; options take precedence.
@@ -108,7 +108,9 @@ fn a_refused_write_is_recorded_with_its_person() {
     }
     let sql = "SELECT group_concat(acting_for || ' ' || operation || ' ' || (stream_id > 0 IS 1)) \
                FROM _audit WHERE event = 'access_refused' AND acting_for IS NOT NULL";
-    wait_until(|| home.ok(&["query", sql]).contains("ann append 1,bo append 1,cy transact 0"));
+    wait_until("the audit records", || {
+        home.ok(&["query", sql]).contains("ann append 1,bo append 1,cy transact 0")
+    });
 }
 
 #[test]

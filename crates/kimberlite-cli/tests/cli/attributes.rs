@@ -261,14 +261,14 @@ fn bad_cloud_events_name_their_line() {
 }
 
 /// An import of CloudEvents continues within an array and within lines, and an array may have more
-/// events than one append.
+/// events than one append (with `KIMBERLITE_LONG=1`).
 #[test]
 fn cloud_event_imports_continue() {
     let home = Home::new();
     let joined = |count, between| (0..count).map(cloud_event).collect::<Vec<_>>().join(between);
     let import =
         |name| run(&home, &format!("import {name} {name} -f cloudevents --create non-phi"));
-    let many = limit::BATCH_EVENTS as usize + 3;
+    let many = kimberlite_testbed::test_size(1_000, limit::BATCH_EVENTS as usize + 3);
     for count in [2, many] {
         home.write("array", format!("[{}]", joined(count, ",")));
         let last = count - 1;

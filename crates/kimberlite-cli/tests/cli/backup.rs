@@ -1,22 +1,14 @@
 //! `backup`, `restore` and `repair --from` with folders, and with processes that are killed.
 
 use std::process::Child;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kimberlite::DataClass;
 use kimberlite_server::{ClusterConfig, Server, ServerConfig};
-use kimberlite_testbed::{reserve_address, wait_until_free};
+use kimberlite_testbed::{reserve_address, wait_until, wait_until_free};
 use rustix::process::Signal;
 
 use crate::common::{Home, TOKEN, client, server, signal};
-
-pub fn wait_until(mut is_true: impl FnMut() -> bool) {
-    let started = Instant::now();
-    while !is_true() {
-        assert!(started.elapsed() < Duration::from_secs(120), "waited in vain");
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
 
 fn kill_after(mut child: Child, ms: u64) {
     std::thread::sleep(Duration::from_millis(ms));
@@ -46,7 +38,9 @@ fn killed_backups_and_restores_go_on() {
     });
     let follower = home.spawn(&follow);
     let last = client.append(stream, ["last"]).unwrap().position;
-    wait_until(|| server.engine().backup_progress().is_some_and(|backup| backup.position >= last));
+    wait_until("the backup catches up", || {
+        server.engine().backup_progress().is_some_and(|backup| backup.position >= last)
+    });
     signal(&follower, Signal::TERM);
     assert_eq!(follower.wait_with_output().unwrap().status.code(), Some(143));
     let expected = visits(&home, &home.address);
@@ -152,7 +146,7 @@ fn a_follower_ends_with_its_database() {
     drop(first);
     wait_until_free(&home.address).unwrap();
     let _second = Server::start(config).unwrap();
-    wait_until(|| follower.try_wait().unwrap().is_some());
+    wait_until("the backup exits", || follower.try_wait().unwrap().is_some());
     assert_eq!(follower.wait().unwrap().code(), Some(6));
 }
 
@@ -209,7 +203,7 @@ fn start_members(home: &mut Home, members: &Addresses) -> [Server; 3] {
         let home = &*home;
         [0, 1, 2].map(|n| scope.spawn(move || member(home, members, n))).map(|t| t.join().unwrap())
     });
-    wait_until(|| servers.iter().all(Server::is_ready));
+    wait_until("all members are ready", || servers.iter().all(Server::is_ready));
     home.address = servers.each_ref().map(|server| server.local_addr().to_string()).join(",");
     servers
 }
@@ -227,7 +221,7 @@ fn a_cluster_is_backed_up_and_repairs_its_member() {
     home.ok(&["append", "visits", "before", "--create", "phi", "--quiet"]);
     assert!(home.ok(&["backup", "backup"]).contains("backed up"));
     let position = [&first, &second, &third].map(|s| s.engine().position()).into_iter().max();
-    wait_until(|| Some(first.engine().position()) >= position);
+    wait_until("the member catches up", || Some(first.engine().position()) >= position);
     first.shutdown(Duration::from_secs(1)).unwrap();
     home.ok(&["append", "visits", "meanwhile", "--quiet"]);
     let segment = "member-0/segment-00000000000000000001";
@@ -239,7 +233,7 @@ fn a_cluster_is_backed_up_and_repairs_its_member() {
     assert!(repaired.contains("repaired segment 1"), "{repaired}");
     let first = member(&home, &members, 0);
     let position = second.engine().position().max(third.engine().position());
-    wait_until(|| first.engine().position() >= position);
+    wait_until("the member catches up", || first.engine().position() >= position);
     let expected = visits(&home, &home.address);
     home.ok(&["backup", "backup"]);
     home.ok(&["restore", "backup", "alone"]);

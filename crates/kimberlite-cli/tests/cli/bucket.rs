@@ -4,8 +4,9 @@ use std::process::{Child, Command, Stdio};
 
 use kimberlite::DataClass;
 use kimberlite_server::{Server, ServerConfig};
+use kimberlite_testbed::wait_until;
 
-use crate::backup::{visits, wait_until};
+use crate::backup::visits;
 use crate::common::{CommandResult, Home, TOKEN, client, dead_address, ran};
 
 const KEY: (&str, &str) = ("kimberlite", "a secret for this test");
@@ -30,7 +31,7 @@ impl Minio {
         minio.envs([("MINIO_BROWSER", "off"), ("MINIO_UPDATE", "off")]);
         let minio = Minio { process: minio.spawn().unwrap(), url: format!("http://{address}") };
         let with_lock = ["-X", "PUT", "-H", "x-amz-bucket-object-lock-enabled: true"];
-        wait_until(|| minio.request("", &with_lock).code == 0);
+        wait_until("MinIO starts", || minio.request("", &with_lock).code == 0);
         let locked = minio.request("?object-lock=", &["-X", "PUT", "--data-binary", LOCK]);
         assert_eq!(locked.code, 0, "{locked:?}");
         minio
@@ -89,7 +90,9 @@ fn a_locked_bucket_holds_a_backup() {
         let followers = [follow().unwrap(), follow().unwrap()];
         client.append(scans, vec![vec![round; 6 << 20]; 2]).unwrap();
         let last = (0..200).map(|_| client.append(visits_id, ["event"]).unwrap().position).max();
-        wait_until(|| server.engine().backup_progress().map(|backup| backup.position) >= last);
+        wait_until("the backup catches up", || {
+            server.engine().backup_progress().map(|backup| backup.position) >= last
+        });
         for mut follower in followers {
             follower.kill().unwrap();
             assert_eq!(follower.wait().unwrap().code(), None);

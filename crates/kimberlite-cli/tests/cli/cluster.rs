@@ -2,11 +2,12 @@
 
 use std::io::{BufRead, BufReader};
 use std::process::Child;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kimberlite::blocking::Client;
 use kimberlite::{Config, DataClass, Offset, Role};
 use kimberlite_server::{ClusterConfig, Server, ServerConfig, Tenants, TokenConfig};
+use kimberlite_testbed::{poll, wait_for, wait_until};
 use serde_json::Value;
 
 use crate::common::{CommandResult, Home, TOKEN, signal};
@@ -46,16 +47,13 @@ impl Drop for DevCluster {
 
 /// Asks for the status until there is a leader and the members are as wanted.
 fn members_when(home: &Home, is_wanted: impl Fn(&[Value]) -> bool) -> Vec<Value> {
-    let deadline = Instant::now() + Duration::from_secs(120);
-    loop {
-        let ran = home.run(&["cluster", "status", "--format", "json"]);
+    let status = || home.run(&["cluster", "status", "--format", "json"]);
+    let members = poll(|| {
+        let ran = status();
         let members: Vec<Value> = serde_json::from_str(&ran.out).unwrap_or_default();
-        if ran.code == 0 && is_wanted(&members) {
-            return members;
-        }
-        assert!(Instant::now() < deadline, "{ran:?}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+        (ran.code == 0 && is_wanted(&members)).then_some(members)
+    });
+    members.unwrap_or_else(|| panic!("unexpected members: {:?}", status()))
 }
 
 fn voters(home: &Home, count: usize) -> Vec<Value> {
@@ -70,17 +68,16 @@ fn text<'a>(member: &'a Value, column: &str) -> &'a str {
 /// Repeats a change that a loaded machine makes the cluster refuse, because a member lags. Returns
 /// the last result, and whether an earlier attempt may have taken effect.
 fn try_change(home: &Home, args: &[&str]) -> (CommandResult, bool) {
-    let (deadline, mut was_open) = (Instant::now() + Duration::from_secs(120), false);
-    loop {
+    let mut was_open = false;
+    wait_for(&format!("a definite result of {args:?}"), || {
         let ran = home.run(&[&["cluster"], args].concat());
         let is_open = ran.err.contains("whether it has happened");
         if ran.code == 0 || !(is_open || ran.err.contains("answer")) {
-            return (ran, was_open);
+            return Some((ran, was_open));
         }
         was_open |= is_open;
-        assert!(Instant::now() < deadline, "{ran:?}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+        None
+    })
 }
 
 fn change(home: &Home, args: &[&str]) -> String {
@@ -179,10 +176,9 @@ fn a_member_is_added_and_removed() {
     members_when(&home, |members| {
         members.iter().any(|member| member["address"] == *address && member["role"] == "follower")
     });
-    let deadline = Instant::now() + Duration::from_secs(120);
-    while !home.run(&["cluster", "status"]).err.contains("has other tokens or tenants") {
-        assert!(Instant::now() < deadline, "the difference is not reported");
-    }
+    wait_until("the difference is reported", || {
+        home.run(&["cluster", "status"]).err.contains("has other tokens or tenants")
+    });
     change(&home, &["transfer", &address]);
     assert_eq!(Home::of(&fourth).ok(&["read", "s", "--format", "lines"]), "before\n");
 

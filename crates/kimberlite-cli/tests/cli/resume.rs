@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use kimberlite::{DataClass, Offset};
 use kimberlite_server::Server;
-use kimberlite_testbed::{Direction, Filter, Relay};
+use kimberlite_testbed::{Direction, Filter, Relay, wait_until};
 
-use crate::backup::wait_until;
 use crate::common::{Home, client, ndjson, server};
 
 fn events(home: &Home, stream: &str) -> Vec<String> {
@@ -115,7 +114,9 @@ fn import_continues_after_others() {
     let before = client.stream_info(stream).expect("there").next_offset;
     let (relay, _gate) = held(&server);
     let mut child = import(&relay);
-    wait_until(|| client.stream_info(stream).expect("there").next_offset > before);
+    wait_until("more events are imported", || {
+        client.stream_info(stream).expect("there").next_offset > before
+    });
     child.kill().expect("it is there");
     child.wait().expect("it ends");
     assert_ne!(home.file("in.csv.progress"), early, "where it continues is saved first");

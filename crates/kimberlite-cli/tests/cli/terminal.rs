@@ -4,15 +4,14 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
+use kimberlite_testbed::TIMEOUT;
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
 
 use crate::common::{BINARY, Home, ndjson};
 
-/// How long a test waits for anything.
-const TIMEOUT: Duration = Duration::from_secs(120);
 const PROMPT: &str = "kimberlite> ";
 
 /// A command whose keyboard and screen are controlled by the test.

@@ -143,13 +143,16 @@ mod tests {
     #[test]
     fn waits_for_another_thread() {
         let (sender, receiver) = tokio::sync::oneshot::channel();
-        let other = thread::spawn(move || {
-            thread::sleep(std::time::Duration::from_millis(20));
-            sender.send(7)
+        let (mut sender, mut receiver) = (Some(sender), pin!(receiver));
+        let sent_after_first_poll = std::future::poll_fn(|context| {
+            let polled = receiver.as_mut().poll(context);
+            if let Some(sender) = sender.take() {
+                thread::spawn(move || sender.send(7));
+            }
+            polled
         });
-        assert_eq!(block_on(receiver), Ok(7));
+        assert_eq!(block_on(sent_after_first_poll), Ok(7));
         assert_eq!(block_on(async { 8 }), 8);
-        assert_eq!(other.join().ok(), Some(Ok(())));
     }
 
     /// Inside a task, more waits succeed than tokio's budget for it allows.

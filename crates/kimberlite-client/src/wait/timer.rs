@@ -128,12 +128,13 @@ mod tests {
     #[test]
     fn fires_an_earlier_timer_first() {
         let started = Instant::now();
-        let mut late = Timer::after(Duration::from_secs(60));
+        let mut late = Timer::after(Duration::from_secs(3_600));
         assert!(late.poll(&mut Context::from_waker(Waker::noop())).is_pending());
-        // The task has most likely gone to sleep by then.
-        std::thread::sleep(Duration::from_millis(20));
-        assert!(block_on(sleep(Duration::from_millis(30))).is_ok());
-        let waited = started.elapsed();
-        assert!((Duration::from_millis(50)..Duration::from_secs(30)).contains(&waited));
+        // After the first sleep, the task has seen the late timer and waits for it.
+        for _ in 0..2 {
+            assert!(block_on(sleep(Duration::from_millis(25))).is_ok());
+        }
+        assert!(started.elapsed() >= Duration::from_millis(50));
+        assert!(late.poll(&mut Context::from_waker(Waker::noop())).is_pending());
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kimberlite_testbed::wait_for;
 use kimberlite_wire::{ErrorCode, Role, limit};
 
 use super::common::{RawClient, assert_error};
@@ -65,12 +66,12 @@ fn other_tenants_are_denied() {
 }
 
 /// After too many wrong tokens an address has to wait, even with a valid token: otherwise the
-/// responses would still reveal which token is valid. Afterwards it may continue.
+/// responses would still reveal which token is valid.
 #[test]
 fn guessing_is_slowed() {
     let (server, _) = Stub::server(|config| {
         config.limits.auth_failures_burst = 3;
-        config.limits.auth_failures_per_minute = 20;
+        config.limits.auth_failures_per_minute = 1;
     });
     for _ in 0..3 {
         let result = RawClient::connect(server.local_addr()).hello(1, "guess");
@@ -78,7 +79,20 @@ fn guessing_is_slowed() {
     }
     let error = RawClient::connect(server.local_addr()).hello(1, TOKEN).unwrap_err();
     assert_eq!(error.code, ErrorCode::Overloaded);
-    assert!((1..=3_000).contains(&error.retry_after_ms), "{error:?}");
+    assert!((1..=60_000).contains(&error.retry_after_ms), "{error:?}");
+}
+
+/// A throttled address may authenticate again after the time that the error names.
+#[test]
+fn throttling_expires() {
+    let (server, _) = Stub::server(|config| {
+        config.limits.auth_failures_burst = 3;
+        config.limits.auth_failures_per_minute = 60;
+    });
+    let error = wait_for("the address is throttled", || {
+        let result = RawClient::connect(server.local_addr()).hello(1, "guess");
+        result.err().filter(|error| error.code == ErrorCode::Overloaded)
+    });
     std::thread::sleep(Duration::from_millis(u64::from(error.retry_after_ms) + 20));
     RawClient::open(server.local_addr(), 1, TOKEN);
 }

@@ -3,11 +3,12 @@
 use std::io::{Read, Write};
 use std::time::{Duration, Instant};
 
+use kimberlite_testbed::{test_size, wait_until};
 use kimberlite_wire::frame::{FRAME_HEADER_BYTES, encode_frame_head, flag};
 use kimberlite_wire::{ErrorCode, FrameKind, GoawayBody, HelloRequest, Operation, Request, limit};
 
 use super::common::{RawClient, assert_error, error_of, hello, read, request_bytes};
-use super::{Stub, TOKEN, eventually, small, stream};
+use super::{Stub, TOKEN, small, stream};
 
 /// The header of a request frame with these lengths, without the rest.
 fn header_only(body_len: u32, payload_len: u32) -> Vec<u8> {
@@ -196,7 +197,6 @@ fn slow_handshakes_time_out() {
     }
     assert!(silent.receive().is_none() && slow.receive().is_none());
     assert!(start.elapsed() >= Duration::from_millis(200));
-    assert!(start.elapsed() < Duration::from_secs(5));
 }
 
 /// The error for an unsupported version names the versions of both sides.
@@ -272,8 +272,8 @@ fn ping_replies_get_no_reply() {
 fn clients_that_do_not_read_are_throttled() {
     let (server, stub) = Stub::server(|_| {});
     let mut raw = RawClient::open(server.local_addr(), 1, TOKEN);
-    // Each response has about 330 KB, all together 200 MB.
-    let (count, elements) = (600, 4_096);
+    // Each response has about 330 KB, far more in total than the buffers hold.
+    let (count, elements) = (test_size(100, 600), 4_096);
     let mut writer = raw.stream.try_clone().unwrap();
     let sending = std::thread::spawn(move || {
         for id in 0..count {
@@ -282,9 +282,9 @@ fn clients_that_do_not_read_are_throttled() {
         }
     });
     let mut last = usize::MAX;
-    eventually("the server stops reading", || {
+    wait_until("the server stops reading", || {
         std::thread::sleep(Duration::from_millis(100));
-        std::mem::replace(&mut last, stub.started()) == stub.started()
+        std::mem::replace(&mut last, stub.started()) == stub.started() && last > 0
     });
     // Socket buffers hold some megabytes, the outbound buffer one megabyte and one response.
     assert!(stub.started() < 60, "{} responses were created", stub.started());

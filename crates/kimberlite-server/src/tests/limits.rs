@@ -1,13 +1,13 @@
 //! Limits on connections, requests and bytes.
 
 use std::io::Write;
-use std::time::Duration;
 
+use kimberlite_testbed::wait_until;
 use kimberlite_wire::frame::{encode_frame_head, flag};
 use kimberlite_wire::{AppendRequest, ErrorCode, FrameKind, Request};
 
 use super::common::{RawClient, assert_error, hello, read, request_bytes};
-use super::{Stub, TOKEN, eventually, small, stream};
+use super::{QUIET, Stub, TOKEN, small, stream};
 
 /// One connection too many gets an error, and a closed one makes room.
 #[test]
@@ -22,7 +22,7 @@ fn connections_are_bounded() {
     assert!(error.detail.contains("2 connections") && error.retry_after_ms > 0, "{error:?}");
     second.call(&small(1)).unwrap();
     drop(first);
-    eventually("there is room again", || {
+    wait_until("there is room again", || {
         let mut raw = RawClient::connect(server.local_addr());
         raw.send(&hello(1, TOKEN), &[]);
         raw.receive().is_some_and(|frame| !frame.header.has(flag::ERROR))
@@ -71,8 +71,8 @@ fn bytes_of_a_connection_are_bounded() {
         }
     });
     // The third frame exceeds the limit, so nothing more is read.
-    eventually("three are taken", || stub.started() == 3);
-    std::thread::sleep(Duration::from_millis(200));
+    wait_until("three are taken", || stub.started() == 3);
+    std::thread::sleep(QUIET);
     assert_eq!(stub.started(), 3);
     // A cancel would not be read either, so the client can only disconnect.
     raw.stream.shutdown(std::net::Shutdown::Both).unwrap();
@@ -89,17 +89,17 @@ fn bytes_of_all_connections_are_bounded() {
     let mut two = RawClient::open(server.local_addr(), 1, TOKEN);
     one.send_bytes(&long_silent(100, frame));
     one.send_bytes(&long_silent(101, frame));
-    eventually("both are taken", || stub.started() == 2);
+    wait_until("both are taken", || stub.started() == 2);
     let mut writer = two.stream.try_clone().unwrap();
     let sending = std::thread::spawn(move || writer.write_all(&long_silent(200, frame)).unwrap());
-    std::thread::sleep(Duration::from_millis(200));
+    std::thread::sleep(QUIET);
     assert_eq!(stub.started(), 2, "a large frame was accepted beyond the limit");
     // A small request on another connection uses the quarter that large frames may not.
     let mut three = RawClient::open(server.local_addr(), 1, TOKEN);
     three.call(&small(1)).unwrap();
     one.send_frame(FrameKind::Cancel, 100, &[]);
     assert_error(one.answer(100), ErrorCode::Cancelled, "");
-    eventually("the waiting frame is taken", || stub.started() == 4);
+    wait_until("the waiting frame is taken", || stub.started() == 4);
     sending.join().unwrap();
     two.call(&small(1)).unwrap();
 }
@@ -146,18 +146,18 @@ fn bytes_of_a_tenant_are_bounded() {
     });
     let mut one = RawClient::open(server.local_addr(), 1, TOKEN);
     one.send_bytes(&long_silent(100, 12 << 20));
-    eventually("it is taken", || stub.started() == 1);
+    wait_until("it is taken", || stub.started() == 1);
     let mut same = RawClient::open(server.local_addr(), 1, TOKEN);
     same.send_bytes(&long_silent(200, 12 << 20));
     assert_error(same.answer(200), ErrorCode::Overloaded, "limits.tenant_queue_bytes");
     same.call(&small(1)).unwrap();
     let mut other = RawClient::open(server.local_addr(), 2, TOKEN);
     other.send_bytes(&long_silent(300, 12 << 20));
-    eventually("the other tenant's is taken", || stub.started() == 3);
+    wait_until("the other tenant's is taken", || stub.started() == 3);
     one.send_frame(FrameKind::Cancel, 100, &[]);
     assert_error(one.answer(100), ErrorCode::Cancelled, "");
     same.send_bytes(&long_silent(201, 12 << 20));
-    eventually("there is room again", || stub.started() == 4);
+    wait_until("there is room again", || stub.started() == 4);
 }
 
 /// In-flight requests are counted across all connections.

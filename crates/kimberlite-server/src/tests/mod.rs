@@ -1,7 +1,7 @@
 //! Tests over real sockets with a stub instead of the engine, whose requests complete, wait, fail
 //! or panic as a test needs.
 
-#[path = "../../tests/common/mod.rs"]
+#[path = "../../tests/server/common/mod.rs"]
 mod common;
 
 mod auth;
@@ -29,6 +29,9 @@ use crate::{Server, ServerConfig};
 
 /// The token of the test servers.
 const TOKEN: &str = "secret";
+
+/// How long a test watches for something that must not happen. A busy machine cannot fail it.
+const QUIET: Duration = Duration::from_millis(200);
 
 /// The behaviour of a read, selected by the stream's id.
 mod stream {
@@ -209,7 +212,9 @@ impl PayloadStream for StubPayload {
 }
 
 fn pattern(start: usize, end: usize) -> Bytes {
-    (start..end).map(|n| (n % 251) as u8).collect()
+    let period: Vec<u8> = (0..251).collect();
+    let (first, len) = (start % period.len(), end - start);
+    Bytes::from(period.repeat(len / period.len() + 2)).slice(first..first + len)
 }
 
 /// A request with a small, immediate response.
@@ -224,14 +229,4 @@ fn long_list(max_streams: u32) -> Request {
 
 fn subscribe(credit_bytes: u32) -> Request {
     Request::Subscribe(SubscribeRequest { stream_id: 1, from_offset: 0, credit_bytes })
-}
-
-/// Waits until a condition holds, or fails.
-#[track_caller]
-fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
-    let end = std::time::Instant::now() + common::TIMEOUT;
-    while !condition() {
-        assert!(std::time::Instant::now() < end, "timed out: {what}");
-        std::thread::sleep(Duration::from_millis(2));
-    }
 }

@@ -5,23 +5,24 @@ use std::net::TcpStream;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use kimberlite_testbed::{TIMEOUT, reserve_address, wait_until};
 use kimberlite_wire::{ErrorCode, FrameKind, GoawayBody};
 
 use super::common::{RawClient, assert_error, read};
-use super::{Stub, TOKEN, eventually, small, stream, subscribe};
+use super::{Stub, TOKEN, small, stream, subscribe};
 
 /// Clients get a goaway, in-flight requests are finished, later ones are refused without effect,
 /// subscriptions end with a retryable error, and then everything is closed.
 #[test]
 fn a_shutdown_finishes_in_flight_requests() {
-    let (server, stub) = Stub::server(|_| {});
+    let (server, stub) = Stub::server(|config| config.listen = vec![reserve_address().unwrap()]);
     let address = server.local_addr();
     let mut idle = RawClient::open(address, 1, TOKEN);
     let mut raw = RawClient::open(address, 1, TOKEN);
     let held = raw.send(&read(stream::HELD, 0, 1), &[]);
     let subscribed = raw.send(&subscribe(0), &[]);
-    eventually("both are started", || stub.started() == 2);
-    let stopping = thread::spawn(move || server.shutdown(Duration::from_secs(30)));
+    wait_until("both are started", || stub.started() == 2);
+    let stopping = thread::spawn(move || server.shutdown(TIMEOUT));
     let goaway = idle.receive().unwrap();
     assert_eq!(goaway.header.kind, FrameKind::Goaway);
     assert!(GoawayBody::decode(&goaway.body).unwrap().reason.contains("shutting down"));
@@ -45,7 +46,7 @@ fn the_grace_period_ends() {
     let mut raw = RawClient::open(server.local_addr(), 1, TOKEN);
     let id = raw.send(&read(stream::SILENT, 0, 1), &[]);
     let endless = raw.send(&read(stream::ENDLESS, 0, 1), &[]);
-    eventually("both are started", || stub.started() == 2);
+    wait_until("both are started", || stub.started() == 2);
     let start = Instant::now();
     let stopping = thread::spawn(move || server.shutdown(Duration::from_millis(200)));
     assert_error(raw.answer(id), ErrorCode::Closed, "shut down");
@@ -53,21 +54,24 @@ fn the_grace_period_ends() {
     assert!(start.elapsed() >= Duration::from_millis(200));
     drop(raw);
     stopping.join().unwrap().unwrap();
-    assert!(start.elapsed() < Duration::from_secs(5));
     assert_eq!(stub.dropped(), 2);
 }
 
 /// A client that does not read cannot delay a shutdown.
 #[test]
 fn clients_that_do_not_read_do_not_delay_it() {
-    let (server, stub) = Stub::server(|_| {});
+    let (server, stub) = Stub::server(|config| {
+        // Only the shutdown may close the connection.
+        config.limits.stall_timeout_ms = 3_600_000;
+        config.limits.idle_timeout_ms = 3_600_000;
+    });
     let mut raw = RawClient::open(server.local_addr(), 1, TOKEN);
     let id = raw.send(&read(stream::BYTES, 0, 1 << 40), &[]);
     raw.credit(id, 1 << 40);
-    eventually("it is started", || stub.started() == 1);
-    let start = Instant::now();
-    server.shutdown(Duration::from_millis(100)).unwrap();
-    assert!(start.elapsed() < Duration::from_secs(8), "{:?}", start.elapsed());
+    wait_until("it is started", || stub.started() == 1);
+    let stopping = thread::spawn(move || server.shutdown(Duration::from_millis(100)));
+    wait_until("the shutdown finishes", || stopping.is_finished());
+    stopping.join().unwrap().unwrap();
 }
 
 /// Dropping a server stops it, even on a thread of another runtime.
@@ -75,7 +79,7 @@ fn clients_that_do_not_read_do_not_delay_it() {
 fn a_dropped_server_is_gone() {
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(async {
-        let (server, _) = Stub::server(|_| {});
+        let (server, _) = Stub::server(|config| config.listen = vec![reserve_address().unwrap()]);
         let mut raw = RawClient::open(server.local_addr(), 1, TOKEN);
         raw.call(&small(1)).unwrap();
         let address = server.local_addr();

@@ -4,6 +4,7 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
+use kimberlite_testbed::TIMEOUT;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::{Bytes, Error, Message, WebSocket, client};
 
@@ -87,7 +88,7 @@ fn pongs_do_not_pile_up() {
     // A busy machine needs more than the usual time for so many.
     let (server, _) = Stub::server(|config| config.limits.handshake_timeout_ms = 60_000);
     let mut messages = Messages::connect(server.local_addr(), 1);
-    messages.set_timeout(super::common::TIMEOUT);
+    messages.set_timeout(TIMEOUT);
     // The mask is zero, which leaves the content unchanged.
     let ping = [&[0x89, 0x80 | 125, 0, 0, 0, 0][..], &[7; 125]].concat();
     let many = ping.repeat(100);
@@ -116,7 +117,7 @@ fn the_close_frame_gives_the_reason() {
     let (short_hello, _) = Stub::server(|config| config.limits.handshake_timeout_ms = 2_500);
     let connect = |server: &crate::Server| {
         let messages = Messages::connect(server.local_addr(), 65_536);
-        messages.set_timeout(super::common::TIMEOUT);
+        messages.set_timeout(TIMEOUT);
         messages
     };
     let close = |mut messages: Messages| loop {
@@ -162,7 +163,7 @@ fn other_messages_end_the_connection() {
     let (server, _) = Stub::server(|_| {});
     for message in [Message::text("hello"), Message::binary(vec![0; 65_537])] {
         let mut messages = Messages::connect(server.local_addr(), 1);
-        messages.set_timeout(super::common::TIMEOUT);
+        messages.set_timeout(TIMEOUT);
         messages.socket.send(message).unwrap();
         let mut rest = Vec::new();
         // The system may or may not report that the connection was reset.

@@ -114,7 +114,7 @@ mod tests {
     use std::time::Duration;
 
     use tokio::signal::unix::{SignalKind, signal};
-    use tokio::time::{sleep, timeout};
+    use tokio::time::timeout;
 
     use super::*;
 
@@ -129,13 +129,11 @@ mod tests {
         let socket = Socket::new(tcp)?;
         let pieces = [IoSlice::new(b"a"), IoSlice::new(b"b")];
         // The other side answers the first write with a reset.
-        while socket.write(&pieces).is_ok() {
-            sleep(Duration::from_millis(1)).await;
-        }
+        kimberlite_testbed::wait_until("the reset", || socket.write(&pieces).is_err());
         assert!(socket.write(&pieces).is_err());
         assert!(timeout(Duration::from_millis(50), broken_pipe.recv()).await.is_err());
         assert!((&*socket.tcp).write_vectored(&pieces).is_err());
-        assert!(timeout(Duration::from_secs(10), broken_pipe.recv()).await.is_ok());
+        assert!(timeout(kimberlite_testbed::TIMEOUT, broken_pipe.recv()).await.is_ok());
         Ok(())
     }
 }

@@ -1,0 +1,52 @@
+//! What real members forbid, and record in `_audit`.
+
+use kimberlite_client::blocking::Client;
+use kimberlite_client::{At, ClusterChange, Config, ErrorCode};
+use kimberlite_server::{Tenants, TokenConfig};
+use kimberlite_testbed::wait_for;
+use kimberlite_wire::Role;
+
+use crate::common::cluster::Cluster;
+use crate::common::*;
+
+/// A follower that forbids deletions does not relay one to a leader that allows them, and its
+/// digest differs. Refusals, each member's tokens and changes of the cluster are on record.
+#[test]
+fn members_forbid_and_record() {
+    let mut cluster = Cluster::prepare();
+    let ann = TokenConfig::new("ann", Role::Admin, Tenants::Some(vec![1]), "ann").unwrap();
+    for config in &mut cluster.configs {
+        config.cluster.behind_balancer = true;
+        config.tokens.push(ann.clone());
+    }
+    cluster.start_all();
+    let strict = (cluster.leader() + 1) % 3;
+    cluster.servers[strict] = None;
+    cluster.configs[strict].allow_delete_tenant = false;
+    cluster.start_all();
+    let client = cluster.client(strict);
+    let refused = client.delete_tenant(1, &NONE).unwrap_err();
+    assert!(refused.detail.contains("allow_delete_tenant"), "{refused}");
+    let config = Config::new(&cluster.configs[strict].listen).token("ann");
+    let ann = wait_for("a connection", || Client::connect(config.clone()).ok());
+    assert_eq!(ann.cluster_status(&NONE).unwrap_err().code, ErrorCode::PermissionDenied);
+    wait_for("a digest that differs", || {
+        let members = client.cluster_status(&NONE).ok()?.members;
+        let own = members.iter().find(|m| m.address == cluster.configs[strict].cluster.address)?;
+        let is_other = |digest| digest != 0 && digest != own.config_digest;
+        (members.iter().filter(|member| is_other(member.config_digest)).count() == 2).then_some(())
+    });
+    client.change_cluster(ClusterChange::Remove, "127.0.0.1:1", &NONE).unwrap();
+    for condition in [
+        "count(*) FROM _audit WHERE event = 'access_refused' AND operation = 'delete_tenant'",
+        "count(*) FROM _audit WHERE principal = 'ann' AND operation = 'cluster_status'",
+        "count(*) FROM _audit WHERE event = 'cluster_change_requested'",
+        "count(*) FROM _audit WHERE event = 'option_changed'",
+        "count(DISTINCT data ->> 'server') = 3 FROM _audit WHERE token = 'ann'",
+    ] {
+        wait_for(condition, || {
+            let rows = client.query(&format!("SELECT {condition}"), &[], At::Now, &NONE).ok()?;
+            (rows.row(0)?.i64(0).ok()? > 0).then_some(())
+        });
+    }
+}

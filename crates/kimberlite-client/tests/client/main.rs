@@ -1,0 +1,16 @@
+//! Tests the client against embedded databases, real servers and faulty networks.
+
+mod cluster;
+mod cluster_audit;
+mod common;
+mod embedded;
+mod following;
+mod forked;
+mod lying;
+mod network;
+mod operations;
+mod process;
+#[cfg(target_os = "linux")]
+mod threads;
+mod tls;
+mod waiting;

@@ -1,0 +1,149 @@
+//! What the configuration says about who may do what, and what `_audit` records of it.
+
+use std::net::TcpStream;
+use std::time::Duration;
+
+use kimberlite_server::{Server, ServerConfig, Tenants, TokenConfig, TokenHash};
+use kimberlite_wire::rows::RowBatch;
+use kimberlite_wire::{DeleteTenantRequest, ErrorCode, QueryRequest, Request, Role, Value};
+
+use crate::common::{RawClient, assert_error};
+
+const TOKEN: &str = "secret";
+
+/// An entry as a file has it. The token is the name.
+fn token(name: &str, role: Role, tenants: &[u64]) -> TokenConfig {
+    let entry = TokenConfig::new(name, role, Tenants::Some(tenants.to_vec()), name).unwrap();
+    TokenConfig { hash: TokenHash::parse(&entry.hash.to_string()).unwrap(), ..entry }
+}
+
+/// Shows the records of tenants 1 and 2 that it has not shown before.
+#[derive(Default)]
+struct Trails([usize; 2]);
+
+impl Trails {
+    fn news(&mut self, server: &Server) -> [Vec<String>; 2] {
+        // A record that was queued before is durable after this.
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        runtime.block_on(server.engine().probe()).unwrap();
+        [0, 1].map(|at| {
+            let mut raw = RawClient::open(server.local_addr(), at as u64 + 1, TOKEN);
+            let news = records(&mut raw).split_off(self.0[at]);
+            self.0[at] += news.len();
+            news
+        })
+    }
+}
+
+fn records(raw: &mut RawClient<TcpStream>) -> Vec<String> {
+    let sql = "SELECT concat_ws(' ', event, token, data ->> '$.before.role', data ->> 'role', \
+               iif(data ->> 'require_actor', 'actor'), data ->> 'value', operation, \
+               nullif(principal, 'local')) FROM _audit";
+    let request = Request::Query(QueryRequest { sql: sql.into(), ..QueryRequest::default() });
+    let (_, payload) = raw.call(&request).unwrap();
+    let Some((batch, _)) = RowBatch::parse(&payload).unwrap() else { return Vec::new() };
+    let text = |row| match batch.cell(row, 0).unwrap().to_value() {
+        Value::String(text) => text,
+        other => panic!("{other:?}"),
+    };
+    (0..batch.row_count()).map(text).collect()
+}
+
+/// A configuration with these tokens beside the admin's, whose hash is new each time.
+fn config(tokens: &[&TokenConfig]) -> ServerConfig {
+    let mut config = ServerConfig { tenants: vec![1, 2], ..ServerConfig::development(TOKEN) };
+    config.tokens.extend(tokens.iter().copied().cloned());
+    config
+}
+
+/// A reload is recorded in every tenant, and each change of a token in those that it concerns.
+#[test]
+fn reloads_are_recorded() {
+    let (ann, bob) = (token("ann", Role::Writer, &[1]), token("bob", Role::Reader, &[1, 2]));
+    let mut config = config(&[&ann, &bob]);
+    let (server, mut trails) = (Server::start(config.clone()).unwrap(), Trails::default());
+    let (admin, of_bob) = ("token_added development Admin", "token_added bob Reader");
+    assert_eq!(
+        trails.news(&server),
+        [&[admin, "token_added ann Writer", of_bob][..], &[admin, of_bob]]
+    );
+    let mut reload = |tokens: Vec<TokenConfig>| {
+        config.tokens.splice(1.., tokens);
+        server.reload(&config).unwrap();
+        trails.news(&server).map(|news| {
+            assert_eq!(news[0], "config_reloaded");
+            news[1..].join(", ")
+        })
+    };
+    assert_eq!(reload(vec![bob.clone(), ann.clone()]), ["", ""]);
+    let less = TokenConfig { role: Role::Reader, require_actor: true, ..ann };
+    let moved = TokenConfig { tenants: Tenants::Some(vec![1]), ..bob };
+    let wanted = ["token_changed ann Writer Reader actor", "token_removed bob Reader"];
+    assert_eq!(reload(vec![less.clone(), moved.clone()]), wanted);
+    let second = token("bob", Role::Writer, &[1]);
+    assert_eq!(reload(vec![less.clone(), second, moved]), ["token_added bob Writer", ""]);
+    let wanted = ["token_removed bob Reader, token_changed bob Writer Admin", ""];
+    assert_eq!(reload(vec![less, token("bob", Role::Admin, &[1])]), wanted);
+}
+
+/// A start records what has changed since the server last ran, and otherwise writes nothing. Nor
+/// does a read-only server, whatever its tokens are.
+#[test]
+fn starts_record_what_has_changed() {
+    let (folder, mut trails) = (tempfile::tempdir().unwrap(), Trails::default());
+    let mut run = |config: ServerConfig| {
+        let data_dir = folder.path().to_path_buf();
+        let server = Server::start(ServerConfig { memory: false, data_dir, ..config }).unwrap();
+        let found = (trails.news(&server)[0].join(", "), server.engine().position());
+        server.shutdown(Duration::ZERO).unwrap();
+        found
+    };
+    let (ann, bob) = (token("ann", Role::Writer, &[1]), token("bob", Role::Reader, &[1]));
+    let (_, position) = run(config(&[&ann, &bob]));
+    assert_eq!(run(config(&[&ann, &bob])), (String::new(), position));
+    assert_eq!(run(ServerConfig { read_only: true, ..config(&[]) }), (String::new(), position));
+    let replaced = token("ann", Role::Writer, &[1]);
+    let strict = ServerConfig { allow_delete_tenant: false, ..config(&[&replaced]) };
+    let wanted = "token_removed bob Reader, token_changed ann Writer Writer, option_changed 0";
+    assert_eq!(run(strict).0, wanted);
+    let note = folder.path().join(".audited-tokens");
+    let digest = replaced.hash.to_string();
+    let noted = std::fs::read_to_string(&note).unwrap();
+    assert!(digest.split(':').all(|part| !noted.contains(part)), "{noted}");
+    std::fs::write(note, "damaged").unwrap();
+    assert_eq!(run(config(&[&ann])).0, "token_added development Admin, token_added ann Writer");
+}
+
+/// A reload that demands an actor ends the token's connections, so that none goes on without one.
+#[test]
+fn require_actor_reaches_open_connections() {
+    let portal = token("portal", Role::Writer, &[1]);
+    let mut config = config(&[&portal]);
+    let server = Server::start(config.clone()).unwrap();
+    let mut raw = RawClient::open(server.local_addr(), 1, "portal");
+    let stream_id = raw.create_stream("visits");
+    raw.append(stream_id, &[b"x"]).unwrap();
+    config.tokens[1].require_actor = true;
+    server.reload(&config).unwrap();
+    assert_eq!(raw.last_error().code, ErrorCode::AuthFailed);
+    let mut raw = RawClient::open(server.local_addr(), 1, "portal");
+    assert_error(raw.append(stream_id, &[b"x"]), ErrorCode::PermissionDenied, "require_actor");
+}
+
+/// A forbidden deletion and a known token that tries another tenant are on record. An unknown token
+/// has no principal to record.
+#[test]
+fn refusals_are_recorded() {
+    let config = config(&[&token("ann", Role::Admin, &[1])]);
+    let server = Server::start(ServerConfig { allow_delete_tenant: false, ..config }).unwrap();
+    let mut trails = Trails::default();
+    trails.news(&server);
+    let delete = Request::DeleteTenant(DeleteTenantRequest { tenant_id: 1 });
+    let refused = RawClient::open(server.local_addr(), 1, "ann").call(&delete);
+    assert_error(refused, ErrorCode::PermissionDenied, "allow_delete_tenant");
+    for token in ["ann", "ann", "unknown"] {
+        RawClient::connect(server.local_addr()).hello(2, token).unwrap_err();
+    }
+    let wanted = [["access_refused delete_tenant ann"], ["access_refused hello ann"]];
+    assert_eq!(trails.news(&server), wanted);
+}

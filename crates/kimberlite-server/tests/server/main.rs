@@ -1,0 +1,18 @@
+//! Tests the server over real sockets, in this process and as a child process.
+
+#[cfg(unix)]
+mod admin;
+mod audit;
+#[cfg(unix)]
+mod binary;
+mod common;
+#[cfg(target_os = "linux")]
+mod hostile;
+mod hostile_tls;
+#[cfg(target_os = "linux")]
+mod log;
+#[cfg(target_os = "linux")]
+mod memory;
+mod operations;
+mod process;
+mod read_only;

@@ -1,0 +1,158 @@
+//! The functions about transactions, filters, followers and persons.
+
+use kimberlite::core::{Stop, block_on};
+use kimberlite::{CallOptions, Client, Offset, Page, StreamId, Transaction, blocking};
+use kimberlite_wire::attributes::check_name;
+use kimberlite_wire::block::hide_writer_number;
+use kimberlite_wire::runs::RunView;
+use kimberlite_wire::{AppendKey, ErrorCode, EventBatch, EventFilter, Place, limit};
+
+use super::table::Table;
+
+const INVALID: ErrorCode = ErrorCode::InvalidArgument;
+const NONE: CallOptions = CallOptions { timeout_ms: None, min_position: 0, stale: false };
+const JUDGED: &str = "takes every value; the call judges it";
+
+/// Why functions of kimberlite-wire have no row.
+pub const WIRE_EXEMPT: [(&str, &str); 14] = [
+    ("EventFilter::data_class", JUDGED),
+    ("EventFilter::event_type", JUDGED),
+    ("EventFilter::stream_prefix", JUDGED),
+    ("EventFilter::subject", JUDGED),
+    ("Origin::new", JUDGED),
+    ("Place::before", JUDGED),
+    ("Request::set_append_key", JUDGED),
+    ("session::Session::call_for", JUDGED),
+    ("TransactRequest::is_refused_for_good", "takes every error"),
+    ("block::BlockWriter::digests", "hashes every body"),
+    ("block::write_block_by", "as write_block"),
+    ("runs::write_progress", "takes every place"),
+    ("runs::write_run", "takes a block that was parsed; tests/runs.rs gives it wrong indexes"),
+    ("ListReadersRequest::decode", "has no field"),
+];
+
+fn nameless() -> EventFilter {
+    EventFilter::default().event_type("")
+}
+
+pub fn of_wire(t: &mut Table) {
+    let batch = EventBatch::from_events(["a", "b"]).expect("fits");
+    t.refused("EventBatch::concat", "no batch", INVALID, &["empty"], || EventBatch::concat(&[]));
+    t.refused("EventBatch::split_by_counts", "too many", INVALID, &["3 events", "2"], || {
+        batch.split_by_counts(&[1, 2])
+    });
+    t.refused("EventFilter::check", "a prefix for one stream", INVALID, &["prefix"], || {
+        EventFilter::default().stream_prefix("a").check(true)
+    });
+    let subjects = vec!["a".to_string(); limit::FILTER_VALUES as usize + 1];
+    t.refused(
+        "EventFilter::check",
+        "too many",
+        ErrorCode::LimitExceeded,
+        &["subjects", "256"],
+        || EventFilter { subjects, ..EventFilter::default() }.check(false),
+    );
+    t.holds("EventFilter::passes_stream", "a prefix that ends within a letter", || {
+        !EventFilter::default().stream_prefix("a").passes_stream("ä", kimberlite::DataClass::Phi)
+    });
+    t.refused("attributes::check_name", "a line break", INVALID, &["user", "byte 1"], || {
+        check_name("user", "a\n")
+    });
+    t.holds("block::hide_writer_number", "a damaged header", || {
+        let mut header = [1; 128];
+        hide_writer_number(&mut header);
+        header == [1; 128]
+    });
+    let protocol = ErrorCode::Protocol;
+    t.refused("runs::RunView::min_len", "huge lengths", protocol, &["lengths"], || {
+        RunView::min_len(&[255; 56])
+    });
+    t.refused("runs::RunView::parse", "zeros", protocol, &["lengths"], || RunView::parse(&[0; 56]));
+}
+
+/// Adds a row for a method of an asynchronous and of a blocking client.
+macro_rules! both {
+    ($t:ident, $clients:ident, $method:ident($($arg:expr),*), $input:expr, $words:expr) => {
+        let name = stringify!($method);
+        $t.refused(&format!("Client::{name}"), $input, INVALID, &[$words], || block_on($clients.0.$method($($arg),*)));
+        $t.refused(&format!("blocking::Client::{name}"), $input, INVALID, &[$words], || $clients.1.$method($($arg),*));
+    };
+}
+
+pub fn of_client(t: &mut Table) {
+    let friendly = blocking::Client::connect("memory:").expect("connects");
+    let (c, s) = ((friendly.to_core().to_async(), friendly.to_core()), StreamId(2));
+    t.refused("Client::acting_for", "nobody", INVALID, &["user"], || c.0.acting_for(" ", ""));
+    t.refused("blocking::Client::acting_for", "a tab", INVALID, &["purpose"], || {
+        c.1.acting_for("a", "\t")
+    });
+    both!(t, c, transact(Transaction::new(), &NONE), "no appends", "appends is empty");
+    both!(t, c, read_filtered(s, 0, nameless(), 1, 0, &NONE), "an empty type", "types[0]");
+    both!(t, c, subscribe_filtered(s, 0, nameless(), &NONE), "an empty type", "types[0]");
+    both!(t, c, follow(0, nameless(), &NONE), "an empty type", "types[0]");
+    both!(t, c, reader("", 0, EventFilter::default(), &NONE), "no name", "name is empty");
+    both!(t, c, list_readers(&CallOptions::timeout_ms(0)), "no time", "timeout_ms is 0");
+    both!(t, c, delete_reader("", &NONE), "no name", "name is empty");
+    let (new, none): (_, [&str; 0]) = (Transaction::new, []);
+    let key = Some(AppendKey { producer_id: 0, sequence: 1 });
+    t.refused("Client::transact_until", "no producer", INVALID, &["producer_id is 0"], || {
+        block_on(c.0.transact_until(&Stop::default(), key, new().append(s, ["x"]), &NONE))
+    });
+    let batch = EventBatch::from_events(["x"]).expect("fits");
+    for (name, transaction, words) in [
+        ("append", new().append(s, none), "append 0"),
+        ("append_at", new().append_at(s, u64::MAX, ["x"]), "expected_offset"),
+        ("unchanged", new().append(s, ["x"]).unchanged(s, u64::MAX), "condition 0"),
+        ("from_parts", Transaction::from_parts(vec![], vec![], batch), "appends is empty"),
+    ] {
+        t.refused(
+            &format!("Transaction::{name}"),
+            "what no stream allows",
+            INVALID,
+            &[words],
+            || c.1.transact(transaction, &NONE),
+        );
+    }
+    t.refused("Pages::with_filter", "an empty type", INVALID, &["types[0]"], || {
+        block_on(c.0.pages(s, 0, 1).with_filter(nameless()).next())
+    });
+    t.refused("blocking::Pages::with_filter", "an empty type", INVALID, &["types[0]"], || {
+        c.1.pages(s, 0, 1).with_filter(nameless()).next().transpose()
+    });
+    let follower = c.1.follow(0, EventFilter::default(), &NONE).expect("follows");
+    t.refused("blocking::Subscription::commit", "no reader", INVALID, &["named"], || {
+        follower.commit(Place::default())
+    });
+    let reader = block_on(c.0.reader("r", 0, EventFilter::default(), &NONE)).expect("opens");
+    t.refused("Subscription::commit", "a later place", INVALID, &["beyond"], || {
+        block_on(reader.commit(Place::before(99)))
+    });
+    t.refused("Subscription::commit_with", "no time", INVALID, &["timeout_ms is 0"], || {
+        block_on(reader.commit_with(Place::default(), &CallOptions::timeout_ms(0)))
+    });
+    let empty = Page::of_batch(None);
+    t.holds("Page::source", "an index past the end", || {
+        empty.is_ok_and(|page| page.source(0).is_none())
+    });
+}
+
+pub fn of_friendly(t: &mut Table, c: (&Client, &blocking::Client), s: StreamId) {
+    let key = AppendKey { producer_id: 1, sequence: 0 };
+    t.refused("Client::acting_for", "nobody", INVALID, &["user"], || c.0.acting_for("", ""));
+    t.refused("blocking::Client::acting_for", "nobody", INVALID, &["user"], || {
+        c.1.acting_for("", "")
+    });
+    both!(t, c, transact(Transaction::new()), "no appends", "appends is empty");
+    both!(
+        t,
+        c,
+        transact_with_key(key, Transaction::new().append(s, ["x"])),
+        "no number",
+        "sequence is 0"
+    );
+    both!(t, c, read_filtered(s, Offset::START, nameless(), 1), "an empty type", "types[0]");
+    both!(t, c, subscribe_filtered(s, Offset::START, nameless()), "an empty type", "types[0]");
+    both!(t, c, follow(0, nameless()), "an empty type", "types[0]");
+    both!(t, c, reader("", EventFilter::default()), "no name", "name is empty");
+    both!(t, c, delete_reader(""), "no name", "name is empty");
+}

@@ -1,0 +1,316 @@
+//! kimberlite-log: opening, committing and reading.
+
+use std::sync::Arc;
+
+use kimberlite_log::{
+    AttributeFilter, BlockLocation, Candidates, CommittedEntries, EntryDraft, EntryKind,
+    EntryLocation, FolderKind, FsDisk, LogEnd, LogEntry, LogOptions, LogReader, LogRepair,
+    LogWriter, MemberLog, MemoryDisk, ReadOnlyLog, RestoredLog, SequencerPosition, Vote,
+    check_folder, decode_block_locations, decode_timestamps, open,
+};
+use kimberlite_wire::{Error, ErrorCode};
+
+use super::table::Table;
+
+/// Every function of kimberlite-log rejects bad input.
+#[test]
+fn log() {
+    let mut table = Table::new("kimberlite-log");
+    let simulated = "of a simulated disk, which tests alone use";
+    let options = LogOptions::default();
+    table.refused("FsDisk::new", "a file", ErrorCode::Storage, &["Cargo.toml"], || {
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
+        open(Arc::new(FsDisk::new(file)), options, &mut |_, _| Ok(())).map(drop)
+    });
+    table.refused("check_folder", "other files", ErrorCode::Storage, &["Cargo.toml"], || {
+        check_folder(&FsDisk::new(env!("CARGO_MANIFEST_DIR")), &options)
+    });
+    table.refused("ReadOnlyLog::open", "no log", ErrorCode::Storage, &["no database"], || {
+        ReadOnlyLog::open(Arc::new(MemoryDisk::new()))
+    });
+    table.refused("salvage", "no log", ErrorCode::Storage, &["no database"], || {
+        kimberlite_log::salvage(Arc::new(MemoryDisk::new()), Default::default())
+    });
+    for segment_bytes in [0, 4095] {
+        let words = [&format!("segment_bytes is {segment_bytes}")[..], "4096"];
+        table.refused("open", "other segments", ErrorCode::InvalidArgument, &words, || {
+            let options = LogOptions { segment_bytes, ..options };
+            open(Arc::new(MemoryDisk::new()), options, &mut |_, _| Ok(())).map(drop)
+        });
+    }
+    table.holds("EntryKind::from_number", "unknown numbers", || {
+        EntryKind::from_number(0).is_none() && EntryKind::from_number(255).is_none()
+    });
+    let (mut writer, reader) = opened().expect("opens");
+    commits(&mut table, &mut writer);
+    reads(&mut table, &reader);
+    lists(&mut table);
+    paths(&mut table);
+    copies(&mut table, &reader);
+    index(&mut table, &reader);
+    member(&mut table, MemberLog::adopt(writer).expect("adopted"), &reader);
+    table.holds("SequencerPosition::admit", "the last numbers", || {
+        let last = u64::MAX;
+        let mut sequence = SequencerPosition { epoch: last, ordinal: last };
+        !sequence.admit(EntryKind::Time, last, last, 0)
+            && !sequence.admit(EntryKind::Time, last, last, last)
+    });
+    table.finish(&[
+        ("FaultyDisk::content", simulated),
+        ("FaultyDisk::fail_at", simulated),
+        ("FaultyDisk::fail_reads", simulated),
+        ("FaultyDisk::flip", simulated),
+        ("FaultyDisk::new", simulated),
+        ("FaultyDisk::power_cycle", simulated),
+        ("FaultyDisk::set_capacity", simulated),
+        ("FaultyDisk::set_content", simulated),
+        ("LogWriter::close_with_checkpoint", "takes every machine"),
+        ("LogEntry::encode", "writes to every buffer"),
+        ("MemberLog::adopt", "takes every writer"),
+        ("MemberLog::close", "takes every machine"),
+        ("MemberLog::open", "needs a database; the log's test `member` gives it wrong folders"),
+        ("BlockPage::holds", "compares every number"),
+        ("encode_block_locations", "writes every place"),
+        ("encode_timestamps", "writes every time"),
+        ("open_read_only", "refuses what ReadOnlyLog::open, its caller, does"),
+        ("os::long_path", "takes every path"),
+        ("os::sync_all", "takes every open file"),
+        ("os::sync_data", "takes every open file"),
+        ("segment_file", "takes every number"),
+        ("SegmentDamage::as_early_end", "takes every number"),
+        ("open_database", "refuses what open does; Engine::open, its caller, has rows too"),
+    ]);
+}
+
+fn opened() -> Result<(LogWriter, LogReader), Error> {
+    open(Arc::new(MemoryDisk::new()), LogOptions::default(), &mut |_, _| Ok(()))
+}
+
+fn draft() -> EntryDraft {
+    EntryDraft {
+        kind: EntryKind::Command,
+        epoch: 1,
+        ordinal: 1,
+        timestamp_ns: 10,
+        rows: Vec::new(),
+        command: vec![1],
+        blocks: Vec::new(),
+        block_count: 0,
+    }
+}
+
+/// The writer rejects what no reader would accept.
+fn commits(t: &mut Table, writer: &mut LogWriter) {
+    writer.commit(&[draft()]).expect("committed");
+    let rows: [(&str, &[&str], EntryDraft); 5] = [
+        (
+            "a time before the last",
+            &["timestamp_ns", "9", "10"],
+            EntryDraft { timestamp_ns: 9, ..draft() },
+        ),
+        (
+            "invalid blocks",
+            &["draft 0", "a block"],
+            EntryDraft {
+                kind: EntryKind::Append,
+                command: vec![],
+                blocks: vec![0; 9],
+                block_count: 1,
+                ..draft()
+            },
+        ),
+        (
+            "another count of blocks",
+            &["draft 0", "a block"],
+            EntryDraft { kind: EntryKind::Append, command: vec![], block_count: 3, ..draft() },
+        ),
+        ("rows beside a body", &["rows"], EntryDraft { rows: vec![Default::default()], ..draft() }),
+        (
+            "a body that has no place",
+            &["command"],
+            EntryDraft { kind: EntryKind::Append, ..draft() },
+        ),
+    ];
+    for (input, words, draft) in rows {
+        for name in ["LogWriter::commit", "LogWriter::commit_reserved"] {
+            let entries = [draft.clone()];
+            t.refused(name, input, ErrorCode::Internal, words, || match name {
+                "LogWriter::commit" => writer.commit(&entries),
+                _ => writer.commit_reserved(&entries),
+            });
+        }
+    }
+    t.holds("LogWriter::commit", "nothing", || writer.commit(&[]).is_ok_and(|p| p.is_empty()));
+}
+
+fn reads(t: &mut Table, reader: &LogReader) {
+    for (input, code, words, segment, position) in [
+        ("another segment", ErrorCode::Storage, "segment 99", 99, 0),
+        ("a position beyond the end", ErrorCode::Corruption, "segment 1", 1, 1 << 40),
+        ("the last position", ErrorCode::Corruption, "segment 1", 1, u64::MAX),
+    ] {
+        t.refused("LogReader::read_at", input, code, &[words], || {
+            reader.read_at(segment, position, &mut [0; 8])
+        });
+    }
+}
+
+/// A member's log, which has one committed entry, takes only what continues it.
+fn member(t: &mut Table, mut log: MemberLog, reader: &LogReader) {
+    let (invalid, options) = (ErrorCode::InvalidArgument, LogOptions::default());
+    let other = FsDisk::new(env!("CARGO_MANIFEST_DIR"));
+    t.refused("FolderKind::of", "other files", ErrorCode::Storage, &["Cargo.toml"], || {
+        FolderKind::of(&other, &options)
+    });
+    t.refused("MemberLog::join", "other files", ErrorCode::Storage, &["Cargo.toml"], || {
+        MemberLog::join(&other, &options, [1; 16], [2; 16])
+    });
+    t.refused("MemberLog::read_member_id", "other files", ErrorCode::Storage, &["vote"], || {
+        MemberLog::read_member_id(&other)
+    });
+    let (last, blank) = (u64::MAX, Arc::new(EntryDraft::of_kind(EntryKind::Blank)));
+    t.holds("EntryDraft::of_kind", "any kind", || blank.command.is_empty());
+    let far =
+        LogEnd::of(EntryLocation { index: last, segment: last, position: last, entry_len: 9 });
+    t.holds("LogEnd::of", "the last numbers", || far != LogEnd::START);
+    t.holds("LogEnd::segment_for", "the last numbers", || far.segment_for(&blank, 0) == last);
+    t.holds("LogEnd::after", "the last numbers", || {
+        far.after(&LogEntry { term: 1, index: 1, segment: last, draft: blank.clone() }) == far
+    });
+    for (index, segment, words) in [
+        (1, 1, "entry 2 is next"),
+        (u64::MAX, 1, "entry 2 is next"),
+        (2, 0, "from 1 to 65"),
+        (2, u64::MAX, "from 1 to 65"),
+    ] {
+        t.refused("MemberLog::append", "a misplaced entry", invalid, &[words], || {
+            log.append(&[LogEntry { term: 1, index, segment, draft: Arc::new(draft()) }])
+        });
+    }
+    t.refused("MemberLog::cut_after", "a committed entry", invalid, &["up to 1"], || {
+        log.cut_after(0)
+    });
+    t.refused("MemberLog::commit_upto", "a missing entry", invalid, &["is 1"], || {
+        log.commit_upto(2)
+    });
+    for (first, second, is_elected) in [(7, 8, false), (8, 9, true)] {
+        log.save_vote(Vote { term: 5, candidate: first, is_elected }).expect("saved");
+        t.refused("MemberLog::save_vote", "a second candidate", invalid, &["term 5"], || {
+            log.save_vote(Vote { term: 5, candidate: second, is_elected })
+        });
+    }
+    t.refused("MemberLog::save_vote", "an earlier term", invalid, &["term is 0", "5"], || {
+        log.save_vote(Vote::default())
+    });
+    t.refused("LogReader::entries", "entry 0", invalid, &["from 1"], || reader.entries(0..1));
+    t.refused("LogReader::entries", "too many", invalid, &["entry 2"], || {
+        reader.entries(1..u64::MAX)?.collect::<Result<Vec<_>, _>>()
+    });
+    t.refused("LogEntry::decode", "too few bytes", ErrorCode::Corruption, &["truncated"], || {
+        LogEntry::decode(1, b"KMBE")
+    });
+}
+
+/// Restores and repairs take only what fits their folder. The reader's log has one entry.
+fn copies(t: &mut Table, reader: &LogReader) {
+    let (invalid, storage) = (ErrorCode::InvalidArgument, ErrorCode::Storage);
+    let entries = CommittedEntries::from(reader.clone());
+    t.refused("CommittedEntries::read", "entry 0", invalid, &["from 1"], || entries.read(0..1, 1));
+    t.holds("CommittedEntries::read", "too many", || {
+        entries.read(1..u64::MAX, u64::MAX).is_ok_and(|entries| entries.len() == 1)
+    });
+    for (index, segment, words) in
+        [(2, 1, "entry 1 is next"), (1, 0, "segment 0"), (1, u64::MAX, "cannot follow segment 1")]
+    {
+        t.refused(
+            "RestoredLog::append",
+            "a misplaced entry",
+            ErrorCode::Corruption,
+            &[words],
+            || {
+                let entry = LogEntry { term: 1, index, segment, draft: Arc::new(draft()) };
+                RestoredLog::create(Arc::new(MemoryDisk::new()), None)?.append(&[entry])
+            },
+        );
+    }
+    let disk = Arc::new(MemoryDisk::new());
+    t.refused("LogRepair::open", "no log", storage, &["no database"], || {
+        LogRepair::open(disk.clone())
+    });
+    RestoredLog::create(disk.clone(), None).and_then(RestoredLog::finish).expect("an empty log");
+    t.refused("RestoredLog::create", "a log", storage, &["has a database"], || {
+        RestoredLog::create(disk.clone(), None)
+    });
+    t.refused("LogRepair::rewrite", "a whole log", invalid, &["not damaged"], || {
+        LogRepair::open(disk.clone())?.rewrite(&[])
+    });
+}
+
+/// Invalid lists are not decoded.
+fn lists(t: &mut Table) {
+    for bytes in [&[0xff; 3][..], &[0x80], &[0xff; 11]] {
+        t.holds("decode_block_locations", "an invalid list", || {
+            decode_block_locations(1, bytes).is_none()
+        });
+        t.holds("decode_timestamps", "an invalid list", || decode_timestamps(bytes).is_none());
+    }
+}
+
+/// Unknown streams, offsets and times.
+fn index(t: &mut Table, reader: &LogReader) {
+    let index = reader.index();
+    for n in [0, 7, u64::MAX] {
+        t.holds("LogIndex::page_of", "another stream", || {
+            index.page_of(n, n, None).is_ok_and(|page| page.is_none())
+        });
+        t.holds("LogIndex::last_at", "another stream", || {
+            index.last_at(n, n).is_ok_and(|place| place.is_none())
+        });
+        t.holds("LogIndex::last_before", "another stream", || {
+            index.last_before(n, n).is_ok_and(|place| place.is_none())
+        });
+        t.holds("LogIndex::data_bytes_before", "another stream", || {
+            index.data_bytes_before(n, n).is_ok_and(|bytes| bytes == 0)
+        });
+        t.holds("LogIndex::position_at", "any time", || index.position_at(n).is_ok());
+    }
+    attribute_search(t, reader);
+}
+
+/// Values that no event can have, and blocks that the log does not have.
+fn attribute_search(t: &mut Table, reader: &LogReader) {
+    let (index, filter) = (reader.index(), AttributeFilter::new(&[""], &[[0xff; 1000]]));
+    t.holds("AttributeFilter::new", "impossible values", || !filter.allows_all());
+    for n in [0, 1, u32::MAX] {
+        let (first_offset, timestamp_ns) = (u64::MAX, 0);
+        let (segment, start, body_len, count) = (n, n, n, n);
+        let block =
+            BlockLocation { first_offset, timestamp_ns, index: 0, segment, start, body_len, count };
+        t.holds("LogIndex::candidates", "another stream", || {
+            index.candidates(7, &filter, 1..u64::from(n), true).is_ok_and(|found| found.is_none())
+        });
+        t.holds("LogIndex::search_window", "an invented block", || {
+            index.search_window(7, &filter, &block).covered == 0
+        });
+        t.holds("LogIndex::read_window", "invented blocks", || {
+            (0..3).all(|count| index.read_window(7, &filter, &[block; 2][..count]).covered == 0)
+        });
+        t.holds("Candidates::new", "blocks outside the offsets", || {
+            let found = Candidates::new(vec![block], 0..u64::MAX, &(0..5), false);
+            found.blocks.is_empty() && found.rest.is_empty()
+        });
+    }
+}
+
+fn paths(table: &mut Table) {
+    use kimberlite_log::os;
+    let missing = concat!(env!("CARGO_MANIFEST_DIR"), "/missing/name");
+    for (input, path) in [("a missing folder", missing), ("a NUL", "a\0b"), ("no path", "")] {
+        let path = std::path::Path::new(path);
+        table.holds("os::check_writable", input, || os::check_writable(path).is_err());
+        table.holds("os::create_private_file", input, || os::create_private_file(path).is_err());
+        table.holds("os::disk_space", input, || os::disk_space(path).is_err());
+        table.holds("os::rename", input, || os::rename(path, path).is_err());
+        table.holds("os::sync_folder", input, || os::sync_folder(path).is_err());
+    }
+}

@@ -1,0 +1,9 @@
+//! Tests the public Rust API, its examples, and the workspace's module structure.
+
+mod attributes;
+#[cfg(feature = "embedded")]
+mod bad_input;
+mod examples;
+mod friendly;
+mod layers;
+mod released;
