@@ -158,11 +158,12 @@ pub fn run_proof(root: &Path, proof: &Proof) -> Result<(), String> {
 
 /// The part `schedules` of the tests.
 pub fn test_schedules(root: &Path) -> Result<(), String> {
-    threads::schedules(root, 10_000, 1)
+    threads::schedules(root, threads::QUICK_ROUNDS, 1)
 }
 
-/// The part `prove` of the tests: a short run of each proof on real servers.
+/// The part `prove` of the tests: all schedules, and a short run of each proof on real servers.
 pub fn test(root: &Path) -> Result<(), String> {
+    threads::schedules(root, 10_000, 1)?;
     run_proof(root, &Proof::Kill { rounds: 20, seed: 11 })?;
     run_proof(root, &Proof::Storm { minutes: 10, rounds: Some(12), seed: 12 })?;
     run(go(root).args(["vet", "./..."]))?;

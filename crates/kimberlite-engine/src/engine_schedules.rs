@@ -209,6 +209,8 @@ fn a_close_ends_a_subscription() {
 fn a_position_is_waited_for() {
     explore(|| {
         let database = TestDatabase::open();
+        // A principal's first append takes two positions: one entry assigns its writer number.
+        assert_eq!(database.append(), Ok(0));
         let min_position = database.engine.position() + 2;
         let reader = database.clone();
         let reads = thread::spawn(move || {
@@ -217,12 +219,12 @@ fn a_position_is_waited_for() {
                 ReadRequest { stream_id, max_events: 9, min_position, ..Default::default() };
             match reader.call(Request::Read(request)).unwrap().body {
                 Response::Read(body) => {
-                    assert_eq!((body.next_offset, body.position), (2, min_position))
+                    assert_eq!((body.next_offset, body.position), (3, min_position))
                 }
                 other => panic!("{other:?}"),
             }
         });
-        assert_eq!(database.appender(2).join().unwrap(), [0, 1]);
+        assert_eq!(database.appender(2).join().unwrap(), [1, 2]);
         reads.join().unwrap();
     });
 }

@@ -4,7 +4,8 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::process::{cargo, cmd, output, quiet, run, target, words};
+use crate::process::{again, cargo, cargo_at, cmd, quiet, target, words};
+use crate::test::rust;
 use crate::tools::{host, nightly};
 
 /// The crates with hand-written synchronisation.
@@ -12,13 +13,22 @@ const BY_HAND: [&str; 3] = ["kimberlite-engine", "kimberlite-client", "kimberlit
 
 /// The tests that run under the thread sanitizer, by package: whose threads work together, in this
 /// process or over sockets, and whose own times allow for ten times the work.
-const SANITIZED: [(&str, &str); 5] = [
-    ("kimberlite-log", "--test log"),
-    ("kimberlite-engine", "--test append_read --test subscribe --test query_threads"),
-    ("kimberlite-server", "--lib --test operations --test admin"),
-    ("kimberlite-client", "--lib --test embedded --test operations --test threads"),
-    ("kimberlite-ffi", "--lib --test threads"),
+const SANITIZED: [(&str, &str, &[&str]); 8] = [
+    ("kimberlite-log", "--test=log", &["log::", "--skip=backlog::"]),
+    ("kimberlite-engine", "--test=engine", &["append_read::", "subscribe::", "query_threads::"]),
+    ("kimberlite-server", "--lib", &[]),
+    ("kimberlite-server", "--test=server", &["operations::", "admin::"]),
+    ("kimberlite-client", "--lib", &[]),
+    ("kimberlite-client", "--test=client", &["embedded::", "operations::", "threads::"]),
+    ("kimberlite-ffi", "--lib", &[]),
+    ("kimberlite-ffi", "--test=ffi", &["threads::"]),
 ];
+
+/// Up to this many rounds, the build takes longer than the tests and is not optimized.
+pub const QUICK_ROUNDS: u64 = 500;
+
+/// The most rounds in one process, so that the per-test timeout suits a run of any length.
+const BATCH_ROUNDS: u64 = 2_000;
 
 /// The options of the sanitizer. Threads that serve the whole process are not
 /// joined at its end.
@@ -26,27 +36,35 @@ const SANITIZER_OPTIONS: &str = "history_size=7 report_thread_leaks=0 suppressio
 
 /// Runs every test of schedules, each under this many schedules of each kind.
 pub fn schedules(root: &Path, rounds: u64, seed: u64) -> Result<(), String> {
-    let mut tests = cargo(root, ["test", "--locked", "--lib"]);
-    for package in BY_HAND {
-        tests.args(["--package", package]);
+    let mut build = cargo(root, ["test", "--locked", "--lib"]);
+    build.args(BY_HAND.iter().flat_map(|package| ["--package", package]));
+    // The flag rebuilds every dependency, so it gets its own directory.
+    build.env("RUSTFLAGS", "--cfg shuttle").env("CARGO_TARGET_DIR", target(root).join("shuttle"));
+    // No schedule test runs a query.
+    build.args(["--config", "profile.dev.package.libsqlite3-sys.opt-level=0"]);
+    build.env("CARGO_PROFILE_DEV_OPT_LEVEL", if rounds <= QUICK_ROUNDS { "0" } else { "1" });
+    build.env("CARGO_PROFILE_DEV_DEBUG", "false").env("CARGO_INCREMENTAL", "0");
+    for batch in 0..rounds.div_ceil(BATCH_ROUNDS) {
+        let rounds = BATCH_ROUNDS.min(rounds - batch * BATCH_ROUNDS);
+        // Runs with consecutive seeds share no batch.
+        let seed = seed.wrapping_add(batch << 32);
+        let suites = rust::compile(&mut again(&build), |program| {
+            // Without the flag a crate has no such tests, which must not count as a pass.
+            if !quiet(cmd!("{program} --list"))?.contains("schedules::") {
+                return Err(format!("{} has no schedule tests", program.display()));
+            }
+            let mut test = Command::new(program);
+            test.env("KIMBERLITE_ROUNDS", rounds.to_string()).env("RUST_BACKTRACE", "0");
+            test.env("KIMBERLITE_SEED", seed.to_string());
+            Ok(test)
+        })?;
+        rust::run(&suites, &["schedules::"]).map_err(|error| {
+            format!(
+                "{error}\nto repeat: cargo xtask prove schedules --rounds {rounds} --seed {seed}"
+            )
+        })?;
     }
-    tests.args(["--no-fail-fast", "schedules::"]);
-    // A folder of its own: the flag makes Cargo build everything once more. With some optimisation,
-    // because what runs a hundred thousand times is worth it.
-    tests.env("RUSTFLAGS", "--cfg shuttle").env("CARGO_TARGET_DIR", target(root).join("shuttle"));
-    tests.env("CARGO_PROFILE_DEV_OPT_LEVEL", "1").env("CARGO_PROFILE_DEV_DEBUG", "false");
-    tests.env("KIMBERLITE_ROUNDS", rounds.to_string()).env("KIMBERLITE_SEED", seed.to_string());
-    let (well, text) = output(tests.env("RUST_BACKTRACE", "0"))?;
-    print!("{text}");
-    if !well {
-        return Err(format!("seed {seed}: a schedule of threads breaks a test; see above"));
-    }
-    // If the flag did not arrive, no test ran, which proves nothing.
-    let ran = text.lines().filter(|line| line.ends_with(" ... ok")).count();
-    match BY_HAND.len() * 3 <= ran {
-        true => Ok(()),
-        false => Err(format!("only {ran} tests of schedules ran")),
-    }
+    Ok(())
 }
 
 /// Runs tests under the thread sanitizer, with a standard library that is built for it.
@@ -54,17 +72,21 @@ pub fn sanitize(root: &Path) -> Result<(), String> {
     let (toolchain, host) = (nightly(), host()?);
     quiet(cmd!("rustup component add rust-src --toolchain {toolchain}"))?;
     let suppressions = root.join("reliability/sanitizer.supp");
-    for (package, tests) in SANITIZED {
+    for (package, tests, filter) in SANITIZED {
         println!("--- {package} {tests}");
-        let mut sanitized = Command::new("cargo");
-        sanitized.args(words!("test --locked -Zbuild-std --target {host} --package {package}"));
-        sanitized.args(tests.split(' ')).args(words!("-- --test-threads 2")).current_dir(root);
+        let mut sanitized = cargo_at("cargo", root, words!("test --locked -Zbuild-std"));
+        sanitized.args(words!("--target {host} --package {package} {tests}"));
         // Cargo's own variables name the stable toolchain that runs this program.
         sanitized.env("RUSTUP_TOOLCHAIN", &toolchain).env_remove("CARGO").env_remove("RUSTC");
         sanitized.env("RUSTFLAGS", "-Zsanitizer=thread");
         sanitized.env("CARGO_TARGET_DIR", target(root).join("threads"));
         let options = format!("{SANITIZER_OPTIONS}{}", suppressions.display());
-        run(sanitized.env("TSAN_OPTIONS", options))?;
+        let suites = rust::compile(&mut sanitized, |program| {
+            let mut test = Command::new(program);
+            test.env("TSAN_OPTIONS", &options);
+            Ok(test)
+        })?;
+        rust::run(&suites, filter)?;
     }
     Ok(())
 }
