@@ -6,7 +6,7 @@
 //! `FOLDER/database` is created if it does not exist: an existing copy may share its disk blocks.
 #![allow(clippy::unwrap_used, missing_docs)]
 
-#[path = "../tests/support/mod.rs"]
+#[path = "../tests/engine/support/mod.rs"]
 mod support;
 
 use std::fs::{self, File};

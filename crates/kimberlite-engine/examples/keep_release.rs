@@ -1,4 +1,4 @@
-//! Writes the folders of this version for the tests of later versions (`tests/released.rs`).
+//! Writes the folders of this version for the tests of later versions (`tests/engine/released.rs`).
 //!
 //! `cargo run -p kimberlite-engine --example keep_release -- FOLDER`, then run `gzip -9n` on each
 //! file except the texts, and move the folder to `test-fixtures/data/VERSION`.
@@ -7,9 +7,9 @@
 //! after a clean close. The text beside each describes its content.
 #![allow(clippy::unwrap_used, missing_docs)]
 
-#[path = "../tests/support/released.rs"]
+#[path = "../tests/engine/support/released.rs"]
 mod released;
-#[path = "../tests/support/mod.rs"]
+#[path = "../tests/engine/support/mod.rs"]
 mod support;
 
 use std::fs;

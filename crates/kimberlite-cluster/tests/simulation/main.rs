@@ -23,9 +23,9 @@ mod world;
 use std::collections::BTreeMap;
 use std::env;
 
+use kimberlite_testbed::test_size;
 use processes::run_seeds;
 
-const DEFAULT_SEEDS: u64 = 12;
 /// What the default seeds must reach, or they would pass for the wrong reason.
 const REACHED: [&str; 5] = [
     "appends refused",
@@ -45,7 +45,8 @@ fn clusters_keep_their_promises() {
     let (first, rounds) = (variable("KIMBERLITE_SEED"), variable("KIMBERLITE_ROUNDS"));
     let (first, seeds) = (first.unwrap_or(1), rounds.or(first.map(|_| 1)));
     let (mut counts, mut failed) = (BTreeMap::<String, u64>::new(), Vec::new());
-    for (seed, result) in run_seeds("", first..first.saturating_add(seeds.unwrap_or(DEFAULT_SEEDS)))
+    for (seed, result) in
+        run_seeds("", first..first.saturating_add(seeds.unwrap_or(test_size(4, 12))))
     {
         if seed % 1_000 == 0 {
             println!("at seed {seed}, {} have failed", failed.len());
@@ -92,7 +93,7 @@ fn replay(seed: u64) -> String {
 #[test]
 fn stories_end_well() {
     for (story, _) in stories::ALL {
-        for (seed, result) in run_seeds(story, 1..4) {
+        for (seed, result) in run_seeds(story, 1..1 + test_size(1, 3)) {
             result.unwrap_or_else(|printed| panic!("{story}, seed {seed}: {printed}"));
         }
     }

@@ -370,6 +370,8 @@ impl PoolShared {
 mod tests {
     use std::sync::mpsc;
 
+    use kimberlite_testbed::{TIMEOUT, wait_until};
+
     use super::*;
     use crate::panics::guarded;
 
@@ -386,8 +388,7 @@ mod tests {
             });
             pool.submit(&Arc::default(), run).unwrap();
         }
-        let mut seen: Vec<i32> =
-            (0..20).map(|_| receiver.recv_timeout(Duration::from_secs(10)).unwrap()).collect();
+        let mut seen: Vec<i32> = (0..20).map(|_| receiver.recv_timeout(TIMEOUT).unwrap()).collect();
         seen.sort_unstable();
         assert!(seen.into_iter().eq(0..20));
         assert!(lock(&pool.shared.state).threads <= 3);
@@ -414,12 +415,10 @@ mod tests {
         let running = pipe.clone();
         let run = Box::new(move || {
             sender.send(()).unwrap();
-            while !running.is_cancelled() {
-                std::thread::sleep(Duration::from_millis(1));
-            }
+            wait_until("the task is cancelled", || running.is_cancelled());
         });
         pool.submit(&pipe, run).unwrap();
-        started.recv_timeout(Duration::from_secs(10)).unwrap();
+        started.recv_timeout(TIMEOUT).unwrap();
         pool.submit(&Arc::default(), Box::new(|| panic!("this never runs"))).unwrap();
         pool.close();
         assert!(pipe.is_cancelled());
@@ -446,7 +445,6 @@ mod tests {
     #[test]
     fn parked_tasks_make_room() {
         let pool = QueryPool::new(1, 0);
-        let patience = Duration::from_secs(10);
         let mut parked = Vec::new();
         let mut taken = Vec::new();
         for tenant_id in 1..=MAX_PARKED as u64 {
@@ -455,7 +453,7 @@ mod tests {
             while lock(&pool.shared.state).check_parked(tenant_id).is_ok() {
                 let pipe = pipe();
                 let (started, release) = submit_endless(&pool, &pipe);
-                started.recv_timeout(patience).unwrap();
+                started.recv_timeout(TIMEOUT).unwrap();
                 pool.park(&pipe).unwrap();
                 parked.push((pipe, release));
             }
@@ -474,13 +472,10 @@ mod tests {
         assert!(error.retry_after_ms > 0 && error.detail.contains("drop"), "{error}");
         pool.unpark(&parked[0].0);
         drop(parked);
+        wait_until("the parked tasks finish", || pool.load() == (0, 0, 0));
         let (started, _release) = submit_endless(&pool, &Arc::default());
-        started.recv_timeout(patience).unwrap();
-        let deadline = Instant::now() + patience;
-        while lock(&pool.shared.state).threads > 2 {
-            assert!(Instant::now() < deadline, "threads are left over");
-            std::thread::sleep(Duration::from_millis(1));
-        }
+        started.recv_timeout(TIMEOUT).unwrap();
+        wait_until("spare threads exit", || lock(&pool.shared.state).threads <= 2);
     }
 
     /// A task that does not end when it should makes room for one that waits, and closing does not
@@ -490,12 +485,11 @@ mod tests {
         let pool = QueryPool::new(1, 0);
         let overdue = Arc::new(Pipe::new(1, Some(Instant::now())));
         let (started, release) = submit_endless(&pool, &overdue);
-        started.recv_timeout(Duration::from_secs(10)).unwrap();
+        started.recv_timeout(TIMEOUT).unwrap();
         let (started, _other) = submit_endless(&pool, &Arc::default());
-        started.recv_timeout(Duration::from_secs(10)).unwrap();
-        let before = Instant::now();
+        started.recv_timeout(TIMEOUT).unwrap();
         pool.close();
-        assert!(before.elapsed() < CLOSE_TIMEOUT * 10, "{:?}", before.elapsed());
+        assert_eq!(lock(&pool.shared.state).running.len(), 2);
         drop(release);
     }
 
@@ -504,7 +498,6 @@ mod tests {
     #[test]
     fn slow_tasks_make_room() {
         let pool = QueryPool::new(3, 2);
-        let patience = Duration::from_secs(10);
         let mut endless = Vec::new();
         let mut begin = |tenant_id: u64| {
             let (started, release) = submit_endless(&pool, &Arc::new(Pipe::new(tenant_id, None)));
@@ -514,17 +507,17 @@ mod tests {
         // Two are active. After a while one of them is slow, which makes room for a third, but for
         // no more of this tenant.
         for _ in 0..3 {
-            begin(1).recv_timeout(patience).unwrap();
+            begin(1).recv_timeout(TIMEOUT).unwrap();
         }
         let waiting = begin(1);
         assert!(waiting.recv_timeout(SLOW_AFTER * 2).is_err(), "tenant 1 got every thread");
         // Neither these tasks nor its own slow one make another tenant wait.
         for _ in 0..2 {
-            begin(2).recv_timeout(patience).unwrap();
+            begin(2).recv_timeout(TIMEOUT).unwrap();
         }
         assert_eq!(pool.load().0, 3);
         drop(endless);
-        waiting.recv_timeout(patience).unwrap();
+        waiting.recv_timeout(TIMEOUT).unwrap();
         pool.close();
     }
 }

@@ -86,13 +86,10 @@ mod tests {
         let (sender, receiver) = channel();
         assert!(sender.deliver(1).is_none());
         assert_eq!(block_on(receiver), Some(1));
-        let (sender, receiver) = channel();
-        let other = std::thread::spawn(move || block_on(receiver));
-        std::thread::sleep(std::time::Duration::from_millis(10));
-        if let Some(waker) = sender.deliver(2) {
-            waker.wake();
-        }
-        assert_eq!(other.join().unwrap(), Some(2));
+        let (sender, mut receiver) = channel();
+        assert!(Pin::new(&mut receiver).poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        assert!(sender.deliver(2).is_some(), "the waiting receiver must be woken");
+        assert_eq!(block_on(receiver), Some(2));
         let (sender, receiver) = channel::<u8>();
         drop(sender);
         assert_eq!(block_on(receiver), None);

@@ -210,17 +210,13 @@ mod tests {
         let (old, new) = (folder.path().join("old"), folder.path().join("new"));
         fs::write(&old, "x")?;
         let hold = |path: &Path| File::options().read(true).share_mode(FILE_SHARE_READ).open(path);
-        let release_soon = |file: File| {
-            std::thread::spawn(move || {
-                std::thread::sleep(BUSY_PAUSE * 3);
-                drop(file);
-            })
-        };
-        let held = hold(&old)?;
-        assert!(rename(&old, &new).is_err());
-        release_soon(held);
-        rename(&old, &new)?;
-        release_soon(hold(&new)?);
+        let held = std::cell::Cell::new(Some(hold(&old)?));
+        let start = Instant::now();
+        assert!(rename(&old, &new).is_err() && remove_file(&old).is_err());
+        assert!(start.elapsed() >= BUSY_TIMEOUT * 2, "each of them waits");
+        // The file is released after the first attempt has failed.
+        retry_while_busy(|| fs::rename(&old, &new).inspect_err(|_| held.set(None)))?;
+        assert!(held.take().is_none());
         remove_file(&new)?;
         assert!(!old.exists() && !new.exists());
         Ok(())

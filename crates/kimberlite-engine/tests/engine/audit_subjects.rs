@@ -1,0 +1,297 @@
+//! Who wrote about a patient and who saw them: the statements of the audit guide, and the records
+//! and columns that they rest on.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use kimberlite_engine::{Engine, EngineOptions};
+use kimberlite_wire::*;
+
+use crate::support::*;
+
+const PAGE: &str = include_str!("../../../../docs/guides/audit.md");
+const MINUTE_NS: u64 = 60_000_000_000;
+
+/// A database with the PHI streams of the guide.
+struct Clinic {
+    engine: Engine,
+    /// The log's clock. Windows of the audit last by the system's, and so stay open.
+    clock: Arc<ManualClock>,
+    visits: u64,
+    labs: u64,
+}
+
+impl Clinic {
+    /// Its audit window is an hour.
+    fn new() -> Clinic {
+        let clock = Arc::new(ManualClock(AtomicU64::new(29_000_000 * MINUTE_NS)));
+        let engine =
+            open(EngineOptions { clock: clock.clone(), audit_window_ms: 3_600_000, ..small() });
+        let create = |name| writer(&engine).create_stream(name, DataClass::Phi).unwrap().stream_id;
+        let (visits, labs) = (create("Visits"), create("labs"));
+        Clinic { engine, clock, visits, labs }
+    }
+
+    fn pass(&self, minutes: u64) {
+        self.clock.0.fetch_add(minutes * MINUTE_NS, Ordering::SeqCst);
+    }
+
+    fn user(&self, name: &str) -> Client {
+        client(&self.engine, name, 1, Role::Writer)
+    }
+
+    /// Appends a block with an event about each subject, a minute later; returns its position.
+    fn write(&self, by: &Client, stream_id: u64, subjects: &[&str]) -> u64 {
+        self.pass(1);
+        let about = |subject: &&str| NewEvent::new("{}").event_type("noted").subject(*subject);
+        let batch =
+            EventBatch::from_events(subjects.iter().map(about).collect::<Vec<_>>()).unwrap();
+        by.append_with(stream_id, ANY, &batch, NO_KEY).unwrap().position
+    }
+
+    /// The rows of the guide's statement about who saw a subject, without their times.
+    fn who_saw(&self, subject: &str) -> Vec<String> {
+        let rows = run(&root(&self.engine), statement("WITH about"), &[subject]);
+        let rows = rows.iter().map(|row| row.split_once(' ').unwrap().1.replace(" - -", ""));
+        rows.filter(|row| !row.starts_with("root ")).collect()
+    }
+}
+
+fn statement(beginning: &str) -> &'static str {
+    let mut blocks = PAGE.split("```sql\n").filter_map(|rest| rest.split("```").next());
+    blocks.find(|sql| sql.starts_with(beginning)).expect("the guide has the statement")
+}
+
+/// Each row with spaces between its values, and `-` for NULL.
+fn run(client: &Client, sql: &str, params: &[&str]) -> Vec<String> {
+    let params = params.iter().map(|text| Value::String(text.to_string())).collect();
+    let request = QueryRequest { sql: sql.to_string(), params, ..Default::default() };
+    let cell = |value: &Value| match value {
+        Value::Null => "-".to_string(),
+        Value::Int64(number) => number.to_string(),
+        Value::String(text) => text.clone(),
+        other => format!("{other:?}"),
+    };
+    let rows = client.ask(request).unwrap_or_else(|error| panic!("{sql}: {error}")).rows;
+    rows.iter().map(|row| row.iter().map(cell).collect::<Vec<_>>().join(" ")).collect()
+}
+
+fn acting(client: &Client, user: &str, purpose: &str) -> Client {
+    let actor = Arc::new(Actor { user: user.into(), purpose: purpose.into() });
+    Client { caller: client.caller.acting_for(actor).unwrap(), ..client.clone() }
+}
+
+fn filter(types: &[&str], subjects: &[&str]) -> EventFilter {
+    let owned = |list: &[&str]| list.iter().map(ToString::to_string).collect();
+    EventFilter { types: owned(types), subjects: owned(subjects), ..EventFilter::default() }
+}
+
+fn read_filtered(client: &Client, stream_id: u64, filter: EventFilter) {
+    let request = ReadFilteredRequest { stream_id, filter, max_events: 99, ..Default::default() };
+    drain(client.call(Request::ReadFiltered(request)).unwrap().payload.unwrap(), 1 << 18).unwrap();
+}
+
+/// Every event names its writer, whether its block has the name or only a number. `*` stays as it
+/// was, and so does a statement with aliases of these names.
+#[test]
+fn events_name_their_writers() {
+    let clinic = Clinic::new();
+    let (ann, portal) = (clinic.user("ann"), clinic.user("portal"));
+    clinic.write(&acting(&portal, "dr-lee", "treatment"), clinic.visits, &["p/9", "p/7"]);
+    clinic.write(&ann, clinic.labs, &["p/7"]);
+    for by in [&ann, &portal, &acting(&portal, "kim", ""), &ann] {
+        by.append(clinic.visits, &[b"{\"purpose\": \"own\"}"]).unwrap();
+    }
+    let rows = run(&ann, "SELECT written_by, acting_for, purpose FROM visits WHERE id > 0", &[]);
+    assert_eq!(
+        rows,
+        ["portal dr-lee treatment", "ann - -", "portal - -", "portal kim -", "ann - -"]
+    );
+    assert_eq!(ann.query("SELECT * FROM visits").unwrap()[0].len(), 3);
+    let aliased = "SELECT data ->> 'purpose' AS purpose, id AS written_by, 1 AS sql FROM visits \
+                   WHERE purpose = 'own' AND written_by > 3 AND sql";
+    assert_eq!(run(&ann, aliased, &[]), ["own 4 1", "own 5 1"]);
+    let wrote = run(&ann, statement("SELECT 'visits' AS stream"), &["p/7"]);
+    let wanted =
+        ["visits 1 1740000060 noted portal dr-lee treatment", "labs 0 1740000120 noted ann - -"];
+    assert_eq!(wrote, wanted);
+    let error = ann.query("SELECT principal FROM visits").unwrap_err();
+    assert!(error.detail.starts_with("no such column: principal"), "{error}");
+}
+
+/// Reads are found by their offsets and subjects, and are certain unless types were filtered.
+#[test]
+fn readers_are_found() {
+    let clinic = Clinic::new();
+    let (ward, visits) = (clinic.user("ward"), clinic.visits);
+    for subjects in [&["p/9"][..], &["p/8", "p/7"], &["p/9"]] {
+        clinic.write(&ward, visits, subjects);
+    }
+    clinic.write(&ward, clinic.labs, &["p/9", "p/9", "p/9"]);
+    let read = |client: &Client, stream_id, from_offset| {
+        let request = ReadRequest { stream_id, from_offset, max_events: 1, ..Default::default() };
+        client.read(request).unwrap();
+    };
+    read(&clinic.user("before"), visits, 0);
+    read(&clinic.user("same-block"), visits, 1);
+    read(&clinic.user("after"), visits, 3);
+    read(&clinic.user("other-stream"), clinic.labs, 2);
+    for user in ["dr-lee", "kim", "dr-lee"] {
+        read(&acting(&clinic.user("portal"), user, "care"), visits, 2);
+    }
+    read_filtered(&clinic.user("asked"), visits, filter(&[], &["p/7"]));
+    read_filtered(&clinic.user("around"), visits, filter(&[], &["p/9"]));
+    // The plain read does not fold into the record of the filtered one.
+    read_filtered(&clinic.user("typed"), visits, filter(&["noted"], &[]));
+    read(&clinic.user("typed"), visits, 2);
+    clinic.user("verifier").verify(visits).unwrap();
+    let wanted = [
+        "same-block read certain",
+        "portal dr-lee care read certain",
+        "portal kim care read certain",
+        "asked read certain",
+        "typed read possible",
+        "typed read certain",
+    ];
+    assert_eq!(clinic.who_saw("p/7"), wanted);
+    assert_eq!(clinic.who_saw("p/1"), [""; 0]);
+    let auditor = client(&clinic.engine, "eve", 1, Role::Auditor);
+    let longer = run(&auditor, statement("SELECT timestamp, principal"), &["p/7"]).join("\n");
+    assert!(
+        longer.contains("asked - - read [\"Visits\"] 1") && longer.contains("before"),
+        "{longer}"
+    );
+    assert!(!longer.contains("around") && !longer.contains("verifier"), "{longer}");
+}
+
+/// A record without a last offset covers what is appended within its window and nothing later.
+/// Whoever goes on reading gets a new one, even though the window is still open by another clock.
+#[test]
+fn open_ends_cover_their_window() {
+    let clinic = Clinic::new();
+    let (ward, visits) = (clinic.user("ward"), clinic.visits);
+    let past = clinic.write(&ward, visits, &["p/1"]);
+    let all = "SELECT id FROM visits";
+    let backup = clinic.engine.caller("backup", 1, Role::Admin, true);
+    let backup = Client { caller: backup, ..ward.clone() };
+    let back_up = |from_index| {
+        backup.call(Request::ReadLog(ReadLogRequest { from_index, ..Default::default() })).unwrap();
+    };
+    let mut subscription = clinic.user("subscriber").subscribe(visits, 1).unwrap();
+    let follow = clinic.user("follower").call(Request::Follow(FollowRequest::default()));
+    let mut follower = follow.unwrap().payload.unwrap();
+    next_chunk(&mut *follower, 1 << 18).unwrap().unwrap();
+    for name in ["once", "again"] {
+        run(&clinic.user(name), all, &[]);
+    }
+    back_up(1);
+    clinic.write(&ward, visits, &["p/2"]);
+    // This repeat sees the new event, and folds into the record from before it.
+    assert_eq!(run(&clinic.user("again"), all, &[]).len(), 2);
+    clinic.user("historian").query_at(all, AtKind::Position, past).unwrap();
+    let early = [
+        "subscriber subscribe possible",
+        "follower follow possible",
+        "once query possible",
+        "again query possible",
+        "backup read_log possible",
+    ];
+    assert_eq!(clinic.who_saw("p/2"), early);
+    assert_eq!(clinic.who_saw("p/1"), [&early[1..], &["historian query possible"]].concat());
+
+    clinic.pass(60);
+    let late = clinic.write(&ward, visits, &["p/3"]);
+    assert_eq!(clinic.who_saw("p/3"), [""; 0]);
+    assert_eq!(take(&mut *subscription, 2).len(), 2);
+    next_chunk(&mut *follower, 1 << 18).unwrap().unwrap();
+    run(&clinic.user("again"), all, &[]);
+    back_up(late);
+    assert_eq!(clinic.who_saw("p/3"), [early[0], early[1], early[3], early[4]]);
+    assert_eq!(clinic.who_saw("p/1").iter().filter(|row| *row == early[4]).count(), 1);
+}
+
+/// A statement's record names subjects only if nothing of other subjects can reach its caller.
+#[test]
+fn statements_name_their_subjects() {
+    let clinic = Clinic::new();
+    let (ward, admin) = (clinic.user("ward"), root(&clinic.engine));
+    clinic.write(&ward, clinic.visits, &["a", "b"]);
+    let subjects_of = |sql: &str| {
+        run(&ward, sql, &["a", "b"][..sql.matches('?').count()]);
+        run(&admin, "SELECT subjects FROM _audit ORDER BY id DESC LIMIT 1", &[]).concat()
+    };
+    for (sql, subjects) in [
+        ("SELECT * FROM visits WHERE subject = ?", r#"["a"]"#),
+        ("SELECT ?, id FROM visits v WHERE v.subject == ?;", r#"["b"]"#),
+        (
+            "SELECT count(*) FROM visits AS v WHERE subject IN (?, 'it''s') GROUP BY type",
+            r#"["a","it's"]"#,
+        ),
+        (
+            "SELECT id FROM visits WHERE id BETWEEN 0 AND 9 AND type IN ('x') AND subject = 'a'",
+            r#"["a"]"#,
+        ),
+        (
+            "SELECT id FROM visits WHERE subject = 'a' AND data ->> 'n' > 1 ORDER BY time",
+            r#"["a"]"#,
+        ),
+    ] {
+        assert_eq!(subjects_of(sql), subjects, "{sql}");
+    }
+    for sql in [
+        "SELECT id FROM visits WHERE subject = 'a' OR id = 1",
+        "SELECT id FROM visits WHERE subject = 'a' AND id = 0 OR id = 1",
+        "SELECT id FROM visits WHERE subject = 'a' AND 1 \u{feff}OR 1",
+        "SELECT id FROM visits WHERE NOT subject = 'a'",
+        "SELECT id FROM visits WHERE subject NOT IN ('a')",
+        "SELECT id FROM visits WHERE subject = 'a' = 0",
+        "SELECT id FROM visits WHERE subject IN ('a') IS FALSE",
+        "SELECT id FROM visits WHERE subject = 'B' COLLATE NOCASE",
+        "SELECT id FROM visits WHERE subject IN ('a', subject)",
+        "SELECT id FROM visits WHERE subject IN ('' || 'b')",
+        "SELECT id FROM visits WHERE id BETWEEN 0 AND subject = 'a'",
+        "SELECT id FROM visits WHERE CASE WHEN 0 AND subject = 'a' AND 0 THEN 0 ELSE 1 END",
+        "SELECT id, 0 AS end FROM visits WHERE id IN (end AND subject = 'a' AND 1, 0, 1)",
+        "SELECT 'a' AS subject, id FROM visits WHERE subject = 'a'",
+        "SELECT id FROM visits WHERE abs(length(data)) AND subject = 'a'",
+        "SELECT abs(length(data)) AS name FROM visits WHERE name > 0 AND subject = 'a'",
+        "SELECT w.id FROM visits v, visits w WHERE v.subject = 'a'",
+        "SELECT w.id FROM visits v JOIN visits w WHERE v.subject = 'a'",
+        "SELECT (SELECT max(data) FROM visits) FROM visits WHERE subject = 'a'",
+        "SELECT (1, 2, 3) IN visits FROM visits WHERE subject = 'a'",
+        "SELECT id FROM visits WHERE subject = 'a' UNION SELECT id FROM visits",
+        "SELECT count(*) FILTER (WHERE subject = 'a'), count(*) FROM visits",
+        "SELECT id FROM visits WHERE id >= 0 GROUP BY id HAVING 1 AND subject = 'a'",
+        &format!("SELECT id FROM visits WHERE subject = '{}'", "x".repeat(5_000)),
+    ] {
+        assert_eq!(subjects_of(sql), "-", "{sql}");
+    }
+    assert_eq!(clinic.who_saw("a").len(), clinic.who_saw("b").len() + 3);
+}
+
+/// Records of the released commit have the columns too, and its events have no writer. Statements
+/// with aliases of the same names keep their meaning.
+#[test]
+fn old_records_have_columns() {
+    let folder = tempfile::tempdir().unwrap();
+    let released = concat!(env!("CARGO_MANIFEST_DIR"), "/../../test-fixtures/data/0.1.0-2dc948e");
+    unpack(&std::path::Path::new(released).join("closed"), folder.path());
+    let engine = Engine::open(EngineOptions::folder(folder.path())).unwrap();
+    let (first, second) = (root(&engine), client(&engine, "eve", 2, Role::Admin));
+    let columns = "SELECT event, operation, streams = json_array(stream), from_offset, end_offset, \
+                   until_ns, tenant_id, principal = data ->> 'principal' FROM _audit";
+    let wanted = ["access_started read 1 0 3 - - 1"];
+    assert_eq!(run(&first, &format!("{columns} WHERE id = 2"), &[]), wanted);
+    assert_eq!(run(&second, columns, &[]), ["query_started query 1 - - - - 1"]);
+    let own = "SELECT id AS event, count(*) AS sql FROM _audit WHERE event < 2 GROUP BY event";
+    assert_eq!(run(&first, own, &[]), ["0 1", "1 1"]);
+    assert_eq!(first.query("SELECT * FROM _audit").unwrap()[0].len(), 3);
+    assert_eq!(
+        first.count("SELECT count(*) FROM _audit WHERE stream = upper(stream) COLLATE NOCASE"),
+        2
+    );
+    assert_eq!(run(&first, statement("SELECT timestamp, event"), &[]).len(), 4);
+    let name = run(&first, "SELECT stream FROM _audit WHERE id = 2", &[]).concat();
+    let sql = format!("SELECT count(*) > 0, count(written_by), count(acting_for) FROM \"{name}\"");
+    assert_eq!(run(&first, &sql, &[]), ["1 0 0"]);
+}

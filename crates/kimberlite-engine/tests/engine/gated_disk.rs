@@ -1,0 +1,106 @@
+//! A real directory in which a test can block the reads of query threads.
+
+use std::io;
+use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use kimberlite_log::{Disk, DiskFile, DiskLock, FsDisk, Preallocation};
+
+#[derive(Debug, Default)]
+struct Gate {
+    lock: Mutex<()>,
+    blocked: AtomicUsize,
+}
+
+#[derive(Debug)]
+pub struct GatedDisk {
+    disk: FsDisk,
+    gate: Arc<Gate>,
+}
+
+#[derive(Debug)]
+struct GatedFile {
+    file: Arc<dyn DiskFile>,
+    gate: Arc<Gate>,
+}
+
+impl GatedDisk {
+    pub fn new(directory: &Path) -> GatedDisk {
+        GatedDisk { disk: FsDisk::new(directory), gate: Arc::default() }
+    }
+
+    /// Blocks every read of a query thread until the guard is dropped.
+    pub fn stall_queries(&self) -> MutexGuard<'_, ()> {
+        self.gate.lock.lock().unwrap()
+    }
+
+    pub fn blocked_reads(&self) -> usize {
+        self.gate.blocked.load(Ordering::SeqCst)
+    }
+
+    fn wrap(&self, file: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
+        Arc::new(GatedFile { file, gate: self.gate.clone() })
+    }
+}
+
+impl Disk for GatedDisk {
+    fn lock(&self) -> io::Result<Box<dyn DiskLock>> {
+        self.disk.lock()
+    }
+
+    fn list(&self) -> io::Result<Vec<String>> {
+        self.disk.list()
+    }
+
+    fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(self.wrap(self.disk.open(name)?))
+    }
+
+    fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(self.wrap(self.disk.create(name)?))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.disk.rename(from, to)
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.disk.remove(name)
+    }
+
+    fn sync_names(&self) -> io::Result<()> {
+        self.disk.sync_names()
+    }
+
+    fn preallocation(&self) -> Preallocation {
+        self.disk.preallocation()
+    }
+}
+
+impl DiskFile for GatedFile {
+    fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        if std::thread::current().name() == Some("kimberlite-query") {
+            self.gate.blocked.fetch_add(1, Ordering::SeqCst);
+            drop(self.gate.lock.lock());
+            self.gate.blocked.fetch_sub(1, Ordering::SeqCst);
+        }
+        self.file.read_at(position, buffer)
+    }
+
+    fn write_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
+        self.file.write_at(position, bytes)
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.file.sync_data()
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        self.file.len()
+    }
+
+    fn allocate(&self, len: u64) -> io::Result<()> {
+        self.file.allocate(len)
+    }
+}

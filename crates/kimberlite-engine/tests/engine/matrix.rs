@@ -1,0 +1,367 @@
+//! Who may do what with which stream of which tenant, and what the audit records of it: every role,
+//! operation, target and data class. The expected results are written out here and not derived from
+//! the contract, so that a mistake there shows.
+
+use bytes::Bytes;
+use kimberlite_engine::{Engine, EngineResponse};
+use kimberlite_wire::*;
+
+use crate::support::*;
+
+/// The call's tenant and stream, as the caller sees them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Target {
+    /// A stream of the caller's tenant.
+    Own,
+    /// A stream of another tenant, requested by its id or name.
+    Others,
+    /// The audit stream of the caller's tenant.
+    Audit,
+    /// The caller's tenant never existed.
+    Missing,
+    /// The caller's tenant was deleted.
+    Deleted,
+}
+
+const TARGETS: [Target; 5] =
+    [Target::Own, Target::Others, Target::Audit, Target::Missing, Target::Deleted];
+const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
+
+/// Each operation and the minimum role for it.
+const OPERATIONS: [(Operation, Role); 19] = [
+    (Operation::CreateStream, Role::Writer),
+    (Operation::Append, Role::Writer),
+    (Operation::Read, Role::Reader),
+    (Operation::Subscribe, Role::Reader),
+    (Operation::Query, Role::Reader),
+    (Operation::Verify, Role::Reader),
+    (Operation::ListStreams, Role::Reader),
+    (Operation::StreamInfo, Role::Reader),
+    (Operation::OpenProducer, Role::Writer),
+    (Operation::Transact, Role::Writer),
+    (Operation::ReadFiltered, Role::Reader),
+    (Operation::Follow, Role::Reader),
+    (Operation::ClaimReader, Role::Reader),
+    (Operation::CommitReader, Role::Reader),
+    (Operation::ListReaders, Role::Reader),
+    (Operation::DeleteReader, Role::Reader),
+    (Operation::ListTenants, Role::Admin),
+    (Operation::CreateTenant, Role::Admin),
+    (Operation::DeleteTenant, Role::Admin),
+];
+
+/// The operations about the whole database.
+const FOR_OPERATORS: [Operation; 3] =
+    [Operation::ReadLog, Operation::ClusterStatus, Operation::ChangeCluster];
+
+/// Two tenants with a stream of every data class, and one deleted tenant.
+struct TestDatabase {
+    engine: Engine,
+    /// For each data class, the streams of tenants 1 and 2.
+    streams: [(u64, u64); 3],
+}
+
+fn stream_name(class: DataClass, tenant_id: u64) -> String {
+    format!("{}_{tenant_id}", class.name())
+}
+
+fn test_database() -> TestDatabase {
+    let engine = memory();
+    let root = root(&engine);
+    for tenant_id in [3, 4] {
+        root.create_tenant(tenant_id).unwrap();
+    }
+    root.delete_tenant(3).unwrap();
+    let make = |class, tenant_id| {
+        let writer = client(&engine, "maker", tenant_id, Role::Writer);
+        let made = writer.create_stream(&stream_name(class, tenant_id), class).unwrap();
+        writer.append(made.stream_id, &[b"secret"]).unwrap();
+        made.stream_id
+    };
+    let streams = CLASSES.map(|class| (make(class, 1), make(class, 2)));
+    TestDatabase { engine, streams }
+}
+
+/// The id and the name of the target stream. Audit streams have the first ids.
+fn stream_of(database: &TestDatabase, target: Target, at: usize) -> (u64, String) {
+    let (own, others) = database.streams[at];
+    match target {
+        Target::Audit => (1, "_audit".to_string()),
+        Target::Others => (others, stream_name(CLASSES[at], 2)),
+        _ => (own, stream_name(CLASSES[at], 1)),
+    }
+}
+
+fn request(operation: Operation, target: Target, (stream_id, name): (u64, String)) -> Request {
+    let other_tenant = match target {
+        Target::Others => 4,
+        Target::Missing => 77,
+        Target::Deleted => 3,
+        _ => 1,
+    };
+    match operation {
+        Operation::CreateStream => {
+            let name = if target == Target::Audit { name } else { "new".to_string() };
+            Request::CreateStream(CreateStreamRequest { name, data_class: 1 })
+        }
+        Operation::Append => Request::Append(AppendRequest {
+            stream_id,
+            expected_offset: ANY,
+            count: 1,
+            payload_crc: events(["x"]).crc(),
+            ..Default::default()
+        }),
+        Operation::Read => {
+            Request::Read(ReadRequest { stream_id, max_events: 1, ..Default::default() })
+        }
+        Operation::Subscribe => {
+            Request::Subscribe(SubscribeRequest { stream_id, ..Default::default() })
+        }
+        Operation::Query => {
+            let sql = format!("SELECT count(*), min(data) FROM \"{name}\"");
+            Request::Query(QueryRequest { sql, ..Default::default() })
+        }
+        Operation::Verify => Request::Verify(VerifyRequest { stream_id }),
+        Operation::ListStreams => Request::ListStreams(ListStreamsRequest::default()),
+        Operation::StreamInfo => {
+            Request::StreamInfo(StreamInfoRequest { stream_id, ..Default::default() })
+        }
+        Operation::OpenProducer => Request::OpenProducer(OpenProducerRequest::default()),
+        Operation::ListTenants => Request::ListTenants(ListTenantsRequest {}),
+        Operation::CreateTenant => {
+            Request::CreateTenant(CreateTenantRequest { tenant_id: other_tenant })
+        }
+        Operation::DeleteTenant => {
+            Request::DeleteTenant(DeleteTenantRequest { tenant_id: other_tenant })
+        }
+        Operation::ReadLog => {
+            Request::ReadLog(ReadLogRequest { from_index: 1, ..Default::default() })
+        }
+        Operation::ClusterStatus => Request::ClusterStatus(ClusterStatusRequest {}),
+        Operation::ChangeCluster => {
+            let action = ClusterChange::Transfer.number();
+            Request::ChangeCluster(ChangeClusterRequest { action, member: String::new() })
+        }
+        Operation::Transact => Request::Transact(TransactRequest {
+            appends: vec![StreamAppend { stream_id, expected_offset: ANY, count: 1 }],
+            count: 1,
+            payload_crc: events(["x"]).crc(),
+            ..Default::default()
+        }),
+        Operation::ReadFiltered => Request::ReadFiltered(ReadFilteredRequest {
+            stream_id,
+            max_events: 1,
+            ..Default::default()
+        }),
+        Operation::Follow => Request::Follow(FollowRequest { stream_id, ..Default::default() }),
+        Operation::ClaimReader => {
+            Request::ClaimReader(ClaimReaderRequest { name, owner: 1, ..Default::default() })
+        }
+        Operation::CommitReader => {
+            Request::CommitReader(CommitReaderRequest { name, owner: 1, ..Default::default() })
+        }
+        Operation::ListReaders => Request::ListReaders(ListReadersRequest {}),
+        Operation::DeleteReader => Request::DeleteReader(DeleteReaderRequest { name }),
+        Operation::Hello => unreachable!("the server handles it"),
+    }
+}
+
+/// The result that the caller must get.
+fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target) -> ErrorCode {
+    use ErrorCode::*;
+    use Operation::*;
+    let missing = matches!(target, Target::Missing | Target::Deleted);
+    let role = match (role, operation, target) {
+        (Role::Auditor, Query | Verify | StreamInfo, Target::Audit) => return Ok,
+        (Role::Auditor, Verify | StreamInfo | ListStreams | ListReaders, _) => Role::Reader,
+        // Beyond that, an auditor may do nothing.
+        (Role::Auditor, ..) => Role::None,
+        _ => role,
+    };
+    match operation {
+        // An admin creates the tenant of the own token, but the id of a deleted tenant is never
+        // reused.
+        CreateTenant if role < minimum_role || target == Target::Others => PermissionDenied,
+        CreateTenant if target == Target::Deleted => InvalidArgument,
+        CreateTenant => Ok,
+        // An admin may repeat a deletion.
+        DeleteTenant if target == Target::Deleted && role >= minimum_role => Ok,
+        DeleteTenant if missing => TenantNotFound,
+        DeleteTenant if role >= minimum_role && target != Target::Others => Ok,
+        DeleteTenant => PermissionDenied,
+        _ if missing => TenantNotFound,
+        _ if role < minimum_role => PermissionDenied,
+        // Names that begin with an underscore are reserved.
+        CreateStream if target == Target::Audit => InvalidArgument,
+        // An admin may look up and verify the audit stream.
+        Verify | StreamInfo if target == Target::Audit && role == Role::Admin => Ok,
+        Verify | StreamInfo if target == Target::Audit => PermissionDenied,
+        Append | Read | Subscribe | Verify | StreamInfo if target != Target::Own => StreamNotFound,
+        Transact | ReadFiltered | Follow if target != Target::Own => StreamNotFound,
+        // Nobody has claimed it.
+        CommitReader => ReaderTaken,
+        Query if target == Target::Others => QuerySyntax,
+        Query if target == Target::Audit && role < Role::Admin => PermissionDenied,
+        _ => Ok,
+    }
+}
+
+/// Runs a request to its end and returns its error code, or OK.
+fn outcome(client: &Client, request: Request) -> ErrorCode {
+    let payload = match request {
+        Request::Append(_) | Request::Transact(_) => events(["x"]).payload().clone(),
+        _ => Bytes::new(),
+    };
+    let streams = matches!(request, Request::Subscribe(_));
+    let follows = matches!(request, Request::Follow(_));
+    match block_on(client.start(request, payload)) {
+        Err(error) => error.code,
+        Ok(EngineResponse { payload: Some(mut payload), .. }) if follows => {
+            next_chunk(&mut *payload, 1 << 18).unwrap().map_or_else(|e| e.code, |_| ErrorCode::Ok)
+        }
+        Ok(EngineResponse { payload: Some(payload), .. }) if !streams => {
+            drain(payload, 1 << 18).map_or_else(|error| error.code, |_| ErrorCode::Ok)
+        }
+        Ok(_) => ErrorCode::Ok,
+    }
+}
+
+/// Every combination of role, operation, target and data class has exactly the result written
+/// above.
+#[test]
+fn every_combination_has_the_expected_result() {
+    let mut checked = 0;
+    for (operation, minimum_role) in OPERATIONS {
+        for target in TARGETS {
+            for role in Role::ALL {
+                for (at, class) in CLASSES.into_iter().enumerate() {
+                    // Each operation gets a new database, because some of them change it.
+                    let database = test_database();
+                    let tenant_id = match target {
+                        Target::Missing => 77,
+                        Target::Deleted => 3,
+                        _ => 1,
+                    };
+                    let caller = client(&database.engine, "someone", tenant_id, role);
+                    let request = request(operation, target, stream_of(&database, target, at));
+                    let found = outcome(&caller, request);
+                    let wanted = expected(operation, minimum_role, role, target);
+                    assert_eq!(found, wanted, "{operation:?} {target:?} {role:?} {class:?}");
+                    checked += 1;
+                }
+            }
+        }
+    }
+    assert_eq!(checked, 19 * 5 * 5 * 3);
+    let known =
+        Operation::ALL.iter().filter(|o| **o != Operation::Hello && !FOR_OPERATORS.contains(o));
+    assert!(
+        known.clone().all(|o| OPERATIONS.iter().any(|(listed, _)| listed == o)),
+        "an operation is missing"
+    );
+}
+
+/// No role on a single tenant allows an operation about the whole database.
+#[test]
+fn the_whole_database_needs_an_admin_of_all_tenants() {
+    let database = test_database();
+    for operation in FOR_OPERATORS {
+        let request = request(operation, Target::Own, (0, String::new()));
+        for role in Role::ALL {
+            let caller = client(&database.engine, "someone", 1, role);
+            let found = outcome(&caller, request.clone());
+            assert_eq!(found, ErrorCode::PermissionDenied, "{operation:?} {role:?}");
+        }
+        assert_ne!(outcome(&root(&database.engine), request), ErrorCode::PermissionDenied);
+    }
+}
+
+/// Only the tenant's admins and auditors find the audit stream, also by name. What they get is
+/// enough to verify it, which adds no record and changes nothing.
+#[test]
+fn the_audit_stream_is_verified_by_admins() {
+    let database = test_database();
+    for role in Role::ALL {
+        let caller = client(&database.engine, "someone", 1, role);
+        for name in ["_audit", "_AUDIT"] {
+            let name = name.to_string();
+            let request = Request::StreamInfo(StreamInfoRequest { stream_id: 0, name });
+            let wanted = match role {
+                Role::Admin | Role::Auditor => ErrorCode::Ok,
+                _ => ErrorCode::PermissionDenied,
+            };
+            assert_eq!(outcome(&caller, request), wanted, "{role:?}");
+        }
+    }
+    let admin = client(&database.engine, "admin", 1, Role::Admin);
+    let info = || {
+        let name = "_audit".to_string();
+        let request = Request::StreamInfo(StreamInfoRequest { stream_id: 0, name });
+        match block_on(admin.start(request, Bytes::new())).unwrap().body {
+            Response::StreamInfo(info) => info.stream,
+            other => panic!("{other:?}"),
+        }
+    };
+    let verified = |stream_id| {
+        let request = Request::Verify(VerifyRequest { stream_id });
+        match block_on(admin.start(request, Bytes::new())).unwrap().body {
+            Response::Verify(verified) => verified,
+            other => panic!("{other:?}"),
+        }
+    };
+    let others = client(&database.engine, "admin", 2, Role::Admin);
+    for phi in 0..2 {
+        let stream = info();
+        let found = verified(stream.stream_id);
+        assert_eq!((stream.name.as_str(), stream.data_class), ("_audit", 1), "{phi}");
+        assert_eq!(stream.next_offset, admin.audited().len() as u64);
+        assert!(found.valid && found.head == stream.head, "{found:?}");
+        assert_eq!(found.count, stream.next_offset);
+        let verify = Request::Verify(VerifyRequest { stream_id: stream.stream_id });
+        assert_eq!(outcome(&others, verify), ErrorCode::StreamNotFound);
+        // An access to health data adds one record.
+        let read = request(Operation::Read, Target::Own, stream_of(&database, Target::Own, 0));
+        assert_eq!(outcome(&admin, read), ErrorCode::Ok);
+    }
+    assert_eq!(info().next_offset, verified(info().stream_id).count);
+}
+
+/// The audit records exactly the successful accesses to health data: no refused ones, none to other
+/// data classes, and none to the audit stream itself.
+#[test]
+fn exactly_the_access_to_health_data_is_recorded() {
+    use Operation::*;
+    for (operation, minimum_role) in OPERATIONS {
+        for target in [Target::Own, Target::Others, Target::Audit] {
+            for role in Role::ALL {
+                for (at, class) in CLASSES.into_iter().enumerate() {
+                    let database = test_database();
+                    let auditor = client(&database.engine, "auditor", 1, Role::Admin);
+                    let before = auditor.audited().len();
+                    let caller = client(&database.engine, "someone", 1, role);
+                    let request = request(operation, target, stream_of(&database, target, at));
+                    let code = outcome(&caller, request);
+                    let (succeeded, is_refused) =
+                        (code == ErrorCode::Ok, code == ErrorCode::PermissionDenied);
+                    if succeeded && operation == DeleteTenant {
+                        continue; // A deletion adds a record of its own.
+                    }
+                    let added = auditor.audited().split_off(before);
+                    let reads = matches!(
+                        operation,
+                        Read | ReadFiltered | Subscribe | Follow | Query | Verify
+                    );
+                    let health = target == Target::Own && class == DataClass::Phi;
+                    let wanted = usize::from((succeeded && reads && health) || is_refused);
+                    let case = format!("{operation:?} {target:?} {role:?} {class:?}");
+                    assert_eq!(added.len(), wanted, "{case}: {added:?}");
+                    for record in added {
+                        assert_eq!(record["principal"], "someone", "{case}");
+                        assert!(!record.to_string().contains("secret"), "{case}");
+                    }
+                    assert!(role >= minimum_role || !succeeded, "{case}");
+                }
+            }
+        }
+    }
+}

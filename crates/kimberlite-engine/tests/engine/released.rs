@@ -1,0 +1,60 @@
+//! Folders written by released versions open completely: every event with its timestamp, every hash
+//! chain, every stored outcome and the audit trail.
+
+#[path = "support/released.rs"]
+mod fixture;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use kimberlite_wire::*;
+
+use self::fixture::{describe, open_released};
+use crate::support::*;
+
+/// One folder per version, written by the example `keep_release`.
+fn versions() -> Vec<PathBuf> {
+    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../test-fixtures/data");
+    let found: Vec<PathBuf> =
+        fs::read_dir(data).unwrap().map(|version| version.unwrap().path()).collect();
+    assert!(!found.is_empty());
+    found
+}
+
+/// Opens each folder with the checkpoints and footers of its version and with the segments
+/// alone, after a clean close and after a crash. A second start, from the files of the first, shows
+/// the same.
+#[test]
+fn released_folders_open_completely() {
+    for version in versions() {
+        for state in ["closed", "running"] {
+            let expected = fs::read_to_string(version.join(format!("{state}.txt"))).unwrap();
+            for only_segments in [false, true] {
+                let folder = tempfile::tempdir().unwrap();
+                unpack(&version.join(state), folder.path());
+                if only_segments {
+                    for file in fs::read_dir(folder.path()).unwrap() {
+                        let file = file.unwrap();
+                        if !file.file_name().to_string_lossy().starts_with("segment") {
+                            fs::remove_file(file.path()).unwrap();
+                        }
+                    }
+                }
+                open_released(folder.path()).close();
+                let engine = open_released(folder.path());
+                let found = describe(&engine);
+                for (found, expected) in found.lines().zip(expected.lines()) {
+                    assert_eq!(found, expected, "{version:?} {state}");
+                }
+                assert_eq!(found.len(), expected.len());
+                // A state of this version left out the trail of a tenant that was deleted.
+                let auditor = client(&engine, "auditor", 3, Role::Auditor);
+                let acts: Vec<_> =
+                    auditor.audited().into_iter().map(|r| r["event"].to_string()).collect();
+                let expected = ["tenant_created", "access_started", "tenant_deleted"];
+                assert_eq!(acts, expected.map(|event| format!("{event:?}")));
+                assert_eq!(code(auditor.list(0, 0)), ErrorCode::TenantNotFound);
+            }
+        }
+    }
+}

@@ -1,0 +1,15 @@
+//! Tests the log and its recovery on real and simulated disks.
+
+mod backlog;
+mod checkpoints;
+mod common;
+mod copies;
+mod crash;
+mod damage;
+mod full;
+mod lies;
+mod log;
+mod member;
+mod member_model;
+mod model;
+mod slow_close;

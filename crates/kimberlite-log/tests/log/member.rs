@@ -1,0 +1,156 @@
+//! The log of a cluster's member: what it applies, indexes and refuses.
+
+use std::sync::Arc;
+
+use kimberlite_log::{
+    Disk, FaultyDisk, FsDisk, LogEntry, LogOptions, LogReader, MemberLog, ReadOnlyLog, Vote,
+    check_folder, segment_file,
+};
+use kimberlite_wire::{Error, ErrorCode};
+
+use crate::common::counting::Counting;
+use crate::common::{append, command, open_log};
+
+const OPTIONS: LogOptions =
+    LogOptions { segment_bytes: 4096, reserve_bytes: 0, ..LogOptions::DEFAULT };
+
+fn open(disk: Arc<dyn Disk>) -> Result<(MemberLog, LogReader, Counting), Error> {
+    let (mut machine, database) = (Counting::default(), Arc::<Counting>::default());
+    let (log, reader) = MemberLog::open(disk, OPTIONS, &mut machine, database)?;
+    Ok((log, reader, machine))
+}
+
+fn create(disk: Arc<dyn Disk>) -> MemberLog {
+    drop(MemberLog::adopt(open_log(disk.clone(), OPTIONS).unwrap().writer).unwrap());
+    open(disk).unwrap().0
+}
+
+fn entry(index: u64, segment: u64) -> LogEntry {
+    LogEntry { term: 2, index, segment, draft: Arc::new(append(index, 100)) }
+}
+
+fn count_files(disk: &FaultyDisk, prefix: &str) -> usize {
+    disk.list().unwrap().iter().filter(|name| name.starts_with(prefix)).count()
+}
+
+/// A single node's log becomes a member's as it is, and another member that gets its entries as
+/// bytes stores the same bytes in the same segments.
+#[test]
+fn a_single_node_becomes_the_first_member() {
+    let folder = tempfile::tempdir().unwrap();
+    let [first, second] = ["a", "b"].map(|name| Arc::new(FsDisk::new(folder.path().join(name))));
+    let mut alone = open_log(first.clone(), OPTIONS).unwrap().writer;
+    // The first entry is too long for the first segment, which stays empty.
+    for (time, len) in (1..).zip([40_000, 1, 3000, 3000, 5]) {
+        alone.commit(&[append(time, len), command(time, 3), command(time, 700)]).unwrap();
+    }
+    let member_id = MemberLog::adopt(alone).unwrap().member_id();
+    let (leader, from, machine) = open(first).unwrap();
+    assert_eq!((leader.member_id(), leader.committed(), machine.index), (member_id, 15, 15));
+
+    drop(create(second.clone()));
+    let (mut follower, to, _) = open(second).unwrap();
+    assert_ne!(follower.member_id(), member_id);
+    for index in 1..=15 {
+        let (entry, source) = from.entries(index..16).unwrap().next().unwrap().unwrap();
+        let mut sent = Vec::new();
+        entry.encode(&mut sent);
+        let (received, _) = LogEntry::decode(entry.segment, &sent).unwrap();
+        let copy = follower.append(&[received]).unwrap()[0];
+        assert_eq!((copy.index, copy.segment), (index, source.segment));
+        for (reader, location) in [(&from, source), (&to, copy)] {
+            let mut stored = vec![0; sent.len()];
+            reader.read_at(location.segment, location.position, &mut stored).unwrap();
+            assert!(stored == sent);
+        }
+    }
+    follower.cut_after(0).unwrap();
+    assert_eq!(follower.append(&[entry(1, 1)]).unwrap()[0].segment, 1);
+}
+
+/// A start applies what frames call committed and keeps the rest; a checkpoint waits for all of it.
+#[test]
+fn a_start_applies_committed_entries() {
+    let disk = Arc::new(FaultyDisk::new(1));
+    let mut log = create(disk.clone());
+    log.append(&[entry(1, 1), entry(2, 1)]).unwrap();
+    log.commit_upto(1).unwrap();
+    log.append(&[entry(3, 1)]).unwrap();
+    drop(log);
+    for committed in [1, 2] {
+        let (mut log, _, machine) = open(disk.clone()).unwrap();
+        assert_eq!((machine.applied, log.last_index()), (committed, 3));
+        assert_eq!(count_files(&disk, "state"), 0);
+        log.commit_upto(committed + 1).unwrap();
+        log.close(Some(&Counting { index: committed + 1, applied: 0 })).unwrap();
+    }
+    let (log, _, machine) = open(disk).unwrap();
+    assert_eq!((log.committed(), machine.index, machine.applied), (3, 3, 0));
+}
+
+/// That all entries of a segment are committed is not enough for its footer: a new leader may add
+/// to it until an entry of the next segment is committed.
+#[test]
+fn a_footer_waits_for_the_next_segment() {
+    let disk = Arc::new(FaultyDisk::new(1));
+    let mut log = create(disk.clone());
+    log.append(&[entry(1, 1), entry(2, 2)]).unwrap();
+    log.commit_upto(1).unwrap();
+    log.cut_after(1).unwrap();
+    log.append(&[entry(2, 1), entry(3, 2)]).unwrap();
+    log.commit_upto(2).unwrap();
+    assert_eq!((count_files(&disk, "footer"), count_files(&disk, "state")), (0, 0));
+    log.commit_upto(3).unwrap();
+    assert_eq!((count_files(&disk, "footer"), count_files(&disk, "state")), (1, 1));
+}
+
+/// One damaged copy of the vote is repaired from the other; two are CORRUPTION, except to those
+/// who only read.
+#[test]
+fn damage_never_brings_an_older_vote_back() {
+    let disk = Arc::new(FaultyDisk::new(1));
+    let vote = Vote { term: 3, candidate: 9, is_elected: true };
+    create(disk.clone()).save_vote(vote).unwrap();
+    let log_id = ReadOnlyLog::open(disk.clone()).unwrap().log_id;
+    for byte in (0..64).flat_map(|byte| [byte, 4096 + byte]) {
+        assert!(disk.flip("vote", byte, 1));
+        assert_eq!(open(disk.clone()).unwrap().0.vote(), vote);
+    }
+    assert!(disk.flip("vote", 50, 1) && disk.flip("vote", 4096 + 50, 1));
+    assert_eq!(open(disk.clone()).err().unwrap().code, ErrorCode::Corruption);
+    assert_eq!(ReadOnlyLog::open(disk).unwrap().log_id, log_id);
+}
+
+/// A member's folder does not open alone, with the vote of another database, or without segments.
+#[test]
+fn wrong_folders_are_refused() {
+    let [disk, other] = [1, 2].map(|seed| Arc::new(FaultyDisk::new(seed)));
+    drop((create(disk.clone()), create(other.clone())));
+    let refusal = open_log(disk.clone(), OPTIONS).err().unwrap();
+    assert!(refusal.code == ErrorCode::Storage && refusal.detail.contains("member of a cluster"));
+    assert_eq!(check_folder(&*disk, &OPTIONS), Err(refusal));
+    other.set_content("vote", &disk.content("vote").unwrap());
+    assert!(open(other).err().unwrap().detail.contains("different databases"));
+    assert!(
+        open(Arc::new(FaultyDisk::new(3))).err().unwrap().detail.contains("lacks the file vote")
+    );
+    // Before its first vote, a member without a segment is one that joins.
+    open(disk.clone()).unwrap().0.save_vote(Vote { term: 1, ..Vote::default() }).unwrap();
+    disk.remove(&segment_file(1)).unwrap();
+    assert!(open(disk).err().unwrap().detail.contains("the file vote proves"));
+}
+
+/// Reading by index ends at a damaged entry, and names its byte.
+#[test]
+fn damaged_entries_are_not_passed_on() {
+    let disk = Arc::new(FaultyDisk::new(1));
+    let locations = create(disk.clone()).append(&[1, 2, 3].map(|index| entry(index, 1))).unwrap();
+    let (reader, second) = (open(disk.clone()).unwrap().1, locations[1]);
+    for byte in second.position..second.position + u64::from(second.entry_len) {
+        disk.flip(&segment_file(1), byte, 4);
+        let found: Vec<_> = reader.entries(1..4).unwrap().collect();
+        let [Ok(_), Err(error)] = &found[..] else { panic!("byte {byte} was not noticed") };
+        assert_eq!((error.code, error.value), (ErrorCode::Corruption, second.position));
+        disk.flip(&segment_file(1), byte, 4);
+    }
+}
