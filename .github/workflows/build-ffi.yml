@@ -1,5 +1,5 @@
-# Every package, made on one Linux machine by the same command as on a developer's, then installed and run
-# on a real machine of each platform. release.yml publishes what this workflow made and tried.
+# Builds every package on one Linux machine, then installs and tests it on each platform.
+# release.yml publishes these same files.
 name: build-ffi
 
 on:
@@ -13,7 +13,7 @@ on:
       - "crates/kimberlite-log/**"
       - "packaging/**"
       - "xtask/src/cross.rs"
-      - "xtask/src/package/**"
+      - "xtask/packaging/**"
   workflow_dispatch:
   workflow_call:
 
@@ -58,7 +58,7 @@ jobs:
         run: |
           mkdir ../upload
           cut -c 67- SHA256SUMS | xargs cp --parents --target-directory ../upload SHA256SUMS
-          # By these notes, a release refuses trial builds and packages of an earlier name.
+          # A release rejects any package without its profile note.
           cp --recursive profiles ../upload
       - uses: actions/upload-artifact@v7
         with:

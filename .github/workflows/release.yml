@@ -1,6 +1,6 @@
-# A tag vX.Y.Z publishes that version, once every package is made and has run on its platform. If `publish`
-# fails, run that job again: it takes the same files and skips what the registries have.
-# docs/guides/releasing.md has the steps and the secrets.
+# A tag vX.Y.Z publishes that version after every package has been tested on its platform. If
+# `publish` fails, rerun that job: it uses the same files and skips those already published.
+# The registries trust this file's name and the environment's; see docs/guides/releasing.md.
 name: release
 
 on:
@@ -40,6 +40,8 @@ jobs:
     permissions:
       # For the release's page and its files.
       contents: write
+      # For trusted publishing to crates.io, PyPI, npm and NuGet.
+      id-token: write
     steps:
       - uses: actions/checkout@v7
         with:
@@ -55,19 +57,22 @@ jobs:
         with:
           node-version: "24"
           package-manager-cache: false
-      # Everything is compiled and installed in this step, so that no build script sees a secret.
-      - run: cargo xtask release --dry-run
+      # This step compiles and installs the tools, so that no build script is given a credential.
+      # build-ffi.yml has already compiled the packaged crates.
+      - run: >-
+          env -u ACTIONS_ID_TOKEN_REQUEST_URL -u ACTIONS_ID_TOKEN_REQUEST_TOKEN
+          cargo xtask release --dry-run --no-verify
+      # There are no login steps: their tokens would expire while Maven Central publishes.
       - run: cargo xtask release --no-verify
         env:
+          # Used only for new crates, which trusted publishing cannot create.
           CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
           GITHUB_TOKEN: ${{ github.token }}
           GO_REPOSITORY_TOKEN: ${{ secrets.GO_REPOSITORY_TOKEN }}
           MAVEN_CENTRAL_TOKEN: ${{ secrets.MAVEN_CENTRAL_TOKEN }}
           MAVEN_GPG_KEY: ${{ secrets.MAVEN_GPG_KEY }}
           MAVEN_GPG_PASSPHRASE: ${{ secrets.MAVEN_GPG_PASSPHRASE }}
-          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
-          NUGET_API_KEY: ${{ secrets.NUGET_API_KEY }}
-          PYPI_TOKEN: ${{ secrets.PYPI_TOKEN }}
+          NUGET_USER: ${{ vars.NUGET_USER }}
 
   site:
     needs: publish

@@ -3,7 +3,7 @@
 %global debug_package %{nil}
 %global _build_id_links none
 # What every version of rpm unpacks.
-%global _binary_payload w6.gzdio
+%global _binary_payload w{{ compression }}.gzdio
 
 Name: {{ name }}
 Version: {{ version }}

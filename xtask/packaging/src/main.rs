@@ -32,6 +32,7 @@ enum Command {
 #[derive(Clone, Copy, ValueEnum)]
 enum Part {
     Package,
+    SourceInstalls,
     Release,
     Arm64,
     Platforms,
@@ -45,6 +46,7 @@ fn main() -> ExitCode {
         Command::Version { version } => version::set(root, version),
         Command::Release(options) => release::run(root, &options),
         Command::Test { part: Part::Package } => package::test(root),
+        Command::Test { part: Part::SourceInstalls } => package::test_source_installs(root),
         Command::Test { part: Part::Release } => release::test(root),
         Command::Test { part: Part::Arm64 } => package::test_emulated(root),
         Command::Test { part: Part::Platforms } => platforms::test(root),

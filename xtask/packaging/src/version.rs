@@ -8,7 +8,7 @@ use std::path::Path;
 use std::str::FromStr;
 
 use xtask::files::{self, tracked};
-use xtask::process::{cargo, cmd, quiet, run};
+use xtask::process::{cargo, run};
 
 /// The largest part that the version of a .NET assembly can have.
 const MAX_PART: u16 = 65_534;

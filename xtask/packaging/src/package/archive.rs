@@ -64,9 +64,9 @@ fn whole(folder: &Path) -> Result<Vec<Entry>, String> {
 }
 
 /// Writes a .tar.gz that holds the one folder under its own name.
-pub fn tar_gz(folder: &Path, to: &Path) -> Result<(), String> {
+pub fn tar_gz(folder: &Path, to: &Path, level: Compression) -> Result<(), String> {
     let entries = whole(folder)?;
-    let mut gzip = GzEncoder::new(create(to)?, Compression::default());
+    let mut gzip = GzEncoder::new(create(to)?, level);
     tar(&entries, |_| 0, &mut gzip)?;
     gzip.finish().and_then(|mut file| file.flush()).map_err(named(to))
 }
@@ -103,7 +103,7 @@ fn append(archive: &mut tar::Builder<impl Write>, entry: &Entry, owner: u64) -> 
 
 /// Writes a .zip that holds the one folder under its own name. A symbolic link becomes a copy of
 /// its file, because Windows unpacks no links.
-pub fn zip(folder: &Path, to: &Path) -> Result<(), String> {
+pub fn zip(folder: &Path, to: &Path, level: Compression) -> Result<(), String> {
     let entries = whole(folder)?;
     let failed = |error: zip::result::ZipError| format!("{}: {error}", to.display());
     let mut archive = zip::ZipWriter::new(create(to)?);
@@ -113,6 +113,7 @@ pub fn zip(folder: &Path, to: &Path) -> Result<(), String> {
         if entry.metadata.is_dir() {
             archive.add_directory(entry.name, options).map_err(failed)?;
         } else {
+            let options = options.compression_level(Some(level.level().into()));
             archive.start_file(entry.name, options).map_err(failed)?;
             let copied = File::open(&entry.path).and_then(|mut f| io::copy(&mut f, &mut archive));
             copied.map_err(named(&entry.path))?;
@@ -157,7 +158,7 @@ mod tests {
         for pack in [tar_gz, zip] {
             let work = tempfile::tempdir().unwrap();
             let bytes = |tree: &Path| {
-                pack(tree, &work.path().join("archive")).unwrap();
+                pack(tree, &work.path().join("archive"), Compression::fast()).unwrap();
                 std::fs::read(work.path().join("archive")).unwrap()
             };
             let (one, other) = (tree(work.path(), 0o002), tree(work.path(), 0o077));
@@ -173,7 +174,7 @@ mod tests {
         let temporary = tempfile::tempdir().unwrap();
         let work = temporary.path();
         let tree = tree(work, 0o077);
-        tar_gz(&tree, &work.join("tree.tar.gz")).unwrap();
+        tar_gz(&tree, &work.join("tree.tar.gz"), Compression::fast()).unwrap();
         quiet(cmd!("tar -xpzf {work}/tree.tar.gz -C {work}")).unwrap();
         quiet(cmd!("diff -r {tree} {work}/tree")).unwrap();
         let mode = |name: &str| work.join(name).metadata().unwrap().permissions().mode() & 0o777;
@@ -186,7 +187,7 @@ mod tests {
     fn a_zip_file_has_no_links() {
         let work = tempfile::tempdir().unwrap();
         let path = work.path().join("tree.zip");
-        zip(&tree(work.path(), 0o022), &path).unwrap();
+        zip(&tree(work.path(), 0o022), &path, Compression::fast()).unwrap();
         let mut archive = zip::ZipArchive::new(File::open(path).unwrap()).unwrap();
         let link = archive.by_name("tree/bin/link").unwrap();
         assert_eq!(link.compression(), zip::CompressionMethod::Deflated);

@@ -4,13 +4,17 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use flate2::Compression;
 use xtask::cross::{self, Artifact};
 use xtask::needs::{self, Need, need};
-use xtask::process::{cargo, cmd, exists, quiet, run, target, words};
+use xtask::process::{cargo, cmd, exists, quiet, run, target};
 use xtask::targets::{self, Target};
 use xtask::{files, native};
 
-use super::DEFAULT_PROFILE;
+use super::RELEASE_PROFILE;
+
+/// The size limit of each optimized, stripped library.
+const MAX_LIBRARY_BYTES: usize = 10_000_000;
 
 /// Installs what these platforms are built with: from rustup where it can, else from Debian.
 pub fn install_compilers(root: &Path, targets: &[Target]) -> Result<(), String> {
@@ -33,12 +37,6 @@ pub fn install_compilers(root: &Path, targets: &[Target]) -> Result<(), String> 
     needs::install(root, wanted)
 }
 
-/// The profile that an artifact is built with. Only what goes into other people's programs has a
-/// budget of size, so the command and the server are never slowed down for it.
-pub fn profile_of(artifact: Artifact, asked: &str) -> &str {
-    if artifact == Artifact::Programs && asked == DEFAULT_PROFILE { "release" } else { asked }
-}
-
 pub struct Builds<'a> {
     pub root: &'a Path,
     pub profile: &'a str,
@@ -52,6 +50,7 @@ pub struct Builds<'a> {
 impl<'a> Builds<'a> {
     /// This machine's platform, and those that are named, which are built for their oldest systems.
     pub fn new(root: &'a Path, profile: &'a str, named: &[Target]) -> Result<Builds<'a>, String> {
+        let profile = if profile == "compact" { RELEASE_PROFILE } else { profile };
         let mut targets = vec![targets::here()?];
         let is_local = named.iter().all(|target| target.triple != targets[0].triple);
         for target in named {
@@ -71,13 +70,18 @@ impl<'a> Builds<'a> {
         self.is_local && target.triple == self.here().triple
     }
 
+    /// Development builds are large, and are packed only to be unpacked by a test.
+    pub fn compression(&self) -> Compression {
+        if self.profile == native::PROFILE { Compression::fast() } else { Compression::default() }
+    }
+
     /// The folder with an artifact.
     pub fn folder(&self, target: &Target, artifact: Artifact) -> Result<PathBuf, String> {
         let key = (target.triple.clone(), artifact);
         if let Some(folder) = self.folders.borrow().get(&key) {
             return Ok(folder.clone());
         }
-        let profile = profile_of(artifact, self.profile);
+        let profile = self.profile;
         let folder = match self.is_local(target) {
             true => self.build_locally(artifact, profile)?,
             false => cross::build(self.root, target, profile, artifact)?,
@@ -97,16 +101,13 @@ impl<'a> Builds<'a> {
                 let _ = std::fs::remove_file(built.join("deps").join(&self.here().library));
             }
             run(cargo(root, artifact.arguments()).args(["--profile", profile]))?;
-        } else if artifact == Artifact::Programs {
-            run(native::build(root, profile)
-                .args(words!("--bin kimberlite --bin kimberlite-server")))?;
         } else {
-            run(native::build(root, profile).arg("--lib"))?;
+            native::build_all(root)?;
         }
         Ok(built)
     }
 
-    /// Copies the shared library of an artifact, without the names that only debuggers read.
+    /// Copies an artifact's shared library, stripped, and checks it unless it is unoptimized.
     pub fn copy_library(
         &self,
         target: &Target,
@@ -114,11 +115,61 @@ impl<'a> Builds<'a> {
         to: &Path,
     ) -> Result<(), String> {
         let name = artifact.crates()[0].trim_start_matches("kimberlite-");
-        files::copy(&self.folder(target, artifact)?.join(target.library_of(name)), to)?;
-        if self.is_local(target) && target.is_linux() {
-            // Without binutils the library is only larger.
-            let _ = quiet(cmd!("strip --strip-unneeded {to}"));
+        self.copy_stripped(
+            target,
+            &self.folder(target, artifact)?.join(target.library_of(name)),
+            to,
+        )?;
+        if self.profile == native::PROFILE {
+            return Ok(());
         }
-        Ok(())
+        check_library(&files::read_bytes(to)?).map_err(|e| format!("{}: {e}", to.display()))
+    }
+
+    /// Copies a program or shared library without its symbols. Cargo has already removed them from
+    /// release builds and cross builds.
+    pub fn copy_stripped(&self, target: &Target, from: &Path, to: &Path) -> Result<(), String> {
+        if self.profile != RELEASE_PROFILE && self.is_local(target) && target.is_linux() {
+            to.parent().map_or(Ok(()), files::create)?;
+            return quiet(cmd!("strip --strip-unneeded {from} -o {to}")).map(drop);
+        }
+        files::copy(from, to)
+    }
+}
+
+fn check_library(bytes: &[u8]) -> Result<(), String> {
+    if bytes.len() > MAX_LIBRARY_BYTES {
+        return Err(format!("{} bytes exceed the limit of {MAX_LIBRARY_BYTES}", bytes.len()));
+    }
+    if memchr::memmem::find(bytes, b"kmb_test_").is_some() {
+        return Err("it contains kmb_test_ functions; build it without test features".into());
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Scripts that name the former profile get publishable packages.
+    #[test]
+    fn compact_is_an_alias_of_release() {
+        for (asked, used) in [("compact", "release"), ("release", "release"), ("dev", "dev")] {
+            assert_eq!(Builds::new(Path::new("."), asked, &[]).unwrap().profile, used);
+        }
+    }
+
+    /// A library at the limit is accepted, and one more byte is rejected.
+    #[test]
+    fn libraries_have_a_size_limit() {
+        let bytes = vec![0; MAX_LIBRARY_BYTES + 1];
+        check_library(&bytes[1..]).unwrap();
+        assert!(check_library(&bytes).unwrap_err().contains("limit of 10000000"));
+    }
+
+    #[test]
+    fn test_functions_are_not_shipped() {
+        check_library(b"\0kmb_client_free\0").unwrap();
+        assert!(check_library(b"\0kmb_client_free\0kmb_test_panic\0").is_err());
     }
 }

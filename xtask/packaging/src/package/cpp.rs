@@ -41,12 +41,11 @@ pub fn test(root: &Path, unpacked: &Path, others: &[Target]) -> Result<(), Strin
         return others.iter().try_for_each(|target| test_device(root, unpacked, target));
     }
     let conan = xtask::python::install(root, &["conan==2.35.0"])?;
-    run(cmd!("sh {root}/packaging/cpp/test.sh {unpacked}").env("PATH", path_with(&[conan], &[])?))?;
-    test_sources(root, &unpacked.join("fetch"))
+    run(cmd!("sh {root}/packaging/cpp/test.sh {unpacked}").env("PATH", path_with(&[conan], &[])?))
 }
 
 /// Builds the quickstart with the sources of this repository, as CMake's FetchContent takes them.
-fn test_sources(root: &Path, project: &Path) -> Result<(), String> {
+pub fn test_sources(root: &Path, project: &Path) -> Result<(), String> {
     let (build, target) = (project.join("build"), target(root));
     copy(&root.join("packaging/cpp/fetch/CMakeLists.txt"), &project.join("CMakeLists.txt"))?;
     copy(&root.join("examples/cpp/quickstart.cpp"), &project.join("clinic.cpp"))?;

@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use flate2::Compression;
 use xtask::cross::Artifact;
-use xtask::csharp::dotnet;
+use xtask::csharp::{dotnet, dotnet_for_package};
 use xtask::files::{copy, fresh, write};
 use xtask::process::{run, target, words};
 
@@ -23,16 +24,16 @@ pub fn pack(builds: &Builds<'_>, to: &Path) -> Result<PackageFile, String> {
     }
     readme(root, "sdks/csharp", &native)?;
     copy(&root.join("LICENSE"), &native.join("LICENSE"))?;
-    run(dotnet(root, words!("pack src --nologo --verbosity quiet --output {to}"))?)?;
+    run(dotnet_for_package(root, words!("pack src --verbosity quiet --output {to}"))?)?;
     let package = to.join(format!("Kimberlite.Client.{VERSION}.nupkg"));
-    normalize(&package).map_err(|e| format!("{e}; does the project have this version?"))?;
+    normalize(&package, builds.compression())
+        .map_err(|e| format!("{e}; does the project have this version?"))?;
     Ok(PackageFile::new(package, &builds.targets))
 }
 
 /// Removes what differs each time that NuGet packs: times, the order of files, and the random name
-/// of the file of properties with the id of its relationship. Names the README, which this old
-/// SDK cannot.
-fn normalize(package: &Path) -> Result<(), String> {
+/// of the file of properties with the id of its relationship.
+fn normalize(package: &Path, level: Compression) -> Result<(), String> {
     const PROPERTIES: &str = "package/services/metadata/core-properties/";
     const RELATIONSHIP: &str = "http://schemas.openxmlformats.org/package/2006/relationships";
     let mut entries = zip_entries::read(package)?;
@@ -48,20 +49,18 @@ fn normalize(package: &Path) -> Result<(), String> {
             *name = format!("{PROPERTIES}core.psmdcp");
         } else if name == "_rels/.rels" {
             *bytes = relationships.clone().into_bytes();
-        } else if name.ends_with(".nuspec") {
-            let readme = "  <readme>README.md</readme>\n  </metadata>";
-            *bytes = String::from_utf8_lossy(bytes).replace("</metadata>", readme).into_bytes();
         }
     }
     entries.sort();
-    zip_entries::write(package, &entries)
+    zip_entries::write_at(level, package, &entries)
 }
 
 /// A project that knows nothing of our sources.
 const PROJECT: &str = r#"<Project Sdk="Microsoft.NET.Sdk">
   <PropertyGroup>
     <OutputType>Exe</OutputType>
-    <TargetFramework>netcoreapp3.1</TargetFramework>
+    <TargetFramework>net$(BundledNETCoreAppTargetFrameworkVersion)</TargetFramework>
+    <UseAppHost>false</UseAppHost>
   </PropertyGroup>
   <ItemGroup>
     <PackageReference Include="Kimberlite.Client" Version="VERSION" />
@@ -81,11 +80,11 @@ pub fn build_quickstart(root: &Path, package: &Path, folder: &Path) -> Result<Pa
     );
     write(&project.join("nuget.config"), &sources)?;
     copy(&root.join("examples/csharp/Quickstart.cs"), &project.join("Quickstart.cs"))?;
-    let mut build = dotnet(root, words!("build --nologo --verbosity quiet"))?;
+    let mut build = dotnet(root, words!("build --verbosity quiet --output bin"))?;
     // The folder that packages are usually unpacked to may hold an older one of this version.
     build.env("NUGET_PACKAGES", folder.join("nuget-packages"));
     run(build.current_dir(&project))?;
-    Ok("csharp/bin/Debug/netcoreapp3.1/Clinic.dll".into())
+    Ok("csharp/bin/Clinic.dll".into())
 }
 
 pub fn test(root: &Path, package: &Path, folder: &Path) -> Result<(), String> {

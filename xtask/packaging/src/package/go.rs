@@ -4,7 +4,6 @@ use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use flate2::Compression;
 use flate2::write::GzEncoder;
 use xtask::cross::{self, Artifact};
 use xtask::files::{copy, copy_tracked, fresh, inside, named, read_bytes, write};
@@ -64,7 +63,7 @@ fn embed(builds: &Builds<'_>, module: &Path, target: &Target) -> Result<(), Stri
     let file = folder.join(&path);
     builds.copy_library(target, Artifact::Library, &file)?;
     let library = read_bytes(&file)?;
-    let mut gzip = GzEncoder::new(File::create(&file).map_err(named(&file))?, Compression::best());
+    let mut gzip = GzEncoder::new(File::create(&file).map_err(named(&file))?, builds.compression());
     gzip.write_all(&library).and_then(|()| gzip.try_finish()).map_err(named(&file))?;
     // `go mod vendor` takes along the files of a package's folder whose names begin so.
     let notices = folder.join(format!("NOTICE-{platform}.txt"));

@@ -33,11 +33,11 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
     for platform in &builds.targets {
         let own = native_entries(builds, platform)?;
         let jar = folder.join(name(&format!("-{}", platform.java)));
-        zip_entries::write(&jar, classes.iter().chain(&own))?;
+        zip_entries::write_at(builds.compression(), &jar, classes.iter().chain(&own))?;
         made.push(PackageFile::new(jar, [platform]));
         all.extend(own);
     }
-    zip_entries::write(&made[0].path, &all)?;
+    zip_entries::write_at(builds.compression(), &made[0].path, &all)?;
     for jar in ["-sources", "-javadoc"].map(name) {
         let mut entries = zip_entries::read(&built.join(&jar))?;
         entries.retain(|(name, _)| name != LICENSE && !name.starts_with("native/"));

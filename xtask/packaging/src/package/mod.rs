@@ -36,23 +36,16 @@ use crate::names::Names;
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// The profile whose libraries keep the budgets of size.
-pub const DEFAULT_PROFILE: &str = "compact";
-
-/// The profiles whose packages may be published.
-pub const PUBLISHED_PROFILES: [&str; 2] = [DEFAULT_PROFILE, "release"];
-
-/// What a stripped library may come to, whichever optimised profile it was built with.
-const MAX_LIBRARY_BYTES: u64 = 10_000_000;
+/// The only profile whose packages may be published.
+pub const RELEASE_PROFILE: &str = "release";
 
 /// What the command line asks for.
 #[derive(clap::Args)]
 pub struct Options {
     /// The packages; all by default.
     pub packages: Vec<Package>,
-    /// The build profile: compact, release for larger and quicker libraries, or fast and dev for
-    /// trials. With compact, the command and the server are those of release.
-    #[arg(long, default_value = DEFAULT_PROFILE)]
+    /// The build profile: release, or fast or dev for testing. compact is an alias of release.
+    #[arg(long, default_value = RELEASE_PROFILE)]
     pub profile: String,
     /// A platform beside this machine's, by Rust's name. It is built for its oldest systems, and so
     /// is this machine's if it is named.
@@ -123,11 +116,6 @@ impl Package {
     fn crates(self) -> &'static [&'static str] {
         self.artifact().map_or(&[npm::WASM_CRATE], Artifact::crates)
     }
-
-    /// The profile that its native code is built with.
-    fn profile(self, asked: &str) -> &str {
-        self.artifact().map_or(asked, |artifact| builds::profile_of(artifact, asked))
-    }
 }
 
 /// A file that was made, and the platforms whose native code it holds.
@@ -197,7 +185,7 @@ fn make(builds: &Builds<'_>, packages: &[Package]) -> Result<Vec<Vec<PathBuf>>, 
     let mut made = Vec::new();
     for package in packages {
         let files = pack(builds, *package, &folder)?;
-        let mut note = format!("{}\n{COMMIT}{commit}\n", package.profile(builds.profile));
+        let mut note = format!("{}\n{COMMIT}{commit}\n", builds.profile);
         if matches!(package, Package::System | Package::Image) {
             note += &format!("{INSTALLED_NAME}{}\n", Names::load(root)?.name);
         }
@@ -223,8 +211,9 @@ fn make(builds: &Builds<'_>, packages: &[Package]) -> Result<Vec<Vec<PathBuf>>, 
 }
 
 fn pack(builds: &Builds<'_>, package: Package, folder: &Path) -> Result<Vec<PackageFile>, String> {
+    let level = builds.compression();
     let archives = |tree: fn(&Builds<'_>, &Target, &Path) -> Result<PathBuf, String>| {
-        let archive = |target| trees::pack(&tree(builds, target, folder)?, target);
+        let archive = |target| trees::pack(&tree(builds, target, folder)?, target, level);
         builds.targets.iter().map(|t| Ok(PackageFile::new(archive(t)?, [t]))).collect()
     };
     type Pack<'a> = dyn Fn(&Target, PathBuf) -> Result<Vec<PathBuf>, String> + 'a;
@@ -237,14 +226,11 @@ fn pack(builds: &Builds<'_>, package: Package, folder: &Path) -> Result<Vec<Pack
         Ok(made)
     };
     match package {
-        Package::C => {
-            check_sizes(builds, folder)?;
-            archives(trees::c)
-        }
+        Package::C => archives(trees::c),
         Package::Cpp => archives(trees::cpp),
         Package::Cli => archives(trees::programs),
         Package::System => installed(Target::has_glibc, &|target, tree| {
-            system::pack(builds.root, target, &tree, folder)
+            system::pack(builds.root, target, &tree, folder, level)
         }),
         Package::Image => installed(Target::is_musl, &|target, tree| {
             image::pack(builds.root, &[(target.clone(), tree)], folder)
@@ -258,27 +244,17 @@ fn pack(builds: &Builds<'_>, package: Package, folder: &Path) -> Result<Vec<Pack
     }
 }
 
-fn check_sizes(builds: &Builds<'_>, folder: &Path) -> Result<(), String> {
-    for target in builds.targets.iter().filter(|_| builds.profile != "dev") {
-        let library = folder.join("libraries").join(&target.java).join(&target.library);
-        builds.copy_library(target, Artifact::Library, &library)?;
-        check_size(&library)?;
-    }
-    Ok(())
-}
-
-fn check_size(library: &Path) -> Result<(), String> {
-    let bytes = files::size(library)?;
-    println!("{}: {bytes} of at most {MAX_LIBRARY_BYTES} bytes", library.display());
-    if bytes <= MAX_LIBRARY_BYTES {
-        return Ok(());
-    }
-    Err(format!("{} has grown beyond {MAX_LIBRARY_BYTES} bytes: {bytes}", library.display()))
-}
-
 /// Installs the packages in a clean place and runs the quickstart, or the programs, from there.
 pub fn test(root: &Path) -> Result<(), String> {
     test_some(root, Package::value_variants(), &[])
+}
+
+/// Installs from the repository with pip and with CMake. Both compile an optimized library, which
+/// takes too long for [`test`].
+pub fn test_source_installs(root: &Path) -> Result<(), String> {
+    let folder = files::fresh(target(root).join("source-installs"))?;
+    python::test_repository(root, &folder)?;
+    cpp::test_sources(root, &folder.join("fetch"))
 }
 
 /// Tries the library for another platform with an emulator: in the module of Go, and in a device's
@@ -316,26 +292,4 @@ fn test_some(root: &Path, packages: &[Package], others: &[Target]) -> Result<(),
         }
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_libraries_are_built_for_size() {
-        assert_eq!(Package::Python.profile(DEFAULT_PROFILE), "compact");
-        assert_eq!(Package::Image.profile(DEFAULT_PROFILE), "release");
-        assert_eq!(Package::Image.profile("dev"), "dev");
-    }
-
-    /// A library of the greatest size is packed, and one more byte is too much.
-    #[test]
-    fn a_library_has_a_greatest_size() {
-        let (file, path) = tempfile::NamedTempFile::new().unwrap().into_parts();
-        file.set_len(MAX_LIBRARY_BYTES).unwrap();
-        check_size(&path).unwrap();
-        file.set_len(MAX_LIBRARY_BYTES + 1).unwrap();
-        assert!(check_size(&path).unwrap_err().contains("grown beyond 10000000 bytes"));
-    }
 }

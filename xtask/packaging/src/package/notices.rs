@@ -89,7 +89,8 @@ mod tests {
             }
             assert_eq!(text.matches("May you do good and not evil").count(), 1);
             assert!(
-                !text.contains("kimberlite-wire") && !text.contains(env!("CARGO_MANIFEST_DIR"))
+                !text.contains("kimberlite-wire")
+                    && !text.contains(xtask::root().to_str().unwrap())
             );
             assert_eq!(text.contains("\nmusl: MIT"), target.triple.ends_with("musl"));
             // Arrow's crates all carry the same notice.

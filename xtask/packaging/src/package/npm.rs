@@ -131,6 +131,7 @@ pub fn test_wasm(root: &Path, packages: &[PathBuf], folder: &Path) -> Result<(),
     let project = install(folder.join("wasm"), packages)?;
     files::copy(&root.join("examples/wasm/quickstart.html"), &project.join("quickstart.html"))?;
     wasm::open_page(root, &project, "quickstart.html")?;
+    wasm::check_size(root)?;
 
     println!("--- bundled by webpack");
     typescript::install_tools(root)?;

@@ -6,7 +6,7 @@ use std::process::Command;
 use xtask::cross::{self, Artifact};
 use xtask::files;
 use xtask::process::{again, cargo, cmd, quiet, run, words};
-use xtask::python::{install_tools, plain};
+use xtask::python::{install_pinned, plain};
 use xtask::targets::Target;
 
 use super::builds::Builds;
@@ -16,7 +16,7 @@ use super::{PackageFile, VERSION, zip_entries};
 /// Makes a wheel for each platform and the source distribution in `folder`.
 pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, String> {
     let root = builds.root;
-    install_tools(root)?;
+    install_pinned(root, &["build", "hatchling"])?;
     let staging = files::fresh(folder.join("python"))?;
     let package = root.join("sdks/python");
     files::copy_tracked(&package, &["src", "pyproject.toml", "hatch_build.py"], &staging)?;
@@ -138,13 +138,18 @@ pub fn test(root: &Path, wheel: &Path, folder: &Path) -> Result<(), String> {
     quiet(isolated().args(words!("-m pip install --quiet pytest --constraint {requirements}")))?;
     let tests = folder.join("test_fixture.py");
     files::write(&tests, FIXTURE_TESTS)?;
-    run(isolated().args(words!("-m pytest --quiet -p no:cacheprovider")).arg(&tests))?;
-    // The same by the wheel that pip makes for those who install from the repository.
+    run(isolated().args(words!("-m pytest --quiet -p no:cacheprovider")).arg(&tests))
+}
+
+/// Installs the wheel that pip builds from the repository, and runs the quickstart.
+pub fn test_repository(root: &Path, folder: &Path) -> Result<(), String> {
+    install_pinned(root, &["build", "hatchling"])?;
+    let python = environment(root, folder)?;
     let built = folder.join("from-the-repository");
     let pip = words!("-m pip wheel --quiet --no-deps --no-build-isolation --wheel-dir");
     run(plain(root)?.args(pip).arg(&built).arg(root.join("sdks/python")))?;
     let wheels = files::inside(&built, ".whl")?;
-    let install = words!("-m pip install --quiet --no-index --force-reinstall");
-    quiet(isolated().args(install).args(wheels))?;
+    let install = words!("-m pip install --quiet --no-index");
+    quiet(again(&python).args(install).args(wheels))?;
     run_quickstart(root, &python, folder)
 }

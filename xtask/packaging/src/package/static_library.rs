@@ -77,10 +77,10 @@ fn sqlite_names(symbols: &[String]) -> BTreeSet<Vec<u8>> {
 
 /// Tables of symbols end each name with a zero.
 fn rename(bytes: &mut [u8], names: &BTreeSet<Vec<u8>>) {
-    for text in bytes.split_mut(|byte| *byte == 0) {
-        let start = text.windows(THEIRS.len()).rposition(|window| window == THEIRS);
-        if let Some(start) = start.filter(|start| names.contains(&text[*start..])) {
-            text[start..][..OURS.len()].copy_from_slice(OURS);
+    for start in Vec::from_iter(memchr::memmem::find_iter(bytes, THEIRS)) {
+        let rest = &mut bytes[start..];
+        if memchr::memchr(0, rest).is_some_and(|end| names.contains(&rest[..end])) {
+            rest[..OURS.len()].copy_from_slice(OURS);
         }
     }
 }

@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
+use flate2::Compression;
 use minijinja::{Environment, UndefinedBehavior, Value, context};
 use xtask::needs::{self, Toolchain, need};
 use xtask::process::{cmd, exists, quiet, run, target as target_folder, words};
@@ -43,6 +44,7 @@ pub fn pack(
     target: &Target,
     tree: &Path,
     folder: &Path,
+    level: Compression,
 ) -> Result<Vec<PathBuf>, String> {
     if !target.triple.ends_with("-linux-gnu") {
         return Ok(Vec::new());
@@ -64,6 +66,7 @@ pub fn pack(
         name,
         version,
         architecture,
+        compression => level.level(),
         glibc => format!("2.{glibc}"),
         libgcc => imports.contains("[libgcc_s.so.1]"),
         authors => env!("CARGO_PKG_AUTHORS"),
@@ -136,7 +139,8 @@ fn pack_deb(root: &Path, tree: &Path, work: &Path, facts: &Value, to: &Path) -> 
     }
     quiet(cmd!("chmod +x postinst prerm postrm").current_dir(&control))?;
     normalise(work)?;
-    let mut build = cmd!("dpkg-deb --root-owner-group -Zgzip -z6 --build {work} {to}");
+    let level = facts.get_attr("compression").map_err(|e| e.to_string())?.to_string();
+    let mut build = cmd!("dpkg-deb --root-owner-group -Zgzip -z{level} --build {work} {to}");
     quiet(build.env("SOURCE_DATE_EPOCH", TIME_SECONDS.to_string())).map(drop)
 }
 

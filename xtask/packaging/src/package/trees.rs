@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use flate2::Compression;
 use xtask::cross::{self, Artifact};
 use xtask::process::{cmd, quiet, run, words};
 use xtask::targets::Target;
@@ -30,9 +31,13 @@ pub fn archive_of(tree: &Path, target: &Target) -> PathBuf {
     PathBuf::from(format!("{}.{ending}", tree.display()))
 }
 
-pub fn pack(tree: &Path, target: &Target) -> Result<PathBuf, String> {
+pub fn pack(tree: &Path, target: &Target, level: Compression) -> Result<PathBuf, String> {
     let path = archive_of(tree, target);
-    if target.is_windows() { archive::zip(tree, &path) } else { archive::tar_gz(tree, &path) }?;
+    if target.is_windows() {
+        archive::zip(tree, &path, level)
+    } else {
+        archive::tar_gz(tree, &path, level)
+    }?;
     Ok(path)
 }
 
@@ -72,8 +77,11 @@ fn with_library(
     let (root, built) = (builds.root, builds.folder(target, Artifact::Library)?);
     let tree = files::fresh(folder_of(name, target, folder))?;
     quiet(cmd!("sh {root}/packaging/c/install.sh {tree} {built}"))?;
+    let shared = tree.join(if target.is_windows() { "bin" } else { "lib" }).join(&target.library);
+    builds.copy_library(target, Artifact::Library, &shared)?;
+    let can_strip = target.is_linux() && cross::rust_tool("rust-objcopy").is_some();
     for library in files::inside(&tree.join("lib"), "kimberlite_ffi.a")? {
-        if !builds.is_local(target) {
+        if can_strip || !builds.is_local(target) {
             static_library::strip(root, target, &library)?;
         }
         static_library::rename_sqlite(&library)?;
@@ -94,7 +102,7 @@ pub fn programs(builds: &Builds<'_>, target: &Target, folder: &Path) -> Result<P
     let (root, built) = (builds.root, builds.folder(target, Artifact::Programs)?);
     let tree = files::fresh(folder_of("kimberlite", target, folder))?;
     for name in ["kimberlite", "kimberlite-server"].map(|name| target.program(name)) {
-        files::copy(&built.join(&name), &tree.join("bin").join(&name))?;
+        builds.copy_stripped(target, &built.join(&name), &tree.join("bin").join(&name))?;
     }
     licences(root, Artifact::Programs, target, &tree)?;
     files::copy(&root.join("packaging/cli/README.md"), &tree.join("README.md"))?;

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::path::Path;
 
+use flate2::Compression;
 use zip::result::ZipError;
 use zip::write::SimpleFileOptions;
 
@@ -28,6 +29,15 @@ pub fn write<'a>(
     path: &Path,
     entries: impl IntoIterator<Item = &'a (String, Vec<u8>)>,
 ) -> Result<(), String> {
+    write_at(Compression::default(), path, entries)
+}
+
+/// The same at another compression level.
+pub fn write_at<'a>(
+    level: Compression,
+    path: &Path,
+    entries: impl IntoIterator<Item = &'a (String, Vec<u8>)>,
+) -> Result<(), String> {
     let write = || {
         let mut archive = zip::ZipWriter::new(File::create(path)?);
         let options = SimpleFileOptions::DEFAULT.system(zip::System::Unix);
@@ -35,6 +45,7 @@ pub fn write<'a>(
             if name.ends_with('/') {
                 archive.add_directory(name.as_str(), options)?;
             } else {
+                let options = options.compression_level(Some(level.level().into()));
                 archive.start_file(name.as_str(), options)?;
                 archive.write_all(bytes)?;
             }

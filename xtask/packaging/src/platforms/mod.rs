@@ -6,7 +6,6 @@ mod musl_python;
 mod page;
 mod quickstarts;
 mod rooms;
-mod sizes;
 mod systems;
 
 use std::path::{Path, PathBuf};
@@ -79,7 +78,7 @@ struct Findings {
 
 /// Makes every package for every platform, and tries them.
 pub fn test(root: &Path) -> Result<(), String> {
-    let (packages, targets, profile) = (Vec::new(), Vec::new(), package::DEFAULT_PROFILE.into());
+    let (packages, targets, profile) = (Vec::new(), Vec::new(), package::RELEASE_PROFILE.into());
     package::prepare_and_make(
         root,
         &package::Options { packages, profile, targets, all_targets: true },
@@ -107,19 +106,12 @@ pub fn run(root: &Path, options: &Options) -> Result<(), String> {
     if !failures.is_empty() {
         return Err(failures.join("\n"));
     }
-    if all.len() == targets::all()?.len() {
-        sizes::check_package(root, &package::go::archive(root), sizes::GO_MODULE_BYTES)?;
-    }
     if options.write { page::write(root, &all) } else { Ok(()) }
 }
 
 fn try_platform(root: &Path, platform: Target) -> Result<Findings, String> {
     let packages = Packages::find(root, platform)?;
     let library_bytes = inspect_packages(root, &packages)?;
-    let profile = sizes::profile(root, &packages.wheel)?;
-    sizes::check(&packages.target.library, &profile, library_bytes, sizes::LIBRARY_BYTES)?;
-    sizes::check_package(root, &packages.wheel, sizes::WHEEL_BYTES)?;
-    sizes::check_package(root, &packages.npm_addon, sizes::ADDON_BYTES)?;
     let mut ran = Vec::new();
     let is_its = |kind: &&RoomKind| kind.triple() == packages.target.triple;
     for kind in RoomKind::value_variants().iter().filter(is_its) {

@@ -1,13 +1,11 @@
 //! Fills the table of docs/reference/platforms.md. A run replaces the rows of the platforms that it
 //! tried and keeps the others, because building all of them takes a small machine hours.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use xtask::files;
 use xtask::targets::{self, Target};
 
-use super::sizes::profile;
 use super::{Findings, Packages};
 use crate::package::{self, go};
 
@@ -15,7 +13,7 @@ const PAGE: &str = "docs/reference/platforms.md";
 const BEGIN: &str = "<!-- tried -->\n";
 const END: &str = "<!-- /tried -->";
 const HEAD: &str = "\
-| platform | inspected: commit, profile of the build | run | library | wheel | npm addon |
+| platform | inspected | tested | library | wheel | npm addon |
 | --- | --- | --- | --- | --- | --- |
 ";
 const GO_MODULE: &str = "The Go module with all its platforms:";
@@ -41,7 +39,7 @@ fn table(targets: &[Target], lines: Vec<&str>) -> String {
         let found = lines.iter().find(|line| line.starts_with(start));
         found.map_or_else(|| format!("{start} {rest}\n"), |line| format!("{line}\n"))
     };
-    let rows = targets.iter().map(|target| line(&name(target), "not yet | not tried | | | |"));
+    let rows = targets.iter().map(|target| line(&name(target), "not yet | not tested | | | |"));
     format!("{HEAD}{}\n{}", rows.collect::<String>(), line(GO_MODULE, &format!("{NO_SIZE}.")))
 }
 
@@ -50,37 +48,24 @@ fn name(target: &Target) -> String {
 }
 
 fn row(root: &Path, found: &Findings) -> Result<String, String> {
-    let Packages { target, c, programs, wheel, npm_addon, all_jar, .. } = &found.packages;
-    let each_once = |fact: fn(&Path, &Path) -> Result<String, String>| {
-        let facts = [c, programs, wheel, npm_addon, all_jar].map(|path| fact(root, path));
-        let facts: BTreeSet<String> = facts.into_iter().collect::<Result<_, _>>()?;
-        Ok::<_, String>(Vec::from_iter(facts).join(" and "))
-    };
+    let Packages { target, wheel, npm_addon, .. } = &found.packages;
     let rooms =
         found.ran.iter().map(|(kind, names)| format!("{}: {}", kind.title(), names.join(", ")));
     let rooms = rooms.collect::<Vec<_>>().join("; ");
     Ok(format!(
-        "{} {}, {} | {} | {} | {} | {} |",
+        "{} yes | {} | {} | {} | {} |",
         name(target),
-        each_once(commit)?,
-        each_once(profile)?,
-        if rooms.is_empty() { "not tried" } else { &rooms },
+        if rooms.is_empty() { "not tested" } else { &rooms },
         size(root, wheel, found.library_bytes)?,
         size(root, wheel, files::size(wheel)?)?,
         size(root, npm_addon, files::size(npm_addon)?)?,
     ))
 }
 
-/// The commit that a package was made from, which need not be this clone's.
-fn commit(root: &Path, package: &Path) -> Result<String, String> {
-    let note = files::read(&package::profile_note(&package::folder(root), package)?)?;
-    let commit = note.lines().find_map(|line| line.strip_prefix(package::COMMIT));
-    commit.map(String::from).ok_or(format!("{} names no commit; make it again", package.display()))
-}
-
 /// Only the size of a release says anything.
 fn size(root: &Path, package: &Path, bytes: u64) -> Result<String, String> {
-    let is_release = package::PUBLISHED_PROFILES.contains(&profile(root, package)?.as_str());
+    let note = files::read(&package::profile_note(&package::folder(root), package)?)?;
+    let is_release = note.lines().next() == Some(package::RELEASE_PROFILE);
     Ok(if is_release { format!("{:.2} MB", bytes as f64 / 1e6) } else { NO_SIZE.into() })
 }
 
@@ -96,7 +81,7 @@ mod tests {
         let (new, old, kept) = (row(1, "new"), row(1, "old"), row(0, "kept"));
         let text = table(targets, vec![&new, &kept, &old]);
         let lines: Vec<&str> = text.lines().skip(2).collect();
-        assert_eq!(lines[..3], [kept, new, row(2, "not yet | not tried | | | |")]);
+        assert_eq!(lines[..3], [kept, new, row(2, "not yet | not tested | | | |")]);
         assert_eq!(lines[4], "The Go module with all its platforms: not measured.");
     }
 }

@@ -51,7 +51,7 @@ pub fn run(root: &Path, room: &Room, packages: &Packages) -> Result<Vec<&'static
     )?;
     expect(room, again(&kimberlite).arg("verify").args(connect), "ok   notes")?;
 
-    let mut ran = vec!["server", "command"];
+    let mut ran = vec!["server", "CLI"];
     for (language, quickstart) in install(root, room, packages)? {
         println!("--- {language} in {}", room.kind.title());
         expect(room, again(&quickstart).arg("embedded:clinic"), "fracture")?;

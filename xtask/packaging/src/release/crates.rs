@@ -5,15 +5,15 @@ use std::process::Command;
 use std::time::Duration;
 
 use serde::Deserialize;
+use serde_json::json;
 use toml::{Table, Value};
 use xtask::files;
 use xtask::process::{Arguments, cargo, quiet, run, words};
 
-use super::{Found, Release, Step, VERSION, http};
+use super::{Found, Release, Step, VERSION, http, trusted};
 use crate::names::{BUILT, Names};
 use crate::package::checksums::sha256;
 use crate::package::contents::with_public_links;
-use crate::version;
 
 /// crates.io takes five new crates at once, and then one in ten minutes.
 const PAUSE: Duration = Duration::from_secs(125);
@@ -52,11 +52,63 @@ pub fn steps(release: &Release) -> Result<Vec<Step<'_>>, String> {
     for name in names {
         let path = folder.join(format!("target/package/{name}-{VERSION}.crate"));
         let (what, checksum) = (format!("crates.io: {name} {VERSION}"), sha256(&path)?);
-        let publish = words!("publish --no-verify --package {name}");
-        let send = move || patiently(PAUSE, || quiet(cargo_in(release, &publish)).map(drop));
-        steps.push(Step::new(what, move || find(release, &name, &checksum), send));
+        let (checked, sent) = (name.clone(), name.clone());
+        steps.push(Step::new(
+            what,
+            move || find(release, &name, &checksum),
+            move || check_token(release, &checked),
+            move || patiently(PAUSE, || send(release, &sent)),
+        ));
     }
     Ok(steps)
+}
+
+/// Trusted publishing cannot create a crate.
+fn is_trusted(release: &Release, name: &str) -> Result<bool, String> {
+    Ok(trusted::is_available(release) && versions(release, name)?.is_some())
+}
+
+fn token(release: &Release, name: &str) -> Result<String, String> {
+    if is_trusted(release, name)? {
+        let url = format!("{}/trusted_publishing/tokens", release.hosts.crates_api);
+        return trusted::exchange(release, "crates.io", &url, "token", |request, identity| {
+            request.json(&json!({ "jwt": identity }))
+        });
+    }
+    match release.secret("CARGO_REGISTRY_TOKEN") {
+        "" => Err("trusted publishing cannot create a crate; set CARGO_REGISTRY_TOKEN".into()),
+        token => Ok(token.into()),
+    }
+}
+
+fn check_token(release: &Release, name: &str) -> Result<(), String> {
+    let (api, token) = (&release.hosts.crates_api, token(release, name)?);
+    let request = |method, path| {
+        http::request(method, &format!("{api}/{path}")).header("Authorization", &token)
+    };
+    if !is_trusted(release, name)? {
+        // This endpoint authenticates a token before it declines to serve it. The request below
+        // would count against the user's rate limit for new crates.
+        return request("GET", "me").require(|status, body| {
+            status == 200 || body.contains("only be performed on the crates.io website")
+        });
+    }
+    // A token covers only the crates that trust the workflow, and does not say which. An upload
+    // of an empty archive fails with 403 for the others, and with 400 for these.
+    let metadata = json!({ "name": name, "vers": VERSION }).to_string();
+    let body = [&(metadata.len() as u32).to_le_bytes(), metadata.as_bytes(), &[0; 4]].concat();
+    let path = release.staging.join("crate-metadata");
+    std::fs::write(&path, body).map_err(files::named(&path))?;
+    request("PUT", "crates/new").file(&path).require(|status, _| status == 400)
+}
+
+fn send(release: &Release, name: &str) -> Result<(), String> {
+    let variable = match release.hosts.crates_registry {
+        "crates-io" => "CARGO_REGISTRY_TOKEN".into(),
+        other => format!("CARGO_REGISTRIES_{}_TOKEN", other.to_uppercase().replace('-', "_")),
+    };
+    let mut publish = cargo_in(release, words!("publish --no-verify --package {name}"));
+    quiet(publish.env(variable, token(release, name)?)).map(drop)
 }
 
 /// Repeats an upload that the registry has refused for coming too soon.
@@ -188,9 +240,12 @@ pub fn index_path(name: &str) -> String {
     }
 }
 
+fn versions(release: &Release, name: &str) -> Result<Option<String>, String> {
+    http::get(&format!("{}/{}", release.hosts.crates_index, index_path(name)))
+}
+
 fn find(release: &Release, name: &str, checksum: &str) -> Result<Found, String> {
-    let lines = http::get(&format!("{}/{}", release.hosts.crates_index, index_path(name)))?;
-    for line in lines.unwrap_or_default().lines() {
+    for line in versions(release, name)?.unwrap_or_default().lines() {
         let entry = http::json(line)?;
         if entry["vers"] == VERSION {
             return Ok(Found::by(entry["cksum"].as_str(), checksum));

@@ -18,7 +18,7 @@ pub fn draft(release: &Release) -> Step<'_> {
         })
     };
     let what = format!("GitHub: the {} files of v{VERSION}", files(release).count());
-    Step::new(what, find, || upload(release))
+    Step::new(what, find, || check_token(release), || upload(release))
 }
 
 /// Makes the page public.
@@ -32,7 +32,14 @@ pub fn announcement(release: &Release) -> Step<'_> {
         let request = request(release, "PATCH", text(&page["url"]));
         request.json(&json!({ "draft": false })).send().map(drop)
     };
-    Step::new(format!("GitHub: the page of v{VERSION}"), find, send)
+    Step::new(format!("GitHub: the page of v{VERSION}"), find, || check_token(release), send)
+}
+
+/// Generating notes needs the same permission as publishing a release, and stores nothing.
+fn check_token(release: &Release) -> Result<(), String> {
+    let url = format!("{}/generate-notes", release.hosts.github_releases);
+    let body = json!({ "tag_name": format!("v{VERSION}") });
+    request(release, "POST", &url).json(&body).send().map(drop)
 }
 
 fn request(release: &Release, method: &str, url: &str) -> Request {

@@ -38,9 +38,12 @@ pub fn step(release: &Release) -> Result<Step<'_>, String> {
         git.env("GIT_CONFIG_COUNT", "1").env("GIT_CONFIG_KEY_0", "http.extraHeader");
         quiet(git.env("GIT_CONFIG_VALUE_0", header).env("GIT_TERMINAL_PROMPT", "0"))
     };
+    // Anyone can list a public repository's tags, but a dry run needs write access.
+    let (rehearse, dry_run) = (remote.clone(), words!("push --dry-run {url} HEAD:{tag}"));
+    let check = move || rehearse(&dry_run).map(drop);
     let ask = remote.clone();
     let find = move || Ok(Found::by(ask(&list)?.split_whitespace().next(), commit.trim()));
-    Ok(Step::new(format!("Go: {module}@v{VERSION}"), find, move || remote(&push).map(drop)))
+    Ok(Step::new(format!("Go: {module}@v{VERSION}"), find, check, move || remote(&push).map(drop)))
 }
 
 /// Git with a fixed author and time, so that the same files give the same commit.

@@ -10,6 +10,9 @@ use xtask::process::cmd;
 /// How long a request may take, the upload of the largest package included.
 const TIMEOUT_S: &str = "900";
 
+/// crates.io requires one that identifies the client.
+const USER_AGENT: &str = concat!("kimberlite-release (", env!("CARGO_PKG_REPOSITORY"), ")");
+
 /// The lines of a configuration file of curl. It reads them from a pipe, so that no token shows
 /// among the arguments of a process.
 pub struct Request {
@@ -19,7 +22,7 @@ pub struct Request {
 
 pub fn request(method: &str, url: &str) -> Request {
     let request = Request { url: url.into(), options: String::new() };
-    request.option("url", url).option("request", method)
+    request.option("url", url).option("request", method).option("user-agent", USER_AGENT)
 }
 
 /// The body of a page; none if it does not exist.
@@ -32,7 +35,7 @@ pub fn json(text: &str) -> Result<Json, String> {
 }
 
 impl Request {
-    fn option(mut self, name: &str, value: &str) -> Request {
+    pub fn option(mut self, name: &str, value: &str) -> Request {
         let value = value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
         self.options += &format!("{name} = \"{value}\"\n");
         self
@@ -64,10 +67,28 @@ impl Request {
 
     /// The body of a successful answer.
     pub fn send(self) -> Result<String, String> {
-        self.exchange()?.ok_or_else(|| format!("{} answered 404", self.url))
+        self.exchange()?.ok_or_else(|| format!("{} returned 404", self.url))
+    }
+
+    /// Succeeds if the response's status and body are as expected, which may be an error response.
+    pub fn require(self, is_expected: impl Fn(u16, &str) -> bool) -> Result<(), String> {
+        let (status, body) = self.response()?;
+        if is_expected(status, &body) { Ok(()) } else { Err(self.failure(status, &body)) }
     }
 
     fn exchange(&self) -> Result<Option<String>, String> {
+        match self.response()? {
+            (200..300, body) => Ok(Some(body)),
+            (404, _) => Ok(None),
+            (status, body) => Err(self.failure(status, &body)),
+        }
+    }
+
+    fn failure(&self, status: u16, body: &str) -> String {
+        format!("{} returned {status}: {body}", self.url)
+    }
+
+    fn response(&self) -> Result<(u16, String), String> {
         let mut curl = cmd!("curl --silent --show-error --max-time {TIMEOUT_S} --config -");
         curl.args(["--write-out", "\n%{http_code}"]);
         curl.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -80,10 +101,7 @@ impl Request {
             return Err(format!("{url}: {}", String::from_utf8_lossy(&output.stderr).trim()));
         }
         let text = String::from_utf8_lossy(&output.stdout);
-        match text.rsplit_once('\n').unwrap_or_default() {
-            (body, status) if status.starts_with('2') => Ok(Some(body.into())),
-            (_, "404") => Ok(None),
-            (body, status) => Err(format!("{url} answered {status}: {body}")),
-        }
+        let (body, status) = text.rsplit_once('\n').unwrap_or_default();
+        Ok((status.parse().map_err(|e| format!("{url}: invalid HTTP status: {e}"))?, body.into()))
     }
 }

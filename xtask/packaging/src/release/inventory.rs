@@ -11,7 +11,7 @@ use xtask::targets::{self, Target};
 use super::{VERSION, archive};
 use crate::package::checksums::sha256;
 use crate::package::go::MODULE;
-use crate::package::{INSTALLED_NAME, PARTIAL, PUBLISHED_PROFILES, profile_note, system};
+use crate::package::{INSTALLED_NAME, PARTIAL, RELEASE_PROFILE, profile_note, system};
 
 pub const CHECKSUMS: &str = "SHA256SUMS";
 
@@ -82,6 +82,11 @@ pub fn required(targets: &[Target]) -> Result<Vec<String>, String> {
     Ok(bills.chain(names.clone()).collect())
 }
 
+/// Whether a file only describes a package, as an SBOM or a Go proxy's index files do.
+pub fn is_metadata(name: &str) -> bool {
+    [".cdx.json", ".mod", ".info"].iter().any(|end| name.ends_with(end))
+}
+
 pub fn sha1(path: &Path) -> Result<String, String> {
     Ok(hex(&Sha1::digest(files::read_bytes(path)?)))
 }
@@ -134,8 +139,13 @@ impl Inventory {
         if !name.contains(VERSION) {
             return Err(format!("{name} is not of version {VERSION}"));
         }
-        let note = files::read(&profile_note(&self.folder, &path)?).unwrap_or_default();
-        if let Some(profile) = note.lines().next().filter(|it| !PUBLISHED_PROFILES.contains(it)) {
+        if is_metadata(name) {
+            return Ok(());
+        }
+        let note = files::read(&profile_note(&self.folder, &path)?)
+            .map_err(|e| format!("{name} has no profile note, so it may be a test build: {e}"))?;
+        let profile = note.lines().next().ok_or(format!("{name} has an empty profile note"))?;
+        if profile != RELEASE_PROFILE {
             return Err(format!("{name} is left from a build of the profile {profile}; delete it"));
         }
         // A jar or a module has the same name however few platforms it holds.
@@ -216,6 +226,18 @@ mod tests {
         assert!(error.contains("nupkg is left from a build of the profile fast"), "{error}");
         assert!(error.contains(".zip is left from a run without --all-targets"), "{error}");
         assert!(!error.contains(&sdist()), "{error}");
+    }
+
+    /// Without its note, a test build cannot be told from a release.
+    #[test]
+    fn a_package_without_a_profile_note_is_refused() {
+        let error = refusal(|folder, _| {
+            let note = |name: String| profile_note(folder, Path::new(&name)).unwrap();
+            std::fs::remove_file(note(nupkg())).unwrap();
+            files::write(&note(go_archive()), "").unwrap();
+        });
+        assert!(error.contains(".nupkg has no profile note"), "{error}");
+        assert!(error.contains(".zip has an empty profile note"), "{error}");
     }
 
     /// The name inside a .deb or an image is fixed when it is made.

@@ -1,7 +1,7 @@
 //! Maven Central: the jars and the POM, signed, as one bundle for its Publisher Portal, which
 //! publishes all of them or none.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use md5::{Digest, Md5};
@@ -23,6 +23,8 @@ const PAUSE: Duration = Duration::from_secs(20);
 const BUILT_GROUP: &str = "com.kimberlite";
 const BUILT_ARTIFACT: &str = "kimberlite-client";
 
+const BUNDLE: &str = "maven/bundle.zip";
+
 pub fn step(release: &Release) -> Result<Step<'_>, String> {
     let Release { root, packages, names, staging, .. } = release;
     let (group, artifact) = (&names.maven_group, names.of(BUILT_ARTIFACT));
@@ -40,8 +42,14 @@ pub fn step(release: &Release) -> Result<Step<'_>, String> {
     let checksum = sha1(&folder.join(&jar))?;
     let url = format!("{}/{place}/{jar}.sha1", release.hosts.maven_files);
     let find = move || Ok(Found::by(http::get(&url)?.as_deref().map(str::trim), &checksum));
-    let send = move || send(release, &bundle(release, &folder, &place)?);
-    Ok(Step::new(format!("Maven Central: {group}:{artifact}:{VERSION}"), find, send))
+    let query = format!("published?namespace={group}&name={artifact}&version={VERSION}");
+    // Signing the bundle is the check of the key and its passphrase.
+    let check = move || {
+        request(release, "GET", &query).send()?;
+        bundle(release, &folder, &place)
+    };
+    let send = || send(release, &release.staging.join(BUNDLE));
+    Ok(Step::new(format!("Maven Central: {group}:{artifact}:{VERSION}"), find, check, send))
 }
 
 /// A POM, its properties or their path under other coordinates. The project's own come before those of its
@@ -97,30 +105,32 @@ impl Drop for Keyring {
 }
 
 /// Packs the folder's files, each with its signature and checksums, below `place`.
-fn bundle(release: &Release, folder: &Path, place: &str) -> Result<PathBuf, String> {
+fn bundle(release: &Release, folder: &Path, place: &str) -> Result<(), String> {
     let keyring = Keyring::new(release.secret(PASSPHRASE))?;
     keyring.import(release.secret("MAVEN_GPG_KEY")).map_err(|e| format!("MAVEN_GPG_KEY: {e}"))?;
     let mut entries = Vec::new();
     for path in files::inside(folder, "")? {
         let name = format!("{place}/{}", path.file_name().unwrap_or_default().to_string_lossy());
         let bytes = files::read_bytes(&path)?;
-        let signature = keyring.gpg(words!("--armor --output - --detach-sign {path}"))?;
+        let signature = keyring
+            .gpg(words!("--armor --output - --detach-sign {path}"))
+            .map_err(|e| format!("cannot sign with MAVEN_GPG_KEY and {PASSPHRASE}: {e}"))?;
         entries.push(Entry::new(format!("{name}.asc"), signature));
         entries.push(Entry::new(format!("{name}.md5"), hex(&Md5::digest(&bytes))));
         entries.push(Entry::new(format!("{name}.sha1"), sha1(&path)?));
         entries.push(Entry::new(name, bytes));
     }
-    let path = release.staging.join("maven/bundle.zip");
-    archive::write(&path, &entries)?;
-    Ok(path)
+    archive::write(&release.staging.join(BUNDLE), &entries)
+}
+
+fn request(release: &Release, method: &str, path: &str) -> http::Request {
+    let url = format!("{}/{path}", release.hosts.maven_portal);
+    http::request(method, &url).bearer(release.secret("MAVEN_CENTRAL_TOKEN"))
 }
 
 /// Waits until the bundle is published: before that, a second run could not find it.
 fn send(release: &Release, bundle: &Path) -> Result<(), String> {
-    let post = |path: &str| {
-        let url = format!("{}/{path}", release.hosts.maven_portal);
-        http::request("POST", &url).bearer(release.secret("MAVEN_CENTRAL_TOKEN"))
-    };
+    let post = |path: &str| request(release, "POST", path);
     let id = post("upload?publishingType=AUTOMATIC").form("bundle", bundle).send()?;
     let (id, start) = (id.trim(), Instant::now());
     while start.elapsed() < TIMEOUT {

@@ -17,6 +17,7 @@ mod nuget;
 mod pypi;
 mod readiness;
 mod rehearsal;
+mod trusted;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -75,6 +76,7 @@ struct Release {
     hosts: Hosts,
     /// The variables that hold tokens and keys; Cargo reads its own from them.
     variables: BTreeMap<String, String>,
+    tokens: trusted::Tokens,
     twine: PathBuf,
     verify_crates: bool,
 }
@@ -109,6 +111,8 @@ impl Found {
 struct Step<'a> {
     what: String,
     find: Box<dyn Fn() -> Result<Found, String> + 'a>,
+    /// Validates the credentials without publishing anything.
+    check: Box<dyn Fn() -> Result<(), String> + 'a>,
     send: Box<dyn Fn() -> Result<(), String> + 'a>,
 }
 
@@ -116,9 +120,10 @@ impl<'a> Step<'a> {
     fn new(
         what: String,
         find: impl Fn() -> Result<Found, String> + 'a,
+        check: impl Fn() -> Result<(), String> + 'a,
         send: impl Fn() -> Result<(), String> + 'a,
     ) -> Step<'a> {
-        Step { what, find: Box::new(find), send: Box::new(send) }
+        Step { what, find: Box::new(find), check: Box::new(check), send: Box::new(send) }
     }
 }
 
@@ -139,6 +144,7 @@ pub fn run(root: &Path, options: &Options) -> Result<(), String> {
         hosts: Hosts::public(&names),
         names,
         variables: readiness::secrets_of_environment(),
+        tokens: trusted::Tokens::reused_for(trusted::REUSE),
         twine: pypi::install_twine(root)?,
         verify_crates: !options.no_verify,
     };
@@ -186,20 +192,24 @@ fn publish(release: &Release, registries: &[Registry]) -> Result<(), String> {
     if !obstacles.is_empty() {
         return Err(refusal(&obstacles));
     }
-    let (mut missing, mut taken) = (Vec::new(), Vec::new());
+    let (mut missing, mut problems) = (Vec::new(), Vec::new());
     for step in plan(release, registries)? {
         match (step.find)().map_err(|e| refusal(&[format!("{}: {e}", step.what)]))? {
             Found::Nothing => missing.push(step),
             Found::Same => println!("already there: {}", step.what),
-            Found::Other => taken.push(format!(
+            Found::Other => problems.push(format!(
                 "{} exists with other contents. Use the files of the run that published it, or \
                  choose another version or name.",
                 step.what
             )),
         }
     }
-    if !taken.is_empty() {
-        return Err(refusal(&taken));
+    for step in &missing {
+        let rejected = (step.check)().err();
+        problems.extend(rejected.map(|e| format!("{}: credential check failed: {e}", step.what)));
+    }
+    if !problems.is_empty() {
+        return Err(refusal(&problems));
     }
     for (i, step) in missing.iter().enumerate() {
         println!("{}/{} publishing {}", i + 1, missing.len(), step.what);

@@ -2,9 +2,11 @@
 
 use std::path::Path;
 
+use serde_json::json;
+
 use super::archive::{self, Entry};
 use super::hosts::REPOSITORY;
-use super::{Found, Release, Step, VERSION, http, inventory};
+use super::{Found, Release, Step, VERSION, http, inventory, trusted};
 
 const BUILT_ID: &str = "Kimberlite.Client";
 
@@ -15,7 +17,8 @@ pub fn step(release: &Release) -> Result<Step<'_>, String> {
         entries.iter_mut().for_each(|entry| rename(entry, &id));
     })?;
     let what = format!("NuGet: {id} {VERSION}");
-    Ok(Step::new(what, move || find(release, &id.to_lowercase()), move || send(release, &path)))
+    let find = move || find(release, &id.to_lowercase());
+    Ok(Step::new(what, find, || check_key(release), move || send(release, &path)))
 }
 
 /// Renames the package, and neither the assembly nor its namespace.
@@ -41,9 +44,32 @@ fn find(release: &Release, id: &str) -> Result<Found, String> {
     })
 }
 
+pub fn key(release: &Release) -> Result<String, String> {
+    if !trusted::is_available(release) {
+        return Ok(release.secret("NUGET_API_KEY").into());
+    }
+    let url = format!("{}/token", release.hosts.nuget_api);
+    let body = json!({ "username": release.secret("NUGET_USER"), "tokenType": "ApiKey" });
+    trusted::exchange(release, "https://www.nuget.org", &url, "apiKey", |request, identity| {
+        request.bearer(identity).json(&body)
+    })
+}
+
+fn request(release: &Release, method: &str, path: &str) -> Result<http::Request, String> {
+    Ok(http::request(method, &format!("{}/{path}", release.hosts.nuget_api))
+        .header("X-NuGet-ApiKey", &key(release)?)
+        .header("X-NuGet-Protocol-Version", "4.1.0"))
+}
+
+fn check_key(release: &Release) -> Result<(), String> {
+    if trusted::is_available(release) {
+        return key(release).map(drop);
+    }
+    // Only a key that may push gets a verification key.
+    let path = format!("package/create-verification-key/{}", release.names.nuget());
+    request(release, "POST", &path)?.header("Content-Length", "0").send().map(drop)
+}
+
 fn send(release: &Release, path: &Path) -> Result<(), String> {
-    let push = http::request("PUT", &release.hosts.nuget_push)
-        .header("X-NuGet-ApiKey", release.secret("NUGET_API_KEY"))
-        .header("X-NuGet-Protocol-Version", "4.1.0");
-    push.form("package", path).send().map(drop)
+    request(release, "PUT", "package")?.form("package", path).send().map(drop)
 }

@@ -3,12 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use base64::prelude::*;
+use serde_json::json;
 use sha2::{Digest, Sha256};
 use xtask::process::{cmd, quiet};
 use xtask::python;
 
 use super::archive::{self, Entry};
-use super::{Found, Release, Step, VERSION, http, inventory};
+use super::{Found, Release, Step, VERSION, http, inventory, trusted};
 use crate::names::{BUILT, Names};
 use crate::package::checksums::sha256;
 
@@ -33,7 +34,7 @@ pub fn steps(release: &Release) -> Result<Vec<Step<'_>>, String> {
         let checksum = sha256(&path)?;
         let what = format!("PyPI: {file}");
         let find = move || find(release, &file, &checksum);
-        steps.push(Step::new(what, find, move || send(release, &path)));
+        steps.push(Step::new(what, find, || check_token(release), move || send(release, &path)));
     }
     quiet(cmd!("{twine} --no-color check --strict {paths...}"))?;
     Ok(steps)
@@ -74,10 +75,31 @@ fn find(release: &Release, file: &str, checksum: &str) -> Result<Found, String> 
     Ok(Found::by(entry.and_then(|entry| entry["digests"]["sha256"].as_str()), checksum))
 }
 
+fn token(release: &Release) -> Result<String, String> {
+    if !trusted::is_available(release) {
+        return Ok(release.secret("PYPI_TOKEN").into());
+    }
+    trusted::exchange(release, "pypi", &release.hosts.pypi_tokens, "token", |request, identity| {
+        request.json(&json!({ "token": identity }))
+    })
+}
+
+fn check_token(release: &Release) -> Result<(), String> {
+    let token = token(release)?;
+    if trusted::is_available(release) {
+        return Ok(());
+    }
+    // Tokens work only for uploads. An empty one fails with 400, or with 403 for an unknown token.
+    http::request("POST", &format!("{}/", release.hosts.pypi_upload))
+        .option("user", &format!("__token__:{token}"))
+        .option("form-string", ":action=file_upload")
+        .require(|status, _| status == 400)
+}
+
 fn send(release: &Release, path: &Path) -> Result<(), String> {
     let (twine, url) = (&release.twine, &release.hosts.pypi_upload);
     let mut upload = cmd!("{twine} --no-color upload --non-interactive --disable-progress-bar");
     upload.args(["--repository-url", &format!("{url}/")]).arg(path);
-    upload.env("TWINE_USERNAME", "__token__").env("TWINE_PASSWORD", release.secret("PYPI_TOKEN"));
+    upload.env("TWINE_USERNAME", "__token__").env("TWINE_PASSWORD", token(release)?);
     quiet(upload).map(drop)
 }

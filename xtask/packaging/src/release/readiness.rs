@@ -6,7 +6,7 @@ use std::path::Path;
 use xtask::files;
 use xtask::process::{cmd, or_all, quiet};
 
-use super::{Registry, Release, VERSION};
+use super::{Registry, Release, VERSION, trusted};
 use crate::names::{self, Names};
 use crate::version::UNRELEASED;
 
@@ -15,9 +15,11 @@ pub const PASSPHRASE: &str = "MAVEN_GPG_PASSPHRASE";
 
 const UNPUBLISHED: &str = "published yet";
 
-/// The variables that an upload to a registry needs.
-pub fn secrets(registry: Registry) -> &'static [&'static str] {
+/// The variables that an upload to a registry needs, with or without trusted publishing.
+pub fn secrets(registry: Registry, is_trusted: bool) -> &'static [&'static str] {
     match registry {
+        Registry::Crates | Registry::Pypi | Registry::Npm if is_trusted => &[],
+        Registry::Nuget if is_trusted => &["NUGET_USER"],
         Registry::Maven => &["MAVEN_CENTRAL_TOKEN", "MAVEN_GPG_KEY"],
         Registry::Crates => &["CARGO_REGISTRY_TOKEN"],
         Registry::Pypi => &["PYPI_TOKEN"],
@@ -29,14 +31,16 @@ pub fn secrets(registry: Registry) -> &'static [&'static str] {
 }
 
 pub fn secrets_of_environment() -> BTreeMap<String, String> {
-    let names = or_all(&[]).iter().flat_map(|&registry| secrets(registry)).chain([&PASSPHRASE]);
+    let names = or_all(&[]).iter().flat_map(|&one| [secrets(one, false), secrets(one, true)]);
+    let names = names.flatten().chain(&[PASSPHRASE, trusted::REQUEST_URL, trusted::REQUEST_TOKEN]);
     names.filter_map(|&name| Some((name.into(), std::env::var(name).ok()?))).collect()
 }
 
 /// Everything that is in the way, each with its cure.
 pub fn obstacles(release: &Release, registries: &[Registry]) -> Vec<String> {
     let mut obstacles = obstacles_of_commit(&release.root, &release.names);
-    let needed = registries.iter().flat_map(|&registry| secrets(registry)).copied();
+    let is_trusted = trusted::is_available(release);
+    let needed = registries.iter().flat_map(|&registry| secrets(registry, is_trusted)).copied();
     let unset: Vec<&str> = needed.filter(|name| release.secret(name).is_empty()).collect();
     if !unset.is_empty() {
         obstacles.push(format!("these variables are empty; set them: {}", unset.join(", ")));

@@ -1,11 +1,13 @@
 //! The tests of a release: the real clients publish sample packages under another name to a
 //! stand-in of the registries, and the real crates pass Cargo's dry run.
 
+mod credentials;
 pub(super) mod samples;
 mod stand_in;
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 use serde_json::json;
 use xtask::process::{or_all, quiet, target, words};
@@ -14,7 +16,7 @@ use xtask::{files, python, targets};
 use super::hosts::Hosts;
 use super::inventory::{self, Inventory};
 use super::maven::Keyring;
-use super::{Registry, Release, VERSION, dry_run, go, publish, pypi, readiness};
+use super::{Registry, Release, VERSION, dry_run, go, publish, pypi, readiness, trusted};
 use crate::names::Names;
 use stand_in::{StandIn, TOKEN, unzipped};
 
@@ -46,6 +48,10 @@ pub fn test(root: &Path) -> Result<(), String> {
     let mut release = sample_release(root, &folder, &stand_in.url, &keyring)?;
     println!("--- a dry run, and releases that must not begin");
     nothing_is_sent_too_early(&mut release, &stand_in)?;
+    println!("--- invalid credentials");
+    credentials::stored_tokens_are_checked(&mut release, &stand_in)?;
+    credentials::use_trusted_publishing(&mut release, &stand_in);
+    credentials::trusted_publishers_are_checked(&mut release, &stand_in)?;
     println!("--- a release that is interrupted three times");
     is_taken_up(&release, &stand_in)?;
     println!("--- what arrived");
@@ -74,11 +80,13 @@ fn sample_release(
         maven_portal: format!("{url}/maven"),
         crates_registry: "stand-in",
         crates_index: format!("{url}/crates/index"),
+        crates_api: format!("{url}/crates/api/v1"),
+        pypi_tokens: format!("{url}/pypi/mint-token"),
         pypi_projects: format!("{url}/pypi"),
         pypi_upload: format!("{url}/pypi/legacy"),
         npm: format!("{url}/npm"),
         nuget_files: format!("{url}/nuget/files"),
-        nuget_push: format!("{url}/nuget/package"),
+        nuget_api: format!("{url}/nuget"),
         go_repository: folder.join("module.git").display().to_string(),
         github_releases: format!("{url}/github/releases"),
     };
@@ -86,13 +94,12 @@ fn sample_release(
     samples::repository(root, &folder.join("repository"), &hosts.crates_index)?;
     samples::packages(&folder.join("packages"))?;
     keyring.gpg(words!("--quick-generate-key rehearsal ed25519 sign never"))?;
-    let tokens = or_all(&[]).iter().flat_map(|&registry| readiness::secrets(registry));
+    let tokens = or_all(&[]).iter().flat_map(|&registry| readiness::secrets(registry, false));
     let mut variables: BTreeMap<String, String> =
         tokens.map(|&name| (name.into(), TOKEN.into())).collect();
     for (name, value) in [
         ("MAVEN_GPG_KEY", keyring.gpg(words!("--armor --export-secret-keys"))?),
         (readiness::PASSPHRASE, "a passphrase".into()),
-        ("CARGO_REGISTRIES_STAND_IN_TOKEN", TOKEN.into()),
         // The user's would keep an index for every port that the stand-in ever had.
         ("CARGO_HOME", folder.join("cargo").display().to_string()),
     ] {
@@ -105,6 +112,7 @@ fn sample_release(
         names: Names { name: NAME.into(), maven_group: "org.example".into(), settled: true },
         hosts,
         variables,
+        tokens: trusted::Tokens::reused_for(Duration::ZERO),
         twine: pypi::install_twine(root)?,
         verify_crates: true,
     })

@@ -6,8 +6,8 @@ use serde_json::json;
 use xtask::process::{quiet, words};
 use xtask::{files, targets};
 
-use crate::package::checksums;
 use crate::package::go::MODULE;
+use crate::package::{RELEASE_PROFILE, checksums, profile_note};
 use crate::release::archive::{self, Entry};
 use crate::release::hosts::REPOSITORY;
 use crate::release::inventory;
@@ -18,6 +18,9 @@ pub fn packages(folder: &Path) -> Result<(), String> {
     let names = inventory::required(&targets::all()?)?;
     for name in &names {
         archive::write(&folder.join(name), &contents(name))?;
+        if !inventory::is_metadata(name) {
+            files::write(&profile_note(folder, Path::new(name))?, RELEASE_PROFILE)?;
+        }
     }
     list(folder, &names)
 }

@@ -1,7 +1,7 @@
 //! One HTTP server on loopback that stands in for every registry. Like them, it demands a token,
 //! takes each package once, and tells the checksums of what it has received.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,8 +14,11 @@ use xtask::files::hex;
 use crate::release::VERSION;
 use crate::release::crates::index_path;
 
-/// The token of every registry.
+/// The stored token of every registry.
 pub const TOKEN: &str = "stand-in-token";
+
+/// GitHub accepts it for reading only.
+pub const READ_ONLY_TOKEN: &str = "read-only";
 
 /// It lives as long as the process.
 pub struct StandIn {
@@ -33,6 +36,12 @@ pub struct State {
     pub refused: Option<String>,
     /// What GET returns, by path.
     pub pages: BTreeMap<String, Vec<u8>>,
+    /// The registries and packages for which the workflow is not a trusted publisher.
+    pub untrusted: Vec<String>,
+    /// Unused identity tokens, with their audiences.
+    identities: BTreeMap<String, String>,
+    /// Unexpired tokens of trusted publishing. Each begins with its registry.
+    issued: BTreeSet<String>,
     wheels: Vec<Json>,
     /// The page on GitHub.
     pub release: Option<Json>,
@@ -41,7 +50,7 @@ pub struct State {
 struct Request {
     method: String,
     path: String,
-    has_token: bool,
+    token: String,
     body: Vec<u8>,
 }
 
@@ -75,6 +84,9 @@ fn serve(mut stream: &TcpStream, state: &Mutex<State>) -> Option<()> {
     let request = read(stream)?;
     let (status, body) = match state.lock().ok()?.answer(&request) {
         Ok(body) => (200, body),
+        Err(403) if request.path.ends_with("/me") => {
+            (403, b"this action can only be performed on the crates.io website".to_vec())
+        }
         Err(status) => (status, b"{}".to_vec()),
     };
     let head = format!("Content-Length: {}\r\nConnection: close", body.len());
@@ -100,16 +112,17 @@ fn read(mut stream: &TcpStream) -> Option<Request> {
     let mut body = vec![0; header("content-length").unwrap_or("0").parse().ok()?];
     reader.read_exact(&mut body).ok()?;
     let path = parsed.path?.to_string();
-    let has_token = match path.split('/').nth(1)? {
-        "nuget" => header("x-nuget-apikey") == Some(TOKEN),
-        "crates" => header("authorization") == Some(TOKEN),
-        "pypi" => {
-            let login = BASE64_STANDARD.encode(format!("__token__:{TOKEN}"));
-            header("authorization") == Some(&format!("Basic {login}"))
-        }
-        _ => header("authorization") == Some(&format!("Bearer {TOKEN}")),
+    let credential = |scheme| header("authorization")?.strip_prefix(scheme).map(String::from);
+    let token = match path.split('/').nth(1)? {
+        "nuget" if path != "/nuget/token" => header("x-nuget-apikey").map(String::from),
+        "crates" => credential(""),
+        "pypi" => credential("Basic ").and_then(|login| {
+            let login = String::from_utf8(BASE64_STANDARD.decode(login).ok()?).ok()?;
+            login.strip_prefix("__token__:").map(String::from)
+        }),
+        _ => credential("Bearer "),
     };
-    Some(Request { method: parsed.method?.into(), path, has_token, body })
+    Some(Request { method: parsed.method?.into(), path, token: token.unwrap_or_default(), body })
 }
 
 /// The name and the bytes of the file that a form has in this field.
@@ -148,23 +161,66 @@ fn parsed(body: &[u8]) -> Result<Json, u16> {
 }
 
 impl State {
-    fn answer(&mut self, Request { method, path, has_token, body }: &Request) -> Answer {
+    fn answer(&mut self, request: &Request) -> Answer {
+        let Request { method, path, token, body } = request;
         self.requests += 1;
-        if method == "GET" && !path.starts_with("/github/") {
+        let registry = path.split('/').nth(1).unwrap_or_default();
+        if let Some(answer) = self.exchange(registry, request) {
+            return answer;
+        }
+        let private = ["/github/", "/maven/published?", "/crates/api/", "/npm/-/"];
+        if method == "GET" && !private.iter().any(|start| path.starts_with(start)) {
             return self.pages.get(path).cloned().ok_or(404);
         }
-        if !has_token {
+        let is_issued = self.issued.contains(token) && token.starts_with(registry);
+        let may_read = token == READ_ONLY_TOKEN && method == "GET" && registry == "github";
+        if token != TOKEN && !is_issued && !may_read {
             return Err(401);
         }
+        if let Some(audience) = path.strip_prefix("/github/oidc?v=1&audience=") {
+            let identity = format!("identity-{}", self.requests);
+            self.identities.insert(identity.clone(), audience.into());
+            return Ok(json!({ "value": identity }).to_string().into());
+        }
         match (method.as_str(), path.as_str()) {
+            ("GET", "/crates/api/v1/me") => Err(403),
+            ("GET", "/npm/-/whoami") | ("POST", "/github/releases/generate-notes") => Ok(vec![]),
+            ("GET", _) if registry == "maven" => Ok(br#"{"published":false}"#.into()),
+            ("POST", _) if path.starts_with("/nuget/package/create-verification-key/") => {
+                Ok(vec![])
+            }
             ("POST", "/maven/upload?publishingType=AUTOMATIC") => self.bundle(body),
             ("POST", "/maven/status?id=7") => Ok(br#"{"deploymentState":"PUBLISHED"}"#.into()),
-            ("PUT", "/crates/api/v1/crates/new") => self.krate(body),
+            ("PUT", "/crates/api/v1/crates/new") => self.krate(body, is_issued),
             ("POST", "/pypi/legacy/") => self.wheel(body),
             ("PUT", "/nuget/package") => self.nupkg(body),
             ("PUT", _) if path.starts_with("/npm/") => self.tarball(path, &parsed(body)?),
             _ => self.github(method, path, body),
         }
+    }
+
+    /// Issues a token for an identity, once. Returns `None` if the request is not an exchange.
+    fn exchange(&mut self, registry: &str, request: &Request) -> Option<Answer> {
+        let (body, bearer) = (parsed(&request.body).unwrap_or_default(), request.token.as_str());
+        let package = request.path.strip_prefix("/npm/-/npm/v1/oidc/token/exchange/package/");
+        let (identity, audience, field) = match request.path.as_str() {
+            "/crates/api/v1/trusted_publishing/tokens" => {
+                (body["jwt"].as_str()?, "crates.io", "token")
+            }
+            "/pypi/mint-token" => (body["token"].as_str()?, "pypi", "token"),
+            "/nuget/token" if body["username"] == "owner" => {
+                (bearer, "https%3A%2F%2Fwww.nuget.org", "apiKey")
+            }
+            _ => package.map(|_| (bearer, "npm%3Aregistry.npmjs.org", "token"))?,
+        };
+        if self.identities.remove(identity).as_deref() != Some(audience)
+            || self.untrusted.iter().any(|name| name == package.unwrap_or(registry))
+        {
+            return Some(Err(401));
+        }
+        let token = format!("{registry}-{}", self.requests);
+        self.issued.insert(token.clone());
+        Some(Ok(json!({ field: token }).to_string().into()))
     }
 
     fn take(&mut self, name: String, bytes: &[u8]) -> Answer {
@@ -174,6 +230,8 @@ impl State {
         if self.uploads.iter().any(|(taken, _)| *taken == name) {
             return Err(409);
         }
+        // Every upload takes so long that all tokens issued before it expire.
+        self.issued.clear();
         self.uploads.push((name, bytes.into()));
         Ok(b"{}".into())
     }
@@ -186,9 +244,15 @@ impl State {
         Ok(b"7".into())
     }
 
-    fn krate(&mut self, mut body: &[u8]) -> Answer {
+    fn krate(&mut self, mut body: &[u8], is_issued: bool) -> Answer {
         let manifest = parsed(counted(&mut body).ok_or(400_u16)?)?;
-        let (name, bytes) = manifest["name"].as_str().zip(counted(&mut body)).ok_or(400_u16)?;
+        let name = manifest["name"].as_str().ok_or(400_u16)?;
+        // An existing crate accepts only its trusted publisher, and a new one only a stored token.
+        let exists = self.pages.contains_key(&format!("/crates/index/{}", index_path(name)));
+        if exists != is_issued || self.untrusted.iter().any(|untrusted| untrusted == name) {
+            return Err(403);
+        }
+        let bytes = counted(&mut body).filter(|bytes| !bytes.is_empty()).ok_or(400_u16)?;
         let answer = self.take(format!("{name}.crate"), bytes)?;
         let checksum = hex(&Sha256::digest(bytes));
         let entry =
