@@ -80,7 +80,7 @@ namespace Kimberlite.Client
         /// <summary>Refuses a lone surrogate, instead of replacing it.</summary>
         private sealed class StrictText : JsonConverter<string>
         {
-            public override string Read(
+            public override string? Read(
                 ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
                 reader.GetString();
 

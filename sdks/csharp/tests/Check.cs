@@ -1,5 +1,6 @@
 using System;
 using System.Collections.Generic;
+using System.Diagnostics;
 using System.Linq;
 using System.Threading.Tasks;
 
@@ -35,6 +36,20 @@ namespace Kimberlite.Client.Tests
 
         internal static void Contains(string part, string text) =>
             True(text.Contains(part), $"{part} is missing in: {text}");
+
+        /// <summary>Polls until a condition holds; the limit only ends a failing test.</summary>
+        internal static async Task EventuallyAsync(string what, Func<Task<bool>> holds)
+        {
+            var clock = Stopwatch.StartNew();
+            while (!await holds())
+            {
+                True(clock.Elapsed < TimeSpan.FromMinutes(2), $"timed out waiting until {what}");
+                await Task.Delay(10);
+            }
+        }
+
+        internal static Task EventuallyAsync(string what, Func<bool> holds) =>
+            EventuallyAsync(what, () => Task.FromResult(holds()));
 
         /// <summary>Returns the exception that a call must throw, of this class or a
         /// subclass.</summary>

@@ -186,11 +186,9 @@ namespace Kimberlite.Client.Tests
             StreamId stream = await client.CreateStreamAsync("events", DataClass.NonPhi);
             Waiting.Client = client;
             string sql = $"SELECT {stream} AS id UNION ALL SELECT {stream}";
-            Task query = client.QueryAsync<Waiting>(sql);
-            Check.True(await Task.WhenAny(query, Task.Delay(30_000)) == query, "it hangs");
+            await client.QueryAsync<Waiting>(sql);
             await using RowCursor<Waiting> cursor = await client.QueryCursorAsync<Waiting>(sql);
-            Task rows = cursor.GetAsyncEnumerator().MoveNextAsync().AsTask();
-            Check.True(await Task.WhenAny(rows, Task.Delay(30_000)) == rows, "the cursor hangs");
+            await cursor.GetAsyncEnumerator().MoveNextAsync();
             Check.Equal(4L, (await client.GetStreamAsync(stream)).NextOffset);
         }
 
@@ -288,17 +286,22 @@ namespace Kimberlite.Client.Tests
             for (int round = 0; round < 20; round++)
             {
                 (KimberliteClient client, StreamId stream) = await ClientTests.OpenAsync();
+                using var appended = new SemaphoreSlim(0);
                 List<Task> callers = Enumerable.Range(0, 8).Select(_ => Task.Run(async () =>
                 {
                     while (true)
                     {
                         await client.AppendAsync(stream, new byte[10]);
+                        appended.Release();
                         await client.ForEachPageAsync(stream, page => page.Sum(one => one.Size));
                         await client.QueryAsync("SELECT COUNT(*) FROM events");
                     }
                 })).ToList();
-                await client.AppendAsync(stream, new byte[1]);
-                await Task.Delay(round);
+                // Each round closes after the callers have made more progress.
+                for (int i = 0; i <= round; i++)
+                {
+                    await appended.WaitAsync();
+                }
                 await client.DisposeAsync();
                 foreach (Task caller in callers)
                 {
@@ -316,32 +319,29 @@ namespace Kimberlite.Client.Tests
             KimberliteLog.SetCallback(line => lines.Enqueue(line.Message), LogLevel.Warn);
             string address = $"memory:{Guid.NewGuid():N}";
             Forget(address);
-            bool gone = false;
-            for (int i = 0; i < 1_000 && !gone; i++)
+            await CollectedAsync(address);
+            // The warnings come from the thread pool, perhaps after the objects were closed.
+            foreach (string name in new[] { "KimberliteClient", "Subscription", "RowCursor" })
+            {
+                await Check.EventuallyAsync($"a warning names the {name}", () =>
+                {
+                    GC.Collect();
+                    return lines.Any(line => line.Contains($"a {name} was never closed"));
+                });
+            }
+            KimberliteLog.SetCallback(null);
+        }
+
+        /// <summary>Collects garbage until a named in-memory database is gone, which happens when
+        /// its last client closes.</summary>
+        private static Task CollectedAsync(string address) =>
+            Check.EventuallyAsync("the abandoned database is removed", async () =>
             {
                 GC.Collect();
                 GC.WaitForPendingFinalizers();
-                await Task.Delay(20);
-                // The named in-memory database is removed with its last client.
                 await using KimberliteClient other = await KimberliteClient.ConnectAsync(address);
-                gone = (await other.ListStreamsAsync()).Count == 0;
-            }
-            string[] names = { "KimberliteClient", "Subscription", "RowCursor" };
-            bool Warned(string name) =>
-                lines.Any(line => line.Contains($"a {name} was never closed"));
-            // The warnings come from the thread pool, perhaps after the objects were closed.
-            for (int i = 0; i < 1_000 && !names.All(Warned); i++)
-            {
-                GC.Collect();
-                await Task.Delay(20);
-            }
-            KimberliteLog.SetCallback(null);
-            Check.True(gone, "the abandoned database still exists");
-            foreach (string name in names)
-            {
-                Check.True(Warned(name), name);
-            }
-        }
+                return (await other.ListStreamsAsync()).Count == 0;
+            });
 
         [MethodImpl(MethodImplOptions.NoInlining)]
         private static void Forget(string address)
@@ -366,12 +366,10 @@ namespace Kimberlite.Client.Tests
         public async Task ObjectsInUseStayOpen()
         {
             (Subscription subscription, Task<Page?> next) = await SubscribedAsync();
-            for (int i = 0; i < 5; i++)
-            {
-                GC.Collect();
-                GC.WaitForPendingFinalizers();
-                await Task.Delay(20);
-            }
+            // A client that is abandoned later shows when finalizers have taken effect.
+            string address = $"memory:{Guid.NewGuid():N}";
+            Forget(address);
+            await CollectedAsync(address);
             Check.True(!next.IsCompleted, "the wait ended");
             await subscription.DisposeAsync();
             await Check.ThrowsAsync<ClosedException>(() => next);

@@ -13,6 +13,9 @@ namespace Kimberlite.Client.Tests
         /// allocator.</summary>
         private const long GrowthKb = 32_000;
 
+        private static readonly bool IsLong =
+            Environment.GetEnvironmentVariable("KIMBERLITE_LONG") == "1";
+
         internal static async Task<int> RunAsync(int calls, int connects)
         {
             // Warms up first, so that everything that is allocated once exists before measuring.
@@ -63,7 +66,8 @@ namespace Kimberlite.Client.Tests
             await client.AppendAsync(stream, new byte[100]);
             await client.ForEachPageAsync(stream, page => page.Sum(one => one.Size), 0, 10);
             Page first = await client.ReadAsync(stream, 0, 10);
-            NewEvent.FromCloudEvents(first[0].ToCloudEvent("/events"));
+            // Converting the large event takes longer than all other calls together.
+            NewEvent.FromCloudEvents(first[IsLong ? 0 : 1].ToCloudEvent("/events"));
             using (var stop = new CancellationTokenSource())
             {
                 Task<Page> read = client.WithMinPosition(1_000_000).ReadAsync(

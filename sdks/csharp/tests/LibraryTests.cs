@@ -65,7 +65,7 @@ namespace Kimberlite.Client.Tests
         [Test]
         public async Task OtherVersionsAreRefused()
         {
-            string source = Path.GetTempFileName() + ".c";
+            string source = Path.Combine(Path.GetTempPath(), $"kimberlite-{Guid.NewGuid():N}.c");
             string library = Path.ChangeExtension(source, ".so");
             File.WriteAllText(
                 source,
@@ -99,15 +99,8 @@ namespace Kimberlite.Client.Tests
 
         private static async Task<T> WaitForAsync<T>(ConcurrentQueue<T> lines)
         {
-            for (int i = 0; i < 1_000; i++)
-            {
-                if (lines.TryDequeue(out T line))
-                {
-                    return line;
-                }
-                await Task.Delay(10);
-            }
-            throw new TimeoutException("no message arrived");
+            await Check.EventuallyAsync("a message arrives", () => !lines.IsEmpty);
+            return lines.First();
         }
 
         /// <summary>Messages reach the callback, on a thread that survives an exception from it,
@@ -163,10 +156,12 @@ namespace Kimberlite.Client.Tests
         public async Task LinesReachTheEventSource()
         {
             using var listener = new Listener();
-            for (int i = 0; i < 50 && listener.Lines.IsEmpty; i++)
+            // The event source enables the log in the background.
+            await Check.EventuallyAsync("the listener gets a message", async () =>
             {
                 await FailAsync();
-            }
+                return !listener.Lines.IsEmpty;
+            });
             Check.Contains("kimberlite", await WaitForAsync(listener.Lines));
         }
     }

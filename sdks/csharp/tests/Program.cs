@@ -1,5 +1,6 @@
 using System;
 using System.Collections.Generic;
+using System.Diagnostics;
 using System.IO;
 using System.Linq;
 using System.Reflection;
@@ -21,7 +22,8 @@ namespace Kimberlite.Client.Tests
     internal static class Program
     {
         /// <summary>A test that hangs fails, and the others still run.</summary>
-        private static readonly TimeSpan Patience = TimeSpan.FromMinutes(10);
+        private static readonly TimeSpan Patience =
+            TimeSpan.FromMilliseconds(Programs.PatienceMs) + TimeSpan.FromMinutes(1);
 
         private static async Task<int> Main(string[] arguments)
         {
@@ -40,7 +42,7 @@ namespace Kimberlite.Client.Tests
                     return await Programs.ConnectAsync();
                 default:
                     UseBuiltLibrary();
-                    return await RunTestsAsync(arguments);
+                    return RunTests(arguments);
             }
         }
 
@@ -57,20 +59,18 @@ namespace Kimberlite.Client.Tests
                 : RuntimeInformation.IsOSPlatform(OSPlatform.OSX)
                     ? "libkimberlite_ffi.dylib"
                     : "libkimberlite_ffi.so";
-            // This program lies in csharp/bin/PROJECT/Release/netcoreapp3.1 of the same folder.
+            // This program lies in csharp/bin/PROJECT/Release of the same folder.
             string path = Path.GetFullPath(
-                Path.Combine(AppContext.BaseDirectory, "../../../../../fast", name));
+                Path.Combine(AppContext.BaseDirectory, "../../../../debug", name));
             if (!File.Exists(path))
             {
-                Console.Error.WriteLine(
-                    $"{path} is missing; build it with: "
-                    + "cargo build --profile fast --lib -p kimberlite-ffi");
+                Console.Error.WriteLine($"{path} is missing; build it with: cargo xtask build");
                 Environment.Exit(1);
             }
             Environment.SetEnvironmentVariable(LibraryTests.Variable, path);
         }
 
-        private static async Task<int> RunTestsAsync(string[] wanted)
+        private static int RunTests(string[] wanted)
         {
             int passed = 0;
             var failed = new List<string>();
@@ -86,7 +86,9 @@ namespace Kimberlite.Client.Tests
                 }
                 try
                 {
-                    await RunAsync(test);
+                    var clock = Stopwatch.StartNew();
+                    Run(test);
+                    Console.WriteLine($"ok {name} ({clock.ElapsedMilliseconds} ms)");
                     passed++;
                 }
                 catch (Exception e)
@@ -100,15 +102,17 @@ namespace Kimberlite.Client.Tests
             return failed.Count == 0 && passed > 0 ? 0 : 1;
         }
 
-        private static async Task RunAsync(MethodInfo test)
+        /// <summary>Waits on the main thread, so that the timeout fires even if the test has
+        /// exhausted the thread pool.</summary>
+        private static void Run(MethodInfo test)
         {
             object made = Activator.CreateInstance(test.DeclaringType!)!;
             Task running = Task.Run(() => (Task)test.Invoke(made, null)!);
-            if (await Task.WhenAny(running, Task.Delay(Patience)) != running)
+            if (Task.WaitAny(new[] { running }, Patience) < 0)
             {
                 throw new TimeoutException($"the test did not end within {Patience}");
             }
-            await running;
+            running.GetAwaiter().GetResult();
         }
     }
 }

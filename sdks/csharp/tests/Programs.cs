@@ -11,7 +11,9 @@ namespace Kimberlite.Client.Tests
     /// <summary>Programs that tests start in separate processes.</summary>
     internal static class Programs
     {
-        private const int PatienceMs = 300_000;
+        /// <summary>KIMBERLITE_LEAKS=full makes twenty times as many calls.</summary>
+        internal static readonly int PatienceMs =
+            Environment.GetEnvironmentVariable("KIMBERLITE_LEAKS") == null ? 240_000 : 3_000_000;
 
         /// <summary>The path of the runtime that runs this program.</summary>
         internal static string Dotnet => Process.GetCurrentProcess().MainModule!.FileName!;
@@ -44,7 +46,8 @@ namespace Kimberlite.Client.Tests
             {
                 start.Environment[name] = value;
             }
-            using Process process = Process.Start(start);
+            using Process process = Process.Start(start)
+                ?? throw new InvalidOperationException($"{program} did not start");
             Task<string> output = process.StandardOutput.ReadToEndAsync();
             Task<string> errors = process.StandardError.ReadToEndAsync();
             if (!process.WaitForExit(PatienceMs))
@@ -92,10 +95,7 @@ namespace Kimberlite.Client.Tests
                 Console.WriteLine($"waits: {Completions.IsWaiting}");
                 stop.Cancel();
                 await Check.ThrowsAsync<OperationCanceledException>(() => late);
-                for (int tenths = 0; Completions.IsWaiting && tenths < 100; tenths++)
-                {
-                    await Task.Delay(100);
-                }
+                await Check.EventuallyAsync("the thread exits", () => !Completions.IsWaiting);
                 Console.WriteLine($"waits when idle: {Completions.IsWaiting}");
             }
             LibraryLoader.Detach();

@@ -2,6 +2,7 @@ using System;
 using System.Collections.Generic;
 using System.IO;
 using System.Linq;
+using System.Reflection;
 using System.Text.RegularExpressions;
 using System.Threading.Tasks;
 
@@ -66,10 +67,12 @@ namespace Kimberlite.Client.Tests
                 File.WriteAllText(Path.Combine(folder, $"{name}.cs"), Source(name, statement));
             }
             string home = Path.GetDirectoryName(Programs.Dotnet)!;
-            string compiler = Directory.GetFiles(
-                Path.Combine(home, "sdk"), "csc.dll", SearchOption.AllDirectories).First();
+            string compiler = typeof(TypeTests).Assembly
+                .GetCustomAttributes<AssemblyMetadataAttribute>()
+                .Single(entry => entry.Key == "Compiler").Value!;
             string references = Directory.GetDirectories(
-                Path.Combine(home, "packs", "Microsoft.NETCore.App.Ref"), "netcoreapp3.1",
+                Path.Combine(home, "packs", "Microsoft.NETCore.App.Ref"),
+                $"net{Environment.Version.Major}.0",
                 SearchOption.AllDirectories).First();
             IEnumerable<string> arguments = new[]
             {

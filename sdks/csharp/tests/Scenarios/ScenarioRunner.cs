@@ -48,7 +48,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             foreach (
                 JsonElement scenario in file.RootElement.GetProperty("scenarios").EnumerateArray())
             {
-                string backend = scenario.GetProperty("backend").GetString();
+                string backend = scenario.GetProperty("backend").RequireString();
                 if (!backends.TryGetValue(backend, out Counts? counts))
                 {
                     backends.Add(backend, counts = new Counts());
@@ -113,7 +113,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 bool argument = key.Name == "expected_offset" && operation.StartsWith("append");
                 if (key.Name.StartsWith(Save))
                 {
-                    saves.Add(key.Name.Substring(Save.Length), key.Value.GetString());
+                    saves.Add(key.Name.Substring(Save.Length), key.Value.RequireString());
                 }
                 else if (key.Name.StartsWith(Expected) && !argument)
                 {

@@ -79,7 +79,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 case JsonValueKind.Object:
                     return Form(json);
                 default:
-                    string text = json.GetString();
+                    string text = json.RequireString();
                     return text.StartsWith("$") ? Referred(text) : text;
             }
         }
@@ -89,7 +89,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             List<string> keys = json.EnumerateObject().Select(key => key.Name).ToList();
             if (keys.Count == 1 && keys[0] == "int")
             {
-                return BigInteger.Parse(json.GetProperty("int").GetString());
+                return BigInteger.Parse(json.GetProperty("int").RequireString());
             }
             if (keys.Count == 1 && keys[0] == "float")
             {
@@ -101,7 +101,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 throw new ScenarioException(
                     $"a value has an unknown form: {string.Join(", ", keys)}");
             }
-            string hex = json.GetProperty("hex").GetString();
+            string hex = json.GetProperty("hex").RequireString();
             var part = new byte[hex.Length / 2];
             for (int i = 0; i < part.Length; i++)
             {
@@ -186,5 +186,12 @@ namespace Kimberlite.Client.Tests.Scenarios
                 ? json.EnumerateObject().ToDictionary(
                     one => one.Name, one => values.Plain(one.Value))
                 : throw new ScenarioException($"it needs {key}");
+    }
+
+    internal static class JsonElementExtensions
+    {
+        /// <summary>Like GetString, but rejects a JSON null.</summary>
+        internal static string RequireString(this JsonElement json) =>
+            json.GetString() ?? throw new ScenarioException("expected a string, got null");
     }
 }
