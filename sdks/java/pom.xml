@@ -31,7 +31,7 @@
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
     <!-- The folder, file and platform of the native library, which Cargo builds; see the profiles. -->
     <cargo.target>${project.basedir}/../../target</cargo.target>
-    <native.folder>${cargo.target}/fast</native.folder>
+    <native.folder>${cargo.target}/debug</native.folder>
     <native.library>libkimberlite_jni.so</native.library>
     <native.system>linux</native.system>
     <native.processor>x86_64</native.processor>
@@ -114,7 +114,7 @@
                 <requireFilesSize>
                   <minsize>1</minsize>
                   <maxsize>4000000000</maxsize>
-                  <message>the native library is missing; build it with: cargo build --profile fast --lib -p kimberlite-jni</message>
+                  <message>the native library is missing; build it with: cargo xtask build</message>
                   <files>
                     <file>${native.folder}/${native.library}</file>
                   </files>
@@ -181,17 +181,7 @@
           <compilerArgs>
             <arg>-Xlint:all</arg>
             <arg>-Werror</arg>
-            <arg>-XDcompilePolicy=simple</arg>
-            <arg>--should-stop=ifError=FLOW</arg>
-            <arg>-Xplugin:ErrorProne</arg>
           </compilerArgs>
-          <annotationProcessorPaths>
-            <path>
-              <groupId>com.google.errorprone</groupId>
-              <artifactId>error_prone_core</artifactId>
-              <version>${error-prone.version}</version>
-            </path>
-          </annotationProcessorPaths>
         </configuration>
         <executions>
           <!-- Tests use modules that the package does not; the package's test uses it as a module. -->
@@ -208,6 +198,13 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.5.4</version>
         <configuration>
+          <!-- On a separate thread, a test times out even if it hangs in native code. -->
+          <properties>
+            <configurationParameters>
+              junit.jupiter.execution.timeout.default = 5 m
+              junit.jupiter.execution.timeout.thread.mode.default = SEPARATE_THREAD
+            </configurationParameters>
+          </properties>
           <useModulePath>false</useModulePath>
         </configuration>
       </plugin>
@@ -265,6 +262,33 @@
   </build>
 
   <profiles>
+    <!-- `mvn -Plint verify` adds Error Prone. In the usual directory it would skip compiled classes. -->
+    <profile>
+      <id>lint</id>
+      <build>
+        <directory>${project.basedir}/target/lint</directory>
+        <plugins>
+          <plugin>
+            <groupId>org.apache.maven.plugins</groupId>
+            <artifactId>maven-compiler-plugin</artifactId>
+            <configuration>
+              <compilerArgs combine.children="append">
+                <arg>-XDcompilePolicy=simple</arg>
+                <arg>--should-stop=ifError=FLOW</arg>
+                <arg>-Xplugin:ErrorProne</arg>
+              </compilerArgs>
+              <annotationProcessorPaths>
+                <path>
+                  <groupId>com.google.errorprone</groupId>
+                  <artifactId>error_prone_core</artifactId>
+                  <version>${error-prone.version}</version>
+                </path>
+              </annotationProcessorPaths>
+            </configuration>
+          </plugin>
+        </plugins>
+      </build>
+    </profile>
     <profile>
       <id>cargo-target</id>
       <activation>

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::native;
-use crate::process::{command, run};
+use crate::process::{command, cores, run};
 
 /// Builds a program of one file against the library of this build; returns its path.
 pub fn build(root: &Path, source: &str, name: &str) -> Result<PathBuf, String> {
@@ -14,7 +14,9 @@ pub fn build(root: &Path, source: &str, name: &str) -> Result<PathBuf, String> {
 
 fn step(root: &Path, program: &str, arguments: &[&str]) -> Result<(), String> {
     println!("--- {program} {}", arguments.join(" "));
-    run(command(program, arguments).current_dir(root.join("sdks/cpp")))
+    let mut step = command(program, arguments);
+    step.env("CMAKE_BUILD_PARALLEL_LEVEL", cores().to_string());
+    run(step.current_dir(root.join("sdks/cpp")))
 }
 
 fn test_preset(root: &Path, preset: &str) -> Result<(), String> {
@@ -24,15 +26,20 @@ fn test_preset(root: &Path, preset: &str) -> Result<(), String> {
     step(root, "ctest", &["--preset", preset])
 }
 
+/// Runs the tests and examples, unoptimized.
 pub fn test(root: &Path) -> Result<(), String> {
     test_preset(root, "test")
 }
 
+/// Runs the tests optimized, which enables more compiler warnings, and under the sanitizers. These
+/// presets compile each file separately, so a missing `#include` fails.
 pub fn sanitizers(root: &Path) -> Result<(), String> {
+    test_preset(root, "optimized")?;
     test_preset(root, "address")?;
     test_preset(root, "thread")
 }
 
+/// Runs Doxygen, clang-format and clang-tidy.
 pub fn lint(root: &Path) -> Result<(), String> {
     native::build_library(root)?;
     step(root, "doxygen", &[])?;

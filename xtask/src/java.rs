@@ -3,11 +3,16 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::files;
 use crate::native::{self, PROFILE};
-use crate::process::{cmd, command, quiet, run, target, words};
+use crate::once::once;
+use crate::process::{cmd, run, target, words};
 
 /// The first version of Java that the SDK runs on.
 const LOWEST: u32 = 17;
+
+/// Short runs end before the optimizing compiler and a concurrent collector pay off.
+const QUICK_START: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
 pub fn package(root: &Path) -> PathBuf {
     root.join("sdks/java")
@@ -34,11 +39,11 @@ pub fn maven(root: &Path, profile: &str) -> Result<Command, String> {
 pub fn scenario_runner(root: &Path) -> Result<Command, String> {
     let (java, built) = (java(), package(root).join("target"));
     let goals = words!("test-compile dependency:copy-dependencies");
-    run(maven(root, PROFILE)?
-        .args(words!("--quiet {goals...} -DoutputDirectory={built}/dependency")))?;
+    let build = words!("--quiet {goals...} -DoutputDirectory={built}/dependency");
+    once("java-scenarios", || run(maven(root, PROFILE)?.args(build)))?;
     let parts = ["classes", "test-classes", "dependency/*"].map(|name| built.join(name));
     let path = std::env::join_paths(parts).map_err(|e| e.to_string())?;
-    let mut runner = cmd!("{java} -cp {path} com.kimberlite.ScenarioRunner");
+    let mut runner = cmd!("{java} {QUICK_START...} -cp {path} com.kimberlite.ScenarioRunner");
     runner.current_dir(root);
     Ok(runner)
 }
@@ -66,40 +71,42 @@ fn installed() -> Vec<(u32, PathBuf)> {
     found
 }
 
-/// The version of the Java that Maven runs on.
-fn default_version() -> Result<u32, String> {
-    let text = quiet(command(java(), ["--version"]))?;
-    let number =
-        text.split_whitespace().nth(1).and_then(|v| v.split(['.', '-']).next()?.parse().ok());
-    number.ok_or_else(|| format!("java --version printed no version: {text}"))
-}
-
-/// Style, the compiler's and Error Prone's checks, the reference without a warning and the tests;
-/// the tests once more on the lowest and the newest Java that are here.
+/// Runs the tests, which also run the examples.
 pub fn test(root: &Path) -> Result<(), String> {
-    run(maven(root, PROFILE)?.arg("test"))
+    let options = QUICK_START.join(" ");
+    run(maven(root, PROFILE)?.args(words!("test -DargLine={options}")))
 }
 
+/// Checks formatting, and runs Error Prone and Javadoc with warnings as errors.
 pub fn lint(root: &Path) -> Result<(), String> {
-    run(maven(root, PROFILE)?.args(["verify", "-DskipTests"]))
+    // Maven would skip the classes and pages that a failed run left behind.
+    files::fresh(package(root).join("target/lint"))?;
+    run(maven(root, PROFILE)?.args(["-Plint", "verify", "-DskipTests"]))
 }
 
+/// Runs the tests at full size and with default JVM options, on the oldest supported and the newest
+/// installed Java.
 pub fn versions(root: &Path) -> Result<(), String> {
-    let default = default_version()?;
-    let others = installed();
-    let lowest = others.iter().find(|(version, _)| *version == LOWEST);
-    for (version, java) in [lowest, others.last()].into_iter().flatten() {
-        if *version != default {
+    let mut found = installed();
+    found.retain(|(version, _)| *version >= LOWEST);
+    found.dedup_by_key(|(version, _)| *version);
+    // `None` is the Java that Maven runs on, for a machine with none in the usual directories.
+    let mut chosen = vec![found.first(), found.last()];
+    chosen.dedup();
+    for jdk in chosen {
+        let mut maven = maven(root, PROFILE)?;
+        if let Some((version, java)) = jdk {
             println!("--- Java {version}: {}", java.display());
-            run(maven(root, PROFILE)?.args(words!("surefire:test -Djvm={java}")))?;
+            maven.args(words!("-Djvm={java}"));
         }
+        run(maven.arg("test").env("KIMBERLITE_LONG", "1"))?;
     }
     Ok(())
 }
 
 /// A program of examples/java, which Java starts from its source.
 pub fn example(root: &Path, name: &str) -> Result<Command, String> {
-    run(maven(root, PROFILE)?.args(["--quiet", "compile"]))?;
+    once("java-classes", || run(maven(root, PROFILE)?.args(["--quiet", "compile"])))?;
     let java = java();
     Ok(cmd!("{java} -cp {root}/sdks/java/target/classes {root}/examples/java/{name}.java"))
 }

@@ -7,7 +7,7 @@ pub use xtask_launcher::built;
 
 use crate::files;
 use crate::once::once;
-use crate::process::{cargo, cmd, exists, run, target, words};
+use crate::process::{cargo, cmd, exists, quiet, run, shown, target, words};
 
 /// The profile of the development build, which the quickstart and all tests share.
 pub const PROFILE: &str = "dev";
@@ -77,7 +77,7 @@ pub fn compile_c(
     compile(root, &cc(), sources, name, &[&["-std=c11", "-D_GNU_SOURCE"], more].concat())
 }
 
-/// Compiles a program against the C library and returns its path.
+/// Compiles a program against the C library unless it is up to date, and returns its path.
 pub fn compile(
     root: &Path,
     compiler: &str,
@@ -89,8 +89,16 @@ pub fn compile(
     let folder = target(root).join("c");
     files::create(&folder)?;
     let program = folder.join(name);
-    let mut compiler = cmd!("{compiler} -Wall -Wextra -Wpedantic -Werror");
-    compiler.args(words!("-I {root}/crates/kimberlite-ffi {sources...} -o {program}"));
-    run(compiler.args(words!("-L {library} -lkimberlite_ffi -Wl,-rpath,{library} {more...}")))?;
+    let inputs = &words!("-I {root}/crates/kimberlite-ffi {sources...}");
+    let mut build = cmd!("{compiler} -Wall -Wextra -Wpedantic -Werror {inputs...} -o {program}");
+    build.args(words!("-L {library} -lkimberlite_ffi -Wl,-rpath,{library} {more...}"));
+    // Preprocessed source covers every header. The library is only loaded at run time.
+    let recipe = shown(&build) + &quiet(cmd!("{compiler} -E {inputs...} {more...}"))?;
+    let stamp = program.with_extension("recipe");
+    if !program.exists() || !files::read(&stamp).is_ok_and(|last| last == recipe) {
+        files::write(&stamp, "")?;
+        run(build)?;
+        files::write(&stamp, &recipe)?;
+    }
     Ok(program)
 }

@@ -7,10 +7,10 @@ if(NOT library)
     set(target "${repository}/target")
   endif()
   get_filename_component(target "${target}" ABSOLUTE BASE_DIR "${repository}")
-  set(library "${target}/fast/${CMAKE_SHARED_LIBRARY_PREFIX}kimberlite_ffi${CMAKE_SHARED_LIBRARY_SUFFIX}")
+  set(library "${target}/debug/${CMAKE_SHARED_LIBRARY_PREFIX}kimberlite_ffi${CMAKE_SHARED_LIBRARY_SUFFIX}")
 endif()
 if(NOT EXISTS "${library}")
-  message(FATAL_ERROR "${library} is missing; build it: cargo build --profile fast --lib -p kimberlite-ffi")
+  message(FATAL_ERROR "${library} is missing; build it with: cargo xtask build")
 endif()
 
 find_package(GTest REQUIRED)
@@ -27,16 +27,33 @@ target_link_libraries(tests PRIVATE GTest::gmock GTest::gtest_main)
 # A sanitized program starts slowly on a busy machine.
 gtest_discover_tests(tests DISCOVERY_TIMEOUT 60)
 
-# The scenarios need nlohmann-json, which nothing else does.
+# `cargo xtask test scenarios` compiles its own copy.
 add_executable(scenarios EXCLUDE_FROM_ALL scenarios.cpp)
 
 # Each example has to print these words. The device's has neither exceptions nor run-time types.
+# A unity build combines those without options of their own in examples.cpp.in.
 function(example name words)
-  add_executable(${name} "${repository}/examples/cpp/${name}.cpp")
-  target_compile_options(${name} PRIVATE -O1 ${ARGN})
+  set(source "${repository}/examples/cpp/${name}.cpp")
+  if(CMAKE_UNITY_BUILD AND NOT ARGN)
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${source}")
+    file(STRINGS "${source}" lines REGEX "^#include")
+    list(JOIN lines "\n" lines)
+    string(APPEND example_includes "${lines}\n")
+    string(APPEND example_namespaces "namespace example_${name} {\n#include \"${name}.cpp\"\n}\n")
+    string(APPEND example_calls
+      "  if (name == \"${name}\") return start(example_${name}::main, argv + 1);\n")
+    foreach(part example_includes example_namespaces example_calls)
+      set(${part} "${${part}}" PARENT_SCOPE)
+    endforeach()
+    set(command $<TARGET_FILE:examples> ${name})
+  else()
+    add_executable(${name} "${source}")
+    target_compile_options(${name} PRIVATE ${ARGN})
+    set(command $<TARGET_FILE:${name}>)
+  endif()
   add_test(NAME example.${name}
-    COMMAND sh -c [[said=$("$0") && echo "$said" && echo "$said" | grep -qF "$1"]]
-      $<TARGET_FILE:${name}> "${words}")
+    COMMAND sh -c [[said=$("$@") && echo "$said" && echo "$said" | grep -qF "$0"]]
+      "${words}" ${command})
 endfunction()
 example(readme "1 fracture")
 example(quickstart "verify: valid=true, 3 events, heads equal=true")
@@ -51,6 +68,11 @@ example(connection_pooling "100 appends from 100 threads")
 example(compliance_patterns "every pattern held")
 example(troubleshooting "every error was understood")
 example(infusion_pump "5 doses, 2.5 ml, proven: yes" -fno-exceptions -fno-rtti)
+if(CMAKE_UNITY_BUILD)
+  configure_file(examples.cpp.in examples.cpp @ONLY)
+  add_executable(examples "${CMAKE_CURRENT_BINARY_DIR}/examples.cpp")
+  target_include_directories(examples PRIVATE "${repository}/examples/cpp")
+endif()
 
 # Style and clang-tidy: `cmake --build --preset lint`. These three files use every header.
 file(GLOB sources ../include/kimberlite/*.hpp *.?pp "${repository}/examples/cpp/*.?pp")

@@ -116,7 +116,7 @@ TEST_F(AsyncTest, AnEventLoopReceivesCompletions) {
   while (!appended) {
 #ifdef __linux__
     pollfd watched{async.descriptor(), POLLIN, 0};
-    ASSERT_EQ(poll(&watched, 1, 10'000), 1);
+    ASSERT_EQ(poll(&watched, 1, -1), 1);
 #endif
     async.poll();
   }
@@ -164,6 +164,7 @@ TEST_F(AsyncTest, MovedObjectsReturnErrors) {
 TEST_F(AsyncTest, ThreadsShareAClient) {
   // Callbacks may run until the asynchronous client is destroyed, so their counter must outlive it.
   std::atomic<int> done{0};
+  std::promise<void> busy;
   AsyncClient async = AsyncClient::of(client);
   std::vector<std::thread> threads;
   threads.reserve(8);
@@ -177,7 +178,11 @@ TEST_F(AsyncTest, ThreadsShareAClient) {
           if (client.read(stream, options).empty()) {
             break;
           }
-          async.append(stream, {"c"}).then([&](const auto &) { ++done; });
+          async.append(stream, {"c"}).then([&](const auto &) {
+            if (++done == 100) {
+              busy.set_value();
+            }
+          });
           client.query("SELECT MAX(id) FROM events").as<int>();
         }
         ADD_FAILURE() << "an event is missing";
@@ -186,9 +191,7 @@ TEST_F(AsyncTest, ThreadsShareAClient) {
       }
     });
   }
-  while (done < 100) {
-    std::this_thread::sleep_for(1ms);
-  }
+  busy.get_future().wait();
   client.close();
   for (std::thread &thread : threads) {
     thread.join();

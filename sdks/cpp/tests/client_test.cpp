@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <condition_variable>
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
@@ -338,6 +339,7 @@ TEST_F(ClientTest, ATryClientReturnsResults) {
 // The library's log messages reach a function, and stop when it is removed.
 TEST_F(ClientTest, TheLogReachesAFunction) {
   std::mutex mutex;
+  std::condition_variable arrived;
   std::vector<std::string> lines;
   const auto count = [&] {
     const std::lock_guard<std::mutex> lock(mutex);
@@ -346,12 +348,14 @@ TEST_F(ClientTest, TheLogReachesAFunction) {
   const auto sink = [&](kimberlite::LogLevel, std::string_view target, std::string_view message) {
     const std::lock_guard<std::mutex> lock(mutex);
     lines.push_back(std::string(target) + " " + std::string(message));
+    arrived.notify_one();
     throw std::runtime_error("exceptions from a sink are ignored");
   };
   kimberlite::set_log(sink, kimberlite::LogLevel::Trace);
-  for (int tries = 0; count() == 0 && tries < 500; ++tries) {
-    kimberlite::testing::open();
-    std::this_thread::sleep_for(10ms);
+  kimberlite::testing::open();
+  {
+    std::unique_lock<std::mutex> lock(mutex);
+    arrived.wait(lock, [&] { return !lines.empty(); });
   }
   kimberlite::set_log(nullptr);
   const std::size_t messages = count();

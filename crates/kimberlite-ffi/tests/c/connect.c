@@ -41,7 +41,7 @@ void test_connect(const Backend *backend) {
   int taken = refuse_connections(refusing, sizeof refusing);
   CHECK(taken >= 0);
   OK(kmb_options_add_address(options, refusing, strlen(refusing), DETAIL));
-  OK(kmb_options_set_u64(options, TEXT("connect_timeout_ms"), 300, DETAIL));
+  OK(kmb_options_set_u64(options, TEXT("connect_timeout_ms"), 60000, DETAIL));
   NAMES(KMB_ERR_CONNECTION_FAILED, refusing, kmb_connect(options, &client, DETAIL));
   CHECK(last_detail->flags & KMB_DETAIL_RETRYABLE);
   NULLED("client_out", kmb_connect(options, NULL, DETAIL));

@@ -100,7 +100,7 @@ void test_append(const Backend *backend) {
 
   /* Call options take effect; unknown flags and reserved fields that are not 0 are refused. */
   KmbCallOptions call = {0, 0, 0, 0, 0};
-  call.timeout_ms = 20000;
+  call.timeout_ms = LONG_TIMEOUT_MS;
   OK(kmb_append(client, stream_id, 7, data, 3, lens, 2, &call, &appended, DETAIL));
   call.flags = 1u << 31;
   NAMES(KMB_ERR_INVALID_ARGUMENT, "call.flags",

@@ -2,7 +2,9 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/syscall.h>
 #include <time.h>
+#include <unistd.h>
 
 KmbDetail *last_detail = NULL;
 const char *test_folder = "/tmp";
@@ -103,8 +105,7 @@ uint64_t append_some(KmbClient *client, uint64_t stream_id, uint32_t count) {
 }
 
 KmbCompletion completion_of(KmbQueue *queue, uint64_t tag) {
-  uint64_t deadline = now_ms() + 60000;
-  while (now_ms() < deadline) {
+  for (;;) {
     KmbCompletion completion;
     size_t count = 0;
     if (!OK(kmb_queue_poll(queue, &completion, 1, 1000, &count, DETAIL))) break;
@@ -113,7 +114,6 @@ KmbCompletion completion_of(KmbQueue *queue, uint64_t tag) {
     if (completion.tag == tag) return completion;
     kmb_completion_free(&completion);
   }
-  CHECK(!"the completion came in time");
   KmbCompletion none;
   memset(&none, 0, sizeof none);
   none.error = KMB_ERR_UNKNOWN;
@@ -124,4 +124,41 @@ uint64_t now_ms(void) {
   struct timespec now;
   clock_gettime(CLOCK_MONOTONIC, &now);
   return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+void poll_pause(void) { nanosleep(&(struct timespec){0, 2 * 1000 * 1000}, NULL); }
+
+static void *wait_for_page(void *argument) {
+  Waiter *waiter = argument;
+  waiter->thread_id = syscall(SYS_gettid);
+  waiter->error = kmb_subscription_next(waiter->subscription, UINT64_MAX, &waiter->page, NULL);
+  return NULL;
+}
+
+/* The scheduler's state of a thread: 'S' while it is blocked, and 0 if it has exited. */
+static char thread_state(long thread_id) {
+  char path[64], state = 0;
+  snprintf(path, sizeof path, "/proc/self/task/%ld/stat", thread_id);
+  FILE *file = fopen(path, "r");
+  if (file == NULL) return 0;
+  if (fscanf(file, "%*d (%*[^)]) %c", &state) != 1) state = 0;
+  fclose(file);
+  return state;
+}
+
+void waiter_start(Waiter *waiter, KmbSubscription *subscription) {
+  waiter->subscription = subscription;
+  waiter->thread_id = 0;
+  waiter->page = NULL;
+  if (!CHECK(pthread_create(&waiter->thread, NULL, wait_for_page, waiter) == 0)) exit(1);
+  while (waiter->thread_id == 0) poll_pause();
+  char state;
+  while ((state = thread_state(waiter->thread_id)) != 'S' && state != 0) poll_pause();
+  CHECK(state == 'S');
+}
+
+void waiter_expect_closed(Waiter *waiter) {
+  pthread_join(waiter->thread, NULL);
+  CHECK(waiter->error == KMB_ERR_CLOSED && waiter->page == NULL);
+  kmb_page_free(waiter->page);
 }

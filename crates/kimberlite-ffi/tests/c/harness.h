@@ -4,6 +4,7 @@
 
 #include "kimberlite-ffi.h"
 
+#include <pthread.h>
 #include <stdint.h>
 #include <string.h>
 
@@ -46,6 +47,9 @@ int last_names(const char *argument);
 /* For a close that must succeed, which may have to wait for a busy disk. */
 #define CLOSE_TIMEOUT_MS 60000
 
+/* For a wait that must succeed: an hour, so that only the test's own timeout ends it. */
+#define LONG_TIMEOUT_MS 3600000
+
 #define TEXT(literal) (literal), (sizeof(literal) - 1)
 
 /* A text with a byte that UTF-8 does not have. */
@@ -59,6 +63,21 @@ uint64_t append_some(KmbClient *client, uint64_t stream_id, uint32_t count);
 /* Waits for the completion with a tag; the caller frees what it owns. */
 KmbCompletion completion_of(KmbQueue *queue, uint64_t tag);
 uint64_t now_ms(void);
+/* The pause in a loop that polls for a condition; the test's timeout ends one that never holds. */
+void poll_pause(void);
+
+/* A thread that waits for a subscription's next page without a timeout. */
+typedef struct {
+  KmbSubscription *subscription;
+  pthread_t thread;
+  _Atomic long thread_id;
+  KmbError error;
+  KmbPage *page;
+} Waiter;
+/* Returns once the thread is blocked in the call. */
+void waiter_start(Waiter *waiter, KmbSubscription *subscription);
+/* Checks that the call ends with CLOSED. */
+void waiter_expect_closed(Waiter *waiter);
 
 typedef void (*BackendTest)(const Backend *backend);
 typedef void (*PlainTest)(void);

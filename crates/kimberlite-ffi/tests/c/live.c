@@ -1,13 +1,11 @@
 /* Subscriptions. */
 #include "harness.h"
 
-#include <pthread.h>
-#include <time.h>
-
 static void take(KmbSubscription *subscription, uint64_t *offset, uint64_t until) {
   while (*offset < until) {
     KmbPage *page = NULL;
-    if (!OK(kmb_subscription_next(subscription, 10000, &page, DETAIL)) || page == NULL) break;
+    OK(kmb_subscription_next(subscription, LONG_TIMEOUT_MS, &page, DETAIL));
+    if (page == NULL) break;
     CHECK(page->first_offset == *offset && page->count > 0);
     *offset = page->next_offset;
     kmb_page_free(page);
@@ -59,13 +57,6 @@ static void watched(KmbClient *client, uint64_t stream_id, uint64_t offset) {
   OK(kmb_queue_close(queue, DETAIL));
 }
 
-static void *closer(void *argument) {
-  struct timespec pause = {0, 100 * 1000 * 1000};
-  nanosleep(&pause, NULL);
-  kmb_subscription_close(argument, NULL);
-  return NULL;
-}
-
 /* Old events first, then new ones; an empty wait; a watch; a close that ends a waiting call. */
 void test_subscription(const Backend *backend) {
   KmbClient *client = client_for(backend);
@@ -91,17 +82,12 @@ void test_subscription(const Backend *backend) {
   }
   watched(client, stream_id, offset);
 
-  pthread_t thread;
-  CHECK(pthread_create(&thread, NULL, closer, subscription) == 0);
-  KmbError error;
   /* The events that watched() appended come first. */
-  do {
-    kmb_page_free(page);
-    page = NULL;
-    error = kmb_subscription_next(subscription, UINT64_MAX, &page, DETAIL);
-  } while (error == KMB_OK);
-  CHECK(error == KMB_ERR_CLOSED && page == NULL);
-  pthread_join(thread, NULL);
+  take(subscription, &offset, offset + 30);
+  Waiter waiter;
+  waiter_start(&waiter, subscription);
+  OK(kmb_subscription_close(subscription, DETAIL));
+  waiter_expect_closed(&waiter);
   OK(kmb_subscription_close(subscription, DETAIL));
   OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }

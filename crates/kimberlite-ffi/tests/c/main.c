@@ -3,11 +3,16 @@
  * in a folder and, if an address and a token are given, a server:
  *
  *   abi-test FOLDER [ADDRESS TOKEN]
+ *
+ * ONLY=TEXT selects the tests whose names contain the text; "panic" runs only when selected.
+ * TEST_TIMEOUT_S is the time limit of each test. run.sh counts the lines "ok" and "FAIL".
  */
 #include "harness.h"
 
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 unsigned checks_made(void);
 unsigned checks_failed(void);
@@ -54,22 +59,58 @@ static const struct {
     {"log", test_log},
     {"threads", test_threads},
     {"fork", test_fork},
-#ifdef TEST_PANIC
     {"panic", test_panic},
-#endif
     {"shutdown", test_shutdown},
 };
 
-static void run_backend(const Backend *backend) {
+static struct {
+  char name[64];
+  char timeout_message[128];
+  unsigned failed_before;
+  uint64_t start_ms;
+} current;
+
+static void on_timeout(int number) {
+  (void)number;
+  const char *message = current.timeout_message;
+  _exit(write(STDOUT_FILENO, message, strlen(message)) < 0 ? 2 : 1);
+}
+
+static int is_selected(const char *name) {
   const char *only = getenv("ONLY");
+  return only == NULL ? strcmp(name, "panic") != 0 : strstr(name, only) != NULL;
+}
+
+static void begin(const char *group, const char *name) {
+  const char *limit = getenv("TEST_TIMEOUT_S");
+  unsigned seconds = limit == NULL ? 300 : (unsigned)atoi(limit);
+  snprintf(current.name, sizeof current.name, "%s: %s", group, name);
+  snprintf(current.timeout_message, sizeof current.timeout_message,
+           "FAIL %s: %s timed out after %u s\n", group, name, seconds);
+  current.failed_before = checks_failed();
+  current.start_ms = now_ms();
+  alarm(seconds);
+}
+
+static void report(void) {
+  printf("%s %s (%u ms)\n", checks_failed() == current.failed_before ? "ok" : "FAIL", current.name,
+         (unsigned)(now_ms() - current.start_ms));
+  fflush(stdout);
+}
+
+static void run_plain(const char *name, PlainTest test) {
+  if (!is_selected(name)) return;
+  begin("process", name);
+  test();
+  report();
+}
+
+static void run_backend(const Backend *backend) {
   for (size_t i = 0; i < sizeof backend_tests / sizeof backend_tests[0]; i++) {
-    if (only != NULL && strstr(backend_tests[i].name, only) == NULL) continue;
-    unsigned before = checks_failed();
-    uint64_t start = now_ms();
+    if (!is_selected(backend_tests[i].name)) continue;
+    begin(backend->name, backend_tests[i].name);
     backend_tests[i].run(backend);
-    printf("%s: %s: %s (%u ms)\n", backend->name, backend_tests[i].name,
-           checks_failed() == before ? "passed" : "FAILED", (unsigned)(now_ms() - start));
-    fflush(stdout);
+    report();
   }
 }
 
@@ -79,9 +120,10 @@ int main(int argc, char **argv) {
     return 2;
   }
   test_folder = argv[1];
-  test_library();
-  test_options();
-  test_cloud_events();
+  signal(SIGALRM, on_timeout);
+  run_plain("library", test_library);
+  run_plain("options", test_options);
+  run_plain("cloud events", test_cloud_events);
 
   Backend memory = {"memory", "memory:abi-test", 1, ""};
   run_backend(&memory);
@@ -96,6 +138,7 @@ int main(int argc, char **argv) {
     run_backend(&server);
   }
 
+  begin("process", "exit");
   OK(kmb_shutdown(CLOSE_TIMEOUT_MS, DETAIL));
   kmb_detail_free(last_detail);
   last_detail = NULL;

@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 typedef struct {
@@ -42,9 +41,7 @@ void test_log(const Backend *backend) {
   NAMES(KMB_ERR_INVALID_ARGUMENT, "max_level", kmb_log_set_callback(on_line, &lines, 9, DETAIL));
   OK(kmb_log_set_callback(on_line, &lines, KMB_LOG_LEVEL_DEBUG, DETAIL));
   kmb_client_disconnect(client_for(backend));
-  uint64_t deadline = now_ms() + 10000;
-  struct timespec pause = {0, 1000 * 1000};
-  while (lines_of(&lines) == 0 && now_ms() < deadline) nanosleep(&pause, NULL);
+  while (lines_of(&lines) == 0) poll_pause();
   CHECK(lines_of(&lines) > 0 && lines.on_own_thread);
   OK(kmb_log_set_callback(NULL, NULL, 0, DETAIL));
   unsigned count = lines_of(&lines);
@@ -95,12 +92,9 @@ void test_threads(const Backend *backend) {
   for (int i = 0; i < CALLERS; i++) pthread_join(callers[i], NULL);
   /* A thread is listed for a moment after its end, and gets its name only when it first runs. */
   char names[2048];
-  uint64_t deadline = now_ms() + 30000;
-  struct timespec pause = {0, 10 * 1000 * 1000};
+  uint64_t deadline = now_ms() + 120000;
   int few;
-  while (!(few = has_few_threads(names, sizeof names)) && now_ms() < deadline) {
-    nanosleep(&pause, NULL);
-  }
+  while (!(few = has_few_threads(names, sizeof names)) && now_ms() < deadline) poll_pause();
   if (!CHECK(few)) fprintf(stderr, "%s", names);
   for (int i = 0; i < CLIENTS; i++) OK(kmb_client_close(clients[i], CLOSE_TIMEOUT_MS, DETAIL));
 }
@@ -149,13 +143,16 @@ void test_fork(const Backend *backend) {
   OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }
 
-#ifdef TEST_PANIC
+/* Only the development build exports these. */
+#pragma weak kmb_test_panic
+#pragma weak kmb_test_submit_panic
 KmbError kmb_test_panic(KmbDetail **detail_out);
 KmbError kmb_test_submit_panic(KmbClient *client, KmbQueue *queue, uint64_t tag,
                                uint64_t *operation_out, KmbDetail **detail_out);
 
 /* A panic becomes an error, within a call and within a submitted operation; the client still works. */
 void test_panic(const Backend *backend) {
+  if (!CHECK(kmb_test_panic != NULL && kmb_test_submit_panic != NULL)) return;
   KmbClient *client = client_for(backend);
   uint64_t stream_id = stream_for(client, "panic");
   KmbQueue *queue = NULL;
@@ -170,7 +167,6 @@ void test_panic(const Backend *backend) {
   OK(kmb_queue_close(queue, DETAIL));
   OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }
-#endif
 
 /* A shutdown closes everything, results stay valid, and the library can be used again. */
 void test_shutdown(const Backend *backend) {

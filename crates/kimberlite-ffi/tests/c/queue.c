@@ -5,7 +5,6 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
-#include <time.h>
 
 /* Takes the completion with a tag and checks its kind; the caller owns its result. */
 static KmbCompletion done(KmbQueue *queue, uint64_t tag, uint32_t kind, uint64_t operation) {
@@ -110,7 +109,7 @@ static void submit_subscription(KmbClient *c, KmbQueue *q, uint64_t s) {
   uint64_t op = 0;
   OK(kmb_submit_subscribe(c, q, s, 0, NULL, 40, &op, DETAIL));
   KmbSubscription *subscription = done(q, 40, KMB_COMPLETION_SUBSCRIBE, op).result;
-  OK(kmb_submit_subscription_next(subscription, q, 10000, 41, &op, DETAIL));
+  OK(kmb_submit_subscription_next(subscription, q, LONG_TIMEOUT_MS, 41, &op, DETAIL));
   KmbCompletion page = done(q, 41, KMB_COMPLETION_SUBSCRIPTION_NEXT, op);
   CHECK(page.result != NULL && ((KmbPage *)page.result)->first_offset == 0);
   kmb_completion_free(&page);
@@ -211,7 +210,7 @@ void test_queue(const Backend *backend) {
   }
   unsigned char seen[MANY] = {0};
   for (size_t total = 0; total < MANY;) {
-    CHECK(readable(fd, 30000));
+    CHECK(readable(fd, LONG_TIMEOUT_MS));
     OK(kmb_queue_poll(queue, taken, 7, 0, &count, DETAIL));
     CHECK(count >= 1 && count <= 7);
     for (size_t i = 0; i < count; i++) {
@@ -246,7 +245,7 @@ void test_quiet_queue(const Backend *backend) {
     OK(kmb_submit_read_page(client, queue, stream_id, 0, 1, 0, NULL, i, NULL, DETAIL));
     OK(kmb_queue_poll(queue, taken, MANY, 0, &count, DETAIL));
     if (count == 0) {
-      CHECK(readable(fd, 30000));
+      CHECK(readable(fd, LONG_TIMEOUT_MS));
       OK(kmb_queue_poll(queue, taken, MANY, 0, &count, DETAIL));
     }
     CHECK(count == 1 && taken[0].tag == i && taken[0].error == KMB_OK);
@@ -319,14 +318,13 @@ static void close_within_callback(const Backend *backend) {
   OK(kmb_queue_new(false, &closing.queue, DETAIL));
   OK(kmb_submit_callback(closing.queue, on_wake_close, &closing, DETAIL));
   OK(kmb_submit_read_page(closing.client, closing.queue, stream_id, 0, 1, 0, NULL, 1, NULL, DETAIL));
-  uint64_t deadline = now_ms() + 10000;
   int finished = 0;
-  while (!finished && now_ms() < deadline) {
+  while (!finished) {
+    poll_pause();
     pthread_mutex_lock(&closing.lock);
     finished = closing.done;
     pthread_mutex_unlock(&closing.lock);
   }
-  CHECK(finished);
   OK(kmb_queue_close(closing.queue, DETAIL));
   CHECK(closing.closed == KMB_OK && closing.completed == 1);
   EXPECT(KMB_ERR_CLOSED, kmb_verify(closing.client, stream_id, NULL, &(KmbVerification){0}, DETAIL));
@@ -343,12 +341,7 @@ void test_wake(const Backend *backend) {
     OK(kmb_submit_read_page(client, woken.queue, stream_id, 0, 1, 0, NULL, i, NULL, DETAIL));
   }
   pthread_mutex_lock(&woken.lock);
-  struct timespec until;
-  clock_gettime(CLOCK_REALTIME, &until);
-  until.tv_sec += 30;
-  while (woken.completed < 50) {
-    if (pthread_cond_timedwait(&woken.changed, &woken.lock, &until) != 0) break;
-  }
+  while (woken.completed < 50) pthread_cond_wait(&woken.changed, &woken.lock);
   CHECK(woken.completed == 50 && woken.calls >= 1 && woken.calls <= 50);
   CHECK(woken.blocking == KMB_ERR_INVALID_ARGUMENT);
   pthread_mutex_unlock(&woken.lock);
@@ -362,10 +355,10 @@ void test_wake(const Backend *backend) {
   CHECK(woken.calls == calls);
   /* A new callback is called at once if the queue holds completions. */
   OK(kmb_submit_read_page(client, woken.queue, stream_id, 0, 1, 0, NULL, 78, NULL, DETAIL));
-  uint64_t deadline = now_ms() + 10000;
   OK(kmb_submit_callback(woken.queue, on_wake, &woken, DETAIL));
   unsigned completed = 0;
-  while (completed < 51 && now_ms() < deadline) {
+  while (completed < 51) {
+    poll_pause();
     pthread_mutex_lock(&woken.lock);
     completed = woken.completed;
     pthread_mutex_unlock(&woken.lock);
@@ -429,22 +422,21 @@ void test_cancel(const Backend *backend) {
   /* The subscription still works. */
   append_some(client, stream_id, 1);
   KmbPage *page = NULL;
-  OK(kmb_subscription_next(subscription, 10000, &page, DETAIL));
+  OK(kmb_subscription_next(subscription, LONG_TIMEOUT_MS, &page, DETAIL));
   CHECK(page != NULL && page->first_offset == 0);
   kmb_page_free(page);
 
   cancel_appends(client, queue, stream_id);
 
-  /* A long query really stops: cancelled, it completes long before its own end. */
+  /* An endless query completes because it is cancelled, not because it times out. */
   const char *sql = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) "
                     "SELECT COUNT(*) FROM c";
-  uint64_t start = now_ms();
   OK(kmb_submit_query(client, queue, sql, strlen(sql), NULL, 0, 0, 0, NULL, 2, &op, DETAIL));
   OK(kmb_queue_poll(queue, &cancelled, 1, 50, &count, DETAIL));
   CHECK(count == 0);
   OK(kmb_cancel(op, DETAIL));
   cancelled = completion_of(queue, 2);
-  CHECK(cancelled.error == KMB_ERR_CANCELLED && now_ms() - start < 10000);
+  CHECK(cancelled.error == KMB_ERR_CANCELLED);
   kmb_completion_free(&cancelled);
   /* Closing the queue cancels what would have completed there. */
   OK(kmb_submit_subscription_next(subscription, queue, UINT64_MAX, 3, &op, DETAIL));
@@ -452,19 +444,6 @@ void test_cancel(const Backend *backend) {
   EXPECT(KMB_ERR_CLOSED, kmb_submit_subscription_next(subscription, queue, 0, 4, &op, DETAIL));
   OK(kmb_subscription_close(subscription, DETAIL));
   OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
-}
-
-typedef struct {
-  KmbSubscription *subscription;
-  KmbError error;
-} Waiting;
-
-static void *wait_for_page(void *argument) {
-  Waiting *waiting = argument;
-  KmbPage *page = NULL;
-  waiting->error = kmb_subscription_next(waiting->subscription, UINT64_MAX, &page, NULL);
-  kmb_page_free(page);
-  return NULL;
 }
 
 /* A close in the middle of calls completes each of them with CLOSED, blocking ones too. */
@@ -480,14 +459,10 @@ void test_close_in_flight(const Backend *backend) {
     OK(kmb_subscribe(client, stream_id, 0, NULL, &subscriptions[i], DETAIL));
     OK(kmb_submit_subscription_next(subscriptions[i], queue, UINT64_MAX, i, NULL, DETAIL));
   }
-  Waiting waiting = {subscriptions[0], KMB_OK};
-  pthread_t thread;
-  CHECK(pthread_create(&thread, NULL, wait_for_page, &waiting) == 0);
-  struct timespec pause = {0, 50 * 1000 * 1000};
-  nanosleep(&pause, NULL);
-  uint64_t start = now_ms();
-  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
-  CHECK(now_ms() - start < CLOSE_TIMEOUT_MS / 2);
+  Waiter waiter;
+  waiter_start(&waiter, subscriptions[0]);
+  /* A close that waited for these calls would outlast the test. */
+  OK(kmb_client_close(client, LONG_TIMEOUT_MS, DETAIL));
   /* They are all there when the close returns. */
   KmbCompletion taken[PENDING + 1];
   OK(kmb_queue_poll(queue, taken, PENDING + 1, 0, &count, DETAIL));
@@ -496,8 +471,7 @@ void test_close_in_flight(const Backend *backend) {
     CHECK(taken[i].error == KMB_ERR_CLOSED);
     kmb_completion_free(&taken[i]);
   }
-  pthread_join(thread, NULL);
-  CHECK(waiting.error == KMB_ERR_CLOSED);
+  waiter_expect_closed(&waiter);
   KmbPage *page = NULL;
   for (size_t i = 0; i < PENDING; i++) {
     EXPECT(KMB_ERR_CLOSED, kmb_subscription_next(subscriptions[i], 0, &page, DETAIL));

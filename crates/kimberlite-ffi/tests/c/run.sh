@@ -3,15 +3,15 @@
 #
 #   tests/c/run.sh [PROFILE [MODE...]]
 #
-# PROFILE: dev (the default) or fast. MODE:
+# PROFILE: Cargo's profile, by default dev. MODE:
 #   header    the header alone, as C99 and C++17, with every warning an error
 #   symbols   the library exports what the header declares, and the tests call every bit of it
 #   plain     the tests as they are, and the example
 #   valgrind  under Valgrind: no error, nothing lost
 #   asan      the tests compiled with AddressSanitizer and UndefinedBehaviorSanitizer
 #   panic     forced panics, which the development build has functions for
-# Without a mode all of them run. KIMBERLITE_SERVER=PATH names a server binary to test against too,
-# KIMBERLITE_SERVER=none leaves the server out; else it is built.
+# Without a mode all of them run. KIMBERLITE_LIBRARY and KIMBERLITE_SERVER are the paths of the library
+# and the server; Cargo builds them otherwise. KIMBERLITE_SERVER=none skips the tests against a server.
 set -eu
 # Cargo names its own folders here for what it runs, which would come before each program's own.
 unset LD_LIBRARY_PATH
@@ -29,10 +29,40 @@ case $profile in
   dev) built=$target/debug ;;
   *) built=$target/$profile ;;
 esac
+library=${KIMBERLITE_LIBRARY:-$built/libkimberlite_ffi.so}
+server=${KIMBERLITE_SERVER:-$built/kimberlite-server}
+if [ -z "${KIMBERLITE_LIBRARY:-}" ] || [ -z "${KIMBERLITE_SERVER:-}" ]; then
+  # The example gives dependencies the features that they have in `cargo test`.
+  (cd "$root" && "$cargo" build --profile "$profile" --workspace --example test-features --lib \
+    --bin kimberlite-server)
+fi
+[ -f "$library" ] || { echo "$library is missing; build it with: cargo xtask build" >&2; exit 1; }
+built=$(cd "$(dirname "$library")" && pwd)
+cc=${CC:-cc}
+limit=${TEST_TIMEOUT_S:-300}
+
 work=$(mktemp -d "${TMPDIR:-/tmp}/kimberlite-c.XXXXXX")
+: >"$work/results"
 server_pid=
+
+# result ok|FAIL|skip NAME
+result() { echo "$*" | tee -a "$work/results"; }
+tally() { grep -c "^$1 " "$work/results" || true; }
+
+# Its data is discarded, and a server that hangs must not keep the script waiting.
+stop_server() {
+  [ -n "$server_pid" ] || return 0
+  kill -KILL "$server_pid" 2>/dev/null || true
+  wait "$server_pid" 2>/dev/null || true
+  server_pid=
+  rm -rf "$work/server" "$work/port"
+}
+
 cleanup() {
-  [ -n "$server_pid" ] && kill "$server_pid" 2>/dev/null && wait "$server_pid" 2>/dev/null
+  status=$?
+  stop_server
+  if [ "$status" -ne 0 ] && [ "$(tally FAIL)" -eq 0 ]; then result FAIL "${mode:-setup}"; fi
+  echo "c: $(tally ok) passed, $(tally FAIL) failed, $(tally skip) skipped"
   rm -rf "$work"
 }
 trap cleanup EXIT
@@ -44,36 +74,34 @@ sources="$here/main.c $here/harness.c $here/library.c $here/connect.c $here/null
   $here/process.c $here/ways.c $here/transactions.c $here/filters.c $here/named_readers.c
   $here/acting.c $here/misuse.c"
 
-# The whole workspace, so that dependencies have the features with which Cargo's tests built them.
-build_library() {
-  (cd "$root" && "$cargo" build --quiet --profile "$profile" --workspace --lib)
+# compile NAME COMPILER ARGUMENTS…: links a program with the library, unless an earlier mode did.
+compile() {
+  output=$work/$1
+  shift
+  [ -f "$output" ] && return
+  # The warnings are a list of words.
+  # shellcheck disable=SC2086
+  "$@" -std=c11 -g $warnings -I"$crate" -o "$output" \
+    -L"$built" -lkimberlite_ffi -lpthread -Wl,-rpath,"$built"
 }
 
-# compile OUTPUT LIBRARY-FOLDER COMPILER FLAGS…
-compile() {
-  output=$1 folder=$2
-  shift 2
-  # Sources and warnings are lists of words.
+# compile_tests NAME COMPILER FLAGS…
+compile_tests() {
   # shellcheck disable=SC2086
-  "$@" -std=c11 -D_GNU_SOURCE -g -O1 $warnings -I"$crate" $sources -o "$output" \
-    -L"$folder" -lkimberlite_ffi -lpthread -Wl,-rpath,"$folder"
+  compile "$@" -D_GNU_SOURCE $sources
 }
+
+# Runs an example within the time limit; a timeout names it.
+limited() { timeout --foreground --verbose --signal=KILL "$limit" "$@"; }
 
 start_server() {
-  [ -n "$server_pid" ] && return
-  server=${KIMBERLITE_SERVER:-}
-  [ "$server" = none ] && return
-  if [ -z "$server" ]; then
-    (cd "$root" && "$cargo" build --quiet --profile "$profile" --workspace --bin kimberlite-server)
-    server=$built/kimberlite-server
-  fi
   "$server" --listen 127.0.0.1:0 --data-dir "$work/server" --tenant 1 --dev-token abi-test-token \
     --port-file "$work/port" >"$work/server.log" 2>&1 &
   server_pid=$!
   tries=0
   while [ ! -s "$work/port" ]; do
     tries=$((tries + 1))
-    if [ "$tries" -gt 300 ] || ! kill -0 "$server_pid" 2>/dev/null; then
+    if [ "$tries" -gt $((limit * 10)) ] || ! kill -0 "$server_pid" 2>/dev/null; then
       echo "the server did not start:" >&2
       cat "$work/server.log" >&2
       exit 1
@@ -88,46 +116,47 @@ run() {
   shift
   echo "--- $name"
   mkdir -p "$work/$name"
-  start_server
-  if [ -n "$server_pid" ]; then
-    "$@" "$work/$name" "127.0.0.1:$(cat "$work/port")" abi-test-token
-    kill "$server_pid" && wait "$server_pid" || true
-    server_pid=
-    rm -rf "$work/server" "$work/port"
-  else
-    "$@" "$work/$name"
+  set -- "$@" "$work/$name"
+  if [ "$server" != none ]; then
+    start_server
+    set -- "$@" "127.0.0.1:$(cat "$work/port")" abi-test-token
   fi
+  # A pipeline has only the exit status of its last command.
+  { "$@" && : >"$work/$name.ok"; } | tee -a "$work/results"
+  stop_server
+  [ -f "$work/$name.ok" ]
 }
 
 header() {
   echo "--- header"
   printf '#include "kimberlite-ffi.h"\nint main(void) { return kmb_abi_version() == 0; }\n' >"$work/header.c"
-  for compiler in gcc clang clang-14; do
+  for compiler in gcc clang g++ clang++; do
     command -v "$compiler" >/dev/null || continue
+    case $compiler in
+      *++) language=c++ standard=c++17 ;;
+      *) language=c standard=c99 ;;
+    esac
     # shellcheck disable=SC2086
-    "$compiler" -std=c99 $warnings -I"$crate" -c "$work/header.c" -o "$work/header.o"
-    # shellcheck disable=SC2086
-    "$compiler" -x c++ -std=c++17 $warnings -I"$crate" -c "$work/header.c" -o "$work/header.o"
-    echo "compiles as C99 and C++17 with $compiler"
+    "$compiler" -x $language -std=$standard $warnings -I"$crate" -c "$work/header.c" -o "$work/header.o"
+    result ok "header: $standard with $compiler"
   done
 }
 
 symbols() {
   echo "--- symbols"
-  build_library
-  compile "$work/abi-test" "$built" gcc
+  compile_tests abi-test "$cc"
   sed -n 's/^[A-Za-z].*[ *]\(kmb_[a-z0-9_]*\)(.*/\1/p' "$crate/kimberlite-ffi.h" | sort >"$work/declared"
-  nm --dynamic --defined-only "$built/libkimberlite_ffi.so" | awk '{ print $NF }' | grep -v '^kmb_test_' | sort >"$work/exported"
-  nm --undefined-only "$work/abi-test" | awk '{ print $NF }' | sed 's/@.*//' | grep '^kmb_' | sort >"$work/called"
+  nm --dynamic --defined-only "$library" | awk '{ print $NF }' | grep -v '^kmb_test_' | sort >"$work/exported"
+  nm --undefined-only "$work/abi-test" | awk '{ print $NF }' | sed 's/@.*//' | grep '^kmb_' |
+    grep -v '^kmb_test_' | sort >"$work/called"
   diff "$work/declared" "$work/exported" || { echo "exports differ from the header" >&2; exit 1; }
   diff "$work/declared" "$work/called" || { echo "the tests do not call everything" >&2; exit 1; }
-  readelf -d "$built/libkimberlite_ffi.so" | grep -q NODELETE || { echo "the library can be unloaded" >&2; exit 1; }
-  echo "$(wc -l <"$work/declared") functions are exported, every one is called, and the library stays loaded"
+  readelf -d "$library" | grep -q NODELETE || { echo "the library can be unloaded" >&2; exit 1; }
+  result ok "symbols: $(wc -l <"$work/declared") functions are exported, every one is called, and the library stays loaded"
 }
 
 plain() {
-  build_library
-  compile "$work/abi-test" "$built" gcc
+  compile_tests abi-test "$cc"
   run plain "$work/abi-test"
   quickstart
   guides
@@ -135,27 +164,25 @@ plain() {
 
 # The programs that the guides are cut from do what the guides say.
 guides() {
-  for guide in attributes transactions read_models connection_pooling compliance_patterns \
-    troubleshooting; do
-    # shellcheck disable=SC2086
-    gcc -std=c11 -g $warnings -I"$crate" "$root/examples/c/$guide.c" -o "$work/$guide" \
-      -L"$built" -lkimberlite_ffi -lpthread -Wl,-rpath,"$built"
-    "$work/$guide" >"$work/$guide.out" 2>&1 || {
-      echo "examples/c/$guide.c failed:" >&2
-      cat "$work/$guide.out" >&2
-      exit 1
-    }
-  done
+  prints connection_pooling
+  prints compliance_patterns
+  prints troubleshooting
   prints attributes '^visit.created patient/7$' '^offset 0 is about patient/7$' \
     '"id":"e-1","type":"visit.ended","source":"/desk"'
   prints transactions '^the address is taken$'
   prints read_models '^account-2 0 deposited$' '^balances: 70 and 50$'
 }
 
-# prints GUIDE PATTERN…
+# prints GUIDE PATTERN…: the example succeeds, and its output matches each pattern.
 prints() {
   guide=$1
   shift
+  compile "$guide" "$cc" "$root/examples/c/$guide.c"
+  limited "$work/$guide" >"$work/$guide.out" 2>&1 || {
+    echo "examples/c/$guide.c failed:" >&2
+    cat "$work/$guide.out" >&2
+    exit 1
+  }
   for said; do
     grep -q "$said" "$work/$guide.out" || {
       echo "examples/c/$guide.c does not print $said:" >&2
@@ -163,25 +190,23 @@ prints() {
       exit 1
     }
   done
+  result ok "example: $guide"
 }
 
 # The example works, and a call that fails is told in the library's own words.
 quickstart() {
-  # shellcheck disable=SC2086
-  gcc -std=c11 -g $warnings -I"$crate" "$root/examples/c/quickstart.c" -o "$work/quickstart" \
-    -L"$built" -lkimberlite_ffi -Wl,-rpath,"$built"
+  compile quickstart "$cc" "$root/examples/c/quickstart.c"
   # It runs any number of times on one database, and adds its three events to it.
   for count in 3 6; do
-    "$work/quickstart" "embedded:$work/quickstart-data" >"$work/quickstart.out"
+    limited "$work/quickstart" "embedded:$work/quickstart-data" >"$work/quickstart.out"
     grep -q "^verify: valid=true, $count events" "$work/quickstart.out" || {
       echo "the quickstart does not find $count events:" >&2
       cat "$work/quickstart.out" >&2
       exit 1
     }
   done
-  # shellcheck disable=SC2086
-  gcc -std=c11 -D_GNU_SOURCE $warnings "$here/refuse.c" -o "$work/refuse"
-  if "$work/refuse" "$work/quickstart" 2>"$work/quickstart.err"; then
+  compile refuse "$cc" -D_GNU_SOURCE "$here/refuse.c"
+  if limited "$work/refuse" "$work/quickstart" 2>"$work/quickstart.err"; then
     echo "the quickstart succeeded although its address refuses connections" >&2
     exit 1
   fi
@@ -190,28 +215,27 @@ quickstart() {
     cat "$work/quickstart.err" >&2
     exit 1
   }
+  result ok "example: quickstart"
 }
 
 under_valgrind() {
-  command -v valgrind >/dev/null || { echo "--- valgrind: not installed, left out"; return; }
-  build_library
-  compile "$work/abi-test" "$built" gcc
-  run valgrind valgrind --quiet --error-exitcode=99 --leak-check=full --show-leak-kinds=definite,indirect \
+  command -v valgrind >/dev/null || { result skip "valgrind: not installed"; return; }
+  compile_tests abi-test "$cc"
+  run valgrind env TEST_TIMEOUT_S=$((limit * 6)) \
+    valgrind --quiet --error-exitcode=99 --leak-check=full --show-leak-kinds=definite,indirect \
     --errors-for-leak-kinds=definite,indirect --child-silent-after-fork=yes --fair-sched=try "$work/abi-test"
 }
 
 asan() {
   clang=$(command -v clang || command -v clang-14 || true)
-  [ -n "$clang" ] || { echo "--- asan: no clang, left out"; return; }
-  build_library
-  compile "$work/abi-test-asan" "$built" "$clang" -fsanitize=address,undefined -fno-sanitize-recover=all
+  [ -n "$clang" ] || { result skip "asan: no clang"; return; }
+  compile_tests abi-test-asan "$clang" -O1 -fsanitize=address,undefined -fno-sanitize-recover=all
   run asan "$work/abi-test-asan"
 }
 
 panic() {
-  (cd "$root" && "$cargo" build --quiet --workspace --lib)
-  compile "$work/abi-test-panic" "$target/debug" gcc -DTEST_PANIC
-  run panic env ONLY=panic RUST_BACKTRACE=0 "$work/abi-test-panic"
+  compile_tests abi-test "$cc"
+  run panic env ONLY=panic RUST_BACKTRACE=0 "$work/abi-test"
 }
 
 for mode in $modes; do

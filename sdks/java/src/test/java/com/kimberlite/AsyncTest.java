@@ -184,7 +184,7 @@ class AsyncTest {
         for (int i = 0; i < 10; i++) {
             client.append(stream, bytes(i));
         }
-        assertTrue(three.await(10, TimeUnit.SECONDS));
+        three.await();
         client.close();
         assertEquals(null, failure.get());
     }

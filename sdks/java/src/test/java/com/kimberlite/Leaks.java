@@ -63,7 +63,8 @@ final class Leaks {
         client.append(stream, new byte[100]);
         client.forEachPage(stream, 0, 10, page -> page.forEach(Event::size));
         Page first = client.async().read(stream, 0, 10).join();
-        NewEvent.fromCloudEvents(first.get(0).toCloudEvent("/events"));
+        // Converting the large event takes longer than all other calls together.
+        NewEvent.fromCloudEvents(first.get(Programs.LONG ? 0 : 1).toCloudEvent("/events"));
         client.async().read(stream, 0, 10).cancel(true);
         client.query("SELECT data, text FROM events LIMIT 5").get(0).get(0);
         client.events(stream, 0).limit(2).forEach(Event::size);

@@ -49,8 +49,8 @@ class LibraryTest {
         assertEquals("works 1\n", run(folder, "-Djava.io.tmpdir=" + folder));
         try (Stream<Path> left = Files.list(folder)) {
             // The virtual machine's own statistics do not matter.
-            assertEquals(
-                    List.of(), left.filter(path -> !path.endsWith("hsperfdata_root")).toList());
+            String statistics = "hsperfdata_" + System.getProperty("user.name");
+            assertEquals(List.of(), left.filter(path -> !path.endsWith(statistics)).toList());
         }
     }
 

@@ -1,11 +1,10 @@
 package com.kimberlite;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 
@@ -47,23 +46,27 @@ class LifetimeTest {
      */
     @Test
     void theCleanerClosesForgottenObjects() throws Exception {
-        StreamId stream = forget();
-        boolean gone = false;
-        long end = System.nanoTime() + Duration.ofSeconds(60).toNanos();
-        while (!gone && System.nanoTime() - end < 0) {
-            System.gc();
-            Thread.sleep(20);
-            // The named in-memory database is removed with its last client.
-            try (KimberliteClient other = KimberliteClient.connect("memory:forgotten")) {
-                gone = other.streams().isEmpty();
-            }
-        }
-        assertTrue(gone, "the stream " + stream + " is still there");
+        forget();
+        collectForgotten();
     }
 
-    private static StreamId forget() {
+    private static void forget() {
         KimberliteClient client = KimberliteClient.connect("memory:forgotten");
-        return client.createStream("events", DataClass.NON_PHI);
+        client.createStream("events", DataClass.NON_PHI);
+    }
+
+    /** Collects garbage until the forgotten client is closed, or the test times out. */
+    private static void collectForgotten() throws InterruptedException {
+        while (true) {
+            System.gc();
+            // The named in-memory database is removed with its last client.
+            try (KimberliteClient other = KimberliteClient.connect("memory:forgotten")) {
+                if (other.streams().isEmpty()) {
+                    return;
+                }
+            }
+            Thread.sleep(20);
+        }
     }
 
     /**
@@ -73,12 +76,10 @@ class LifetimeTest {
     @Test
     void objectsInUseStayOpen() throws Exception {
         try (Subscription subscription = subscribed()) {
-            for (int i = 0; i < 5; i++) {
-                System.gc();
-                Thread.sleep(20);
-            }
-            assertEquals(
-                    10, subscription.nextPage(Duration.ofSeconds(10)).orElseThrow().get(0).size());
+            // A client that is forgotten later shows when the cleaner has run.
+            forget();
+            collectForgotten();
+            assertEquals(10, subscription.iterator().next().size());
         }
     }
 
@@ -94,6 +95,7 @@ class LifetimeTest {
      * environment, there are 100,000 calls and 1,000 connects.
      */
     @Test
+    @Timeout(3_600) // The program has its own, shorter limit.
     void nothingLeaks() throws Exception {
         boolean full = "full".equals(System.getenv("KIMBERLITE_LEAKS"));
         List<String> command =

@@ -11,7 +11,6 @@ import java.net.InetSocketAddress;
 import java.net.Socket;
 import java.time.Duration;
 import java.util.concurrent.LinkedBlockingQueue;
-import java.util.concurrent.TimeUnit;
 import java.util.logging.Handler;
 import java.util.logging.Level;
 import java.util.logging.LogRecord;
@@ -53,8 +52,8 @@ class LogTest {
                                 .addresses("127.0.0.1:" + refusing.getLocalPort())
                                 .connectTimeout(Duration.ofMinutes(1));
                 assertThrows(ConnectionFailedException.class, unreachable::connect);
-                String line = lines.poll(10, TimeUnit.SECONDS);
-                assertTrue(line != null && line.startsWith("kimberlite"), line);
+                String line = lines.take();
+                assertTrue(line.startsWith("kimberlite"), line);
                 lines.clear();
             }
         } finally {

@@ -1,7 +1,7 @@
 package com.kimberlite;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
@@ -12,10 +12,15 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /** Starts programs in separate virtual machines. */
 final class Programs {
-    private static final int PATIENCE_S = 120;
+    /** KIMBERLITE_LEAKS=full makes twenty times as many calls. */
+    private static final int PATIENCE_S = System.getenv("KIMBERLITE_LEAKS") == null ? 240 : 3_000;
+
+    /** Whether this is the long run, with full sizes and default JVM options. */
+    static final boolean LONG = "1".equals(System.getenv("KIMBERLITE_LONG"));
 
     private Programs() {}
 
@@ -29,6 +34,9 @@ final class Programs {
         if (Runtime.version().feature() >= 24) {
             // Without this option, these versions print a warning on the first native call.
             command.add("--enable-native-access=ALL-UNNAMED");
+        }
+        if (!LONG) {
+            command.addAll(List.of("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"));
         }
         command.add("-cp");
         command.add(System.getProperty("java.class.path"));
@@ -45,12 +53,17 @@ final class Programs {
         Process process = builder.start();
         process.getOutputStream().close();
         // Reading the output would block if the program did not end.
-        CompletableFuture.delayedExecutor(PATIENCE_S, TimeUnit.SECONDS)
-                .execute(process::destroyForcibly);
+        AtomicBoolean timedOut = new AtomicBoolean();
+        Runnable stop =
+                () -> {
+                    timedOut.set(true);
+                    process.destroyForcibly();
+                };
+        CompletableFuture.delayedExecutor(PATIENCE_S, TimeUnit.SECONDS).execute(stop);
         String text = new String(process.getInputStream().readAllBytes(), UTF_8);
-        assertTrue(
-                process.waitFor(PATIENCE_S, TimeUnit.SECONDS), "the program did not end: " + text);
-        return new Output(process.exitValue(), text);
+        int exitCode = process.waitFor();
+        assertFalse(timedOut.get(), "the program timed out after " + PATIENCE_S + " s: " + text);
+        return new Output(exitCode, text);
     }
 
     /** Runs a class of the tests, which must succeed. */

@@ -24,7 +24,6 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
-import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 
 /** Tests of platform and virtual threads: many at once, interrupted, and during a close. */
@@ -122,7 +121,7 @@ class ThreadsTest {
                             });
             begun.await();
             threads.shutdownNow();
-            assertTrue(ended.await(10, TimeUnit.SECONDS));
+            ended.await();
             assertTrue(waiting.get());
             client.append(stream, "kept".getBytes(UTF_8));
             assertEquals("kept", subscription.iterator().next().text());
