@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -166,8 +167,7 @@ func TestContextsEndCalls(t *testing.T) {
 
 	cause := errors.New("the user went home")
 	cancelled, stop := context.WithCancelCause(background)
-	time.AfterFunc(20*time.Millisecond, func() { stop(cause) })
-	_, err = client.Read(cancelled, id, never)
+	_, err = client.Read(watched{cancelled, func() { stop(cause) }}, id, never)
 	if !errors.Is(err, kimberlite.ErrCancelled) || !errors.Is(err, context.Canceled) ||
 		!errors.Is(err, cause) {
 		t.Errorf("a cancellation returned %v", err)
@@ -206,17 +206,20 @@ func TestCloseEndsCalls(t *testing.T) {
 		t.Fatal(err)
 	}
 	waiting := make(chan error, 20)
+	var pending sync.WaitGroup
+	pending.Add(cap(waiting))
+	counted := func() context.Context { return watched{background, sync.OnceFunc(pending.Done)} }
 	for range cap(waiting) / 2 {
 		go func() {
-			_, err := client.Read(background, id, kimberlite.ReadOptions{MinPosition: 1 << 40})
+			_, err := client.Read(counted(), id, kimberlite.ReadOptions{MinPosition: 1 << 40})
 			waiting <- err
 		}()
 		go func() {
-			_, err := subscription.Next(background)
+			_, err := subscription.Next(counted())
 			waiting <- err
 		}()
 	}
-	time.Sleep(20 * time.Millisecond)
+	pending.Wait()
 	if err := client.Close(); err != nil {
 		t.Error(err)
 	}

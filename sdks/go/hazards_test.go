@@ -256,11 +256,19 @@ func TestClientsLeaveNoGoroutines(t *testing.T) {
 // announced its end is still counted until it has returned.
 func awaitGoroutines(t *testing.T, most int, after string, step func()) {
 	t.Helper()
-	for attempt := 0; runtime.NumGoroutine() > most; attempt++ {
-		if attempt == 1_000 {
-			t.Fatalf("%d goroutines remain after %s", runtime.NumGoroutine()-most, after)
-		}
+	waitUntil(t, "goroutines exit after "+after, func() bool {
 		step()
+		return runtime.NumGoroutine() <= most
+	})
+}
+
+// waitUntil polls until the condition holds. Its deadline only turns a hang into a failure.
+func waitUntil(t *testing.T, what string, condition func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(2 * time.Minute); !condition(); {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting until %s", what)
+		}
 		time.Sleep(5 * time.Millisecond)
 	}
 }
@@ -400,12 +408,9 @@ func TestTheLogReachesSlog(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for attempt := 0; !strings.Contains(log.String(), "target=kimberlite"); attempt++ {
-		if attempt == 1_000 {
-			t.Fatalf("no message arrived: %q", log.String())
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
+	waitUntil(t, "a message arrives", func() bool {
+		return strings.Contains(log.String(), "target=kimberlite")
+	})
 	if strings.Contains(log.String(), "secret") {
 		t.Error("the log contains the token")
 	}

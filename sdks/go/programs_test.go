@@ -69,7 +69,9 @@ func TestExamples(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			program := filepath.Join(t.TempDir(), "example")
-			if output, err := tool(t, examples, "build", "-o", program, name+".go"); err != nil {
+			// Linking is faster without debug information.
+			build := []string{"build", "-ldflags=-s -w", "-o", program, name + ".go"}
+			if output, err := tool(t, examples, build...); err != nil {
 				t.Fatal(output)
 			}
 			command := exec.Command(program)

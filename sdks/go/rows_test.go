@@ -232,7 +232,7 @@ func TestQueriesSeeThePast(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(time.Millisecond)
+	waitUntil(t, "the clock advances", func() bool { return time.Now().After(first.Timestamp) })
 	if _, err := client.Append(background, id, batch("b")); err != nil {
 		t.Fatal(err)
 	}

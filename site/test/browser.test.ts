@@ -1,15 +1,16 @@
 /**
  * The site in Chromium, opened from its folder.
  *
- * node browser.test.ts CHROMIUM SITE ADDRESS TOKEN
+ * npm run emit:test && node build/browser.test.js CHROMIUM SITE ADDRESS TOKEN
  */
 
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { after } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { type Page, chromium } from 'playwright-core';
+import { test } from '../../sdks/typescript/test/harness.mjs';
 
 const [executablePath, folder, address, token] = process.argv.slice(2);
 assert(executablePath && folder && address && token, 'arguments: CHROMIUM SITE ADDRESS TOKEN');

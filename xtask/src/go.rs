@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::process::{Arguments, cmd, command, quiet, run, shown, target, words};
+use crate::process::{
+    Arguments, DEFAULT_LIMIT, cmd, command, lines, quiet, run, shown, target, words,
+};
 use crate::{files, native, targets};
 
 /// The lowest Go that the module claims, and the newest that it was tried with.
@@ -33,8 +35,7 @@ pub fn build(root: &Path, folder: &str, source: &str, name: &str) -> Result<Path
     Ok(program)
 }
 
-/// Style, the checkers, every system's build, and the tests: without cgo, with the race detector,
-/// and with the lowest and the newest Go.
+/// Runs gofmt, vet and Staticcheck, and builds the module for every operating system.
 pub fn lint(root: &Path) -> Result<(), String> {
     let folders = ["sdks/go", "examples/go", "benches/go", "packaging/go"].map(|f| root.join(f));
     let unformatted = quiet(cmd!("gofmt -l").args(&folders))?;
@@ -68,18 +69,48 @@ pub fn lint(root: &Path) -> Result<(), String> {
     Ok(())
 }
 
+/// Runs the tests on the installed Go, without cgo.
 pub fn test(root: &Path) -> Result<(), String> {
     native::build_library(root)?;
-    let package = root.join("sdks/go");
-    run(plain(&package, ["test", "-count=1", "./..."]))
+    // `lint` runs vet.
+    run_tests(&mut tests(&root.join("sdks/go"), ["-vet=off", "./..."]))
 }
 
+/// `go test`. Its timeout applies to each package, and names the test that is running.
+fn tests(package: &Path, arguments: impl Arguments) -> Command {
+    let is_long = std::env::var("KIMBERLITE_LEAKS").is_ok_and(|size| size == "full");
+    let timeout = if is_long { "25m" } else { "5m" };
+    let mut tests = plain(package, words!("test -v -count=1 -timeout={timeout}"));
+    tests.args(arguments);
+    tests
+}
+
+/// Runs [`tests`] and prints their totals, which Go does not.
+fn run_tests(tests: &mut Command) -> Result<(), String> {
+    let (mut passed, mut failed, mut skipped) = (0, 0, 0);
+    let succeeded = lines(tests, DEFAULT_LIMIT, |line| {
+        match line.trim_start().split(':').next() {
+            Some("--- PASS") => passed += 1,
+            Some("--- FAIL") => failed += 1,
+            Some("--- SKIP") => skipped += 1,
+            _ if line.starts_with("panic: test timed out") => failed += 1,
+            _ => {}
+        }
+        if !line.starts_with("=== ") {
+            println!("{line}");
+        }
+    })?;
+    println!("go: {passed} passed, {failed} failed, {skipped} skipped");
+    if succeeded { Ok(()) } else { Err(format!("{} failed", shown(tests))) }
+}
+
+/// Runs the tests with the race detector, then on the oldest and the newest Go.
 pub fn versions(root: &Path) -> Result<(), String> {
     native::build_library(root)?;
     let package = root.join("sdks/go");
     // The detector needs cgo; the library is called in the same way. It takes memory of its own.
-    let race = words!("test -count=1 -race -skip=Leaks|Examples ./...");
-    run(plain(&package, race).env("CGO_ENABLED", "1"))?;
+    let mut race = tests(&package, ["-race", "-skip=Leaks|Examples", "./..."]);
+    run_tests(race.env("CGO_ENABLED", "1"))?;
     VERSIONS.into_iter().try_for_each(|version| other_version(&package, version))
 }
 
@@ -94,8 +125,7 @@ fn other_version(package: &Path, version: &str) -> Result<(), String> {
         }
         Err(error) => Err(error),
         Ok(_) => {
-            let mut tests = plain(package, ["test", "-count=1", "-skip=Leaks|Examples", "."]);
-            run(tests.env("GOTOOLCHAIN", version))
+            run_tests(tests(package, ["-skip=Leaks|Examples", "."]).env("GOTOOLCHAIN", version))
         }
     }
 }

@@ -26,6 +26,7 @@ pub mod quickstart;
 pub mod scenario;
 pub mod server;
 pub mod site;
+pub mod stamp;
 pub mod targets;
 pub mod test;
 pub mod tools;

@@ -1,24 +1,27 @@
-//! The Python that tests and the quickstart use, a virtual environment below the target folder, and
-//! what is tested with it.
+//! The Python SDK's tests and checks, and the virtual environment in target/python.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::files;
-use crate::native;
-use crate::process::{exists, path_with, quiet, run, shown, target, words};
+use crate::once::once;
+use crate::process::{cmd, exists, path_with, quiet, run, shown, target, words};
+use crate::{files, native, stamp};
 
 /// The environment's interpreter; makes the environment where it is missing.
 pub fn interpreter(root: &Path) -> Result<PathBuf, String> {
     let folder = target(root).join("python");
     let program = folder.join(if cfg!(windows) { "Scripts/python.exe" } else { "bin/python" });
-    if !program.exists() {
+    once("python environment", || {
+        // An interrupted run may have created the interpreter but not pip.
+        if program.exists() && !installed(&folder).is_empty() {
+            return Ok(());
+        }
         let python = ["python3", "python"].into_iter().find(|name| exists(name));
         let python = python.ok_or("python3 was not found; install Python 3.9 or newer")?;
         println!("making a Python environment in {}", folder.display());
-        quiet(Command::new(python).args(["-m", "venv"]).arg(&folder))?;
-    }
+        quiet(Command::new(python).args(["-m", "venv"]).arg(&folder)).map(drop)
+    })?;
     Ok(program)
 }
 
@@ -27,11 +30,36 @@ pub fn plain(root: &Path) -> Result<Command, String> {
     Ok(Command::new(interpreter(root)?))
 }
 
-/// Installs these packages where they are missing; returns the folder of their programs.
+/// The metadata directories of an environment's packages, whose names include the versions.
+fn installed(environment: &Path) -> Vec<PathBuf> {
+    let mut libraries = files::inside(&environment.join("lib"), "").unwrap_or_default();
+    libraries.push(environment.join("Lib"));
+    let list = |library: &PathBuf| files::inside(&library.join("site-packages"), ".dist-info").ok();
+    libraries.iter().filter_map(list).flatten().collect()
+}
+
+/// Runs `pip install` with these arguments unless its last result is still in place; returns the
+/// directory of the installed programs.
 pub fn install(root: &Path, packages: &[&str]) -> Result<PathBuf, String> {
-    let program = interpreter(root)?;
-    quiet(Command::new(&program).args(words!("-m pip install --quiet")).args(packages))?;
+    let (program, environment) = (interpreter(root)?, target(root).join("python"));
+    let mut inputs = Vec::new();
+    for list in packages.iter().filter(|word| word.ends_with(".txt")) {
+        // A requirements file may include its siblings.
+        inputs.extend(files::inside(Path::new(list).parent().unwrap_or(root), ".txt")?);
+    }
+    let step = format!("pip install {}", packages.join(" "));
+    stamp::unless_current(&environment, &step, &inputs, || {
+        println!("{step}");
+        let mut pip = cmd!("{program} -m pip install --no-compile --disable-pip-version-check");
+        quiet(pip.args(packages)).map(|_| installed(&environment))
+    })?;
     Ok(program.parent().unwrap_or(root).to_path_buf())
+}
+
+/// Installs tools in the versions that the SDK's requirements-dev.txt pins.
+pub fn install_pinned(root: &Path, tools: &[&str]) -> Result<(), String> {
+    let versions = root.join("sdks/python/requirements-dev.txt");
+    install(root, &[&["--constraint", &versions.to_string_lossy()], tools].concat()).map(drop)
 }
 
 /// Python with the SDK's sources and the native library, which is built where it must be.
@@ -45,17 +73,19 @@ pub fn command(root: &Path) -> Result<Command, String> {
     Ok(command)
 }
 
-/// Installs what the SDK's tests and checks need.
+/// Installs pytest and the packages that the SDK's tests import.
 pub fn install_tools(root: &Path) -> Result<(), String> {
-    let requirements = root.join("sdks/python/requirements-dev.txt");
-    install(root, &["--requirement", &requirements.to_string_lossy()]).map(|_| ())
+    install_requirements(root, "requirements-test.txt")
 }
 
-/// Style, types, the types against what runs, the reference without a warning, and the tests with
-/// their coverage; the tests once more on the lowest and the newest Python.
+fn install_requirements(root: &Path, name: &str) -> Result<(), String> {
+    let requirements = root.join("sdks/python").join(name);
+    install(root, &["--requirement", &requirements.to_string_lossy()]).map(drop)
+}
+
+/// Checks style, types, stubs, the API reference and test coverage.
 pub fn lint(root: &Path) -> Result<(), String> {
-    println!("installing sdks/python/requirements-dev.txt");
-    install_tools(root)?;
+    install_requirements(root, "requirements-dev.txt")?;
     let interpreter = interpreter(root)?;
     let target = target(root);
     let allowed = "tests/typing/stubtest-allowed.txt";
@@ -70,6 +100,8 @@ pub fn lint(root: &Path) -> Result<(), String> {
         // The sources are their own stubs: what they promise must be there at run time.
         words!("mypy.stubtest kimberlite --mypy-config-file=pyproject.toml --allowlist={allowed}"),
         words!("sphinx -q -W --keep-going -b html docs {target}/python-docs"),
+        // pyproject.toml sets the minimum coverage.
+        words!("pytest --quiet --cov"),
     ];
     for arguments in checks {
         check(root, &mut command(root)?, arguments)?;
@@ -79,21 +111,28 @@ pub fn lint(root: &Path) -> Result<(), String> {
 
 fn check(root: &Path, python: &mut Command, arguments: Vec<OsString>) -> Result<(), String> {
     python.arg("-m").args(arguments).current_dir(root.join("sdks/python"));
+    // pip compiles nothing, so without this cache every process would compile all its imports.
+    python.env_remove("PYTHONDONTWRITEBYTECODE");
     println!("--- {}", shown(python));
     run(python)
 }
 
+/// Runs the tests on the installed Python.
 pub fn test(root: &Path) -> Result<(), String> {
-    install_tools(root)?;
-    // The tests find the library by themselves, and start servers of their own.
-    native::build_server(root)?;
-    // pyproject.toml holds the coverage that is demanded.
-    check(root, &mut plain(root)?, words!("pytest --quiet --cov"))
+    pytest(root, &mut plain(root)?)
 }
 
-pub fn versions(root: &Path) -> Result<(), String> {
+fn pytest(root: &Path, python: &mut Command) -> Result<(), String> {
     install_tools(root)?;
+    // The tests find the library by themselves, and start servers of their own.
     native::build_all(root)?;
+    check(root, python, words!("pytest --verbose --durations=10"))
+}
+
+/// Runs the tests at full size, then on the oldest and the newest Python.
+pub fn versions(root: &Path) -> Result<(), String> {
+    pytest(root, plain(root)?.env("KIMBERLITE_LONG", "1"))?;
+    install_pinned(root, &["tox"])?;
     let target = target(root);
     // Where CI is set, a Python that is not here is a failure.
     let skip = if std::env::var_os("CI").is_some() { "false" } else { "config" };

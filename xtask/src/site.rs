@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::needs::{self, JAVA, NODE, Need, PYTHON, WASM, need};
-use crate::process::{cargo, cmd, exists, quiet, run, target, words};
+use crate::process::{cargo, cmd, exists, run, target, words};
 use crate::server::{Server, Setup, Token};
 use crate::typescript::{self, npm, script};
 use crate::{files, native, python, wasm};
@@ -63,11 +63,10 @@ fn python_module(root: &Path) -> Result<Command, String> {
 /// Compiles `@kimberlite/wasm`. As for its own scripts, KIMBERLITE_WASM_MODULE may name a module
 /// that is built already.
 fn compile_wasm(root: &Path) -> Result<(), String> {
-    if std::env::var_os("KIMBERLITE_WASM_MODULE").is_none() {
-        return wasm::compile(root);
+    match std::env::var_os("KIMBERLITE_WASM_MODULE") {
+        Some(module) => wasm::compile_with(root, Path::new(&module)),
+        None => wasm::compile(root),
     }
-    typescript::install_tools(root)?;
-    run(script(&root.join("sdks/wasm"), "build"))
 }
 
 /// Builds each language's API reference into a folder of `api` that is named like the language.
@@ -77,7 +76,7 @@ fn build_references(root: &Path, api: &Path) -> Result<(), String> {
         run(npm(&sdks.join(language), words!("run docs -- --out {api}/{language}")))?;
     }
 
-    install_as_in_sdk(root, &["Sphinx"])?;
+    python::install_pinned(root, &["Sphinx"])?;
     let sphinx = words!("sphinx -q -b html {sdks}/python/docs {api}/python");
     // Sphinx imports the package, which loads the library.
     let library = named_or("KIMBERLITE_LIBRARY", || {
@@ -115,28 +114,22 @@ fn copy_folder(from: &Path, to: &Path) -> Result<(), String> {
     })
 }
 
-/// Installs tools in the versions that the Python SDK uses, which shares the environment.
-fn install_as_in_sdk(root: &Path, tools: &[&str]) -> Result<(), String> {
-    let versions = root.join("sdks/python/requirements-dev.txt");
-    python::install(root, &[&["--constraint", &versions.to_string_lossy()], tools].concat())
-        .map(|_| ())
-}
-
-/// The site builds without a dead link; its programs' style, types and tests; and in Chromium, from
-/// its folder, the tabs, the search and the live example.
+/// Builds the site, lints and tests its generator and scripts, and tests the tabs, the search and
+/// the live example in Chromium.
 pub fn test(root: &Path) -> Result<(), String> {
     let (site, sources) = (build(root, false)?, root.join("site"));
-    install_as_in_sdk(root, &["mypy", "pytest", "ruff"])?;
+    python::install_pinned(root, &["mypy", "pytest", "ruff"])?;
     for check in ["ruff check", "ruff format --check", "mypy", "pytest --quiet"] {
         println!("--- site: {check}");
-        quiet(python_module(root)?.args(check.split(' ')))?;
+        run(python_module(root)?.args(check.split(' ')))?;
     }
-    for name in ["types", "format", "lint"] {
+    for name in ["types", "format", "lint", "emit:test"] {
         run(script(&sources, name))?;
     }
     let browser = wasm::browser().ok_or("install Chromium, or name it in KIMBERLITE_CHROMIUM")?;
-    let (node, server) = (wasm::node(root)?, start_server(root)?);
-    run(cmd!("{node} test/browser.test.ts {browser} {site}")
+    let (mut node, server) = (wasm::test_node(root)?, start_server(root)?);
+    run(node
+        .args(words!("build/browser.test.js {browser} {site}"))
         .args([&server.address, TOKEN])
         .current_dir(sources))
 }

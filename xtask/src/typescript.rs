@@ -4,10 +4,14 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::files;
 use crate::native::{self, PROFILE};
 use crate::once::once;
 use crate::process::{Arguments, cmd, command, exists, quiet, run, target};
+use crate::{files, stamp, tools};
+
+/// The conda-forge packages of the oldest supported Node, and of the newest tested one.
+pub const OLDEST_NODE: &str = "nodejs=18";
+pub const NEWEST_NODE: &str = "nodejs=26";
 
 fn package(root: &Path) -> PathBuf {
     root.join("sdks/typescript")
@@ -27,20 +31,36 @@ pub fn script(folder: &Path, name: &str) -> Command {
     npm(folder, ["run", name])
 }
 
-/// Runs a script that compiles, unless this process has done so: the sources stay the same, and
-/// many tests need what takes the compiler half a minute.
+/// Runs a script that compiles part of an SDK or its examples, unless its outputs are up to date.
+/// A change in `variables` does not make them outdated.
 pub fn compile_once(
     folder: &Path,
     name: &'static str,
     variables: &[(&str, &Path)],
 ) -> Result<(), String> {
     let step = format!("{} {name}", folder.display());
-    once(&step, || run(script(folder, name).envs(variables.iter().copied())))
+    once(&step, || {
+        let examples = folder.join("../../examples").join(folder.file_name().unwrap_or_default());
+        // The WebAssembly SDK is built from the TypeScript SDK's sources and settings too.
+        let mut sources =
+            vec![folder.with_file_name("typescript"), folder.into(), examples.clone()];
+        sources.dedup();
+        let skipped = ["build", "dist", "docs", "native", "node_modules"];
+        let mut inputs: Vec<_> =
+            sources.iter().flat_map(|s| files::below(s, "", &skipped)).collect();
+        inputs.retain(|input| input.extension().is_some_and(|extension| extension != "md"));
+        stamp::unless_current(&folder.join("build"), name, &inputs, || {
+            run(script(folder, name).envs(variables.iter().copied()))?;
+            let outputs = [folder.join("dist"), folder.join("build"), examples.join("dist")];
+            let outputs = outputs.iter().flat_map(|output| files::below(output, "", &[]));
+            Ok(outputs.chain([examples.join("node_modules")]).collect())
+        })
+    })
 }
 
 /// Installs what the SDK is built and checked with.
 pub fn install_tools(root: &Path) -> Result<(), String> {
-    install(&package(root))
+    once("typescript tools", || install(&package(root)))
 }
 
 /// Installs what a package's lock file names, where it is newer than what is installed.
@@ -51,7 +71,7 @@ pub fn install(package: &Path) -> Result<(), String> {
         return Ok(());
     }
     println!("installing the packages of {}", package.join("package-lock.json").display());
-    quiet(npm(package, ["ci"])).map(|_| ())
+    quiet(npm(package, ["ci", "--ignore-scripts", "--prefer-offline"])).map(drop)
 }
 
 /// Builds the addon; returns it under the name by which Node knows addons.
@@ -59,17 +79,19 @@ pub fn build_addon(root: &Path, profile: &str) -> Result<PathBuf, String> {
     let library = native::library_name().replace("_ffi", "_node");
     let built = native::build_package(root, "kimberlite-node", profile)?.join(library);
     let addon = target(root).join("typescript").join(profile).join("kimberlite.node");
-    let new = addon.with_extension("new");
-    // Put into its place at once: another process may have the old one loaded.
-    files::copy(&built, &new)?;
-    std::fs::rename(&new, &addon).map_err(|e| format!("{}: {e}", addon.display()))?;
+    once(&addon.to_string_lossy(), || {
+        let new = addon.with_extension(std::process::id().to_string());
+        // Replaced atomically: another process may have the old one loaded.
+        files::copy(&built, &new)?;
+        std::fs::rename(&new, &addon).map_err(files::named(&addon))
+    })?;
     Ok(addon)
 }
 
-/// Compiles the package, and its tests with the scenario runner.
+/// Compiles the package, and its tests with the scenario runner. Only [`lint`] checks types.
 pub fn compile(root: &Path) -> Result<(), String> {
     install_tools(root)?;
-    compile_once(&package(root), "build", &[])
+    compile_once(&package(root), "emit", &[])
 }
 
 /// Builds the scenario runner and the addon that it loads.
@@ -81,9 +103,10 @@ pub fn scenario_runner(root: &Path) -> Result<Command, String> {
     Ok(node)
 }
 
-/// Compiles the examples, for which the package has to be compiled; returns the programs' folder.
+/// Compiles the package and the examples; returns the directory of the examples' programs.
 pub fn build_examples(root: &Path) -> Result<PathBuf, String> {
-    compile_once(&package(root), "examples", &[])?;
+    compile(root)?;
+    compile_once(&package(root), "emit:examples", &[])?;
     Ok(root.join("examples/typescript/dist"))
 }
 
@@ -96,19 +119,28 @@ pub fn example(root: &Path, name: &str) -> Command {
     node
 }
 
-/// The tests on every runtime that is claimed; types, style, the reference without a warning.
+/// Installs a Node package of conda-forge if it is missing; returns its program.
+pub fn conda_node(root: &Path, package: &str) -> Result<PathBuf, String> {
+    let program = if cfg!(windows) { "node.exe" } else { "bin/node" };
+    Ok(tools::from_conda(root, &[package])?.join(program))
+}
+
+/// Runs the tests and the examples on the installed Node.
 pub fn test(root: &Path) -> Result<(), String> {
-    build_addon(root, PROFILE)?;
-    install_tools(root)?;
-    // The first one also compiles the package, which the others look at.
-    for name in ["test", "examples"] {
-        run(script(&package(root), name))?;
-    }
+    run_tests(root, &mut cmd!("node"))?;
     run_examples(root)
+}
+
+fn run_tests(root: &Path, node: &mut Command) -> Result<(), String> {
+    compile(root)?;
+    node.env("KIMBERLITE_NODE_ADDON", build_addon(root, PROFILE)?);
+    let tests = files::inside(&package(root).join("build"), ".test.mjs")?;
+    run(node.args(["--expose-gc", "--test"]).args(tests).current_dir(package(root)))
 }
 
 /// Runs every example, each on a database of its own.
 fn run_examples(root: &Path) -> Result<(), String> {
+    build_examples(root)?;
     let folder = files::fresh(target(root).join("typescript/examples"))?;
     for name in files::inside(&root.join("examples/typescript"), ".ts")? {
         println!("--- example {}", name.display());
@@ -127,6 +159,7 @@ pub fn is_ready() -> bool {
         })
 }
 
+/// Checks the types and style of the package, its tests and examples, and the API reference.
 pub fn lint(root: &Path) -> Result<(), String> {
     compile(root)?;
     ["types", "format", "lint", "docs"]
@@ -134,7 +167,11 @@ pub fn lint(root: &Path) -> Result<(), String> {
         .try_for_each(|name| run(script(&package(root), name)))
 }
 
+/// Runs the tests on the oldest Node, at full size on the newest, and on Bun.
 pub fn versions(root: &Path) -> Result<(), String> {
-    compile(root)?;
-    ["test:runtimes"].into_iter().try_for_each(|name| run(script(&package(root), name)))
+    for (version, long) in [(OLDEST_NODE, "0"), (NEWEST_NODE, "1")] {
+        println!("--- {version}");
+        run_tests(root, Command::new(conda_node(root, version)?).env("KIMBERLITE_LONG", long))?;
+    }
+    run(script(&package(root), "test:bun"))
 }

@@ -6,15 +6,16 @@ use std::process::Command;
 
 use crate::cross;
 use crate::files;
-use crate::native::build_server;
-use crate::process::{cmd, command, quiet, run, search_path, target, words};
+use crate::native::{PROFILE, build_server};
+use crate::once::once;
+use crate::process::{again, cmd, command, exists, quiet, run, search_path, target, words};
 use crate::server::{Server, Setup, Token};
-use crate::typescript::{self, script};
+use crate::typescript::{self, NEWEST_NODE, conda_node, script};
 
 pub const TARGET: &str = "wasm32-unknown-unknown";
 
-/// The module's profile in Cargo.toml.
-const PROFILE: &str = "small";
+/// The profile of the module that ships. The default tests use the unoptimized [`PROFILE`].
+const SHIPPED: &str = "small";
 
 /// The token of the examples' servers.
 const TOKEN: &str = "wasm-token";
@@ -51,27 +52,39 @@ pub fn browser() -> Option<PathBuf> {
 }
 
 /// Builds the module; returns its path.
-fn build_module(root: &Path) -> Result<PathBuf, String> {
-    let arguments = words!("build --locked --package kimberlite-wasm --target {TARGET}");
-    let mut build = cross::cargo(root, TARGET, Vec::new(), arguments)?;
-    build.env("CARGO_ENCODED_RUSTFLAGS", cross::portable_flags(root).join("\x1f"));
-    run(build.args(["--profile", PROFILE]))?;
-    Ok(cross::folder(root).join(TARGET).join(PROFILE).join("kimberlite_wasm.wasm"))
+fn build_module(root: &Path, profile: &str) -> Result<PathBuf, String> {
+    once(&format!("wasm module {profile}"), || {
+        let arguments = words!("build --locked --package kimberlite-wasm --target {TARGET}");
+        let mut build = cross::cargo(root, TARGET, Vec::new(), arguments)?;
+        if profile == SHIPPED {
+            build.env("CARGO_ENCODED_RUSTFLAGS", cross::portable_flags(root).join("\x1f"));
+        }
+        // JavaScript's stack traces use only the names of functions.
+        run(build.env("CARGO_PROFILE_DEV_DEBUG", "false").args(["--profile", profile]))
+    })?;
+    let built = cross::folder(root).join(TARGET).join(cross::profile_folder(profile));
+    Ok(built.join("kimberlite_wasm.wasm"))
 }
 
 /// `cargo xtask wasm`: builds what the package's scripts need of Rust, and prints the module's
 /// path.
 pub fn prepare(root: &Path) -> Result<(), String> {
     build_server(root)?;
-    println!("{}", build_module(root)?.display());
+    println!("{}", build_module(root, SHIPPED)?.display());
     Ok(())
 }
 
-/// Compiles the package around the module.
+/// Compiles the package with the module that ships.
 pub fn compile(root: &Path) -> Result<(), String> {
+    compile_with(root, &build_module(root, SHIPPED)?)
+}
+
+/// Compiles the package with the given module. Only [`lint`] checks types.
+pub fn compile_with(root: &Path, module: &Path) -> Result<(), String> {
     typescript::install_tools(root)?;
-    let module = build_module(root)?;
-    typescript::compile_once(&package(root), "build", &[("KIMBERLITE_WASM_MODULE", &module)])
+    typescript::compile_once(&package(root), "emit", &[("KIMBERLITE_WASM_MODULE", module)])?;
+    // The JavaScript may be up to date while the module is older or of another profile.
+    files::copy(module, &package(root).join("dist/kimberlite.wasm"))
 }
 
 /// Copies programs that were written for `@kimberlite/client` to a place where they find this
@@ -90,25 +103,49 @@ pub fn stand_in(root: &Path, programs: &Path, end: &str) -> Result<PathBuf, Stri
     Ok(to)
 }
 
-/// Node as new as the package needs it: older ones have no WebSocket.
+/// The installed Node, if it has WebSocket with these flags.
+fn installed_node(flags: &[&str]) -> Option<Command> {
+    quiet(cmd!("node {flags...} --eval WebSocket")).ok().map(|_| command("node", flags))
+}
+
+/// The installed Node with WebSocket, which is built into 22 and optional since 20.10.
+fn websocket_node() -> Option<Command> {
+    installed_node(&[]).or_else(|| installed_node(&["--experimental-websocket"]))
+}
+
+/// Whether [`test_node`] can find or install a Node.
+pub fn has_node() -> bool {
+    exists("micromamba") || websocket_node().is_some()
+}
+
+/// A Node that runs the package and Playwright: the installed one if it can, else conda-forge's.
+pub fn test_node(root: &Path) -> Result<Command, String> {
+    websocket_node().map_or_else(|| node(root).map(Command::new), Ok)
+}
+
+/// A Node that runs the package without flags: the installed one if it can, else conda-forge's.
 pub fn node(root: &Path) -> Result<PathBuf, String> {
-    let printed =
-        quiet(typescript::npm(&package(root), words!("run node -- -p process.execPath")))?;
-    Ok(printed.lines().last().unwrap_or_default().into())
+    if installed_node(&[]).is_some() {
+        return Ok("node".into());
+    }
+    conda_node(root, NEWEST_NODE)
+        .map_err(|e| format!("{e}\nInstall Node 22 or newer, or micromamba."))
 }
 
 /// The runner of `@kimberlite/client`.
 pub fn scenario_runner(root: &Path) -> Result<Command, String> {
-    compile(root)?;
+    compile_with(root, &build_module(root, PROFILE)?)?;
     typescript::compile(root)?;
     let runner = stand_in(root, &root.join("sdks/typescript/build/scenarios"), ".mjs")?;
-    Ok(command(node(root)?, [runner.join("run.mjs")]))
+    let mut node = test_node(root)?;
+    node.arg(runner.join("run.mjs"));
+    Ok(node)
 }
 
 /// Compiles the tests, the page of examples/wasm, and the programs that open it in Chromium.
 fn build_tests(root: &Path) -> Result<PathBuf, String> {
     typescript::install(&package(root))?;
-    run(script(&package(root), "build:test"))?;
+    typescript::compile_once(&package(root), "emit:test", &[])?;
     Ok(package(root).join("build"))
 }
 
@@ -121,14 +158,13 @@ pub fn page_program(root: &Path) -> Result<String, String> {
 
 /// The examples of `@kimberlite/client`, which run here as they are.
 fn run_examples(root: &Path) -> Result<(), String> {
-    typescript::compile(root)?;
     let examples = stand_in(root, &typescript::build_examples(root)?, ".js")?;
-    let node = node(root)?;
+    let node = test_node(root)?;
     for name in EXAMPLES {
         println!("--- example {name}");
         let server = start_server(root)?;
         let program = examples.join(name).with_extension("js");
-        quiet(cmd!("{node} {program}").args([&server.address, TOKEN]))?;
+        quiet(again(&node).arg(program).args([&server.address, TOKEN]))?;
     }
     Ok(())
 }
@@ -145,33 +181,46 @@ fn start_server(root: &Path) -> Result<Server, String> {
     Server::start(&build_server(root)?, &target(root).join("wasm/servers"), &setup)
 }
 
-/// The tests on every runtime, a browser among them; style, types, the reference without a warning.
+/// Runs the tests on Node, in Chromium and in workerd, and the examples on Node.
 pub fn test(root: &Path) -> Result<(), String> {
-    build_server(root)?;
-    let module = build_module(root)?;
-    typescript::install_tools(root)?;
-    typescript::install(&package(root))?;
-    // The first one also compiles the package, which the others look at.
-    for name in ["test"] {
-        run(script(&package(root), name).env("KIMBERLITE_WASM_MODULE", &module))?;
-    }
+    compile_with(root, &build_module(root, PROFILE)?)?;
+    run_tests(root, &mut test_node(root)?)?;
     run_examples(root)
+}
+
+fn run_tests(root: &Path, node: &mut Command) -> Result<(), String> {
+    build_server(root)?;
+    let tests = files::inside(&build_tests(root)?, ".test.mjs")?;
+    run(node.arg("--test").args(tests).current_dir(package(root)))
+}
+
+/// Checks how much a page downloads of the package that ships.
+pub fn check_size(root: &Path) -> Result<(), String> {
+    compile(root)?;
+    run(cmd!("node --test").arg(build_tests(root)?.join("shipped/size.test.mjs")))
 }
 
 /// Opens a page of a project in Chromium, with a server of its own.
 pub fn open_page(root: &Path, project: &Path, page: &str) -> Result<(), String> {
+    compile(root)?;
     let tests = build_tests(root)?;
     let server = start_server(root)?;
-    let (node, address) = (node(root)?, &server.address);
-    run(cmd!("{node} {tests}/programs/open.mjs {project} {page}?address={address}&token={TOKEN}"))
+    let page = format!("{page}?address={}&token={TOKEN}", server.address);
+    run(test_node(root)?.args(words!("{tests}/programs/open.mjs {project} {page}")))
 }
 
+/// Checks the types and style of the package, its tests and examples, and the API reference.
 pub fn lint(root: &Path) -> Result<(), String> {
-    compile(root)?;
-    ["format", "lint", "docs"].into_iter().try_for_each(|name| run(script(&package(root), name)))
+    compile_with(root, &build_module(root, PROFILE)?)?;
+    typescript::install(&package(root))?;
+    ["types", "format", "lint", "docs"]
+        .into_iter()
+        .try_for_each(|name| run(script(&package(root), name)))
 }
 
+/// Tests the module that ships: everything with the newest Node, and the client on Bun and Deno.
 pub fn versions(root: &Path) -> Result<(), String> {
     compile(root)?;
+    run_tests(root, &mut Command::new(conda_node(root, NEWEST_NODE)?))?;
     ["test:bun", "test:deno"].into_iter().try_for_each(|name| run(script(&package(root), name)))
 }

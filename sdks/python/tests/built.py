@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 PACKAGE = Path(__file__).resolve().parents[1]
-FOLDER = Path(os.environ.get("CARGO_TARGET_DIR") or PACKAGE.parents[1] / "target") / "fast"
+FOLDER = Path(os.environ.get("CARGO_TARGET_DIR") or PACKAGE.parents[1] / "target") / "debug"
 LIBRARY = {"win32": "kimberlite_ffi.dll", "darwin": "libkimberlite_ffi.dylib"}.get(
     sys.platform, "libkimberlite_ffi.so"
 )
@@ -19,6 +19,4 @@ SERVER = FOLDER / "kimberlite-server"
 os.environ["PYTHONPATH"] = str(PACKAGE / "src")
 library = os.environ.setdefault("KIMBERLITE_LIBRARY", str(FOLDER / LIBRARY))
 if not Path(library).exists():
-    raise SystemExit(
-        f"{library} is missing; build it with: cargo build --profile fast --lib -p kimberlite-ffi"
-    )
+    raise SystemExit(f"{library} is missing; build it with: cargo xtask build")

@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 import datetime
 import pickle
-import time
 from collections.abc import Awaitable
 from typing import Any, Callable, NamedTuple
 
 import pytest
 
+from conftest import until
 from kimberlite import (
     AppendKey,
     AsyncClient,
@@ -19,7 +19,6 @@ from kimberlite import (
     ConnectionFailedError,
     DataClass,
     InvalidArgumentError,
-    KimberliteError,
     StreamId,
     TimedOutError,
     _loops,
@@ -91,7 +90,7 @@ def test_subscription_follows_live() -> None:
             iterator = subscription.__aiter__()
             assert (await iterator.__anext__()).data == b"old"
             waiting = asyncio.ensure_future(iterator.__anext__())
-            await asyncio.sleep(0.02)
+            await until(lambda: client._queue._pending)
             assert not waiting.done()
             await client.append(stream, [b"new"])
             assert (await waiting).data == b"new"
@@ -106,22 +105,21 @@ def test_many_calls_at_once() -> None:
     """Thousands of calls share one queue, and the event loop stays responsive."""
 
     async def test(client: AsyncClient, stream: StreamId) -> None:
-        longest = 0.0
+        turns = 0
         done = False
 
         async def watch() -> None:
-            nonlocal longest
+            nonlocal turns
             while not done:
-                before = time.monotonic()
                 await asyncio.sleep(0)
-                longest = max(longest, time.monotonic() - before)
+                turns += 1
 
         watcher = asyncio.ensure_future(watch())
         offsets = await asyncio.gather(*[client.append(stream, [b"x"]) for _ in range(2000)])
         done = True
         await watcher
         assert sorted(offsets) == list(range(2000))
-        assert longest > 0
+        assert turns > 0
 
     run(test)
 
@@ -139,8 +137,9 @@ def test_calls_that_end_at_once_leave_others_their_turn() -> None:
                 turns += 1
 
         watcher = asyncio.ensure_future(watch())
-        end = time.monotonic() + 10
-        while turns < 10 and time.monotonic() < end:
+        for _ in range(1_000_000):
+            if turns >= 10:
+                break
             await client.append(stream, [b"x"])
         watcher.cancel()
         assert turns >= 10
@@ -160,15 +159,12 @@ def test_cancelling_a_task_cancels_its_call() -> None:
             with pytest.raises(asyncio.CancelledError):
                 await task
         await client.append(stream, [b"after"])
-        page = await subscription.next_page(timeout_ms=10_000)
+        page = await subscription.next_page()
         assert page is not None
         assert page.payloads() == [b"after"]
         subscription.close()
         queue = _loops.loop_queue()
-        end = time.monotonic() + 30
-        while queue._pending and time.monotonic() < end:
-            await asyncio.sleep(0.01)
-        assert not queue._pending
+        await until(lambda: not queue._pending)
 
     run(test)
 
@@ -184,12 +180,12 @@ def test_wait_for_times_out() -> None:
     run(test)
 
 
-def test_errors_and_closing() -> None:
+def test_errors_and_closing(refusing_address: str) -> None:
     """Errors are raised where the call is awaited; after closing, every call raises ClosedError."""
 
     async def main() -> None:
         with pytest.raises(ConnectionFailedError):
-            await AsyncClient.connect(["127.0.0.1:1"], 1, connect_timeout_ms=500)
+            await AsyncClient.connect([refusing_address], 1, connect_timeout_ms=60_000)
         client = await AsyncClient.connect(["memory:"], 1)
         with pytest.raises(InvalidArgumentError):
             await client.create_stream("", DataClass.PHI)
@@ -210,7 +206,7 @@ def test_close_ends_pending_calls() -> None:
         stream = await client.create_stream("s", DataClass.PHI)
         subscription = await client.subscribe(stream)
         waiting = asyncio.ensure_future(subscription.next_page())
-        await asyncio.sleep(0.01)
+        await until(lambda: client._queue._pending)
         await client.close()
         with pytest.raises(ClosedError):
             await waiting
@@ -284,7 +280,7 @@ def test_deadline_of_one_call() -> None:
 
     async def test(client: AsyncClient, stream: StreamId) -> None:
         assert stream
-        with pytest.raises((TimedOutError, KimberliteError)):
+        with pytest.raises(TimedOutError):
             await client.query(
                 "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT sum(i) FROM n",
                 timeout_ms=50,

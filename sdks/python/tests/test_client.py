@@ -7,7 +7,6 @@ import dataclasses
 import datetime
 import gc
 import pickle
-import socket
 import threading
 import time
 from array import array
@@ -18,6 +17,7 @@ from typing import Any, NamedTuple
 import pytest
 
 import kimberlite
+from conftest import TIMEOUT_S, wait_until
 from kimberlite import (
     AppendKey,
     Client,
@@ -162,7 +162,7 @@ def test_subscription_follows_live(client: Client, stream: StreamId) -> None:
     timeout."""
     client.append(stream, [b"old"])
     with client.subscribe(stream) as subscription:
-        page = subscription.next_page(timeout_ms=10_000)
+        page = subscription.next_page(timeout_ms=TIMEOUT_S * 1000)
         assert page is not None
         assert page.payloads() == [b"old"]
         assert subscription.next_page(timeout_ms=10) is None
@@ -251,7 +251,7 @@ def test_a_time_before_the_epoch_is_named(client: Client) -> None:
 def test_query_at_a_past_moment(client: Client, stream: StreamId) -> None:
     """A query sees the streams as they were at a position or a time."""
     first = client.append_result(stream, [b"a"])
-    time.sleep(0.002)
+    wait_until(lambda: time.time_ns() > first.timestamp_ns)
     client.append(stream, [b"b"])
     count = "SELECT COUNT(*) FROM events"
     assert client.query_at(count, position=first.position)[0][0] == 1
@@ -505,7 +505,7 @@ def test_bad_input_is_named(
     client.append(stream, [b"alive"])
 
 
-def test_bad_connects() -> None:
+def test_bad_connects(refusing_address: str) -> None:
     """An error while connecting names the invalid address or option."""
     with pytest.raises(InvalidArgumentError, match=r"addresses|address"):
         Client.connect([], 1)
@@ -514,7 +514,7 @@ def test_bad_connects() -> None:
     with pytest.raises(TypeError, match=r"AsyncClient\.connect"):
         kimberlite.AsyncClient(["memory:"], 1, 1)  # type: ignore[arg-type]
     with pytest.raises(InvalidArgumentError, match=r"no-such-file\.pem"):
-        Client.connect(["tls://127.0.0.1:1"], 1, tls_ca_file=Path("no-such-file.pem"))  # type: ignore[arg-type]
+        Client.connect([f"tls://{refusing_address}"], 1, tls_ca_file=Path("no-such-file.pem"))  # type: ignore[arg-type]
     with pytest.raises(TypeError, match="list of str"):
         Client.connect("memory:", 1)
     with pytest.raises(InvalidArgumentError, match="host:notaport"):
@@ -523,8 +523,8 @@ def test_bad_connects() -> None:
         Client.connect(["memory:"], 1, no_such_option=1)  # type: ignore[call-arg]
     with pytest.raises(InvalidArgumentError, match="timeout_ms"):
         Client.connect(["memory:"], 1, timeout_ms=0)
-    with pytest.raises(ConnectionFailedError, match=r"127\.0\.0\.1:1") as caught:
-        Client.connect(["127.0.0.1:1"], 1, connect_timeout_ms=2000)
+    with pytest.raises(ConnectionFailedError, match=refusing_address) as caught:
+        Client.connect([refusing_address], 1, connect_timeout_ms=60_000)
     assert caught.value.retryable
     assert caught.value.code == 3
 
@@ -563,7 +563,9 @@ def test_closed_client(stream: StreamId, client: Client) -> None:
     assert "closed" in repr(client)
 
 
-def test_close_ends_a_waiting_call(client: Client, stream: StreamId) -> None:
+def test_close_ends_a_waiting_call(
+    client: Client, stream: StreamId, thread_waits: threading.Event
+) -> None:
     """A thread that waits on a subscription fails with ClosedError when the client is closed."""
     subscription = client.subscribe(stream)
     caught: list[BaseException] = []
@@ -576,10 +578,9 @@ def test_close_ends_a_waiting_call(client: Client, stream: StreamId) -> None:
 
     thread = threading.Thread(target=wait)
     thread.start()
-    time.sleep(0.05)
+    thread_waits.wait()
     client.close()
-    thread.join(timeout=10)
-    assert not thread.is_alive()
+    thread.join()
     assert len(caught) == 1
 
 
@@ -661,20 +662,16 @@ def test_database_helper_and_fixture(kimberlite_client: Client) -> None:
         assert kimberlite_client.streams() == []
 
 
-def test_logging(caplog: pytest.LogCaptureFixture) -> None:
+def test_logging(caplog: pytest.LogCaptureFixture, refusing_address: str) -> None:
     """The library's log messages reach Python's logging, and stop when logging is turned off."""
     kimberlite.enable_logging(kimberlite.LogLevel.TRACE)
     try:
-        with caplog.at_level("DEBUG", logger="kimberlite"), socket.socket() as refusing:
-            refusing.bind(("127.0.0.1", 0))
-            address = f"127.0.0.1:{refusing.getsockname()[1]}"
+        with caplog.at_level("DEBUG", logger="kimberlite"):
             # The refusal ends the call and is logged; a deadline that came first would not be.
             with pytest.raises(ConnectionFailedError):
-                Client.connect([address], 1, connect_timeout_ms=60_000)
+                Client.connect([refusing_address], 1, connect_timeout_ms=60_000)
             # Messages are logged on a thread of the library.
-            deadline = time.monotonic() + 10
-            while not caplog.records and time.monotonic() < deadline:
-                time.sleep(0.01)
+            wait_until(lambda: caplog.records)
     finally:
         kimberlite.enable_logging(None)
     assert caplog.records

@@ -8,6 +8,7 @@ from typing import Any, Callable
 
 import pytest
 
+from conftest import LONG
 from kimberlite import (
     Append,
     AppendKey,
@@ -107,7 +108,7 @@ def test_a_cancelled_wait_does_not_move_the_place() -> None:
                 assert (info.place, info.lag_events, info.principal) == (reader.place, 1, "local")
 
     # Only in some rounds does the next wait begin before the cancelled task has run again.
-    for _ in range(200):
+    for _ in range(200 if LONG else 50):
         asyncio.run(asyncio.wait_for(test(), 60))
 
 

@@ -11,13 +11,12 @@ import signal
 import subprocess
 import sys
 import threading
-import time
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from conftest import run_python
+from conftest import LONG, run_python, wait_until
 from kimberlite import (
     AsyncClient,
     Client,
@@ -116,7 +115,7 @@ client = Client.connect(["embedded:{tmp_path}/database"], 1)
 if os.fork() == 0:
     # A child lets go of the folder when it first runs, which may be after its parent's end.
     print(os.getpid(), flush=True)
-    time.sleep(60)
+    time.sleep(600)
     os._exit(0)
 os.kill(os.getpid(), signal.SIGKILL)
 """
@@ -141,22 +140,23 @@ def test_a_new_database_is_private(tmp_path: Path) -> None:
             assert folder.stat().st_mode & 0o777 == 0o700
 
 
-def test_other_threads_run_while_a_call_waits(client: Client, stream: StreamId) -> None:
+def test_other_threads_run_while_a_call_waits(
+    client: Client, stream: StreamId, thread_waits: threading.Event
+) -> None:
     """The GIL is released while a call waits."""
     with client.subscribe(stream) as subscription:
-        waiter = threading.Thread(target=subscription.next_page, args=(20_000,))
+        waiter = threading.Thread(target=subscription.next_page)
         interval_s = sys.getswitchinterval()
         # Now this thread runs before the call's end only if the waiter gives up the GIL by itself.
-        sys.setswitchinterval(60)
+        sys.setswitchinterval(1000)
         try:
             waiter.start()
-            time.sleep(0.05)
+            thread_waits.wait()
             assert waiter.is_alive()
         finally:
             sys.setswitchinterval(interval_s)
         client.append(stream, [b"x"])
-        waiter.join(timeout=10)
-    assert not waiter.is_alive()
+        waiter.join()
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="sends a POSIX signal")
@@ -196,7 +196,7 @@ with Client.connect(["memory:"], 1) as client:
         sender.join()
         signal.signal(signal.SIGINT, signal.SIG_IGN)
         client.append(stream, [b"x"])
-        assert subscription.next_page(timeout_ms=10_000).payloads() == [b"x"]
+        assert subscription.next_page().payloads() == [b"x"]
 print("works on")
 """
     )
@@ -238,7 +238,7 @@ def test_garbage_is_collected_in_the_middle_of_calls() -> None:
     """Collecting cycles of clients, subscriptions, cursors, iterators and pages does not disturb
     other calls, even if it happens at any allocation, on any thread and inside them."""
     output = run_python(
-        """
+        f"""
 import gc, threading, warnings
 warnings.simplefilter("ignore", ResourceWarning)
 from kimberlite import Client, DataClass
@@ -246,10 +246,11 @@ client = Client.connect(["memory:shared"], 1)
 stream = client.create_stream("s", DataClass.NON_PHI)
 client.append(stream, [b"x" * 70_000] * 3)
 errors = []
+rounds = {40 if LONG else 10}
 
 def work(number):
     try:
-        for i in range(40):
+        for i in range(rounds):
             other = Client.connect(["memory:shared"], 1)
             walk = other.pages(stream)
             next(walk)
@@ -273,7 +274,7 @@ for thread in threads:
     thread.join()
 gc.set_threshold(700)
 assert not errors, errors
-assert client.stream_info(stream).next_offset == 3 + 160
+assert client.stream_info(stream).next_offset == 3 + 4 * rounds
 print("undisturbed")
 """
     )
@@ -324,7 +325,8 @@ async def main():
     stream = await client.create_stream("s", DataClass.PHI)
     subscription = await client.subscribe(stream)
     asyncio.ensure_future(subscription.next_page())
-    await asyncio.sleep(0.05)
+    while not client._queue._pending:
+        await asyncio.sleep(0)
 asyncio.run(main())
 print("ended")
 """
@@ -338,14 +340,19 @@ def test_calls_inside_a_signal_handler() -> None:
         pytest.skip("sends a POSIX signal")
     output = run_python(
         """
-import os, signal, threading
-from kimberlite import Client, DataClass
+import signal
+from kimberlite import Client, DataClass, _queues
+original = _queues._Slot.wait
+def signal_and_wait(slot):
+    _queues._Slot.wait = original
+    signal.raise_signal(signal.SIGUSR1)
+    return original(slot)
 with Client.connect(["memory:"], 1) as client:
     stream = client.create_stream("s", DataClass.PHI)
     signal.signal(signal.SIGUSR1, lambda *_: client.append(stream, [b"from the handler"]))
     with client.subscribe(stream) as subscription:
-        threading.Timer(0.1, os.kill, (os.getpid(), signal.SIGUSR1)).start()
-        print(subscription.next_page(timeout_ms=10_000).payloads())
+        _queues._Slot.wait = signal_and_wait
+        print(subscription.next_page().payloads())
 """
     )
     assert "from the handler" in output
@@ -394,12 +401,11 @@ def test_threads_do_not_grow_with_clients() -> None:
     # and at most two for queries.
     most = 7
     # Threads that opened or closed a database may still be ending.
-    end = time.monotonic() + 30
-    while len(mine := threads_of_the_library()) > most and time.monotonic() < end:
-        time.sleep(0.01)
-    for one in clients:
-        one.close()
-    assert 0 < len(mine) <= most, mine
+    try:
+        wait_until(lambda: 0 < len(threads_of_the_library()) <= most)
+    finally:
+        for one in clients:
+            one.close()
 
 
 def resident_bytes() -> int:
@@ -522,12 +528,10 @@ import gevent
 from kimberlite import Client, DataClass
 with Client.connect(["memory:"], tenant_id=1) as client:
     stream = client.create_stream("events", DataClass.NON_PHI)
-    def follow():
-        with client.subscribe(stream) as subscription:
-            return subscription.next_page(timeout_ms=20_000)
-    waiting = gevent.spawn(follow)
-    gevent.sleep(0.1)
-    gevent.spawn(client.append, stream, [b"awaited"]).get()
-    print(waiting.get().payloads())
+    with client.subscribe(stream) as subscription:
+        # It cannot start before this greenlet yields.
+        appending = gevent.spawn(client.append, stream, [b"awaited"])
+        print(subscription.next_page().payloads())
+        appending.get()
 """
     assert run_python(code).strip() == "[b'awaited']"

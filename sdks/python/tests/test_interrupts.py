@@ -9,14 +9,13 @@ import ctypes
 import gc
 import select
 import threading
-import time
 import warnings
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from conftest import run_python
+from conftest import LONG, TIMEOUT_S, run_python, until
 from kimberlite import (
     AsyncClient,
     Client,
@@ -32,6 +31,8 @@ from kimberlite import (
     _operations,
     _queues,
 )
+
+SIGNALLED_CALLS = 3000 if LONG else 500
 
 
 class Interrupt(BaseException):
@@ -142,7 +143,7 @@ def test_an_interrupted_wait_keeps_its_page(
         with pytest.raises(Interrupt):
             subscription.next_page()
         client.append(stream, [b"b"])
-        pages = [subscription.next_page(10_000), subscription.next_page(10_000)]
+        pages = [subscription.next_page(), subscription.next_page()]
         assert [page.payloads() for page in pages if page] == [[b"a"], [b"b"]]
 
 
@@ -201,13 +202,11 @@ def assert_lock_is_free(folder: Path) -> None:
         f"""
 import time
 from kimberlite import Client, StorageError
-end = time.monotonic() + 30
 while True:
     try:
         Client.connect(["embedded:{folder}"], 1).close()
         break
     except StorageError:
-        assert time.monotonic() < end, "the folder is still locked"
         time.sleep(0.05)
 """
     )
@@ -274,7 +273,7 @@ def test_a_subscription_keeps_its_client_alive() -> None:
 
     subscription = subscription_of_a_forgotten_client()
     gc.collect()
-    assert subscription.next_page(10_000).payloads() == [b"x"]
+    assert subscription.next_page().payloads() == [b"x"]
     subscription._client.close()
     with pytest.raises(ClosedError):
         subscription.next_page()
@@ -287,7 +286,7 @@ def test_the_next_loop_continues_where_one_stopped(client: Client, stream: Strea
         for event in subscription:
             if event.offset == 3:
                 break
-        page = subscription.next_page(10_000)
+        page = subscription.next_page()
         assert page is not None
         assert page.first_offset == 4
         assert page.payloads() == [b"%d" % i for i in range(4, 10)]
@@ -405,7 +404,7 @@ def test_a_cancelled_wait_keeps_its_page() -> None:
                     except asyncio.CancelledError:
                         continue
                 while len(seen) < 300:
-                    seen += await subscription.next_page(10_000) or []
+                    seen += await subscription.next_page() or []
             assert [event.offset for event in seen] == list(range(300))
 
     asyncio.run(main())
@@ -427,12 +426,12 @@ def test_a_page_that_a_cancelled_wait_reports_late_is_not_held_back() -> None:
                 loop.remove_reader(queue._fd)
                 with Client.connect(["memory:late"], 1) as writer:
                     writer.append(stream, [b"a"])
-                assert select.select([queue._fd], [], [], 30)[0]
+                assert select.select([queue._fd], [], [], TIMEOUT_S)[0]
                 waiting.cancel()
                 with pytest.raises(asyncio.CancelledError):
                     await waiting
                 loop.add_reader(queue._fd, queue._drain)
-                page = await asyncio.wait_for(subscription.next_page(), 30)
+                page = await asyncio.wait_for(subscription.next_page(), TIMEOUT_S)
                 assert page is not None
                 assert page.payloads() == [b"a"]
 
@@ -494,10 +493,7 @@ def test_a_discarded_coroutine_frees_its_result() -> None:
             waiting.send(None)
             waiting.close()
             queue = _loops.loop_queue()
-            end = time.monotonic() + 10
-            while queue._pending and time.monotonic() < end:
-                await asyncio.sleep(0.01)
-            assert not queue._pending
+            await until(lambda: not queue._pending)
             subscription.close()
 
     asyncio.run(main())
@@ -553,10 +549,7 @@ def test_a_client_collected_on_another_thread() -> None:
         thread = threading.Thread(target=let_go)
         thread.start()
         thread.join()
-        end = time.monotonic() + 10
-        while not queue.closed and time.monotonic() < end:
-            await asyncio.sleep(0.01)
-        assert queue.closed
+        await until(lambda: queue.closed)
 
     asyncio.run(main())
 
@@ -587,7 +580,7 @@ def test_closing_the_queue_ends_waiting_calls() -> None:
         stream = await client.create_stream("events", DataClass.NON_PHI)
         subscription = await client.subscribe(stream)
         waiting = asyncio.ensure_future(subscription.next_page())
-        await asyncio.sleep(0.01)
+        await until(lambda: client._queue._pending)
         client._queue._close()
         with pytest.raises(ClosedError):
             await waiting
@@ -604,20 +597,20 @@ def test_exit_while_callbacks_wake_a_loop() -> None:
     """
     output = run_python(
         """
-import asyncio, threading, time, warnings
+import asyncio, threading, warnings
 warnings.simplefilter("ignore")
 from kimberlite import AsyncClient, DataClass, _loops
 _loops._can_watch = lambda loop: False
-busy = threading.Event()
+rounds = threading.Semaphore(0)
 async def main():
     client = await AsyncClient.connect(["memory:"], 1)
     stream = await client.create_stream("s", DataClass.PHI)
     while True:
         await asyncio.gather(*[client.append(stream, [b"x"]) for _ in range(100)])
-        busy.set()
+        rounds.release()
 threading.Thread(target=lambda: asyncio.run(main()), daemon=True).start()
-assert busy.wait(30)
-time.sleep(0.1)
+for _ in range(5):
+    rounds.acquire()
 print("ending", flush=True)
 """
     )
@@ -627,22 +620,25 @@ print("ending", flush=True)
 def test_signals_during_thousands_of_calls() -> None:
     """Despite many signals whose handler calls the client, every caller gets its own result."""
     output = run_python(
-        """
+        f"""
 import signal
 from kimberlite import Client, DataClass
 with Client.connect(["memory:"], 1) as client:
     stream = client.create_stream("s", DataClass.PHI)
     other = client.create_stream("other", DataClass.PHI)
-    offsets, depth = [], 0
+    offsets, depth, allowed = [], 0, 0
     def handler(*_):
-        global depth
-        if depth < 3:
+        global depth, allowed
+        # Without a limit, handlers that take longer than the interval would starve the loop.
+        if depth < 3 and allowed > 0:
+            allowed -= 1
             depth += 1
             offsets.append(client.append(other, [b"h"]))
             depth -= 1
     signal.signal(signal.SIGALRM, handler)
     signal.setitimer(signal.ITIMER_REAL, 0.001, 0.0005)
-    for i in range(3000):
+    for i in range({SIGNALLED_CALLS}):
+        allowed = 4
         assert client.append(stream, [b"%d" % i]) == i
         assert client.read(stream, i)[0].data == b"%d" % i
     signal.setitimer(signal.ITIMER_REAL, 0)
@@ -660,25 +656,29 @@ def test_ctrl_c_in_a_storm_of_calls() -> None:
     lost.
     """
     output = run_python(
-        """
+        f"""
 import signal
 from kimberlite import Client, DataClass
 def handler(*_):
+    global fired
+    fired = True
     raise KeyboardInterrupt
 with Client.connect(["memory:"], 1) as client:
     stream = client.create_stream("s", DataClass.PHI)
     client.append(stream, [b"x" * 100] * 100)
     interrupted = 0
     signal.signal(signal.SIGALRM, handler)
-    for i in range(3000):
+    for i in range({SIGNALLED_CALLS}):
+        fired = False
         try:
             signal.setitimer(signal.ITIMER_REAL, 0.00001 + (i % 50) * 0.000001)
-            while True:
+            # Python ignores an exception that is raised inside a finalizer.
+            while not fired:
                 assert len(client.read(stream)) == 100
         except KeyboardInterrupt:
             interrupted += 1
     signal.setitimer(signal.ITIMER_REAL, 0)
-    assert interrupted > 1000, interrupted
+    assert interrupted > {SIGNALLED_CALLS // 3}, interrupted
     assert len(client.read(stream)) == 100
 print("survived")
 """

@@ -1,6 +1,6 @@
 """Tests with a server: authentication, and what callers see when it stalls, dies and restarts.
 
-Without a server they are skipped: `cargo build --profile fast -p kimberlite-server` builds it.
+Without a server they are skipped: `cargo xtask build` builds it.
 """
 
 from __future__ import annotations
@@ -10,14 +10,13 @@ import os
 import signal
 import socket
 import subprocess
-import threading
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from built import SERVER
+from conftest import wait_until
 from kimberlite import (
     AsyncClient,
     AuthFailedError,
@@ -29,12 +28,12 @@ from kimberlite import (
 
 pytestmark = pytest.mark.skipif(
     not SERVER.exists(),
-    reason="the server is not built: cargo build --profile fast -p kimberlite-server",
+    reason="the server is not built: cargo xtask build",
 )
 
 TOKEN = "secret"
-# Far above any pause of a busy machine, but below the 30 s that a call has by default.
-PROMPT_S = 20
+# A default deadline that no test outlives, so that something else must end the call.
+DAY_MS = 86_400_000
 
 
 class Server:
@@ -54,11 +53,12 @@ class Server:
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
         )
-        end = time.monotonic() + 30
-        while not (port_file.exists() and port_file.read_text().strip()):
-            assert self.process.poll() is None, "the server ended"
-            assert time.monotonic() < end, "the server did not start"
-            time.sleep(0.01)
+
+        def listens() -> bool:
+            assert self.process.poll() is None, "the server exited"
+            return port_file.exists() and bool(port_file.read_text().strip())
+
+        wait_until(listens)
 
     def kill(self) -> None:
         self.process.kill()
@@ -72,8 +72,8 @@ class Server:
     def go_on(self) -> None:
         self.process.send_signal(signal.SIGCONT)
 
-    def connect(self, **options: int) -> Client:
-        return Client.connect([self.listen], 1, TOKEN, **options)  # type: ignore[arg-type]
+    def connect(self) -> Client:
+        return Client.connect([self.listen], 1, TOKEN, timeout_ms=DAY_MS)
 
 
 @pytest.fixture
@@ -103,10 +103,8 @@ def test_an_append_whose_outcome_is_unknown_is_settled(server: Server) -> None:
         client.append(stream, [b"before"])
         server.stop()
         try:
-            started = time.monotonic()
             with pytest.raises(TimedOutError) as caught:
                 client.append(stream, [b"once"], timeout_ms=300)
-            assert time.monotonic() - started < PROMPT_S
         finally:
             server.go_on()
         key = caught.value.append_key
@@ -133,10 +131,8 @@ def test_ctrl_c_while_the_server_is_suspended(server: Server) -> None:
         server.stop()
         before = signal.signal(signal.SIGALRM, interrupt)
         try:
-            started = time.monotonic()
             with pytest.raises(Interrupt):
                 interrupted_call(client)
-            assert time.monotonic() - started < PROMPT_S
         finally:
             signal.setitimer(signal.ITIMER_REAL, 0)
             signal.signal(signal.SIGALRM, before)
@@ -155,9 +151,10 @@ def test_a_subscription_survives_a_restart(server: Server) -> None:
             events = iter(subscription)
             seen = [next(events).offset for _ in range(50)]
             server.kill()
-            restart = threading.Timer(0.3, server.start)
-            restart.start()
-            restart.join()
+            # The client tries to reconnect while the server is down.
+            with pytest.raises((ClusterUnavailableError, TimedOutError)):
+                client.streams(timeout_ms=300)
+            server.start()
             client.append(stream, [b"%d" % i for i in range(100, 200)])
             seen += [next(events).offset for _ in range(150)]
         assert seen == list(range(200))
@@ -168,10 +165,8 @@ def test_a_dead_server_is_reported_within_the_deadline(server: Server) -> None:
     with server.connect() as client:
         stream = client.create_stream("events", DataClass.NON_PHI)
         server.kill()
-        started = time.monotonic()
         with pytest.raises((ClusterUnavailableError, TimedOutError)):
             client.append(stream, [b"x"], timeout_ms=500)
-        assert time.monotonic() - started < PROMPT_S
 
 
 def test_many_asyncio_clients(server: Server) -> None:

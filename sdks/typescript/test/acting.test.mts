@@ -1,10 +1,10 @@
 /** Clients that act for a person: every call names the person, and nothing has to be closed. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import './addon.mjs';
 import { type Client, DataClass, type StreamId } from '@kimberlite/client';
 import { testClient } from '@kimberlite/client/testing';
+import { test } from '../test/harness.mjs';
 
 type Calls = Readonly<Record<string, (client: Client, stream: StreamId) => Promise<unknown>>>;
 

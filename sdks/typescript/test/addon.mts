@@ -15,11 +15,9 @@ const LIBRARIES: Readonly<Record<string, string>> = {
 if (!process.env['KIMBERLITE_NODE_ADDON']) {
   const repository = fileURLToPath(new URL('../../..', import.meta.url));
   const target = resolve(repository, process.env['CARGO_TARGET_DIR'] ?? 'target');
-  const library = join(target, 'fast', LIBRARIES[process.platform] ?? 'libkimberlite_node.so');
+  const library = join(target, 'debug', LIBRARIES[process.platform] ?? 'libkimberlite_node.so');
   if (!existsSync(library)) {
-    console.error(
-      `${library} is missing; build it: cargo build --profile fast --lib -p kimberlite-node`,
-    );
+    console.error(`${library} is missing; build it: cargo xtask build`);
     process.exit(1);
   }
   // Node recognises addons by their ending. Another process may have the old copy loaded.

@@ -1,7 +1,6 @@
 /** Attributes in JavaScript: dates, objects, copies, borrowed memory, and bad input. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { runInNewContext } from 'node:vm';
 import './addon.mjs';
 import {
@@ -14,6 +13,7 @@ import {
   toCloudEvent,
 } from '@kimberlite/client';
 import { testClient } from '@kimberlite/client/testing';
+import { test } from '../test/harness.mjs';
 
 function withStream(name: string, body: (client: Client, stream: StreamId) => Promise<void>): void {
   test(name, async () => {

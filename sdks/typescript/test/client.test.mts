@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { type AddressInfo, createServer } from 'node:net';
-import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { runInNewContext } from 'node:vm';
 import './addon.mjs';
 import * as esm from '@kimberlite/client';
@@ -25,6 +25,7 @@ import {
   setLogger,
 } from '@kimberlite/client';
 import { testClient } from '@kimberlite/client/testing';
+import { test, until } from '../test/harness.mjs';
 
 /** Runs a test with its own client and a stream with three events. */
 function withStream(name: string, body: (client: Client, stream: StreamId) => Promise<void>): void {
@@ -419,9 +420,9 @@ test('the objects of import and require are the same', () => {
 
 /** Waits until the event loop has taken the messages that other threads have queued for it. */
 async function queuedMessages(): Promise<void> {
-  await new Promise((resolve) => setTimeout(resolve, 50));
-  // After a pause of this process, the timer fires before the loop has looked for messages.
-  await new Promise((resolve) => setImmediate(resolve));
+  // The first may resolve in this iteration of the loop, before it has polled for messages.
+  await nextTurn();
+  await nextTurn();
 }
 
 test('log messages reach a logger, and stop when logging is turned off', async () => {
@@ -438,15 +439,16 @@ test('log messages reach a logger, and stop when logging is turned off', async (
     retryable: true,
     helpUrl: /\.github\.io\/kimberlite\/errors\/CONNECTION_FAILED\.html$/,
   });
-  while (lines.length === 0) {
-    await new Promise((resolve) => setImmediate(resolve));
-  }
+  await until(() => lines.length > 0);
   setLogger(null);
   assert.match(lines[0] ?? '', /^kimberlite/);
   // Messages that are already queued may still arrive.
   await queuedMessages();
   const count = lines.length;
-  await assert.rejects(Client.connect(options), { code: 'CONNECTION_FAILED' });
+  // Another thread delivers messages, so those of a single attempt could go unnoticed.
+  for (let attempt = 0; attempt < 5; attempt += 1) {
+    await assert.rejects(Client.connect(options), { code: 'CONNECTION_FAILED' });
+  }
   await queuedMessages();
   hangingUp.close();
   assert.equal(lines.length, count);

@@ -1,7 +1,6 @@
 /** Filters, followers, named readers and transactions in JavaScript: places, copies, bad input. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import './addon.mjs';
 import {
   type Client,
@@ -13,6 +12,7 @@ import {
   toCloudEvent,
 } from '@kimberlite/client';
 import { testClient } from '@kimberlite/client/testing';
+import { test } from '../test/harness.mjs';
 
 const INVALID = { code: 'INVALID_ARGUMENT' };
 

@@ -8,12 +8,13 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import './addon.mjs';
 import { Client, ClosedError, DataClass } from '@kimberlite/client';
 import { testClient } from '@kimberlite/client/testing';
+import { test, until } from '../test/harness.mjs';
 
 /** The leak tests are short unless KIMBERLITE_LEAKS=full is set in the environment. */
 const [CALLS, CONNECTS] =
@@ -54,11 +55,7 @@ test('terminating a worker during a call closes its clients', async () => {
     return await client.streams();
   };
   // The in-memory database is removed with its last client, whose thread may still be ending.
-  const deadline = performance.now() + 30_000;
-  while ((await streams()).length > 0) {
-    assert.ok(performance.now() < deadline, "the worker's client is still open");
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
+  await until(async () => (await streams()).length === 0);
 });
 
 test('a process can end with an open client, and the database stays intact', () => {
@@ -68,7 +65,7 @@ test('a process can end with an open client, and the database stays intact', () 
       const address = `embedded:${join(folder, 'data')}`;
       const result = spawnSync(process.execPath, [program('ending'), address, ending], {
         encoding: 'utf8',
-        timeout: 60_000,
+        timeout: 120_000,
       });
       return [result.status, result.stdout.trim()];
     };
@@ -119,13 +116,16 @@ async function turnsWhile(append: () => Promise<unknown>): Promise<number> {
 }
 
 test('thousands of calls do not block the event loop', async () => {
-  const client = await testClient();
+  const scale = process.env['KIMBERLITE_LONG'] === '1' ? 5 : 1;
+  // The last call waits for all the others.
+  const client = await Client.connect({ addresses: ['memory:'], tenantId: 1, timeoutMs: 600_000 });
+  const calls = 2_000 * scale;
   const stream = await client.createStream('s', DataClass.NonPHI);
   const append = (): Promise<number> => client.append(stream, ['x']);
-  const atOnce = await turnsWhile(() => Promise.all(Array.from({ length: 10_000 }, append)));
-  assert.ok(atOnce >= 30, `${atOnce} iterations of the event loop during 10000 calls`);
+  const atOnce = await turnsWhile(() => Promise.all(Array.from({ length: calls }, append)));
+  assert.ok(atOnce >= 6 * scale, `${atOnce} iterations of the event loop during ${calls} calls`);
   // Each caller starts the next call as soon as one ends, so that there is always another result.
-  let left = 20_000;
+  let left = 2 * calls;
   const caller = async (): Promise<void> => {
     for (; left > 0; left -= 1) {
       await append();
@@ -133,28 +133,35 @@ test('thousands of calls do not block the event loop', async () => {
   };
   const chained = await turnsWhile(() => Promise.all(Array.from({ length: 64 }, caller)));
   assert.ok(
-    chained >= 70,
-    `${chained} iterations of the event loop while 64 callers made 20000 calls`,
+    chained >= 14 * scale,
+    `${chained} iterations of the event loop while 64 callers made ${2 * calls} calls`,
   );
   await client.disconnect();
 });
 
-test('an object is not collected while a call needs it', async () => {
+/** Collects garbage in a new task: a WeakRef keeps its target until the current one ends. */
+async function collect(): Promise<void> {
+  await nextTurn();
   // Node provides it with --expose-gc, Bun under another name.
   const { gc, Bun } = globalThis as { gc?: () => void; Bun?: { gc: (now: boolean) => void } };
-  const collect = gc ?? (() => Bun?.gc(true));
   assert.ok(gc !== undefined || Bun !== undefined, 'run the tests with --expose-gc');
-  const waiting = (async () => {
-    const client = await testClient();
-    const stream = await client.createStream('s', DataClass.NonPHI);
+  (gc ?? (() => Bun?.gc(true)))();
+}
+
+test('an object is not collected while a call needs it', async () => {
+  const options = { addresses: ['memory:collected'], tenantId: 1 };
+  await using writer = await Client.connect(options);
+  const stream = await writer.createStream('s', DataClass.NonPHI);
+  const { waiting } = await (async () => {
+    const client = await Client.connect(options);
     const subscription = await client.subscribe(stream);
-    return subscription.nextEvents({ timeoutMs: 300 });
+    return { waiting: subscription.nextEvents() };
   })();
   for (let round = 0; round < 20; round += 1) {
-    await new Promise((resolve) => setTimeout(resolve, 10));
-    collect();
+    await collect();
   }
-  assert.deepEqual(await waiting, []);
+  await writer.append(stream, ['x']);
+  assert.equal((await waiting).length, 1);
 });
 
 test('objects without references are collected', async () => {
@@ -165,19 +172,10 @@ test('objects without references are collected', async () => {
     new WeakRef(await client.queryCursor('SELECT 1')),
   ];
   const forgotten = await forget();
-  const { gc, Bun } = globalThis as { gc?: () => void; Bun?: { gc: (now: boolean) => void } };
-  for (
-    let round = 0;
-    round < 50 && forgotten.some((one) => one.deref() !== undefined);
-    round += 1
-  ) {
-    await new Promise((resolve) => setTimeout(resolve, 10));
-    (gc ?? (() => Bun?.gc(true)))();
-  }
-  assert.deepEqual(
-    forgotten.map((one) => one.deref()),
-    [undefined, undefined],
-  );
+  await until(async () => {
+    await collect();
+    return forgotten.every((one) => one.deref() === undefined);
+  });
   await client.disconnect();
 });
 
@@ -250,8 +248,5 @@ test('clients do not leak memory or threads', async () => {
   assert.ok(grown < LEAK_BYTES, `${CONNECTS} clients leaked ${grown} bytes`);
   // The threads of a database that was just closed may still be ending.
   const most = before + (IS_BUN ? 8 : 2);
-  for (let look = 0; look < 500 && threads() > most; look += 1) {
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
-  assert.ok(threads() <= most, `${threads()} threads after ${before}`);
+  await until(() => threads() <= most);
 });

@@ -1,11 +1,11 @@
 /** Values keep their meaning: parameters, times, JSON, copies, and repeated column names. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { runInNewContext } from 'node:vm';
 import './addon.mjs';
 import { type Client, DataClass, type Param, type StreamId } from '@kimberlite/client';
 import { testClient } from '@kimberlite/client/testing';
+import { test } from '../test/harness.mjs';
 
 const HOUR_MS = 3_600_000;
 

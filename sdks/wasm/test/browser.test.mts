@@ -1,11 +1,12 @@
 /** Tests the package in a page of a real browser, with a real server over ws and wss. */
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, before } from 'node:test';
 import type { Page } from 'playwright-core';
 import type * as Package from '../dist/index.js';
-import { Server, TOKEN } from './server.mjs';
+import { Server, TOKEN, rejectingAddress } from './server.mjs';
 import { Site } from './site.mjs';
+import { test } from '../../typescript/test/harness.mjs';
 
 const EXAMPLES = new URL('../../../examples/wasm', import.meta.url).pathname;
 let site: Site;
@@ -145,10 +146,11 @@ test('a hidden page uploads without timers', async () => {
 
 test('the error for an unreachable server names it', async () => {
   const page = await newPage();
-  const message = await page.evaluate(async () => {
-    const options = { addresses: ['127.0.0.1:1'], tenantId: 1, connectTimeoutMs: 500 };
-    return kimberlite.Client.connect(options).then(String, String);
-  });
-  assert.match(message, /CONNECTION_FAILED.*ws:\/\/127\.0\.0\.1:1/s);
+  const address = await rejectingAddress();
+  const message = await page.evaluate(
+    (options) => kimberlite.Client.connect(options).then(String, String),
+    { addresses: [address], tenantId: 1, connectTimeoutMs: 120_000 },
+  );
+  assert.match(message, new RegExp(`CONNECTION_FAILED.*ws://${address}`, 's'));
   await page.close();
 });

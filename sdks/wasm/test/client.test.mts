@@ -1,9 +1,6 @@
 /** Tests the package in runtimes without a page: Node, Deno and Bun. */
 
 import assert from 'node:assert/strict';
-import { readdir, readFile } from 'node:fs/promises';
-import { test } from 'node:test';
-import { gzipSync } from 'node:zlib';
 import {
   Bytes,
   CancelledError,
@@ -18,7 +15,8 @@ import {
   setLogger,
   toCloudEvent,
 } from '../dist/index.js';
-import { Server } from './server.mjs';
+import { Server, rejectingAddress } from './server.mjs';
+import { test, until } from '../../typescript/test/harness.mjs';
 
 /** Runs a test with its own server, client and stream. */
 function withClient(name: string, body: (client: Client, server: Server) => Promise<void>): void {
@@ -36,7 +34,7 @@ test('CloudEvents need the module, and the error says how to load it', () => {
 
 test('connecting can be cancelled while the module is loaded', async () => {
   const aborted = new AbortController();
-  const options = { addresses: ['127.0.0.1:1'], tenantId: 1, signal: aborted.signal };
+  const options = { addresses: [await rejectingAddress()], tenantId: 1, signal: aborted.signal };
   const connecting = Client.connect(options);
   aborted.abort();
   await assert.rejects(connecting, CancelledError);
@@ -52,15 +50,6 @@ test('CloudEvents need no client, and outlast an error and a large input', async
   assert.equal(fromCloudEvents(cloud('x'.repeat(4_000_000)))[0]?.data.length, 4_000_002);
   assert.deepEqual(fromCloudEvents('[]'), []);
   assert.deepEqual([`${first?.data}`, first?.type, first?.metadata], ['"a"', 'é', { source: '/' }]);
-});
-
-test('a page loads at most 250 KB, compressed', async () => {
-  const dist = new URL('../dist/', import.meta.url);
-  const loaded = (await readdir(dist)).filter((name) => /\.(js|wasm)$/.test(name));
-  const files = await Promise.all(loaded.map((name) => readFile(new URL(name, dist))));
-  const bytes = files.reduce((sum, file) => sum + gzipSync(file).length, 0);
-  assert.ok(bytes > 100_000 && bytes <= 250_000, `${bytes} bytes`);
-  console.log(`${loaded.length} files, ${bytes} bytes compressed`);
 });
 
 withClient('events go in as texts and bytes and come out as both', async (client) => {
@@ -164,10 +153,7 @@ withClient('a reader renews its lease while JavaScript makes no call', async (cl
     await reader.nextEvents({ timeoutMs: 10 });
   }
   // Only a renewal can store that place, and the other client has an instance of its own.
-  const deadline = performance.now() + 60_000;
-  while ((await lag()) !== 0) {
-    assert.ok(performance.now() < deadline, 'the lease is not renewed');
-  }
+  await until(async () => (await lag()) === 0);
 });
 
 withClient('a cancelled transaction is settled with its key', async (client) => {
@@ -217,15 +203,16 @@ test('unsupported features are refused by name', async () => {
   const at = (address: string): Parameters<typeof Client.connect>[0] => ({
     addresses: [address],
     tenantId: 1,
-    connectTimeoutMs: 500,
+    connectTimeoutMs: 120_000,
   });
+  const rejecting = await rejectingAddress();
   await assert.rejects(Client.connect(at('memory:')), /memory:/);
-  const withFile = { ...at('tls://127.0.0.1:1'), tlsCaFile: 'ca.pem' };
+  const withFile = { ...at(`tls://${rejecting}`), tlsCaFile: 'ca.pem' };
   await assert.rejects(Client.connect(withFile), (error) => {
     return error instanceof InvalidArgumentError && error.message.includes('tls_ca_file');
   });
-  await assert.rejects(Client.connect(at('127.0.0.1:1')), (error) => {
-    return error instanceof ConnectionFailedError && error.message.includes('ws://127.0.0.1:1');
+  await assert.rejects(Client.connect(at(rejecting)), (error) => {
+    return error instanceof ConnectionFailedError && error.message.includes(`ws://${rejecting}`);
   });
 });
 

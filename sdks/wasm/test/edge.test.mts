@@ -1,13 +1,13 @@
 /** Tests the package in workerd, the runtime of Cloudflare Workers. */
 
 import { execFile } from 'node:child_process';
-import { mkdtemp, readdir, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { join, relative } from 'node:path';
-import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { Server, TOKEN } from './server.mjs';
+import { test } from '../../typescript/test/harness.mjs';
 
 const sdk = fileURLToPath(new URL('..', import.meta.url));
 
@@ -27,7 +27,8 @@ export default {
 
 test('a worker at the edge appends and queries, for many requests at a time', async () => {
   await using server = await Server.start();
-  const folder = await mkdtemp(join(sdk, 'build/edge-'));
+  const folder = join(sdk, 'build/edge');
+  await mkdir(folder, { recursive: true });
   const module = (name: string, file: string): string => {
     const kind = file.endsWith('.wasm') ? 'wasm' : 'esModule';
     return `(name = "${name}", ${kind} = embed "${relative(folder, join(sdk, file))}")`;

@@ -1,17 +1,18 @@
 /** Tests the package where frameworks and bundlers leave something out. */
 
 import assert from 'node:assert/strict';
-import { cp, mkdtemp } from 'node:fs/promises';
+import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
-import { test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type * as Package from '../dist/index.js';
+import { rejectingAddress } from './server.mjs';
+import { test } from '../../typescript/test/harness.mjs';
 
 const sdk = fileURLToPath(new URL('..', import.meta.url));
 
 /** Imports a new copy of the package's code, without its module. */
-async function importCode(): Promise<typeof Package> {
-  const folder = await mkdtemp(join(sdk, 'build/code-'));
+async function importCode(name: string): Promise<typeof Package> {
+  const folder = join(sdk, 'build/copies', name);
   const filter = (path: string): boolean => !path.endsWith('.wasm');
   await cp(join(sdk, 'dist'), folder, { recursive: true, filter });
   return (await import(pathToFileURL(join(folder, 'index.js')).href)) as typeof Package;
@@ -19,12 +20,12 @@ async function importCode(): Promise<typeof Package> {
 
 test('a page can be prerendered where there is no navigator, as in Node 20', async () => {
   assert.ok(Reflect.deleteProperty(globalThis, 'navigator'));
-  await assert.doesNotReject(importCode());
+  await assert.doesNotReject(importCode('prerendered'));
 });
 
 test('a bundle without the module says how to get it', async () => {
-  const { Client } = await importCode();
-  await assert.rejects(Client.connect({ addresses: ['127.0.0.1:1'], tenantId: 1 }), {
+  const { Client } = await importCode('bundled');
+  await assert.rejects(Client.connect({ addresses: [await rejectingAddress()], tenantId: 1 }), {
     detail: /copy the package's dist\/kimberlite\.wasm/,
   });
 });

@@ -1,9 +1,9 @@
 /** Tests a panic in the module: each call fails with an error, and a new client works. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { Client, PanicError, fromCloudEvents, loadModule } from '../dist/index.js';
 import { Server } from './server.mjs';
+import { test } from '../../typescript/test/harness.mjs';
 
 const [I32, F64] = [0x7f, 0x7c];
 const END = 0x0b;

@@ -4,6 +4,8 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,9 +15,9 @@ const REPOSITORY = fileURLToPath(new URL('../../..', import.meta.url));
 
 function program(): string {
   const target = resolve(REPOSITORY, process.env['CARGO_TARGET_DIR'] ?? 'target');
-  const found = process.env['KIMBERLITE_SERVER'] ?? join(target, 'fast/kimberlite-server');
+  const found = process.env['KIMBERLITE_SERVER'] ?? join(target, 'debug/kimberlite-server');
   if (!existsSync(found)) {
-    console.error(`${found} is missing; build it: cargo build --profile fast -p kimberlite-server`);
+    console.error(`${found} is missing; build it: cargo xtask build`);
     process.exit(1);
   }
   return found;
@@ -35,6 +37,20 @@ function certificate(folder: string): string[] {
   const request = ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=localhost'];
   execFileSync('openssl', [...request, '-keyout', key, '-out', cert], { stdio: 'ignore' });
   return ['--tls-cert', cert, '--tls-key', key];
+}
+
+function hasExited(child: ChildProcess): boolean {
+  return child.exitCode !== null || child.signalCode !== null;
+}
+
+/** Returns the address of a listener that rejects every WebSocket until the process exits. */
+export async function rejectingAddress(): Promise<string> {
+  const listener = createServer((_, response) =>
+    response.writeHead(404, { connection: 'close' }).end(),
+  );
+  await once(listener.listen(0, '127.0.0.1'), 'listening');
+  listener.unref();
+  return `127.0.0.1:${(listener.address() as AddressInfo).port}`;
 }
 
 export class Server implements AsyncDisposable {
@@ -66,15 +82,22 @@ export class Server implements AsyncDisposable {
     await writeFile(portFile, '');
     const flags = ['--data-dir', join(this.folder, 'data'), '--listen', this.address];
     flags.push('--port-file', portFile, '--dev-token', TOKEN, ...this.tls);
-    this.#process = spawn(PROGRAM, flags, { stdio: 'ignore' });
+    const server = spawn(PROGRAM, flags, { stdio: 'ignore' });
+    this.#process = server;
+    // A test that times out exits without disposing of its server.
+    const kill = (): void => {
+      server.kill('SIGKILL');
+    };
+    process.once('exit', kill);
+    server.once('exit', () => process.off('exit', kill));
     for (;;) {
       const port = await readFile(portFile, 'utf8');
       if (port.endsWith('\n')) {
         this.address = port.includes(':') ? port.trim() : `127.0.0.1:${port.trim()}`;
         return;
       }
-      if (this.#process.exitCode !== null) {
-        throw new Error(`kimberlite-server ended with ${this.#process.exitCode}`);
+      if (hasExited(server)) {
+        throw new Error(`kimberlite-server ended with ${server.exitCode ?? server.signalCode}`);
       }
       await sleep(10);
     }
@@ -83,7 +106,7 @@ export class Server implements AsyncDisposable {
   async stop(): Promise<void> {
     const server = this.#process;
     this.#process = undefined;
-    if (server !== undefined) {
+    if (server !== undefined && !hasExited(server)) {
       const ended = once(server, 'exit');
       server.kill();
       await ended;

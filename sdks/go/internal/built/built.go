@@ -23,10 +23,9 @@ func Use() {
 	names := map[string]string{"darwin": "libkimberlite_ffi.dylib", "windows": "kimberlite_ffi.dll"}
 	library := filepath.Join(
 		cmp.Or(os.Getenv("CARGO_TARGET_DIR"), filepath.Join(repository, "target")),
-		"fast", cmp.Or(names[runtime.GOOS], "libkimberlite_ffi.so"))
+		"debug", cmp.Or(names[runtime.GOOS], "libkimberlite_ffi.so"))
 	if _, err := os.Stat(library); err != nil {
-		fmt.Fprintf(os.Stderr,
-			"%s is missing; build it with: cargo build --profile fast --lib -p kimberlite-ffi\n", library)
+		fmt.Fprintf(os.Stderr, "%s is missing; build it with: cargo xtask build\n", library)
 		os.Exit(1)
 	}
 	if err := os.Setenv(native.Variable, library); err != nil {

@@ -11,7 +11,7 @@ await using site = await Site.open(folder);
 const page = await site.page(path);
 const text = page.locator('pre');
 try {
-  await text.filter({ hasText: /^done$/m }).waitFor({ timeout: 30_000 });
+  await text.filter({ hasText: /^done$/m }).waitFor();
 } catch {
   process.exitCode = 1;
 }
