@@ -1,114 +1,165 @@
-//! Programs of the released commit keep working: its examples and the tests of its public API are
-//! built against today's SDKs and run.
+//! Programs of the released commits keep working: their examples and public API tests are built
+//! against the current SDKs and run with the development build.
 //!
-//! They lie in a folder with the repository's layout, around a copy of today's SDKs, so that they
-//! find everything where they found it then. Tests of the SDKs' internals are left out.
+//! Each commit gets a directory with the repository's layout, so that its relative paths work.
 
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use serde::Deserialize;
+use serde_json::Value as Json;
 
 use crate::native::{self, PROFILE};
-use crate::process::{cargo, cmd, output, path_with, quiet, run, target, words};
+use crate::process::{captured, cmd, path_with, quiet, run, run_within, target, words};
 use crate::{csharp, files, go, python, typescript};
 
-const RELEASED: &str = "2dc948e";
-
-/// What is taken from that commit, as Git's patterns. The rest of sdks/ is today's.
+/// What is taken from a released commit, as Git pathspecs.
 const RELEASED_FILES: &[&str] = &[
     "examples",
-    "crates/kimberlite/tests/examples.rs",
-    "crates/kimberlite/tests/friendly.rs",
+    "crates/kimberlite/tests",
     "sdks/go/*_test.go",
     "sdks/go/testdata",
-    "sdks/java/src/test",
+    "sdks/java/src/test/java",
     "sdks/python/tests",
     "sdks/typescript/test",
     "test-fixtures/events.ndjson",
 ];
 
-/// The released tests that no longer hold, each with its reason.
+/// The current SDKs that are copied, because their tools build them together with their tests.
+const CURRENT_FILES: [&str; 5] = ["LICENSE", "sdks/csharp", "sdks/go", "sdks/java", "sdks/python"];
+
+/// Lists the released commits, and the tests of each.
 const DIFFERENCES: &str = "test-fixtures/released-differences.toml";
+
+/// The time limit of one example, or of one language's tests.
+const LIMIT: Duration = Duration::from_secs(600);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Differences {
-    python: Vec<String>,
-    go: Vec<String>,
-    typescript: Vec<String>,
-    java: Vec<String>,
+struct Suites {
+    rust: Suite,
+    python: Suite,
+    go: Suite,
+    typescript: Suite,
+    java: Suite,
 }
 
-/// The repository, and the folder with the released programs.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Suite {
+    files: Vec<String>,
+    #[serde(default)]
+    excluded: Vec<String>,
+}
+
+/// The repository, and the directory with one commit's programs.
 struct Tree<'a> {
     root: &'a Path,
+    commit: &'a str,
     folder: PathBuf,
-    library: PathBuf,
-    differences: Differences,
+    library: &'a Path,
+    suites: Suites,
+    /// The code of the C and C++ examples that have been built, for any commit.
+    compiled: &'a RefCell<BTreeSet<String>>,
 }
 
-/// Runs every language's programs, also after a failure.
+type Check = fn(&Tree<'_>) -> Result<(), String>;
+
+const CHECKS: [(&str, Check); 9] = [
+    ("cli", cli),
+    ("rust", rust),
+    ("python", python),
+    ("go", go),
+    ("typescript", typescript),
+    ("java", java),
+    ("csharp", csharp),
+    ("c", c),
+    ("cpp", cpp),
+];
+
+/// Runs every language's programs, also after a failure. KIMBERLITE_COMPATIBILITY selects languages,
+/// as in `go,java`.
 pub fn test(root: &Path) -> Result<(), String> {
-    let library = native::build_library(root)?.join(native::library_name());
-    let differences = toml::from_str(&files::read(&root.join(DIFFERENCES))?)
+    let named = |name: &str| {
+        let found = CHECKS.into_iter().find(|(known, _)| *known == name);
+        found.ok_or(format!("KIMBERLITE_COMPATIBILITY names an unknown language: {name:?}"))
+    };
+    let checks = match std::env::var("KIMBERLITE_COMPATIBILITY") {
+        Ok(names) => names.split(',').map(named).collect::<Result<_, _>>()?,
+        Err(_) => CHECKS.to_vec(),
+    };
+    let library = &native::build_library(root)?.join(native::library_name());
+    let commits: BTreeMap<String, Suites> = toml::from_str(&files::read(&root.join(DIFFERENCES))?)
         .map_err(|e| format!("{DIFFERENCES}: {e}"))?;
-    let tree = Tree { root, folder: assemble(root)?, library, differences };
-    type Check = fn(&Tree<'_>) -> Result<(), String>;
-    let checks: [(&str, Check); 9] = [
-        ("command", command),
-        ("c", c),
-        ("cpp", cpp),
-        ("python", python),
-        ("go", go),
-        ("typescript", typescript),
-        ("java", java),
-        ("csharp", csharp),
-        ("rust", rust),
-    ];
-    let mut failures = Vec::new();
-    for (name, check) in checks {
-        println!("--- the programs of {RELEASED}: {name}");
-        failures.extend(check(&tree).err().map(|error| format!("{name}: {error}")));
+    let (compiled, mut failures) = (&RefCell::default(), Vec::new());
+    for (commit, suites) in commits {
+        let tree = Tree {
+            root,
+            commit: &commit,
+            folder: assemble(root, &commit)?,
+            library,
+            suites,
+            compiled,
+        };
+        for (name, check) in &checks {
+            println!("--- programs of {commit}: {name}");
+            failures.extend(check(&tree).err().map(|error| format!("{commit} {name}: {error}")));
+        }
     }
     if failures.is_empty() { Ok(()) } else { Err(failures.join("\n")) }
 }
 
-fn assemble(root: &Path) -> Result<PathBuf, String> {
-    let folder = files::fresh(target(root).join("compatibility"))?;
+fn assemble(root: &Path, commit: &str) -> Result<PathBuf, String> {
+    let folder = files::fresh(target(root).join("compatibility").join(commit))?;
     let mut archive =
-        cmd!("git archive --output {folder}/released.tar {RELEASED} {RELEASED_FILES...}");
-    quiet(archive.current_dir(root)).map_err(|e| {
-        format!("{e}A clone needs the commit {RELEASED} for this part: git fetch --unshallow")
-    })?;
+        cmd!("git archive --output {folder}/released.tar {commit} {RELEASED_FILES...}");
+    quiet(archive.current_dir(root))
+        .map_err(|e| format!("{e}This part needs commit {commit}; run git fetch --unshallow"))?;
     quiet(cmd!("tar -xf {folder}/released.tar -C {folder}"))?;
-    let replaced = quiet(cmd!("git ls-files {RELEASED_FILES...}").current_dir(root))?;
-    for path in files::tracked(root)? {
-        if path.starts_with("sdks/") && !replaced.lines().any(|line| line == path) {
-            files::copy(&root.join(&path), &folder.join(&path))?;
+    let replaced = Vec::from_iter(RELEASED_FILES.iter().map(|path| format!(":!{path}")));
+    let current = CURRENT_FILES.into_iter().chain(replaced.iter().map(String::as_str));
+    files::copy_tracked(root, &Vec::from_iter(current), &folder)?;
+    Ok(folder)
+}
+
+/// The examples of C or C++, except those that differ only in comments from another commit's.
+fn distinct_examples(tree: &Tree<'_>, language: &str) -> Result<Vec<PathBuf>, String> {
+    let all = files::inside(&tree.folder.join("examples").join(language), "")?;
+    let (sources, headers): (Vec<_>, Vec<_>) =
+        all.into_iter().partition(|path| path.extension().is_some_and(|end| end == language));
+    let headers: String = headers.iter().map(|path| files::read(path)).collect::<Result<_, _>>()?;
+    let mut distinct = Vec::new();
+    for source in sources {
+        let text = files::read(&source)? + &headers;
+        let code = text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
+        if tree.compiled.borrow_mut().insert(code) {
+            distinct.push(source);
         }
     }
-    Ok(folder)
+    Ok(distinct)
 }
 
 /// Runs a program in an empty folder; it must succeed and print something.
 fn run_example(tree: &Tree<'_>, program: &mut Command) -> Result<(), String> {
-    let printed = quiet(program.current_dir(files::fresh(tree.folder.join("run"))?))?;
+    let printed =
+        captured(program.current_dir(files::fresh(tree.folder.join("run"))?), b"", LIMIT)?;
     let name = crate::process::shown(program);
     println!("{name}: {}", printed.lines().last().ok_or(format!("{name} printed nothing"))?);
     Ok(())
 }
 
-fn command(tree: &Tree<'_>) -> Result<(), String> {
+fn cli(tree: &Tree<'_>) -> Result<(), String> {
     let Tree { root, folder, .. } = tree;
-    run(native::build(root, PROFILE).args(["--bin", "kimberlite"]))?;
     let path = path_with(&[native::built(root)], &[])?;
     run_example(tree, cmd!("sh -e {folder}/examples/cli/tour.sh").env("PATH", path))
 }
 
 fn c(tree: &Tree<'_>) -> Result<(), String> {
-    for source in files::inside(&tree.folder.join("examples/c"), ".c")? {
-        let name = format!("released-{}", source.file_stem().unwrap_or_default().display());
+    for source in distinct_examples(tree, "c")? {
+        let name = format!("{}-{}", tree.commit, source.file_stem().unwrap_or_default().display());
         let program = native::compile_c(tree.root, &[source], &name, &["-pthread"])?;
         run_example(tree, Command::new(program).arg("memory:examples"))?;
     }
@@ -117,115 +168,143 @@ fn c(tree: &Tree<'_>) -> Result<(), String> {
 
 fn cpp(tree: &Tree<'_>) -> Result<(), String> {
     let headers = format!("-I{}/sdks/cpp/include", tree.root.display());
-    for source in files::inside(&tree.folder.join("examples/cpp"), ".cpp")? {
-        let name = format!("released-cpp-{}", source.file_stem().unwrap_or_default().display());
-        let mut more = vec!["-std=c++17", "-O0", "-g0", "-pthread", &headers];
-        if source.ends_with("infusion_pump.cpp") {
-            more.extend(["-fno-exceptions", "-fno-rtti"]);
-        }
-        let program = native::compile(tree.root, "c++", &[source], &name, &more)?;
+    let flags = ["-std=c++17", "-O0", "-g0", "-pthread", &headers];
+    let precompiled = &format!("{}/sdk.hpp", tree.folder.display());
+    files::write(Path::new(precompiled), "#include <kimberlite/kimberlite.hpp>\n")?;
+    let ffi = tree.root.join("crates/kimberlite-ffi");
+    run(cmd!("c++ {flags...} -I {ffi} -x c++-header {precompiled} -o {precompiled}.gch"))?;
+    for source in distinct_examples(tree, "cpp")? {
+        let name =
+            format!("{}-cpp-{}", tree.commit, source.file_stem().unwrap_or_default().display());
+        let own = match source.ends_with("infusion_pump.cpp") {
+            true => ["-fno-exceptions", "-fno-rtti"],
+            false => ["-include", precompiled.as_str()],
+        };
+        let flags = [&flags[..], &own[..]].concat();
+        let program = native::compile(tree.root, "c++", &[source], &name, &flags)?;
         run_example(tree, &mut Command::new(program))?;
     }
     Ok(())
 }
 
 fn python(tree: &Tree<'_>) -> Result<(), String> {
+    let (suite, server) = (&tree.suites.python, native::build_server(tree.root)?);
     python::install_tools(tree.root)?;
+    // The tests of eb70ed3e have no variable for the server.
+    files::copy(&server, &tree.folder.join("target/fast/kimberlite-server"))?;
     let mut tests = python::command(tree.root)?;
     tests.args(["-m", "pytest", "--quiet"]).current_dir(tree.folder.join("sdks/python"));
-    for name in ["examples", "client", "aio", "arrow", "server", "transfers"] {
-        tests.arg(format!("tests/test_{name}.py"));
-    }
-    tests.args(tree.differences.python.iter().map(|test| format!("--deselect=tests/{test}")));
-    run(tests.env("KIMBERLITE_SERVER", native::build_server(tree.root)?))
+    tests.args(suite.files.iter().map(|name| format!("tests/test_{name}.py")));
+    tests.args(suite.excluded.iter().map(|test| format!("--deselect=tests/{test}")));
+    run_within(tests.env("KIMBERLITE_SERVER", server).env_remove("CARGO_TARGET_DIR"), LIMIT)
 }
 
 fn go(tree: &Tree<'_>) -> Result<(), String> {
-    // Memory and threads are no part of the API, and today's tests count them.
-    let skipped = format!("-skip=Leaks|TakeNoThreads|^({})$", tree.differences.go.join("|"));
-    let mut tests = go::plain(&tree.folder.join("sdks/go"), ["test", "-count=1", &skipped, "."]);
-    run(tests.env("KIMBERLITE_LIBRARY", &tree.library))
+    let (suite, package) = (&tree.suites.go, tree.folder.join("sdks/go"));
+    let skipped = format!("-skip=^({})$", suite.excluded.join("|"));
+    let mut tests = go::plain(&package, ["test", "-count=1", "-vet=off", &skipped]);
+    tests.args(suite.files.iter().map(|name| format!("{name}_test.go")));
+    run_within(tests.env("KIMBERLITE_LIBRARY", tree.library), LIMIT)
 }
 
+/// Replaces `node:test`, because Node 18 and 20 have no option to skip a test by name.
+const FILTERED_TEST: &str = "
+import { test as run } from 'node:test';
+export const test = (name, ...rest) => (EXCLUDED.includes(name) ? run.skip : run)(name, ...rest);
+";
+
 fn typescript(tree: &Tree<'_>) -> Result<(), String> {
-    let addon = typescript::build_addon(tree.root, PROFILE)?;
-    let package = tree.folder.join("sdks/typescript");
-    typescript::install(&package)?;
-    run(typescript::script(&package, "build"))?;
-    run(typescript::script(&package, "examples"))?;
+    let (Tree { root, folder, .. }, suite) = (tree, &tree.suites.typescript);
+    let addon = typescript::build_addon(root, PROFILE)?;
+    typescript::compile(root)?;
+    let sdk = root.join("sdks/typescript");
+    let installed = files::fresh(folder.join("node_modules/@kimberlite/client"))?;
+    quiet(cmd!("cp -R {sdk}/package.json {sdk}/dist {installed}"))?;
     let node = |arguments| {
         let mut node = crate::process::command("node", arguments);
-        node.env("KIMBERLITE_NODE_ADDON", &addon);
+        node.env("KIMBERLITE_NODE_ADDON", &addon).current_dir(folder);
         node
     };
-    for program in files::inside(&tree.folder.join("examples/typescript/dist"), ".js")? {
-        // That one is a module of the others.
-        if !program.ends_with("arguments.js") {
-            run_example(tree, &mut node(words!("{program}")))?;
-        }
+    let examples = files::inside(&folder.join("examples/typescript"), ".ts")?;
+    let tests = folder.join("sdks/typescript/test");
+    let named = |end| Vec::from_iter(suite.files.iter().map(|n| tests.join(format!("{n}{end}"))));
+    let mut tsc = node(words!("{sdk}/node_modules/typescript/bin/tsc --strict --skipLibCheck"));
+    tsc.args(words!("--exactOptionalPropertyTypes --noUncheckedIndexedAccess --module nodenext"));
+    tsc.args(words!("--target es2022 --lib es2022,esnext.disposable --types node"));
+    tsc.args(words!("--typeRoots {sdk}/node_modules/@types"));
+    run(tsc.args(&examples).args(named(".test.mts")))?;
+    // That one is a module of the others.
+    for example in examples.iter().filter(|path| !path.ends_with("arguments.ts")) {
+        run_example(tree, &mut node(vec![example.with_extension("js").into()]))?;
     }
-    // Not every Node can leave out a test by its name, so that the failures are compared.
-    let tests = words!("--expose-gc --test --test-reporter=tap {package}/build/client.test.mjs");
-    let (_, report) = output(&mut node(tests))?;
-    let failures = report.lines().filter_map(|line| line.trim().strip_prefix("not ok "));
-    let failed: Vec<&str> = failures.filter_map(|line| Some(line.split_once(" - ")?.1)).collect();
-    let passed = report.lines().filter(|line| line.trim().starts_with("ok ")).count();
-    println!("{passed} tests passed");
-    if passed > 0 && failed == tree.differences.typescript {
-        return Ok(());
+    let excluded = Json::from(suite.excluded.clone()).to_string();
+    files::write(&tests.join("filter.mjs"), &FILTERED_TEST.replace("EXCLUDED", &excluded))?;
+    let programs = named(".test.mjs");
+    for program in &programs {
+        files::write(program, &files::read(program)?.replace("'node:test'", "'./filter.mjs'"))?;
     }
-    println!("{report}");
-    Err(format!("the tests that failed, {failed:?}, are not those of {DIFFERENCES}"))
+    run_within(node(words!("--expose-gc --test --test-reporter=spec {programs...}")), LIMIT)
 }
 
 fn java(tree: &Tree<'_>) -> Result<(), String> {
-    let mut tests = "-Dtest=ExamplesTest,ClientTest,AsyncTest,TypesTest,ExtensionTest".to_string();
-    tests.extend(tree.differences.java.iter().map(|test| format!(",!{test}")));
+    let suite = &tree.suites.java;
+    let mut tests = format!("-Dtest={}Test", suite.files.join("Test,"));
+    tests.extend(suite.excluded.iter().map(|test| format!(",!{test}")));
     let native = native::built(tree.root);
     let mut maven = crate::java::maven(tree.root, PROFILE)?;
     maven.args(words!("test {tests} -Dnative.folder={native}"));
-    run(maven.current_dir(tree.folder.join("sdks/java")))
+    // Each example starts a JVM, which exits before the optimizing compiler pays off.
+    let options = std::env::var("JAVA_TOOL_OPTIONS").unwrap_or_default();
+    maven.env("JAVA_TOOL_OPTIONS", options + " -XX:TieredStopAtLevel=1");
+    run_within(maven.current_dir(tree.folder.join("sdks/java")), LIMIT)
 }
 
 fn csharp(tree: &Tree<'_>) -> Result<(), String> {
     let (examples, built) = (tree.folder.join("examples/csharp"), tree.folder.join("target"));
-    let mut build =
-        csharp::dotnet(tree.root, words!("build --nologo --verbosity quiet {examples}"))?;
-    // Today's projects have the same names, and their builds must stay.
-    run(build.env("CARGO_TARGET_DIR", &built))?;
-    let program = built.join("csharp/bin/Examples/Release/netcoreapp3.1/Examples.dll");
+    // The released project files target .NET Core 3.1, which is not installed.
+    files::copy_tracked(&tree.root.join("examples/csharp"), &["*.csproj", "*.props"], &examples)?;
+    let build = words!("build --nologo --verbosity quiet {examples} --output {built}/examples");
+    // The current projects have the same names, and their builds must not be overwritten.
+    run(csharp::dotnet(tree.root, build)?.env("CARGO_TARGET_DIR", &built))?;
     for source in files::inside(&examples, ".cs")? {
         let name = source.file_stem().unwrap_or_default();
         if name != "Examples" {
-            let mut example = csharp::dotnet(tree.root, words!("{program} {name}"))?;
-            run_example(tree, example.env("KIMBERLITE_LIBRARY", &tree.library))?;
+            let mut example =
+                csharp::dotnet(tree.root, words!("{built}/examples/Examples.dll {name}"))?;
+            run_example(tree, example.env("KIMBERLITE_LIBRARY", tree.library))?;
         }
     }
     Ok(())
 }
 
-/// A crate that depends on today's, as a user's does.
-const RUST_MANIFEST: &str = r#"
-[package]
-name = "released"
-edition = "2024"
+/// The crates that the released Rust programs use.
+const RUST_CRATES: [&str; 7] = [
+    "bytes",
+    "kimberlite",
+    "kimberlite_engine",
+    "kimberlite_log",
+    "kimberlite_wire",
+    "tempfile",
+    "tracing_subscriber",
+];
 
-[dependencies]
-kimberlite.path = 'ROOT/crates/kimberlite'
-tracing-subscriber = { version = "0.3", default-features = false, features = ["fmt", "std"] }
-
-[profile.dev]
-debug = false
-
-[workspace]
-"#;
-
+/// Links the development build's crates directly. A Cargo project would compile them again.
 fn rust(tree: &Tree<'_>) -> Result<(), String> {
-    let project = tree.folder.join("crates/kimberlite");
-    let manifest = RUST_MANIFEST.replace("ROOT", &tree.root.to_string_lossy());
-    files::write(&project.join("Cargo.toml"), &manifest)?;
-    files::copy(&tree.root.join("Cargo.lock"), &project.join("Cargo.lock"))?;
-    // A folder of its own, which outlives this run: a user's build has other flags than ours.
-    let built = target(tree.root).join("compatibility-rust");
-    run(cargo(&project, words!("test --quiet --target-dir {built}")))
+    let (suite, tests) = (&tree.suites.rust, tree.folder.join("crates/kimberlite/tests"));
+    let modules: String = suite.files.iter().map(|name| format!("mod {name};\n")).collect();
+    files::write(&tests.join("all.rs"), &modules)?;
+    let built = native::built(tree.root);
+    let mut rustc = cmd!("rustc --test --edition 2024 --cap-lints allow -Cstrip=debuginfo");
+    rustc.args(words!("-L dependency={built}/deps {tests}/all.rs -o {tests}/all"));
+    let messages =
+        quiet(native::build(tree.root, PROFILE).args(["--lib", "--message-format=json"]))?;
+    for message in messages.lines().filter_map(|line| serde_json::from_str::<Json>(line).ok()) {
+        let name = message["target"]["name"].as_str().filter(|name| RUST_CRATES.contains(name));
+        if let (Some(name), Some(path)) = (name, message["filenames"][0].as_str()) {
+            rustc.arg(format!("--extern={name}={path}"));
+        }
+    }
+    run(rustc.current_dir(tree.root))?;
+    let skipped = suite.excluded.iter().map(|test| format!("--skip={test}"));
+    run_within(cmd!("{tests}/all --quiet {skipped...}").current_dir(&tests), LIMIT)
 }
