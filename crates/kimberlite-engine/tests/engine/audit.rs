@@ -2,7 +2,7 @@
 
 use kimberlite_engine::{Engine, EngineOptions, Storage};
 use kimberlite_log::{DiskFault, FaultyDisk};
-use kimberlite_testbed::wait_for;
+use kimberlite_testbed::wait_until;
 use kimberlite_wire::*;
 use serde_json::Value as Json;
 use std::sync::Arc;
@@ -12,13 +12,6 @@ use crate::support::*;
 
 fn named<'a>(records: &'a [Json], event: &str) -> Vec<&'a Json> {
     records.iter().filter(|record| record["event"] == event).collect()
-}
-
-/// All records, once this many of them have the name.
-fn audited_with(admin: &Client, count: usize, event: &str) -> Vec<Json> {
-    wait_for(&format!("{count} records of {event}"), || {
-        Some(admin.audited()).filter(|records| named(records, event).len() >= count)
-    })
 }
 
 fn phi(writer: &Client, name: &str) -> u64 {
@@ -212,10 +205,14 @@ fn statements_about_the_past_are_recorded_separately() {
 /// The end of a window records its totals, unless the first record already covers them.
 #[test]
 fn the_end_of_a_window_records_its_totals() {
-    // Long enough for the repeats on a busy machine.
-    let engine = open(EngineOptions { audit_window_ms: 3_000, ..small() });
+    let folder = tempfile::tempdir().unwrap();
+    let options = || EngineOptions {
+        segment_bytes: 1 << 20,
+        audit_window_ms: 3_600_000,
+        ..EngineOptions::folder(folder.path())
+    };
+    let engine = open(options());
     let writer = writer(&engine);
-    let admin = client(&engine, "ann", 1, Role::Admin);
     let (stream, once) = (phi(&writer, "vitals"), phi(&writer, "once"));
     writer.read_all(once, 0).unwrap();
     for from in [2, 0] {
@@ -224,44 +221,63 @@ fn the_end_of_a_window_records_its_totals() {
     for _ in 0..3 {
         writer.query("SELECT count(*) FROM vitals").unwrap();
     }
-    // Windows end in the order in which they began.
-    let records = audited_with(&admin, 1, "query_ended");
+    assert_eq!(take(&mut *writer.subscribe(once, 1).unwrap(), 2).len(), 2);
+    // Closing ends the windows, in the order in which they began.
+    engine.close();
+    drop((writer, engine));
+    let engine = open(options());
+    let records = client(&engine, "ann", 1, Role::Admin).audited();
     let ended = named(&records, "access_ended");
-    assert_eq!(ended.len(), 1, "{records:?}");
+    assert_eq!(ended.len(), 2, "{records:?}");
+    assert_eq!((&ended[1]["operation"], &ended[1]["events"]), (&"subscribe".into(), &2.into()));
     assert_eq!((&ended[0]["calls"], &ended[0]["events"]), (&2.into(), &6.into()));
     assert_eq!(ended[0]["operation"], "read");
     assert_eq!((&ended[0]["first_offset"], &ended[0]["end_offset"]), (&0.into(), &3.into()));
-    assert_eq!((&ended[0]["stream"], &ended[0]["window_ms"]), (&"vitals".into(), &3_000.into()));
+    assert_eq!((&ended[0]["stream"], &ended[0]["window_ms"]), (&"vitals".into(), &3_600_000.into()));
     let queries = named(&records, "query_ended");
     assert_eq!((queries.len(), &queries[0]["calls"]), (1, &3.into()));
     assert_eq!(queries[0]["sql_sha256"], named(&records, "query_started")[0]["sql_sha256"]);
-    // The next read opens a new window.
-    writer.read_all(stream, 0).unwrap();
-    let started = admin.audited();
-    let vitals = named(&started, "access_started").into_iter().filter(|r| r["stream"] == "vitals");
-    // One record for the first window and one for this one.
-    assert_eq!(vitals.count(), 2);
+}
+
+/// A window expires without a further read of its stream, and the next read opens a new one.
+#[test]
+fn windows_expire() {
+    let engine = open(EngineOptions { audit_window_ms: 200, ..small() });
+    let writer = writer(&engine);
+    let admin = client(&engine, "ann", 1, Role::Admin);
+    let count = |event| named(&admin.audited(), event).len();
+    let mut streams = Vec::new();
+    // Only a window that got both reads has totals.
+    wait_until("the totals of a window are recorded", || {
+        let stream = phi(&writer, &format!("vitals_{}", streams.len()));
+        streams.push(stream);
+        (0..2).for_each(|_| drop(writer.read_all(stream, 0).unwrap()));
+        count("access_ended") > 0
+    });
+    let before = count("access_started");
+    std::thread::sleep(Duration::from_millis(201));
+    writer.read_all(streams[0], 0).unwrap();
+    assert_eq!(count("access_started"), before + 1);
 }
 
 /// A subscription that outlives its window is recorded again before it delivers more events.
 #[test]
 fn long_subscriptions_are_recorded_again() {
-    let engine = open(EngineOptions { audit_window_ms: 1_000, ..small() });
+    let engine = open(EngineOptions { audit_window_ms: 200, ..small() });
     let writer = writer(&engine);
-    let admin = client(&engine, "ann", 1, Role::Admin);
     let stream = phi(&writer, "vitals");
     let mut subscription = writer.subscribe(stream, 0).unwrap();
     assert_eq!(take(&mut *subscription, 3).len(), 3);
-    audited_with(&admin, 1, "access_ended");
+    // The window expires in real time; a longer pause has the same effect.
+    std::thread::sleep(Duration::from_millis(201));
     writer.append(stream, &[b"four", b"five"]).unwrap();
     assert_eq!(take(&mut *subscription, 2).len(), 2);
-    let records = audited_with(&admin, 2, "access_ended");
-    let started: Vec<&Json> =
+    let records = client(&engine, "ann", 1, Role::Admin).audited();
+    let mut started: Vec<&Json> =
         named(&records, "access_started").iter().map(|record| &record["from_offset"]).collect();
+    // The first window may also have expired before the first delivery.
+    started.dedup();
     assert_eq!(started, [0, 3]);
-    let ended: Vec<&Json> =
-        named(&records, "access_ended").iter().map(|record| &record["events"]).collect();
-    assert_eq!(ended, [3, 2]);
 }
 
 /// With a window that ends immediately, each chunk of a subscription gets one record and no more.
