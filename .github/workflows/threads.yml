@@ -45,4 +45,4 @@ jobs:
           go-version: stable
           cache-dependency-path: sdks/go/go.sum
       - uses: Swatinem/rust-cache@v2
-      - run: cargo xtask test prove
+      - run: cargo xtask test --install prove

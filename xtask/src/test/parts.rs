@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::setup::{
     ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, GTEST, JSON, OPENSSL, SANITIZERS, SHELLCHECK,
-    VALGRIND,
+    VALGRIND, WEBSOCKET,
 };
 use super::{deny, rust, workflows};
 use crate::needs::{C, CONDA, CPP, DOTNET, GO, JAVA, NODE, Need, PYTHON, RELEASE, Toolchain, WASM};
@@ -70,20 +70,20 @@ const EXCLUSIVE: [Toolchain; 5] = [PYTHON, NODE, JAVA, DOTNET, GTEST];
 
 const SDKS: &[Toolchain] = &[CPP, PYTHON, GO, NODE, JAVA, DOTNET];
 const PACKAGES: &[Toolchain] =
-    &[CPP, PYTHON, GO, NODE, JAVA, DOTNET, WASM, CMAKE, BINUTILS, CHROMIUM];
+    &[CPP, PYTHON, GO, NODE, JAVA, DOTNET, WASM, WEBSOCKET, CMAKE, BINUTILS, CHROMIUM];
 
 pub static PARTS: &[Part] = {
     use Tier::{Check, Default, Long, Manual};
     &[
         part(Default, "rust", "Rust tests, doctests and seeded fuzzing", rust::test),
         part(Default, "wasm", "WebAssembly tests on Node and in Chromium", wasm::test)
-            .needing(&[NODE, WASM, CHROMIUM, OPENSSL]),
+            .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
         part(Default, "java", "Java tests", java::test).needing(&[JAVA]),
         part(Default, "python", "Python tests", python::test).needing(&[PYTHON]),
         part(Default, "typescript", "TypeScript tests", typescript::test).needing(&[NODE]),
         part(Default, "csharp", "C# tests", csharp::test).needing(&[DOTNET]),
         scenarios(Default, "scenarios", "shared scenarios in every SDK", false),
-        part(Default, "cpp", "C++ tests", cpp::test).needing(&[CPP, CMAKE, GTEST]),
+        part(Default, "cpp", "C++ tests", cpp::test).needing(&[CPP, CMAKE, GTEST, JSON]),
         part(Default, "go", "Go tests", go::test).needing(&[GO]),
         part(Default, "c", "C ABI tests", |root| c(root, &["header", "symbols", "plain", "panic"])),
         part(Check, "fmt", "Rust formatting", |root| run(cargo(root, ["fmt", "--all", "--check"]))),
@@ -92,10 +92,11 @@ pub static PARTS: &[Part] = {
         part(Check, "codegen", "generated files and the frozen ABI", codegen).needing(&[BINUTILS]),
         part(Check, "package", "packages, installed in clean projects", package).needing(PACKAGES),
         part(Check, "schedules", "concurrent code under many schedules", prove::test_schedules),
-        part(Check, "python-lint", "style, types and reference", python::lint).needing(&[PYTHON]),
+        part(Check, "python-lint", "style, types, reference and coverage", python::lint)
+            .needing(&[PYTHON]),
         part(Check, "typescript-lint", "style, types and reference", typescript::lint)
             .needing(&[NODE]),
-        part(Check, "wasm-lint", "style and reference", wasm::lint).needing(&[NODE, WASM]),
+        part(Check, "wasm-lint", "style, types and reference", wasm::lint).needing(&[NODE, WASM]),
         part(Check, "java-lint", "style, Error Prone and reference", java::lint).needing(&[JAVA]),
         part(Check, "cpp-lint", "style, clang-tidy and reference", cpp::lint).needing(&[
             CPP,
@@ -106,9 +107,10 @@ pub static PARTS: &[Part] = {
         ]),
         part(Check, "clippy", "Rust lints", clippy),
         part(Check, "go-lint", "style, vet and Staticcheck", go::lint).needing(&[GO]),
-        part(Check, "csharp-lint", "style", csharp::lint).needing(&[DOTNET]),
+        part(Check, "csharp-lint", "style, analyzers, netstandard2.1", csharp::lint)
+            .needing(&[DOTNET]),
         part(Check, "site", "links, and the site in Chromium", site::test)
-            .needing(&[PYTHON, NODE, WASM, CHROMIUM]),
+            .needing(&[PYTHON, NODE, WASM, WEBSOCKET, CHROMIUM]),
         part(Check, "quickstart", "the quickstart in every language", quickstart::test)
             .needing(SDKS),
         part(Check, "docs", "Rust reference", docs),
@@ -117,6 +119,10 @@ pub static PARTS: &[Part] = {
             .needing(&[GO, SHELLCHECK]),
         part(Long, "release", "a release to mock registries", |root| packaging(root, "release"))
             .needing(&[PYTHON, NODE, RELEASE]),
+        part(Long, "source-installs", "pip and CMake builds from the repository", |root| {
+            packaging(root, "source-installs")
+        })
+        .needing(&[CPP, CMAKE, PYTHON]),
         part(Long, "prove", "real servers under faults", prove::test).needing(&[PYTHON, GO, NODE]),
         part(Long, "fuzz", "coverage-guided fuzzing on nightly Rust", fuzz::test).needing(&[CPP]),
         part(Long, "wine", "Windows tests under Wine", wine::test).needing(&[wine::NEEDS]),
@@ -128,18 +134,20 @@ pub static PARTS: &[Part] = {
             c(root, &["valgrind", "asan"])
         })
         .needing(&[SANITIZERS, VALGRIND]),
-        part(Long, "cpp-sanitizers", "sanitizers and C++20", cpp::sanitizers)
-            .needing(&[CPP, CMAKE, GTEST, SANITIZERS]),
+        part(Long, "cpp-sanitizers", "sanitizers, C++20 and -O2", cpp::sanitizers)
+            .needing(&[CPP, CMAKE, GTEST, JSON, SANITIZERS]),
         part(Long, "python-versions", "oldest and newest Python", python::versions)
             .needing(&[PYTHON]),
         part(Long, "go-versions", "race detector, oldest and newest Go", go::versions)
             .needing(&[GO]),
         part(Long, "typescript-versions", "oldest and newest Node, Bun", typescript::versions)
             .needing(&[NODE, CONDA]),
-        part(Long, "wasm-versions", "other JavaScript runtimes", wasm::versions)
-            .needing(&[NODE, WASM, CONDA, OPENSSL]),
+        part(Long, "wasm-versions", "the optimized module on every runtime", wasm::versions)
+            .needing(&[NODE, WASM, CONDA, CHROMIUM, OPENSSL]),
         part(Long, "java-versions", "oldest and newest installed Java", java::versions)
             .needing(&[JAVA]),
+        part(Long, "csharp-versions", "oldest and newest .NET", csharp::versions)
+            .needing(&[DOTNET, CONDA]),
         part(Manual, "platforms", "all eight platforms; takes hours and needs root", |root| {
             packaging(root, "platforms")
         })

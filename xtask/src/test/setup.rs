@@ -16,15 +16,13 @@ pub fn of_runner(sdk: Sdk) -> Vec<&'static Need> {
         Sdk::Java | Sdk::JavaAsync => &[JAVA],
         Sdk::Cpp => &[CPP, JSON],
         Sdk::Csharp => &[DOTNET],
-        Sdk::Wasm => &[NODE, WASM],
+        Sdk::Wasm => &[NODE, WASM, WEBSOCKET],
     };
     toolchains.iter().copied().flatten().collect()
 }
 
 pub const JSON: Toolchain =
-    &[need("JSON for Modern C++, for the scenarios in C++", "nlohmann-json3-dev", || {
-        has_header("nlohmann/json.hpp")
-    })];
+    &[need("JSON for Modern C++", "nlohmann-json3-dev", || has_header("nlohmann/json.hpp"))];
 pub const GTEST: Toolchain =
     &[need("GoogleTest", "libgtest-dev libgmock-dev", || has_header("gmock/gmock.h"))];
 pub const CPP_LINTERS: Toolchain =
@@ -44,6 +42,8 @@ pub const VALGRIND: Toolchain =
     &[need("Valgrind", "valgrind", || !cfg!(target_os = "linux") || exists("valgrind"))];
 pub const CHROMIUM: Toolchain =
     &[need("Chromium (KIMBERLITE_CHROMIUM may name it)", "chromium", || wasm::browser().is_some())];
+pub const WEBSOCKET: Toolchain = &[need("Node 20.10 or newer, or micromamba", "", wasm::has_node)
+    .enabled_by("see https://nodejs.org/en/download or https://mamba.readthedocs.io")];
 pub const OPENSSL: Toolchain =
     &[need("OpenSSL's command, for certificates", "openssl", || exists("openssl"))];
 pub const SHELLCHECK: Toolchain = &[need("ShellCheck", "shellcheck", || exists("shellcheck"))];
