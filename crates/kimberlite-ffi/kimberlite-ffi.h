@@ -89,23 +89,23 @@ struct ArrowArrayStream {
 #define KMB_DATA_CLASS_DEIDENTIFIED 2
 
 /**
- * What has happened: UTF-8 without control characters.
+ * The event type: UTF-8 without control characters.
  */
 #define KMB_ATTRIBUTE_TYPE 1
 
 /**
- * Whom or what it is about: UTF-8 without control characters.
+ * The entity concerned: UTF-8 without control characters.
  */
 #define KMB_ATTRIBUTE_SUBJECT 2
 
 /**
- * The writer's id for it: UTF-8 without control characters.
+ * A writer-assigned id: UTF-8 without control characters.
  */
 #define KMB_ATTRIBUTE_EVENT_ID 3
 
 /**
- * When it happened: nanoseconds since the Unix epoch, as a signed integer of 8 bytes,
- * little-endian.
+ * When the event occurred: nanoseconds since the Unix epoch, as a signed 64-bit little-endian
+ * integer.
  */
 #define KMB_ATTRIBUTE_TIME 4
 
@@ -115,7 +115,7 @@ struct ArrowArrayStream {
 #define KMB_ATTRIBUTE_METADATA 5
 
 /**
- * The newest.
+ * The latest snapshot.
  */
 #define KMB_AT_NOW 0
 
@@ -130,27 +130,27 @@ struct ArrowArrayStream {
 #define KMB_AT_TIMESTAMP 2
 
 /**
- * Something failed and stays so.
+ * A failure without recovery.
  */
 #define KMB_LOG_LEVEL_ERROR 1
 
 /**
- * Something is wrong and was worked around.
+ * A problem that was worked around.
  */
 #define KMB_LOG_LEVEL_WARN 2
 
 /**
- * Something worth knowing.
+ * An informational message.
  */
 #define KMB_LOG_LEVEL_INFO 3
 
 /**
- * Details for whoever looks for a fault.
+ * Details for debugging.
  */
 #define KMB_LOG_LEVEL_DEBUG 4
 
 /**
- * Everything.
+ * The most detailed output.
  */
 #define KMB_LOG_LEVEL_TRACE 5
 
@@ -206,7 +206,7 @@ struct ArrowArrayStream {
 #define KMB_COMPLETION_OPEN_PRODUCER 10
 
 /**
- * kmb_submit_create_tenant; values: 1 where created.
+ * kmb_submit_create_tenant; values: 1 if created.
  */
 #define KMB_COMPLETION_CREATE_TENANT 11
 
@@ -261,12 +261,12 @@ struct ArrowArrayStream {
 #define KMB_COMPLETION_READER_NEXT 67
 
 /**
- * kmb_submit_subscription_next; result: KmbPage, NULL where none came in time.
+ * kmb_submit_subscription_next; result: KmbPage, NULL on timeout.
  */
 #define KMB_COMPLETION_SUBSCRIPTION_NEXT 68
 
 /**
- * kmb_subscription_watch: pages are there, or the subscription ended.
+ * kmb_subscription_watch: pages are ready, or the subscription ended.
  */
 #define KMB_COMPLETION_SUBSCRIPTION_READY 69
 
@@ -276,67 +276,66 @@ struct ArrowArrayStream {
 #define KMB_COMPLETION_CLOSE 70
 
 /**
- * The expected offset of an append that may land anywhere.
+ * The expected offset of an unconditional append.
  */
 #define KMB_ANY_OFFSET UINT64_MAX
 
 /**
- * Stands for no offset: first_bad_offset of a verification without errors.
+ * No offset: the first_bad_offset of a successful verification.
  */
 #define KMB_NO_OFFSET UINT64_MAX
 
 /**
- * The timeout_ms of a wait without end, for kmb_queue_poll and the next page of a subscription.
+ * A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription.
  */
 #define KMB_FOREVER UINT64_MAX
 
 /**
- * The position from which to follow only what is committed from now on.
+ * The starting position that selects only new events.
  */
 #define KMB_FROM_NOW UINT64_MAX
 
 /**
- * How long the owner of a named reader may be silent before another can take over.
+ * How long a named reader's owner may be unresponsive before another can take over.
  */
 #define KMB_READER_LEASE_MS 4000
 
 /**
- * Bytes of a hash.
+ * The size of a hash in bytes.
  */
 #define KMB_HASH_BYTES 32
 
 /**
- * A flag of KmbCallOptions: a read or query may be answered by a member that lags behind.
+ * KmbCallOptions flag: a lagging member may serve the read or query.
  */
 #define KMB_CALL_STALE 1
 
 /**
- * A flag of KmbDetail: a fresh call may succeed later and cannot duplicate.
+ * KmbDetail flag: a retry may succeed and cannot create duplicates.
  */
 #define KMB_DETAIL_RETRYABLE 1
 
 /**
- * A flag of KmbDetail: the append was sent, and whether it happened is unknown;
- * kmb_append_with_key with the detail's key and the same events settles it.
+ * KmbDetail flag: the append was sent and may have committed. Retry with kmb_append_with_key,
+ * passing the detail's key and the same events.
  */
 #define KMB_DETAIL_OUTCOME_UNKNOWN 2
 
 /**
- * A text or bytes cell of KmbCells begins at value >> KMB_CELL_OFFSET_SHIFT in the heap; the bits
- * below are its length.
+ * A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the
+ * lower bits are its length.
  */
 #define KMB_CELL_OFFSET_SHIFT 32
 
 /**
- * An integer cell that is read as a time counts what its column's name ends with, _ns, _us or _ms,
- * else seconds. From this number on, the year 5138, an SDK refuses it instead: it may be
- * milliseconds.
+ * An integer cell read as a time is in seconds, unless its column name ends in _ns, _us or _ms.
+ * SDKs reject seconds at or above this value (the year 5138), which may be milliseconds.
  */
 #define KMB_TIME_SECONDS_BELOW 100000000000
 
 /**
- * From this number on an integer cell that is read as a time counts nanoseconds, whatever its
- * column is called.
+ * At or above this value, an integer cell read as a time is in nanoseconds, regardless of its
+ * column name.
  */
 #define KMB_TIME_NS_FROM 100000000000000000
 
@@ -346,22 +345,22 @@ struct ArrowArrayStream {
 #define KMB_READ_INTO_EVENT_BYTES 12
 
 /**
- * How long closing a client waits by default, kmb_client_disconnect included.
+ * The default timeout for closing a client, also used by kmb_client_disconnect.
  */
 #define KMB_CLOSE_TIMEOUT_MS 5000
 
 /**
- * The longest deadline of a call, in milliseconds: a day.
+ * The maximum timeout of a call, in milliseconds: one day.
  */
 #define KMB_MAX_TIMEOUT_MS 86400000
 
 /**
- * The events that an SDK reads at once by default.
+ * The default number of events per read in the SDKs.
  */
 #define KMB_READ_EVENTS 1000
 
 /**
- * The events that an SDK's iterators read at a time by default.
+ * The default number of events per page in SDK iterators.
  */
 #define KMB_PAGE_EVENTS 10000
 
@@ -392,23 +391,24 @@ struct ArrowArrayStream {
 #define KMB_LIMIT_METADATA_BYTES 16384
 
 /**
- * Appends and conditions of one transaction. Its events together have the limits of one append.
+ * Appends and conditions in one transaction. The limits of one append apply to its combined
+ * events.
  */
 #define KMB_LIMIT_TRANSACTION_STREAMS 256
 
 /**
- * Types of one filter; the same for its subjects.
+ * Event types in one filter; also applies to subjects.
  */
 #define KMB_LIMIT_FILTER_VALUES 256
 
 /**
- * Named readers of one tenant.
+ * Named readers per tenant.
  */
 #define KMB_LIMIT_READERS_PER_TENANT 1024
 
 /**
- * Bytes of event data and attributes in one read result, unless its one event is larger; a read
- * that asks for more gets this.
+ * Bytes of event data and attributes in one read result, unless a single event is larger. Larger
+ * requests are capped.
  */
 #define KMB_LIMIT_READ_BYTES 16777216
 
@@ -423,7 +423,7 @@ struct ArrowArrayStream {
 #define KMB_LIMIT_UNAUTHENTICATED_FRAME_BYTES 65536
 
 /**
- * Payload of one response frame; larger answers continue in further frames.
+ * Payload of one response frame; larger responses span multiple frames.
  */
 #define KMB_LIMIT_RESPONSE_PAYLOAD_BYTES 262144
 
@@ -433,7 +433,7 @@ struct ArrowArrayStream {
 #define KMB_LIMIT_RESPONSE_BODY_BYTES 4194304
 
 /**
- * Payload bytes of one answer that a server sends before it waits for credit.
+ * Payload bytes of one response that a server sends before it waits for credit.
  */
 #define KMB_LIMIT_INITIAL_CREDIT_BYTES 1048576
 
@@ -458,23 +458,23 @@ struct ArrowArrayStream {
 #define KMB_LIMIT_QUERY_PARAMS 32766
 
 /**
- * Appends of one producer whose outcome is not yet known.
+ * Appends per producer whose outcome is not yet known.
  */
 #define KMB_LIMIT_OUTSTANDING_APPENDS 1024
 
 /**
- * Append outcomes that a log remembers for exactly-once; idle producers' make room, then appends
- * are OVERLOADED.
+ * Append outcomes retained for deduplication. Idle producers are evicted first, then appends fail
+ * with OVERLOADED.
  */
 #define KMB_LIMIT_REMEMBERED_OUTCOMES 262144
 
 /**
- * Producers that a tenant may have open; idle ones make room.
+ * Open producers per tenant; idle ones are evicted.
  */
 #define KMB_LIMIT_PRODUCERS_PER_TENANT 65536
 
 /**
- * Streams in one answer of list_streams.
+ * Streams in one list_streams response.
  */
 #define KMB_LIMIT_LIST_STREAMS 4096
 
@@ -484,12 +484,12 @@ struct ArrowArrayStream {
 #define KMB_LIMIT_LIST_ELEMENTS 65536
 
 /**
- * Addresses that one client takes.
+ * Addresses per client.
  */
 #define KMB_LIMIT_ADDRESSES 64
 
 /**
- * Requests under way on one connection; more are OVERLOADED.
+ * Concurrent requests per connection; more fail with OVERLOADED.
  */
 #define KMB_LIMIT_INFLIGHT_REQUESTS 4096
 
@@ -1367,7 +1367,7 @@ typedef struct {
 #define KMB_ERR_STREAM_NOT_FOUND 4
 
 /**
- * The token does not allow this.
+ * The token does not allow this operation.
  */
 #define KMB_ERR_PERMISSION_DENIED 5
 
@@ -1377,7 +1377,7 @@ typedef struct {
 #define KMB_ERR_INVALID_DATA_CLASS 6
 
 /**
- * The offset lies beyond the end of the stream.
+ * The offset is past the end of the stream.
  */
 #define KMB_ERR_OFFSET_OUT_OF_RANGE 7
 
@@ -1387,7 +1387,7 @@ typedef struct {
 #define KMB_ERR_QUERY_SYNTAX 8
 
 /**
- * The SQL statement failed while it ran.
+ * The SQL statement failed during execution.
  */
 #define KMB_ERR_QUERY_EXECUTION 9
 
@@ -1402,33 +1402,33 @@ typedef struct {
 #define KMB_ERR_AUTH_FAILED 11
 
 /**
- * The deadline passed before the call was done.
+ * The deadline expired before the call completed.
  */
 #define KMB_ERR_TIMEOUT 12
 
 /**
- * Kimberlite has an internal error.
+ * An internal error occurred in Kimberlite.
  */
 #define KMB_ERR_INTERNAL 13
 
 /**
- * The database could not be reached, or the connection was lost during its answer; nothing was
+ * The database could not be reached, or the connection was lost during the response; nothing was
  * changed.
  */
 #define KMB_ERR_CLUSTER_UNAVAILABLE 14
 
 /**
- * An error that this version does not know.
+ * This version does not recognize the error.
  */
 #define KMB_ERR_UNKNOWN 15
 
 /**
- * The stream's next offset is not the expected one.
+ * The stream's next offset does not match the expected offset.
  */
 #define KMB_ERR_OFFSET_MISMATCH 16
 
 /**
- * A stream of this name exists with another data class.
+ * A stream with this name exists with a different data class.
  */
 #define KMB_ERR_STREAM_EXISTS 17
 
@@ -1453,17 +1453,17 @@ typedef struct {
 #define KMB_ERR_CANCELLED 21
 
 /**
- * The other side broke the protocol.
+ * The peer violated the protocol.
  */
 #define KMB_ERR_PROTOCOL 22
 
 /**
- * The disk or the data folder failed.
+ * A disk or data directory operation failed.
  */
 #define KMB_ERR_STORAGE 23
 
 /**
- * The server has no room for this request now.
+ * The server is temporarily overloaded.
  */
 #define KMB_ERR_OVERLOADED 24
 
@@ -1473,12 +1473,12 @@ typedef struct {
 #define KMB_ERR_FORKED 25
 
 /**
- * A defect inside Kimberlite was caught; this call failed.
+ * The call failed because of a bug in Kimberlite.
  */
 #define KMB_ERR_PANIC 26
 
 /**
- * Two parts have incompatible versions.
+ * Two components have incompatible versions.
  */
 #define KMB_ERR_VERSION_MISMATCH 27
 
@@ -1503,17 +1503,17 @@ typedef struct {
 #define KMB_PARAM_INT64 0
 
 /**
- * UTF-8 text.
+ * A UTF-8 string.
  */
 #define KMB_PARAM_STRING 1
 
 /**
- * Bytes.
+ * A byte string.
  */
 #define KMB_PARAM_BYTES 2
 
 /**
- * A truth value; SQL sees 0 or 1.
+ * A boolean; 0 or 1 in SQL.
  */
 #define KMB_PARAM_BOOL 3
 
@@ -1528,8 +1528,8 @@ typedef struct {
 #define KMB_PARAM_FLOAT64 5
 
 /**
- * A parameter that is text with an explicit length, in value.bytes; for text that may hold a NUL.
- * A cell never has this type: text cells are KMB_PARAM_STRING.
+ * A string parameter with an explicit length, in value.bytes, which may contain NUL. Cells never
+ * have this type: string cells are KMB_PARAM_STRING.
  */
 #define KMB_PARAM_TEXT 64
 

@@ -7,7 +7,7 @@ import "time"
 // DefaultPort is where a server listens unless it is told otherwise.
 const DefaultPort = 5432
 
-// DataClass is the class of a stream's data; decides what is audited.
+// DataClass is a stream's data classification, which controls auditing.
 type DataClass uint8
 
 const (
@@ -34,87 +34,89 @@ func (c DataClass) String() string {
 
 // The errors. Each is an [error] to compare with: errors.Is(err, ErrStreamNotFound).
 const (
-	// ErrNullPointer: A required pointer is null. Pass a valid pointer for the argument that the
-	// detail names.
+	// ErrNullPointer: A required pointer is null. Pass a valid pointer for the argument named in
+	// the error detail.
 	ErrNullPointer ErrorCode = 1
-	// ErrInvalidUTF8: A string is not valid UTF-8. Encode the argument that the detail names as
-	// UTF-8.
+	// ErrInvalidUTF8: A string is not valid UTF-8. Use UTF-8 for the argument named in the error
+	// detail.
 	ErrInvalidUTF8 ErrorCode = 2
-	// ErrConnectionFailed: No server could be reached. Check the addresses, that the server runs,
-	// and the network; the detail names each address tried.
+	// ErrConnectionFailed: No server could be reached. Check the addresses and the network, and
+	// that the server is running. The error detail lists each address tried.
 	ErrConnectionFailed ErrorCode = 3
 	// ErrStreamNotFound: The stream does not exist in this tenant. Create the stream, or check its
 	// id or name.
 	ErrStreamNotFound ErrorCode = 4
-	// ErrPermissionDenied: The token does not allow this. Use a token with the role and tenant that
-	// the detail names.
+	// ErrPermissionDenied: The token does not allow this operation. Use a token with the role and
+	// tenant named in the error detail.
 	ErrPermissionDenied ErrorCode = 5
 	// ErrInvalidDataClass: The data class is unknown. Use PHI (0), NonPHI (1) or Deidentified (2).
 	ErrInvalidDataClass ErrorCode = 6
-	// ErrOffsetOutOfRange: The offset lies beyond the end of the stream. Read from an offset no
-	// larger than the stream's next offset, which the detail names.
+	// ErrOffsetOutOfRange: The offset is past the end of the stream. Read from an offset no larger
+	// than the stream's next offset, given in the error detail.
 	ErrOffsetOutOfRange ErrorCode = 7
-	// ErrQuerySyntax: The SQL statement is not valid. Correct the statement at the place that the
-	// detail names.
+	// ErrQuerySyntax: The SQL statement is not valid. Correct the statement at the location given
+	// in the error detail.
 	ErrQuerySyntax ErrorCode = 8
-	// ErrQueryExecution: The SQL statement failed while it ran. See the detail; statements are
-	// read-only and bounded in time, memory and rows.
+	// ErrQueryExecution: The SQL statement failed during execution. See the error detail.
+	// Statements are read-only and have time, memory and row limits.
 	ErrQueryExecution ErrorCode = 9
-	// ErrTenantNotFound: The tenant does not exist. Create the tenant, or check its number.
+	// ErrTenantNotFound: The tenant does not exist. Create the tenant, or check its id.
 	ErrTenantNotFound ErrorCode = 10
 	// ErrAuthFailed: The token is missing or unknown. Check the token.
 	ErrAuthFailed ErrorCode = 11
-	// ErrTimeout: The deadline passed before the call was done. Give the call more time. An append
-	// may still have happened: settle it with its key.
+	// ErrTimeout: The deadline expired before the call completed. Increase the timeout. An append
+	// may have committed; retry it with the same key.
 	ErrTimeout ErrorCode = 12
-	// ErrInternal: Kimberlite has an internal error. Report it with the detail and the log.
+	// ErrInternal: An internal error occurred in Kimberlite. Report the bug, including the error
+	// detail and the log.
 	ErrInternal ErrorCode = 13
 	// ErrClusterUnavailable: The database could not be reached, or the connection was lost during
-	// its answer; nothing was changed. Try again later.
+	// the response; nothing was changed. Try again later.
 	ErrClusterUnavailable ErrorCode = 14
-	// ErrUnknown: An error that this version does not know. See the detail, or use a newer version
-	// of the SDK.
+	// ErrUnknown: This version does not recognize the error. See the error detail, or upgrade the
+	// SDK.
 	ErrUnknown ErrorCode = 15
-	// ErrOffsetMismatch: The stream's next offset is not the expected one. Read what was appended
-	// meanwhile, then append with the offset that the detail names.
+	// ErrOffsetMismatch: The stream's next offset does not match the expected offset. Read the
+	// newly appended events, then retry with the offset given in the error detail.
 	ErrOffsetMismatch ErrorCode = 16
-	// ErrStreamExists: A stream of this name exists with another data class. Use another name, or
-	// the data class that the detail names.
+	// ErrStreamExists: A stream with this name exists with a different data class. Use a different
+	// name, or the data class given in the error detail.
 	ErrStreamExists ErrorCode = 17
-	// ErrInvalidArgument: An argument is not valid. Correct the argument that the detail names.
+	// ErrInvalidArgument: An argument is not valid. Correct the argument named in the error detail.
 	ErrInvalidArgument ErrorCode = 18
-	// ErrLimitExceeded: A limit was exceeded. Stay within the bound that the detail names.
+	// ErrLimitExceeded: A limit was exceeded. Stay within the limit given in the error detail.
 	ErrLimitExceeded ErrorCode = 19
-	// ErrClosed: The client, cursor or subscription is closed. Open a new one. An append under way
-	// at the close may still have happened: settle it with its key.
+	// ErrClosed: The client, cursor or subscription is closed. Open a new one. An append that was
+	// pending at close may have committed; retry it with the same key.
 	ErrClosed ErrorCode = 20
-	// ErrCancelled: The call was cancelled. Nothing to do. An append may still have happened:
-	// settle it with its key.
+	// ErrCancelled: The call was cancelled. An append may have committed; retry it with the same
+	// key. Other calls need no action.
 	ErrCancelled ErrorCode = 21
-	// ErrProtocol: The other side broke the protocol. Check that the address is a Kimberlite server
-	// of a matching version.
+	// ErrProtocol: The peer violated the protocol. Check that the address belongs to a Kimberlite
+	// server with a compatible version.
 	ErrProtocol ErrorCode = 22
-	// ErrStorage: The disk or the data folder failed. See the detail: free space, permissions, or
-	// another process that holds the folder.
+	// ErrStorage: A disk or data directory operation failed. See the error detail. Check free
+	// space, permissions, and whether another process has locked the directory.
 	ErrStorage ErrorCode = 23
-	// ErrOverloaded: The server has no room for this request now. Try again after a moment.
+	// ErrOverloaded: The server is temporarily overloaded. Retry after a short delay.
 	ErrOverloaded ErrorCode = 24
-	// ErrForked: The process was forked after the library was used. Fork before the parent first
-	// uses the library, whatever it closes, or exec in the child.
+	// ErrForked: The process was forked after the library was used. Fork before using the library,
+	// or exec in the child. Closing clients is not enough.
 	ErrForked ErrorCode = 25
-	// ErrPanic: A defect inside Kimberlite was caught; this call failed. Report it with the detail
-	// and the log.
+	// ErrPanic: The call failed because of a bug in Kimberlite. Report the bug, including the error
+	// detail and the log.
 	ErrPanic ErrorCode = 26
-	// ErrVersionMismatch: Two parts have incompatible versions. Install matching versions; the
-	// detail names both.
+	// ErrVersionMismatch: Two components have incompatible versions. Install matching versions. The
+	// error detail lists both.
 	ErrVersionMismatch ErrorCode = 27
-	// ErrCorruption: Stored data is damaged. Restore the part that the detail names from a backup.
+	// ErrCorruption: Stored data is damaged. Use a backup to restore the data named in the error
+	// detail.
 	ErrCorruption ErrorCode = 28
 	// ErrProducerExpired: The producer of this append has expired, so the outcome can no longer be
-	// determined. Read the stream to see whether the events are there.
+	// determined. Read the stream to check whether the events were committed.
 	ErrProducerExpired ErrorCode = 29
-	// ErrReaderTaken: The named reader has another owner, or was deleted. Open it again: that waits
-	// until the other owner has closed it or has been silent for seconds.
+	// ErrReaderTaken: The named reader has another owner, or was deleted. Reopen the reader. The
+	// call waits until the other owner closes it or is unresponsive for a few seconds.
 	ErrReaderTaken ErrorCode = 30
 )
 
@@ -130,31 +132,31 @@ func (c ErrorCode) text() (name, message string) {
 	case ErrStreamNotFound:
 		return "STREAM_NOT_FOUND", "The stream does not exist in this tenant."
 	case ErrPermissionDenied:
-		return "PERMISSION_DENIED", "The token does not allow this."
+		return "PERMISSION_DENIED", "The token does not allow this operation."
 	case ErrInvalidDataClass:
 		return "INVALID_DATA_CLASS", "The data class is unknown."
 	case ErrOffsetOutOfRange:
-		return "OFFSET_OUT_OF_RANGE", "The offset lies beyond the end of the stream."
+		return "OFFSET_OUT_OF_RANGE", "The offset is past the end of the stream."
 	case ErrQuerySyntax:
 		return "QUERY_SYNTAX", "The SQL statement is not valid."
 	case ErrQueryExecution:
-		return "QUERY_EXECUTION", "The SQL statement failed while it ran."
+		return "QUERY_EXECUTION", "The SQL statement failed during execution."
 	case ErrTenantNotFound:
 		return "TENANT_NOT_FOUND", "The tenant does not exist."
 	case ErrAuthFailed:
 		return "AUTH_FAILED", "The token is missing or unknown."
 	case ErrTimeout:
-		return "TIMEOUT", "The deadline passed before the call was done."
+		return "TIMEOUT", "The deadline expired before the call completed."
 	case ErrInternal:
-		return "INTERNAL", "Kimberlite has an internal error."
+		return "INTERNAL", "An internal error occurred in Kimberlite."
 	case ErrClusterUnavailable:
-		return "CLUSTER_UNAVAILABLE", "The database could not be reached, or the connection was lost during its answer; nothing was changed."
+		return "CLUSTER_UNAVAILABLE", "The database could not be reached, or the connection was lost during the response; nothing was changed."
 	case ErrUnknown:
-		return "UNKNOWN", "An error that this version does not know."
+		return "UNKNOWN", "This version does not recognize the error."
 	case ErrOffsetMismatch:
-		return "OFFSET_MISMATCH", "The stream's next offset is not the expected one."
+		return "OFFSET_MISMATCH", "The stream's next offset does not match the expected offset."
 	case ErrStreamExists:
-		return "STREAM_EXISTS", "A stream of this name exists with another data class."
+		return "STREAM_EXISTS", "A stream with this name exists with a different data class."
 	case ErrInvalidArgument:
 		return "INVALID_ARGUMENT", "An argument is not valid."
 	case ErrLimitExceeded:
@@ -164,17 +166,17 @@ func (c ErrorCode) text() (name, message string) {
 	case ErrCancelled:
 		return "CANCELLED", "The call was cancelled."
 	case ErrProtocol:
-		return "PROTOCOL", "The other side broke the protocol."
+		return "PROTOCOL", "The peer violated the protocol."
 	case ErrStorage:
-		return "STORAGE", "The disk or the data folder failed."
+		return "STORAGE", "A disk or data directory operation failed."
 	case ErrOverloaded:
-		return "OVERLOADED", "The server has no room for this request now."
+		return "OVERLOADED", "The server is temporarily overloaded."
 	case ErrForked:
 		return "FORKED", "The process was forked after the library was used."
 	case ErrPanic:
-		return "PANIC", "A defect inside Kimberlite was caught; this call failed."
+		return "PANIC", "The call failed because of a bug in Kimberlite."
 	case ErrVersionMismatch:
-		return "VERSION_MISMATCH", "Two parts have incompatible versions."
+		return "VERSION_MISMATCH", "Two components have incompatible versions."
 	case ErrCorruption:
 		return "CORRUPTION", "Stored data is damaged."
 	case ErrProducerExpired:
@@ -198,24 +200,25 @@ const (
 	LimitAttributeBytes = 255
 	// Bytes of JSON in an event's metadata.
 	LimitMetadataBytes = 16384
-	// Appends and conditions of one transaction. Its events together have the limits of one append.
+	// Appends and conditions in one transaction. The limits of one append apply to its combined
+	// events.
 	LimitTransactionStreams = 256
-	// Types of one filter; the same for its subjects.
+	// Event types in one filter; also applies to subjects.
 	LimitFilterValues = 256
-	// Named readers of one tenant.
+	// Named readers per tenant.
 	LimitReadersPerTenant = 1024
-	// Bytes of event data and attributes in one read result, unless its one event is larger; a read
-	// that asks for more gets this.
+	// Bytes of event data and attributes in one read result, unless a single event is larger.
+	// Larger requests are capped.
 	LimitReadBytes = 16777216
 	// Body and payload of one request frame.
 	LimitRequestFrameBytes = 17825792
 	// Body and payload of one frame before authentication.
 	LimitUnauthenticatedFrameBytes = 65536
-	// Payload of one response frame; larger answers continue in further frames.
+	// Payload of one response frame; larger responses span multiple frames.
 	LimitResponsePayloadBytes = 262144
 	// Body of one response frame.
 	LimitResponseBodyBytes = 4194304
-	// Payload bytes of one answer that a server sends before it waits for credit.
+	// Payload bytes of one response that a server sends before it waits for credit.
 	LimitInitialCreditBytes = 1048576
 	// Bytes of UTF-8 in a stream's name; at least 1.
 	LimitStreamNameBytes = 255
@@ -225,20 +228,20 @@ const (
 	LimitSQLBytes = 1048576
 	// Parameters of one statement.
 	LimitQueryParams = 32766
-	// Appends of one producer whose outcome is not yet known.
+	// Appends per producer whose outcome is not yet known.
 	LimitOutstandingAppends = 1024
-	// Append outcomes that a log remembers for exactly-once; idle producers' make room, then
-	// appends are OVERLOADED.
+	// Append outcomes retained for deduplication. Idle producers are evicted first, then appends
+	// fail with OVERLOADED.
 	LimitRememberedOutcomes = 262144
-	// Producers that a tenant may have open; idle ones make room.
+	// Open producers per tenant; idle ones are evicted.
 	LimitProducersPerTenant = 65536
-	// Streams in one answer of list_streams.
+	// Streams in one list_streams response.
 	LimitListStreams = 4096
 	// Elements of one list inside a message.
 	LimitListElements = 65536
-	// Addresses that one client takes.
+	// Addresses per client.
 	LimitAddresses = 64
-	// Requests under way on one connection; more are OVERLOADED.
+	// Concurrent requests per connection; more fail with OVERLOADED.
 	LimitInflightRequests = 4096
 )
 
@@ -253,32 +256,32 @@ type Config struct {
 	TenantID uint64
 	// AuthToken is what the server's administrator gave out; an embedded database needs none.
 	AuthToken string
-	// The deadline of a call without one of its own. Default: 30s.
+	// The timeout for calls that do not set their own. Default: 30s.
 	Timeout time.Duration
-	// How long connecting may take in all, every address included. Default: 10s.
+	// The total time allowed for connecting, across all addresses. Default: 10s.
 	ConnectTimeout time.Duration
-	// Connections to keep to the server in use. Appends of one stream share one. Default: 2.
+	// Connections to the current server. Appends to one stream share a connection. Default: 2.
 	PoolConnections int
-	// The most that one answer may hold in memory; larger ones need a cursor or an iterator.
-	// Default: 67108864.
+	// The memory limit for one response. Use a cursor or an iterator for larger results. Default:
+	// 67108864.
 	MaxResponseBytes int
-	// Bytes that a subscription receives ahead of its reader. Default: 4194304.
+	// The number of bytes that a subscription prefetches. Default: 4194304.
 	SubscriptionBufferBytes int
-	// An idle connection is pinged after this long, and dropped when no answer comes within as long
-	// again. Default: 15s.
+	// Idle time before a connection is pinged. It is closed if no response arrives within the same
+	// interval. Default: 15s.
 	Keepalive time.Duration
-	// The first pause before an address is tried again; it doubles up to 40 times this, with
-	// jitter. Default: 50ms.
+	// The initial delay before retrying an address. It doubles, with jitter, up to 40 times this
+	// value. Default: 50ms.
 	ReconnectBackoff time.Duration
-	// A PEM file of certificate authorities for `tls://` addresses; empty: the system's.
+	// A PEM file of CA certificates for `tls://` addresses; defaults to the system's.
 	TLSCAFile string
-	// A PEM file with the client's certificate chain, for servers that ask for one.
+	// A PEM file with the client's certificate chain, for servers that require one.
 	TLSClientCertFile string
 	// A PEM file with the private key of tls_client_cert_file.
 	TLSClientKeyFile string
-	// The name that the server's certificate must carry; empty: the host of the address.
+	// The name required in the server's certificate; defaults to the address's host.
 	TLSServerName string
-	// The client's name in the server's log; empty: the SDK's name.
+	// The client's name in the server's log; defaults to the SDK's name.
 	ClientName string
 }
 

@@ -21,19 +21,19 @@ pub const KMB_ERR_CONNECTION_FAILED: KmbError = 3;
 /// The stream does not exist in this tenant.
 pub const KMB_ERR_STREAM_NOT_FOUND: KmbError = 4;
 
-/// The token does not allow this.
+/// The token does not allow this operation.
 pub const KMB_ERR_PERMISSION_DENIED: KmbError = 5;
 
 /// The data class is unknown.
 pub const KMB_ERR_INVALID_DATA_CLASS: KmbError = 6;
 
-/// The offset lies beyond the end of the stream.
+/// The offset is past the end of the stream.
 pub const KMB_ERR_OFFSET_OUT_OF_RANGE: KmbError = 7;
 
 /// The SQL statement is not valid.
 pub const KMB_ERR_QUERY_SYNTAX: KmbError = 8;
 
-/// The SQL statement failed while it ran.
+/// The SQL statement failed during execution.
 pub const KMB_ERR_QUERY_EXECUTION: KmbError = 9;
 
 /// The tenant does not exist.
@@ -42,23 +42,23 @@ pub const KMB_ERR_TENANT_NOT_FOUND: KmbError = 10;
 /// The token is missing or unknown.
 pub const KMB_ERR_AUTH_FAILED: KmbError = 11;
 
-/// The deadline passed before the call was done.
+/// The deadline expired before the call completed.
 pub const KMB_ERR_TIMEOUT: KmbError = 12;
 
-/// Kimberlite has an internal error.
+/// An internal error occurred in Kimberlite.
 pub const KMB_ERR_INTERNAL: KmbError = 13;
 
-/// The database could not be reached, or the connection was lost during its answer; nothing was
+/// The database could not be reached, or the connection was lost during the response; nothing was
 /// changed.
 pub const KMB_ERR_CLUSTER_UNAVAILABLE: KmbError = 14;
 
-/// An error that this version does not know.
+/// This version does not recognize the error.
 pub const KMB_ERR_UNKNOWN: KmbError = 15;
 
-/// The stream's next offset is not the expected one.
+/// The stream's next offset does not match the expected offset.
 pub const KMB_ERR_OFFSET_MISMATCH: KmbError = 16;
 
-/// A stream of this name exists with another data class.
+/// A stream with this name exists with a different data class.
 pub const KMB_ERR_STREAM_EXISTS: KmbError = 17;
 
 /// An argument is not valid.
@@ -73,22 +73,22 @@ pub const KMB_ERR_CLOSED: KmbError = 20;
 /// The call was cancelled.
 pub const KMB_ERR_CANCELLED: KmbError = 21;
 
-/// The other side broke the protocol.
+/// The peer violated the protocol.
 pub const KMB_ERR_PROTOCOL: KmbError = 22;
 
-/// The disk or the data folder failed.
+/// A disk or data directory operation failed.
 pub const KMB_ERR_STORAGE: KmbError = 23;
 
-/// The server has no room for this request now.
+/// The server is temporarily overloaded.
 pub const KMB_ERR_OVERLOADED: KmbError = 24;
 
 /// The process was forked after the library was used.
 pub const KMB_ERR_FORKED: KmbError = 25;
 
-/// A defect inside Kimberlite was caught; this call failed.
+/// The call failed because of a bug in Kimberlite.
 pub const KMB_ERR_PANIC: KmbError = 26;
 
-/// Two parts have incompatible versions.
+/// Two components have incompatible versions.
 pub const KMB_ERR_VERSION_MISMATCH: KmbError = 27;
 
 /// Stored data is damaged.
@@ -112,13 +112,13 @@ pub const KMB_DATA_CLASS_DEIDENTIFIED: u8 = 2;
 /// A signed 64-bit integer.
 pub const KMB_PARAM_INT64: KmbParamType = 0;
 
-/// UTF-8 text.
+/// A UTF-8 string.
 pub const KMB_PARAM_STRING: KmbParamType = 1;
 
-/// Bytes.
+/// A byte string.
 pub const KMB_PARAM_BYTES: KmbParamType = 2;
 
-/// A truth value; SQL sees 0 or 1.
+/// A boolean; 0 or 1 in SQL.
 pub const KMB_PARAM_BOOL: KmbParamType = 3;
 
 /// No value.
@@ -127,23 +127,23 @@ pub const KMB_PARAM_NULL: KmbParamType = 4;
 /// A 64-bit floating-point number.
 pub const KMB_PARAM_FLOAT64: KmbParamType = 5;
 
-/// What has happened: UTF-8 without control characters.
+/// The event type: UTF-8 without control characters.
 pub const KMB_ATTRIBUTE_TYPE: u32 = 1;
 
-/// Whom or what it is about: UTF-8 without control characters.
+/// The entity concerned: UTF-8 without control characters.
 pub const KMB_ATTRIBUTE_SUBJECT: u32 = 2;
 
-/// The writer's id for it: UTF-8 without control characters.
+/// A writer-assigned id: UTF-8 without control characters.
 pub const KMB_ATTRIBUTE_EVENT_ID: u32 = 3;
 
-/// When it happened: nanoseconds since the Unix epoch, as a signed integer of 8 bytes,
-/// little-endian.
+/// When the event occurred: nanoseconds since the Unix epoch, as a signed 64-bit little-endian
+/// integer.
 pub const KMB_ATTRIBUTE_TIME: u32 = 4;
 
 /// A JSON object in UTF-8.
 pub const KMB_ATTRIBUTE_METADATA: u32 = 5;
 
-/// The newest.
+/// The latest snapshot.
 pub const KMB_AT_NOW: u8 = 0;
 
 /// As of a position.
@@ -152,19 +152,19 @@ pub const KMB_AT_POSITION: u8 = 1;
 /// As of a time in nanoseconds since the Unix epoch.
 pub const KMB_AT_TIMESTAMP: u8 = 2;
 
-/// Something failed and stays so.
+/// A failure without recovery.
 pub const KMB_LOG_LEVEL_ERROR: u32 = 1;
 
-/// Something is wrong and was worked around.
+/// A problem that was worked around.
 pub const KMB_LOG_LEVEL_WARN: u32 = 2;
 
-/// Something worth knowing.
+/// An informational message.
 pub const KMB_LOG_LEVEL_INFO: u32 = 3;
 
-/// Details for whoever looks for a fault.
+/// Details for debugging.
 pub const KMB_LOG_LEVEL_DEBUG: u32 = 4;
 
-/// Everything.
+/// The most detailed output.
 pub const KMB_LOG_LEVEL_TRACE: u32 = 5;
 
 /// kmb_submit_connect; result: KmbClient.
@@ -198,7 +198,7 @@ pub const KMB_COMPLETION_STREAM_INFO: u32 = 9;
 /// kmb_submit_open_producer; values: producer id.
 pub const KMB_COMPLETION_OPEN_PRODUCER: u32 = 10;
 
-/// kmb_submit_create_tenant; values: 1 where created.
+/// kmb_submit_create_tenant; values: 1 if created.
 pub const KMB_COMPLETION_CREATE_TENANT: u32 = 11;
 
 /// kmb_submit_delete_tenant.
@@ -231,73 +231,72 @@ pub const KMB_COMPLETION_CURSOR_NEXT: u32 = 66;
 /// kmb_submit_reader_next; result: KmbPage, NULL at the end.
 pub const KMB_COMPLETION_READER_NEXT: u32 = 67;
 
-/// kmb_submit_subscription_next; result: KmbPage, NULL where none came in time.
+/// kmb_submit_subscription_next; result: KmbPage, NULL on timeout.
 pub const KMB_COMPLETION_SUBSCRIPTION_NEXT: u32 = 68;
 
-/// kmb_subscription_watch: pages are there, or the subscription ended.
+/// kmb_subscription_watch: pages are ready, or the subscription ended.
 pub const KMB_COMPLETION_SUBSCRIPTION_READY: u32 = 69;
 
 /// kmb_submit_close.
 pub const KMB_COMPLETION_CLOSE: u32 = 70;
 
-/// The expected offset of an append that may land anywhere.
+/// The expected offset of an unconditional append.
 pub const KMB_ANY_OFFSET: u64 = u64::MAX;
 
-/// Stands for no offset: first_bad_offset of a verification without errors.
+/// No offset: the first_bad_offset of a successful verification.
 pub const KMB_NO_OFFSET: u64 = u64::MAX;
 
-/// The timeout_ms of a wait without end, for kmb_queue_poll and the next page of a subscription.
+/// A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription.
 pub const KMB_FOREVER: u64 = u64::MAX;
 
-/// The position from which to follow only what is committed from now on.
+/// The starting position that selects only new events.
 pub const KMB_FROM_NOW: u64 = u64::MAX;
 
-/// How long the owner of a named reader may be silent before another can take over.
+/// How long a named reader's owner may be unresponsive before another can take over.
 pub const KMB_READER_LEASE_MS: u64 = 4000;
 
-/// Bytes of a hash.
+/// The size of a hash in bytes.
 pub const KMB_HASH_BYTES: usize = 32;
 
-/// A flag of KmbCallOptions: a read or query may be answered by a member that lags behind.
+/// KmbCallOptions flag: a lagging member may serve the read or query.
 pub const KMB_CALL_STALE: u32 = 1;
 
-/// A flag of KmbDetail: a fresh call may succeed later and cannot duplicate.
+/// KmbDetail flag: a retry may succeed and cannot create duplicates.
 pub const KMB_DETAIL_RETRYABLE: u32 = 1;
 
-/// A flag of KmbDetail: the append was sent, and whether it happened is unknown;
-/// kmb_append_with_key with the detail's key and the same events settles it.
+/// KmbDetail flag: the append was sent and may have committed. Retry with kmb_append_with_key,
+/// passing the detail's key and the same events.
 pub const KMB_DETAIL_OUTCOME_UNKNOWN: u32 = 2;
 
-/// A parameter that is text with an explicit length, in value.bytes; for text that may hold a NUL.
-/// A cell never has this type: text cells are KMB_PARAM_STRING.
+/// A string parameter with an explicit length, in value.bytes, which may contain NUL. Cells never
+/// have this type: string cells are KMB_PARAM_STRING.
 pub const KMB_PARAM_TEXT: KmbParamType = 64;
 
-/// A text or bytes cell of KmbCells begins at value >> KMB_CELL_OFFSET_SHIFT in the heap; the bits
-/// below are its length.
+/// A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the
+/// lower bits are its length.
 pub const KMB_CELL_OFFSET_SHIFT: u32 = 32;
 
-/// An integer cell that is read as a time counts what its column's name ends with, _ns, _us or _ms,
-/// else seconds. From this number on, the year 5138, an SDK refuses it instead: it may be
-/// milliseconds.
+/// An integer cell read as a time is in seconds, unless its column name ends in _ns, _us or _ms.
+/// SDKs reject seconds at or above this value (the year 5138), which may be milliseconds.
 pub const KMB_TIME_SECONDS_BELOW: u64 = 100000000000;
 
-/// From this number on an integer cell that is read as a time counts nanoseconds, whatever its
-/// column is called.
+/// At or above this value, an integer cell read as a time is in nanoseconds, regardless of its
+/// column name.
 pub const KMB_TIME_NS_FROM: u64 = 100000000000000000;
 
 /// Bytes that kmb_read_into writes for each event before the data: its timestamp and its length.
 pub const KMB_READ_INTO_EVENT_BYTES: usize = 12;
 
-/// How long closing a client waits by default, kmb_client_disconnect included.
+/// The default timeout for closing a client, also used by kmb_client_disconnect.
 pub const KMB_CLOSE_TIMEOUT_MS: u64 = 5000;
 
-/// The longest deadline of a call, in milliseconds: a day.
+/// The maximum timeout of a call, in milliseconds: one day.
 pub const KMB_MAX_TIMEOUT_MS: u64 = 86400000;
 
-/// The events that an SDK reads at once by default.
+/// The default number of events per read in the SDKs.
 pub const KMB_READ_EVENTS: u64 = 1000;
 
-/// The events that an SDK's iterators read at a time by default.
+/// The default number of events per page in SDK iterators.
 pub const KMB_PAGE_EVENTS: u64 = 10000;
 
 /// Bytes in one event.
@@ -316,17 +315,18 @@ pub const KMB_LIMIT_ATTRIBUTE_BYTES: u64 = 255;
 /// Bytes of JSON in an event's metadata.
 pub const KMB_LIMIT_METADATA_BYTES: u64 = 16384;
 
-/// Appends and conditions of one transaction. Its events together have the limits of one append.
+/// Appends and conditions in one transaction. The limits of one append apply to its combined
+/// events.
 pub const KMB_LIMIT_TRANSACTION_STREAMS: u64 = 256;
 
-/// Types of one filter; the same for its subjects.
+/// Event types in one filter; also applies to subjects.
 pub const KMB_LIMIT_FILTER_VALUES: u64 = 256;
 
-/// Named readers of one tenant.
+/// Named readers per tenant.
 pub const KMB_LIMIT_READERS_PER_TENANT: u64 = 1024;
 
-/// Bytes of event data and attributes in one read result, unless its one event is larger; a read
-/// that asks for more gets this.
+/// Bytes of event data and attributes in one read result, unless a single event is larger. Larger
+/// requests are capped.
 pub const KMB_LIMIT_READ_BYTES: u64 = 16777216;
 
 /// Body and payload of one request frame.
@@ -335,13 +335,13 @@ pub const KMB_LIMIT_REQUEST_FRAME_BYTES: u64 = 17825792;
 /// Body and payload of one frame before authentication.
 pub const KMB_LIMIT_UNAUTHENTICATED_FRAME_BYTES: u64 = 65536;
 
-/// Payload of one response frame; larger answers continue in further frames.
+/// Payload of one response frame; larger responses span multiple frames.
 pub const KMB_LIMIT_RESPONSE_PAYLOAD_BYTES: u64 = 262144;
 
 /// Body of one response frame.
 pub const KMB_LIMIT_RESPONSE_BODY_BYTES: u64 = 4194304;
 
-/// Payload bytes of one answer that a server sends before it waits for credit.
+/// Payload bytes of one response that a server sends before it waits for credit.
 pub const KMB_LIMIT_INITIAL_CREDIT_BYTES: u64 = 1048576;
 
 /// Bytes of UTF-8 in a stream's name; at least 1.
@@ -356,24 +356,24 @@ pub const KMB_LIMIT_SQL_BYTES: u64 = 1048576;
 /// Parameters of one statement.
 pub const KMB_LIMIT_QUERY_PARAMS: u64 = 32766;
 
-/// Appends of one producer whose outcome is not yet known.
+/// Appends per producer whose outcome is not yet known.
 pub const KMB_LIMIT_OUTSTANDING_APPENDS: u64 = 1024;
 
-/// Append outcomes that a log remembers for exactly-once; idle producers' make room, then appends
-/// are OVERLOADED.
+/// Append outcomes retained for deduplication. Idle producers are evicted first, then appends fail
+/// with OVERLOADED.
 pub const KMB_LIMIT_REMEMBERED_OUTCOMES: u64 = 262144;
 
-/// Producers that a tenant may have open; idle ones make room.
+/// Open producers per tenant; idle ones are evicted.
 pub const KMB_LIMIT_PRODUCERS_PER_TENANT: u64 = 65536;
 
-/// Streams in one answer of list_streams.
+/// Streams in one list_streams response.
 pub const KMB_LIMIT_LIST_STREAMS: u64 = 4096;
 
 /// Elements of one list inside a message.
 pub const KMB_LIMIT_LIST_ELEMENTS: u64 = 65536;
 
-/// Addresses that one client takes.
+/// Addresses per client.
 pub const KMB_LIMIT_ADDRESSES: u64 = 64;
 
-/// Requests under way on one connection; more are OVERLOADED.
+/// Concurrent requests per connection; more fail with OVERLOADED.
 pub const KMB_LIMIT_INFLIGHT_REQUESTS: u64 = 4096;

@@ -11,67 +11,67 @@ pub const ABI_VERSION: u32 = 1;
 
 /// The constants of the contract.
 pub mod constant {
-    /// The expected offset of an append that may land anywhere.
+    /// The expected offset of an unconditional append.
     pub const ANY_OFFSET: u64 = u64::MAX;
-    /// Stands for no offset: first_bad_offset of a verification without errors.
+    /// No offset: the first_bad_offset of a successful verification.
     pub const NO_OFFSET: u64 = u64::MAX;
-    /// The timeout_ms of a wait without end, for kmb_queue_poll and the next page of a subscription.
+    /// A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription.
     pub const FOREVER: u64 = u64::MAX;
-    /// The position from which to follow only what is committed from now on.
+    /// The starting position that selects only new events.
     pub const FROM_NOW: u64 = u64::MAX;
-    /// How long the owner of a named reader may be silent before another can take over.
+    /// How long a named reader's owner may be unresponsive before another can take over.
     pub const READER_LEASE_MS: u64 = 4000;
-    /// Bytes of a hash.
+    /// The size of a hash in bytes.
     pub const HASH_BYTES: usize = 32;
-    /// A flag of KmbCallOptions: a read or query may be answered by a member that lags behind.
+    /// KmbCallOptions flag: a lagging member may serve the read or query.
     pub const CALL_STALE: u32 = 1;
-    /// A flag of KmbDetail: a fresh call may succeed later and cannot duplicate.
+    /// KmbDetail flag: a retry may succeed and cannot create duplicates.
     pub const DETAIL_RETRYABLE: u32 = 1;
-    /// A flag of KmbDetail: the append was sent, and whether it happened is unknown; kmb_append_with_key with the detail's key and the same events settles it.
+    /// KmbDetail flag: the append was sent and may have committed. Retry with kmb_append_with_key, passing the detail's key and the same events.
     pub const DETAIL_OUTCOME_UNKNOWN: u32 = 2;
-    /// A parameter that is text with an explicit length, in value.bytes; for text that may hold a NUL. A cell never has this type: text cells are KMB_PARAM_STRING.
+    /// A string parameter with an explicit length, in value.bytes, which may contain NUL. Cells never have this type: string cells are KMB_PARAM_STRING.
     pub const PARAM_TEXT: u32 = 64;
-    /// A text or bytes cell of KmbCells begins at value >> KMB_CELL_OFFSET_SHIFT in the heap; the bits below are its length.
+    /// A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the lower bits are its length.
     pub const CELL_OFFSET_SHIFT: u32 = 32;
-    /// An integer cell that is read as a time counts what its column's name ends with, _ns, _us or _ms, else seconds. From this number on, the year 5138, an SDK refuses it instead: it may be milliseconds.
+    /// An integer cell read as a time is in seconds, unless its column name ends in _ns, _us or _ms. SDKs reject seconds at or above this value (the year 5138), which may be milliseconds.
     pub const TIME_SECONDS_BELOW: u64 = 100000000000;
-    /// From this number on an integer cell that is read as a time counts nanoseconds, whatever its column is called.
+    /// At or above this value, an integer cell read as a time is in nanoseconds, regardless of its column name.
     pub const TIME_NS_FROM: u64 = 100000000000000000;
     /// Bytes that kmb_read_into writes for each event before the data: its timestamp and its length.
     pub const READ_INTO_EVENT_BYTES: usize = 12;
-    /// How long closing a client waits by default, kmb_client_disconnect included.
+    /// The default timeout for closing a client, also used by kmb_client_disconnect.
     pub const CLOSE_TIMEOUT_MS: u64 = 5000;
-    /// The longest deadline of a call, in milliseconds: a day.
+    /// The maximum timeout of a call, in milliseconds: one day.
     pub const MAX_TIMEOUT_MS: u64 = 86400000;
-    /// The events that an SDK reads at once by default.
+    /// The default number of events per read in the SDKs.
     pub const READ_EVENTS: u64 = 1000;
-    /// The events that an SDK's iterators read at a time by default.
+    /// The default number of events per page in SDK iterators.
     pub const PAGE_EVENTS: u64 = 10000;
-    /// Bytes of a frame's header.
+    /// The size of a frame header in bytes.
     pub const FRAME_HEADER_BYTES: usize = 32;
-    /// A frame's flag END: the last frame of an answer; in a ping: the answer.
+    /// The END frame flag: marks the last frame of a response, or the reply to a ping.
     pub const FRAME_END: u8 = 1;
-    /// A frame's flag MORE: more frames of this answer follow.
+    /// The MORE frame flag: more frames of this response follow.
     pub const FRAME_MORE: u8 = 2;
-    /// A frame's flag ERROR: the body is an ErrorBody.
+    /// The ERROR frame flag: the body is an ErrorBody.
     pub const FRAME_ERROR: u8 = 4;
-    /// A request's flag ACTOR: its body begins with an Actor.
+    /// The ACTOR request flag: the body starts with an Actor.
     pub const FRAME_ACTOR: u8 = 8;
-    /// The field of attributes in which a server says who wrote a block.
+    /// The attribute field in which the server records a block's writer.
     pub const ORIGIN_FIELD: u8 = 127;
-    /// Bytes of the header of a run of events.
+    /// The size of an event run's header in bytes.
     pub const RUN_HEADER_BYTES: usize = 56;
-    /// Bytes of a block's header.
+    /// The size of a block header in bytes.
     pub const BLOCK_HEADER_BYTES: usize = 128;
     /// The version of a block's layout.
     pub const BLOCK_VERSION: u8 = 1;
-    /// In a block's flags: attributes follow the events' data.
+    /// Block flag: attributes follow the event data.
     pub const BLOCK_FLAG_ATTRIBUTES: u8 = 1;
-    /// A reader skips an unknown field of attributes with a lower number, and refuses the block for any other.
+    /// Readers skip unknown attribute fields below this number, and reject a block with any other unknown field.
     pub const FIRST_REQUIRED_FIELD: u8 = 128;
     /// The first version of the protocol with attributes, actors, transactions, filters and named readers.
     pub const ATTRIBUTES_PROTOCOL_VERSION: u8 = 2;
-    /// Bytes of the header of a batch of rows.
+    /// The size of a row batch header in bytes.
     pub const ROW_BATCH_HEADER_BYTES: usize = 16;
 }
 
@@ -87,23 +87,23 @@ pub mod limit {
     pub const ATTRIBUTE_BYTES: u64 = 255;
     /// Bytes of JSON in an event's metadata.
     pub const METADATA_BYTES: u64 = 16384;
-    /// Appends and conditions of one transaction. Its events together have the limits of one append.
+    /// Appends and conditions in one transaction. The limits of one append apply to its combined events.
     pub const TRANSACTION_STREAMS: u64 = 256;
-    /// Types of one filter; the same for its subjects.
+    /// Event types in one filter; also applies to subjects.
     pub const FILTER_VALUES: u64 = 256;
-    /// Named readers of one tenant.
+    /// Named readers per tenant.
     pub const READERS_PER_TENANT: u64 = 1024;
-    /// Bytes of event data and attributes in one read result, unless its one event is larger; a read that asks for more gets this.
+    /// Bytes of event data and attributes in one read result, unless a single event is larger. Larger requests are capped.
     pub const READ_BYTES: u64 = 16777216;
     /// Body and payload of one request frame.
     pub const REQUEST_FRAME_BYTES: u64 = 17825792;
     /// Body and payload of one frame before authentication.
     pub const UNAUTHENTICATED_FRAME_BYTES: u64 = 65536;
-    /// Payload of one response frame; larger answers continue in further frames.
+    /// Payload of one response frame; larger responses span multiple frames.
     pub const RESPONSE_PAYLOAD_BYTES: u64 = 262144;
     /// Body of one response frame.
     pub const RESPONSE_BODY_BYTES: u64 = 4194304;
-    /// Payload bytes of one answer that a server sends before it waits for credit.
+    /// Payload bytes of one response that a server sends before it waits for credit.
     pub const INITIAL_CREDIT_BYTES: u64 = 1048576;
     /// Bytes of UTF-8 in a stream's name; at least 1.
     pub const STREAM_NAME_BYTES: u64 = 255;
@@ -113,23 +113,23 @@ pub mod limit {
     pub const SQL_BYTES: u64 = 1048576;
     /// Parameters of one statement.
     pub const QUERY_PARAMS: u64 = 32766;
-    /// Appends of one producer whose outcome is not yet known.
+    /// Appends per producer whose outcome is not yet known.
     pub const OUTSTANDING_APPENDS: u64 = 1024;
-    /// Append outcomes that a log remembers for exactly-once; idle producers' make room, then appends are OVERLOADED.
+    /// Append outcomes retained for deduplication. Idle producers are evicted first, then appends fail with OVERLOADED.
     pub const REMEMBERED_OUTCOMES: u64 = 262144;
-    /// Producers that a tenant may have open; idle ones make room.
+    /// Open producers per tenant; idle ones are evicted.
     pub const PRODUCERS_PER_TENANT: u64 = 65536;
-    /// Streams in one answer of list_streams.
+    /// Streams in one list_streams response.
     pub const LIST_STREAMS: u64 = 4096;
     /// Elements of one list inside a message.
     pub const LIST_ELEMENTS: u64 = 65536;
-    /// Addresses that one client takes.
+    /// Addresses per client.
     pub const ADDRESSES: u64 = 64;
-    /// Requests under way on one connection; more are OVERLOADED.
+    /// Concurrent requests per connection; more fail with OVERLOADED.
     pub const INFLIGHT_REQUESTS: u64 = 4096;
 }
 
-/// The class of a stream's data; decides what is audited.
+/// A stream's data classification, which controls auditing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum DataClass {
@@ -174,7 +174,7 @@ impl DataClass {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Role {
-    /// Nothing.
+    /// No access.
     None = 0,
     /// Read, subscribe, query, verify and list.
     Reader = 1,
@@ -182,7 +182,7 @@ pub enum Role {
     Writer = 2,
     /// Also create and delete tenants and query `_audit`.
     Admin = 3,
-    /// Query `_audit`, of a deleted tenant too; verify and list, but get no events.
+    /// Query `_audit`, even of a deleted tenant; verify and list. Cannot read events.
     Auditor = 4,
 }
 
@@ -225,11 +225,11 @@ impl Role {
 pub enum ValueType {
     /// A signed 64-bit integer.
     Int64 = 0,
-    /// UTF-8 text.
+    /// A UTF-8 string.
     String = 1,
-    /// Bytes.
+    /// A byte string.
     Bytes = 2,
-    /// A truth value; SQL sees 0 or 1.
+    /// A boolean; 0 or 1 in SQL.
     Bool = 3,
     /// No value.
     Null = 4,
@@ -279,17 +279,17 @@ impl ValueType {
     }
 }
 
-/// What an event may have beside its data. In a set of attributes, each is the bit 1 << its number.
+/// An optional event attribute. A set of attributes is a bit mask of 1 << number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Attribute {
-    /// What has happened: UTF-8 without control characters.
+    /// The event type: UTF-8 without control characters.
     Type = 1,
-    /// Whom or what it is about: UTF-8 without control characters.
+    /// The entity concerned: UTF-8 without control characters.
     Subject = 2,
-    /// The writer's id for it: UTF-8 without control characters.
+    /// A writer-assigned id: UTF-8 without control characters.
     EventId = 3,
-    /// When it happened: nanoseconds since the Unix epoch, as a signed integer of 8 bytes, little-endian.
+    /// When the event occurred: nanoseconds since the Unix epoch, as a signed 64-bit little-endian integer.
     Time = 4,
     /// A JSON object in UTF-8.
     Metadata = 5,
@@ -338,7 +338,7 @@ impl Attribute {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum AtKind {
-    /// The newest.
+    /// The latest snapshot.
     Now = 0,
     /// As of a position.
     Position = 1,
@@ -381,9 +381,9 @@ impl AtKind {
 pub enum ClusterChange {
     /// Adds the server at an address as a member.
     Add = 1,
-    /// Removes a member for good.
+    /// Removes a member permanently.
     Remove = 2,
-    /// Hands the lead to another voter.
+    /// Transfers leadership to another voter.
     Transfer = 3,
 }
 
@@ -421,15 +421,15 @@ impl ClusterChange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum FrameKind {
-    /// A client asks.
+    /// A client's request.
     Request = 1,
-    /// A part of an answer.
+    /// One part of a response.
     Response = 2,
-    /// Grants payload bytes to a request's answer.
+    /// Grants payload bytes for a response.
     Credit = 3,
-    /// Stops a request.
+    /// Cancels a request.
     Cancel = 4,
-    /// Asks for the same frame back with the END flag.
+    /// Asks the peer to echo the frame with the END flag.
     Ping = 5,
     /// Asks the client to use another connection for new requests.
     Goaway = 6,
@@ -477,19 +477,19 @@ impl FrameKind {
     }
 }
 
-/// How important a log line is.
+/// The severity of a log message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum LogLevel {
-    /// Something failed and stays so.
+    /// A failure without recovery.
     Error = 1,
-    /// Something is wrong and was worked around.
+    /// A problem that was worked around.
     Warn = 2,
-    /// Something worth knowing.
+    /// An informational message.
     Info = 3,
-    /// Details for whoever looks for a fault.
+    /// Details for debugging.
     Debug = 4,
-    /// Everything.
+    /// The most detailed output.
     Trace = 5,
 }
 
@@ -527,7 +527,7 @@ impl LogLevel {
     }
 }
 
-/// What a completion of the C ABI ends.
+/// The operation that a C ABI completion reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum CompletionKind {
@@ -551,7 +551,7 @@ pub enum CompletionKind {
     StreamInfo = 9,
     /// kmb_submit_open_producer; values: producer id.
     OpenProducer = 10,
-    /// kmb_submit_create_tenant; values: 1 where created.
+    /// kmb_submit_create_tenant; values: 1 if created.
     CreateTenant = 11,
     /// kmb_submit_delete_tenant.
     DeleteTenant = 12,
@@ -573,9 +573,9 @@ pub enum CompletionKind {
     CursorNext = 66,
     /// kmb_submit_reader_next; result: KmbPage, NULL at the end.
     ReaderNext = 67,
-    /// kmb_submit_subscription_next; result: KmbPage, NULL where none came in time.
+    /// kmb_submit_subscription_next; result: KmbPage, NULL on timeout.
     SubscriptionNext = 68,
-    /// kmb_subscription_watch: pages are there, or the subscription ended.
+    /// kmb_subscription_watch: pages are ready, or the subscription ended.
     SubscriptionReady = 69,
     /// kmb_submit_close.
     Close = 70,
@@ -683,67 +683,67 @@ impl CompletionKind {
 #[non_exhaustive]
 #[repr(u32)]
 pub enum ErrorCode {
-    /// Success. Nothing to do.
+    /// Success. No action is needed.
     Ok = 0,
-    /// A required pointer is null. Pass a valid pointer for the argument that the detail names.
+    /// A required pointer is null. Pass a valid pointer for the argument named in the error detail.
     NullPointer = 1,
-    /// A string is not valid UTF-8. Encode the argument that the detail names as UTF-8.
+    /// A string is not valid UTF-8. Use UTF-8 for the argument named in the error detail.
     InvalidUtf8 = 2,
-    /// No server could be reached. Check the addresses, that the server runs, and the network; the detail names each address tried.
+    /// No server could be reached. Check the addresses and the network, and that the server is running. The error detail lists each address tried.
     ConnectionFailed = 3,
     /// The stream does not exist in this tenant. Create the stream, or check its id or name.
     StreamNotFound = 4,
-    /// The token does not allow this. Use a token with the role and tenant that the detail names.
+    /// The token does not allow this operation. Use a token with the role and tenant named in the error detail.
     PermissionDenied = 5,
     /// The data class is unknown. Use PHI (0), NonPHI (1) or Deidentified (2).
     InvalidDataClass = 6,
-    /// The offset lies beyond the end of the stream. Read from an offset no larger than the stream's next offset, which the detail names.
+    /// The offset is past the end of the stream. Read from an offset no larger than the stream's next offset, given in the error detail.
     OffsetOutOfRange = 7,
-    /// The SQL statement is not valid. Correct the statement at the place that the detail names.
+    /// The SQL statement is not valid. Correct the statement at the location given in the error detail.
     QuerySyntax = 8,
-    /// The SQL statement failed while it ran. See the detail; statements are read-only and bounded in time, memory and rows.
+    /// The SQL statement failed during execution. See the error detail. Statements are read-only and have time, memory and row limits.
     QueryExecution = 9,
-    /// The tenant does not exist. Create the tenant, or check its number.
+    /// The tenant does not exist. Create the tenant, or check its id.
     TenantNotFound = 10,
     /// The token is missing or unknown. Check the token.
     AuthFailed = 11,
-    /// The deadline passed before the call was done. Give the call more time. An append may still have happened: settle it with its key.
+    /// The deadline expired before the call completed. Increase the timeout. An append may have committed; retry it with the same key.
     Timeout = 12,
-    /// Kimberlite has an internal error. Report it with the detail and the log.
+    /// An internal error occurred in Kimberlite. Report the bug, including the error detail and the log.
     Internal = 13,
-    /// The database could not be reached, or the connection was lost during its answer; nothing was changed. Try again later.
+    /// The database could not be reached, or the connection was lost during the response; nothing was changed. Try again later.
     ClusterUnavailable = 14,
-    /// An error that this version does not know. See the detail, or use a newer version of the SDK.
+    /// This version does not recognize the error. See the error detail, or upgrade the SDK.
     Unknown = 15,
-    /// The stream's next offset is not the expected one. Read what was appended meanwhile, then append with the offset that the detail names.
+    /// The stream's next offset does not match the expected offset. Read the newly appended events, then retry with the offset given in the error detail.
     OffsetMismatch = 16,
-    /// A stream of this name exists with another data class. Use another name, or the data class that the detail names.
+    /// A stream with this name exists with a different data class. Use a different name, or the data class given in the error detail.
     StreamExists = 17,
-    /// An argument is not valid. Correct the argument that the detail names.
+    /// An argument is not valid. Correct the argument named in the error detail.
     InvalidArgument = 18,
-    /// A limit was exceeded. Stay within the bound that the detail names.
+    /// A limit was exceeded. Stay within the limit given in the error detail.
     LimitExceeded = 19,
-    /// The client, cursor or subscription is closed. Open a new one. An append under way at the close may still have happened: settle it with its key.
+    /// The client, cursor or subscription is closed. Open a new one. An append that was pending at close may have committed; retry it with the same key.
     Closed = 20,
-    /// The call was cancelled. Nothing to do. An append may still have happened: settle it with its key.
+    /// The call was cancelled. An append may have committed; retry it with the same key. Other calls need no action.
     Cancelled = 21,
-    /// The other side broke the protocol. Check that the address is a Kimberlite server of a matching version.
+    /// The peer violated the protocol. Check that the address belongs to a Kimberlite server with a compatible version.
     Protocol = 22,
-    /// The disk or the data folder failed. See the detail: free space, permissions, or another process that holds the folder.
+    /// A disk or data directory operation failed. See the error detail. Check free space, permissions, and whether another process has locked the directory.
     Storage = 23,
-    /// The server has no room for this request now. Try again after a moment.
+    /// The server is temporarily overloaded. Retry after a short delay.
     Overloaded = 24,
-    /// The process was forked after the library was used. Fork before the parent first uses the library, whatever it closes, or exec in the child.
+    /// The process was forked after the library was used. Fork before using the library, or exec in the child. Closing clients is not enough.
     Forked = 25,
-    /// A defect inside Kimberlite was caught; this call failed. Report it with the detail and the log.
+    /// The call failed because of a bug in Kimberlite. Report the bug, including the error detail and the log.
     Panic = 26,
-    /// Two parts have incompatible versions. Install matching versions; the detail names both.
+    /// Two components have incompatible versions. Install matching versions. The error detail lists both.
     VersionMismatch = 27,
-    /// Stored data is damaged. Restore the part that the detail names from a backup.
+    /// Stored data is damaged. Use a backup to restore the data named in the error detail.
     Corruption = 28,
-    /// The producer of this append has expired, so the outcome can no longer be determined. Read the stream to see whether the events are there.
+    /// The producer of this append has expired, so the outcome can no longer be determined. Read the stream to check whether the events were committed.
     ProducerExpired = 29,
-    /// The named reader has another owner, or was deleted. Open it again: that waits until the other owner has closed it or has been silent for seconds.
+    /// The named reader has another owner, or was deleted. Reopen the reader. The call waits until the other owner closes it or is unresponsive for a few seconds.
     ReaderTaken = 30,
 }
 
@@ -871,31 +871,35 @@ impl ErrorCode {
             ErrorCode::InvalidUtf8 => "A string is not valid UTF-8.",
             ErrorCode::ConnectionFailed => "No server could be reached.",
             ErrorCode::StreamNotFound => "The stream does not exist in this tenant.",
-            ErrorCode::PermissionDenied => "The token does not allow this.",
+            ErrorCode::PermissionDenied => "The token does not allow this operation.",
             ErrorCode::InvalidDataClass => "The data class is unknown.",
-            ErrorCode::OffsetOutOfRange => "The offset lies beyond the end of the stream.",
+            ErrorCode::OffsetOutOfRange => "The offset is past the end of the stream.",
             ErrorCode::QuerySyntax => "The SQL statement is not valid.",
-            ErrorCode::QueryExecution => "The SQL statement failed while it ran.",
+            ErrorCode::QueryExecution => "The SQL statement failed during execution.",
             ErrorCode::TenantNotFound => "The tenant does not exist.",
             ErrorCode::AuthFailed => "The token is missing or unknown.",
-            ErrorCode::Timeout => "The deadline passed before the call was done.",
-            ErrorCode::Internal => "Kimberlite has an internal error.",
+            ErrorCode::Timeout => "The deadline expired before the call completed.",
+            ErrorCode::Internal => "An internal error occurred in Kimberlite.",
             ErrorCode::ClusterUnavailable => {
-                "The database could not be reached, or the connection was lost during its answer; nothing was changed."
+                "The database could not be reached, or the connection was lost during the response; nothing was changed."
             }
-            ErrorCode::Unknown => "An error that this version does not know.",
-            ErrorCode::OffsetMismatch => "The stream's next offset is not the expected one.",
-            ErrorCode::StreamExists => "A stream of this name exists with another data class.",
+            ErrorCode::Unknown => "This version does not recognize the error.",
+            ErrorCode::OffsetMismatch => {
+                "The stream's next offset does not match the expected offset."
+            }
+            ErrorCode::StreamExists => {
+                "A stream with this name exists with a different data class."
+            }
             ErrorCode::InvalidArgument => "An argument is not valid.",
             ErrorCode::LimitExceeded => "A limit was exceeded.",
             ErrorCode::Closed => "The client, cursor or subscription is closed.",
             ErrorCode::Cancelled => "The call was cancelled.",
-            ErrorCode::Protocol => "The other side broke the protocol.",
-            ErrorCode::Storage => "The disk or the data folder failed.",
-            ErrorCode::Overloaded => "The server has no room for this request now.",
+            ErrorCode::Protocol => "The peer violated the protocol.",
+            ErrorCode::Storage => "A disk or data directory operation failed.",
+            ErrorCode::Overloaded => "The server is temporarily overloaded.",
             ErrorCode::Forked => "The process was forked after the library was used.",
-            ErrorCode::Panic => "A defect inside Kimberlite was caught; this call failed.",
-            ErrorCode::VersionMismatch => "Two parts have incompatible versions.",
+            ErrorCode::Panic => "The call failed because of a bug in Kimberlite.",
+            ErrorCode::VersionMismatch => "Two components have incompatible versions.",
             ErrorCode::Corruption => "Stored data is damaged.",
             ErrorCode::ProducerExpired => {
                 "The producer of this append has expired, so the outcome can no longer be determined."
@@ -907,62 +911,68 @@ impl ErrorCode {
     /// What to do about it.
     pub const fn remedy(self) -> &'static str {
         match self {
-            ErrorCode::Ok => "Nothing to do.",
+            ErrorCode::Ok => "No action is needed.",
             ErrorCode::NullPointer => {
-                "Pass a valid pointer for the argument that the detail names."
+                "Pass a valid pointer for the argument named in the error detail."
             }
-            ErrorCode::InvalidUtf8 => "Encode the argument that the detail names as UTF-8.",
+            ErrorCode::InvalidUtf8 => "Use UTF-8 for the argument named in the error detail.",
             ErrorCode::ConnectionFailed => {
-                "Check the addresses, that the server runs, and the network; the detail names each address tried."
+                "Check the addresses and the network, and that the server is running. The error detail lists each address tried."
             }
             ErrorCode::StreamNotFound => "Create the stream, or check its id or name.",
             ErrorCode::PermissionDenied => {
-                "Use a token with the role and tenant that the detail names."
+                "Use a token with the role and tenant named in the error detail."
             }
             ErrorCode::InvalidDataClass => "Use PHI (0), NonPHI (1) or Deidentified (2).",
             ErrorCode::OffsetOutOfRange => {
-                "Read from an offset no larger than the stream's next offset, which the detail names."
+                "Read from an offset no larger than the stream's next offset, given in the error detail."
             }
-            ErrorCode::QuerySyntax => "Correct the statement at the place that the detail names.",
+            ErrorCode::QuerySyntax => {
+                "Correct the statement at the location given in the error detail."
+            }
             ErrorCode::QueryExecution => {
-                "See the detail; statements are read-only and bounded in time, memory and rows."
+                "See the error detail. Statements are read-only and have time, memory and row limits."
             }
-            ErrorCode::TenantNotFound => "Create the tenant, or check its number.",
+            ErrorCode::TenantNotFound => "Create the tenant, or check its id.",
             ErrorCode::AuthFailed => "Check the token.",
             ErrorCode::Timeout => {
-                "Give the call more time. An append may still have happened: settle it with its key."
+                "Increase the timeout. An append may have committed; retry it with the same key."
             }
-            ErrorCode::Internal => "Report it with the detail and the log.",
+            ErrorCode::Internal => "Report the bug, including the error detail and the log.",
             ErrorCode::ClusterUnavailable => "Try again later.",
-            ErrorCode::Unknown => "See the detail, or use a newer version of the SDK.",
+            ErrorCode::Unknown => "See the error detail, or upgrade the SDK.",
             ErrorCode::OffsetMismatch => {
-                "Read what was appended meanwhile, then append with the offset that the detail names."
+                "Read the newly appended events, then retry with the offset given in the error detail."
             }
-            ErrorCode::StreamExists => "Use another name, or the data class that the detail names.",
-            ErrorCode::InvalidArgument => "Correct the argument that the detail names.",
-            ErrorCode::LimitExceeded => "Stay within the bound that the detail names.",
+            ErrorCode::StreamExists => {
+                "Use a different name, or the data class given in the error detail."
+            }
+            ErrorCode::InvalidArgument => "Correct the argument named in the error detail.",
+            ErrorCode::LimitExceeded => "Stay within the limit given in the error detail.",
             ErrorCode::Closed => {
-                "Open a new one. An append under way at the close may still have happened: settle it with its key."
+                "Open a new one. An append that was pending at close may have committed; retry it with the same key."
             }
             ErrorCode::Cancelled => {
-                "Nothing to do. An append may still have happened: settle it with its key."
+                "An append may have committed; retry it with the same key. Other calls need no action."
             }
             ErrorCode::Protocol => {
-                "Check that the address is a Kimberlite server of a matching version."
+                "Check that the address belongs to a Kimberlite server with a compatible version."
             }
             ErrorCode::Storage => {
-                "See the detail: free space, permissions, or another process that holds the folder."
+                "See the error detail. Check free space, permissions, and whether another process has locked the directory."
             }
-            ErrorCode::Overloaded => "Try again after a moment.",
+            ErrorCode::Overloaded => "Retry after a short delay.",
             ErrorCode::Forked => {
-                "Fork before the parent first uses the library, whatever it closes, or exec in the child."
+                "Fork before using the library, or exec in the child. Closing clients is not enough."
             }
-            ErrorCode::Panic => "Report it with the detail and the log.",
-            ErrorCode::VersionMismatch => "Install matching versions; the detail names both.",
-            ErrorCode::Corruption => "Restore the part that the detail names from a backup.",
-            ErrorCode::ProducerExpired => "Read the stream to see whether the events are there.",
+            ErrorCode::Panic => "Report the bug, including the error detail and the log.",
+            ErrorCode::VersionMismatch => "Install matching versions. The error detail lists both.",
+            ErrorCode::Corruption => "Use a backup to restore the data named in the error detail.",
+            ErrorCode::ProducerExpired => {
+                "Read the stream to check whether the events were committed."
+            }
             ErrorCode::ReaderTaken => {
-                "Open it again: that waits until the other owner has closed it or has been silent for seconds."
+                "Reopen the reader. The call waits until the other owner closes it or is unresponsive for a few seconds."
             }
         }
     }
@@ -1009,51 +1019,51 @@ impl ErrorCode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u16)]
 pub enum Operation {
-    /// Opens a connection: negotiates the version, authenticates, names the tenant.
+    /// Opens a connection: negotiates the version, authenticates and selects the tenant.
     Hello = 1,
     /// Creates a stream, or returns the one with the same name and data class.
     CreateStream = 2,
-    /// Appends a batch of events to a stream, all or none, and answers when they are durable.
+    /// Appends a batch of events to a stream atomically, and returns when they are durable.
     Append = 3,
-    /// Reads events of a stream in order, as raw blocks; none at the end of the stream.
+    /// Reads a stream's events in order, as raw blocks. Returns none at the end of the stream.
     Read = 4,
-    /// Sends everything from an offset on, then every event as it is committed, paced by credit, until cancelled.
+    /// Sends existing events starting at an offset, then new events as they commit, until cancelled. Uses flow control.
     Subscribe = 5,
-    /// Runs one read-only SQL statement over one snapshot of the tenant's streams, now or in the past.
+    /// Runs one read-only SQL statement on a current or historical snapshot of the tenant's streams.
     Query = 6,
-    /// Walks a stream's hash chain on the server.
+    /// Verifies a stream's hash chain on the server.
     Verify = 7,
-    /// Lists the tenant's streams by id.
+    /// Lists the tenant's streams, ordered by id.
     ListStreams = 8,
     /// Describes one stream, by id or by name.
     StreamInfo = 9,
-    /// Gives the caller a producer id, bound to its tenant and principal, for appends that happen exactly once. A repeat merely gives another id.
+    /// Allocates a producer id for exactly-once appends, bound to the caller's tenant and principal. A retry only allocates another id.
     OpenProducer = 10,
-    /// Creates a tenant. The token's role must be admin on it, or on every tenant.
+    /// Creates a tenant. Requires the admin role on that tenant or on all tenants.
     CreateTenant = 11,
-    /// Deletes a tenant: from then on its streams cannot be reached, and its number is never used again.
+    /// Deletes a tenant. Its streams become inaccessible, and its id is never reused.
     DeleteTenant = 12,
-    /// Lists the tenants on which the token is admin.
+    /// Lists the tenants on which the token has the admin role.
     ListTenants = 13,
-    /// Reads committed entries of the log in order, for a backup. Needs an admin of all tenants.
+    /// Reads committed log entries in order, for a backup. Requires the admin role on all tenants.
     ReadLog = 14,
-    /// Describes the cluster as the answering member sees it. Needs an admin of all tenants.
+    /// Returns the responding member's view of the cluster. Requires the admin role on all tenants.
     ClusterStatus = 15,
-    /// Adds a member, removes one, or hands the lead to another. Needs an admin of all tenants.
+    /// Adds or removes a member, or transfers leadership. Requires the admin role on all tenants.
     ChangeCluster = 16,
-    /// Appends to several streams under conditions on others, all or nothing, at a position of its own.
+    /// Appends to several streams atomically, with optional conditions on other streams. Each transaction has its own position.
     Transact = 17,
-    /// Reads the events of a stream that pass a filter; none only if none follows.
+    /// Reads a stream's events that match a filter. Returns none only if no match remains.
     ReadFiltered = 18,
-    /// Sends the events that pass a filter from a place on, then each as it is committed, paced by credit, until cancelled.
+    /// Sends existing events that match a filter, starting at a place, then new ones as they commit, until cancelled. Uses flow control.
     Follow = 19,
-    /// Makes the caller the owner of a named reader, which is created if it is new. READER_TAKEN while another owner's lease lasts.
+    /// Takes ownership of a named reader, creating it if necessary. Fails with READER_TAKEN while another owner holds the lease.
     ClaimReader = 20,
-    /// Renews the lease of a named reader's owner, and moves its place forward.
+    /// Renews the owner's lease on a named reader and advances the reader's place.
     CommitReader = 21,
-    /// Lists the tenant's named readers. Only a leader answers, because only it knows the leases.
+    /// Lists the tenant's named readers. Served by the leader, because only it tracks leases.
     ListReaders = 22,
-    /// Forgets a named reader, if there is one. That of another principal needs the role Admin.
+    /// Deletes a named reader if it exists. Deleting another principal's reader requires the admin role.
     DeleteReader = 23,
 }
 

@@ -7,9 +7,9 @@ use crate::value::Value;
 /// A result column.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Column {
-    /// Its name or alias.
+    /// The column's name or alias.
     pub name: String,
-    /// INTEGER, REAL, TEXT or BLOB where the column comes straight from a table; else empty.
+    /// INTEGER, REAL, TEXT or BLOB for a direct reference to a table column; otherwise empty.
     pub declared_type: String,
 }
 
@@ -41,24 +41,24 @@ impl Field for Column {
     }
 }
 
-/// What is known about a stream.
+/// Information about a stream.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StreamInfo {
-    /// Its id.
+    /// The stream's id.
     pub stream_id: u64,
-    /// Its name.
+    /// The name.
     pub name: String,
     /// A DataClass.
     pub data_class: u8,
-    /// The offset that the next event gets: the count of its events.
+    /// The offset of the next event, which equals the number of events.
     pub next_offset: u64,
-    /// When it was created, in nanoseconds since the Unix epoch.
+    /// The creation time, in nanoseconds since the Unix epoch.
     pub created_ns: u64,
-    /// When its newest event was committed; 0 where it has none.
+    /// The commit time of the newest event; 0 for an empty stream.
     pub last_timestamp_ns: u64,
-    /// Bytes of event data that it holds, and of attributes as they are stored.
+    /// The size of the event data and stored attributes, in bytes.
     pub data_bytes: u64,
-    /// The last hash of its chain.
+    /// The last hash of the stream's chain.
     pub head: [u8; 32],
 }
 
@@ -102,12 +102,12 @@ impl Field for StreamInfo {
     }
 }
 
-/// The person for whom a service makes a request, as the service claims.
+/// The person on whose behalf a service claims to make a request.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Actor {
     /// UTF-8 of 1 to `attribute_bytes` bytes without control characters.
     pub user: String,
-    /// Why, such as `treatment`: the same, or empty.
+    /// The reason, such as `treatment`. Has the same format as the user, but may be empty.
     pub purpose: String,
 }
 
@@ -141,9 +141,9 @@ impl Field for Actor {
 pub struct StreamAppend {
     /// The stream.
     pub stream_id: u64,
-    /// The offset that its first event must get, or 2^64 - 1 for any.
+    /// The required offset of the first event, or 2^64 - 1 for any.
     pub expected_offset: u64,
-    /// How many events it has; at least 1.
+    /// The number of events; at least 1.
     pub count: u32,
 }
 
@@ -182,7 +182,7 @@ impl Field for StreamAppend {
 pub struct StreamOffset {
     /// The stream.
     pub stream_id: u64,
-    /// The next offset that it must have.
+    /// The stream's required next offset.
     pub offset: u64,
 }
 
@@ -214,16 +214,16 @@ impl Field for StreamOffset {
     }
 }
 
-/// Which events are wanted: those that pass all four tests. An empty one lets all pass.
+/// Selects events that meet all four conditions. An empty condition matches every event.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct EventFilter {
-    /// How the stream's name begins, whatever the case of ASCII letters.
+    /// A prefix of the stream's name, ignoring ASCII case.
     pub stream_prefix: String,
-    /// The stream's class is one of these, each as the bit 1 << its number.
+    /// The data classes to match, as a bit mask of 1 << number.
     pub data_classes: u32,
-    /// The event's type is one of these.
+    /// The event types to match.
     pub types: Vec<String>,
-    /// The event's subject is one of these.
+    /// The subjects to match.
     pub subjects: Vec<String>,
 }
 
@@ -259,12 +259,12 @@ impl Field for EventFilter {
     }
 }
 
-/// A point in the order of a tenant's events, which is by position, stream id and offset. The events from it on come next.
+/// A point in a tenant's events, which are ordered by position, stream id and offset. Reading resumes at this point, inclusive.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Place {
     /// A position.
     pub position: u64,
-    /// A stream within that position; 0 is before all.
+    /// A stream within that position; 0 precedes all streams.
     pub stream_id: u64,
     /// An offset of that stream.
     pub offset: u64,
@@ -300,20 +300,20 @@ impl Field for Place {
     }
 }
 
-/// What is known about a named reader.
+/// Information about a named reader.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ReaderInfo {
-    /// Its name.
+    /// The name.
     pub name: String,
-    /// Whose it is.
+    /// The principal that the reader belongs to.
     pub principal: String,
-    /// Where it goes on.
+    /// Where the reader resumes.
     pub place: Place,
-    /// Whether an owner's lease lasts.
+    /// Whether an owner holds an unexpired lease.
     pub is_active: bool,
-    /// Events from its place on in the streams that it follows, of any type and subject. A list counts in at most 262,144 streams, which the readers share; beyond that, lags are lower bounds.
+    /// The number of events at or after the reader's place in its streams, of any type and subject. One listing examines at most 262,144 streams across all readers; beyond that, lags are lower bounds.
     pub lag_events: u64,
-    /// How long ago the first of them was committed; 0 without any.
+    /// The time since the oldest of those events was committed; 0 if there are none.
     pub lag_ms: u64,
 }
 
@@ -353,18 +353,18 @@ impl Field for ReaderInfo {
     }
 }
 
-/// What is known about a member of a cluster.
+/// The status of a cluster member.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct MemberStatus {
-    /// Its id, which is shown in 16 hex digits.
+    /// The member's id, displayed as 16 hex digits.
     pub member_id: u64,
-    /// Its address for members.
+    /// The address that other members connect to.
     pub address: String,
-    /// Its address for clients.
+    /// The address that clients connect to.
     pub client_address: String,
-    /// Whether it counts for the majority; a new member first catches up.
+    /// Whether it counts toward the majority; a new member must catch up first.
     pub is_voter: bool,
-    /// Whether the answering member reaches it.
+    /// Whether the responding member can reach it.
     pub is_reachable: bool,
     /// The newest position that it has applied; 0 if unknown.
     pub position: u64,
@@ -372,9 +372,9 @@ pub struct MemberStatus {
     pub version: String,
     /// A digest of its configured tokens and tenants, which should be the same on all members; 0 if unknown.
     pub config_digest: u64,
-    /// How far its clock is ahead of the answering member's.
+    /// How far its clock is ahead of the responding member's.
     pub clock_offset_ms: i64,
-    /// Why it leaves the lead to others, such as a full disk; empty if nothing is known.
+    /// Why it declines leadership, such as a full disk; empty if no problem is known.
     pub problem: String,
 }
 
@@ -427,13 +427,13 @@ impl Field for MemberStatus {
 pub struct ErrorBody {
     /// The error's number.
     pub code: u32,
-    /// What was wrong with which field or bound, and what to do.
+    /// The field or limit concerned, what was wrong, and what to do.
     pub detail: String,
-    /// By error: the actual next offset (OFFSET_MISMATCH, OFFSET_OUT_OF_RANGE), the byte in the statement (QUERY_SYNTAX), the bound (LIMIT_EXCEEDED); else 0.
+    /// Depends on the error: the actual next offset (OFFSET_MISMATCH, OFFSET_OUT_OF_RANGE), the byte offset in the statement (QUERY_SYNTAX) or the limit (LIMIT_EXCEEDED); otherwise 0.
     pub value: u64,
-    /// Where retryable: how long to wait first.
+    /// For a retryable error, how long to wait before retrying.
     pub retry_after_ms: u32,
-    /// That this request certainly changed nothing, where its error alone leaves that open. False where nothing is said, as by a server that does not know this field.
+    /// True if the request is known to have changed nothing, although the error code does not guarantee that. False if unspecified, for example by a server that predates this field.
     pub no_effect: bool,
 }
 
@@ -474,7 +474,7 @@ impl Field for ErrorBody {
 /// The body of a credit frame.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CreditBody {
-    /// Payload bytes that the sender may send beyond those granted before.
+    /// The number of additional payload bytes granted to the sender.
     pub bytes: u64,
 }
 
@@ -502,12 +502,12 @@ impl Field for CreditBody {
     }
 }
 
-/// The body of a goaway frame: send new requests elsewhere; those under way are still answered.
+/// The body of a goaway frame. Send new requests elsewhere; pending requests still complete.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct GoawayBody {
-    /// Where appends are best sent; empty: unknown.
+    /// The preferred address for appends; empty if unknown.
     pub leader: String,
-    /// Why, for the log.
+    /// The reason, for logging.
     pub reason: String,
 }
 
@@ -536,16 +536,16 @@ impl Field for GoawayBody {
     }
 }
 
-/// Opens a connection: negotiates the version, authenticates, names the tenant.
+/// Opens a connection: negotiates the version, authenticates and selects the tenant.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct HelloRequest {
-    /// The highest version that the client speaks.
+    /// The highest version that the client supports.
     pub protocol_version: u16,
-    /// The tenant that this connection works for.
+    /// The tenant that this connection accesses.
     pub tenant_id: u64,
     /// The token; empty for none.
     pub auth_token: String,
-    /// The SDK, for the server's log.
+    /// The SDK's name, for the server's log.
     pub client_name: String,
     /// The SDK's version, for the server's log.
     pub client_version: String,
@@ -578,21 +578,21 @@ impl HelloRequest {
 /// The answer to [`HelloRequest`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct HelloResponse {
-    /// The version of this connection: the lower of both.
+    /// The negotiated version: the lower of the client's and the server's.
     pub protocol_version: u16,
     /// The server's version.
     pub server_version: String,
-    /// The identity of the database. A client refuses another one.
+    /// Identifies the database. A client rejects the connection if it changes.
     pub log_id: [u8; 16],
     /// The name of the token's holder, as `_audit` records it.
     pub principal: String,
     /// What the token grants on this tenant: a Role.
     pub role: u8,
-    /// Where appends are best sent; empty: here.
+    /// The preferred address for appends; empty for this server.
     pub leader: String,
     /// Addresses of the members of this database.
     pub members: Vec<String>,
-    /// The largest request frame that the server takes.
+    /// The largest request frame that the server accepts.
     pub max_request_bytes: u32,
     /// Payload bytes that the server sends for a request before it waits for credit.
     pub initial_credit_bytes: u32,
@@ -668,7 +668,7 @@ pub struct CreateStreamResponse {
     pub stream_id: u64,
     /// Whether this call created it.
     pub created: bool,
-    /// The position of the creation.
+    /// The position at which it was created.
     pub position: u64,
 }
 
@@ -692,20 +692,20 @@ impl CreateStreamResponse {
     }
 }
 
-/// Appends a batch of events to a stream, all or none, and answers when they are durable.
+/// Appends a batch of events to a stream atomically, and returns when they are durable.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AppendRequest {
     /// The stream.
     pub stream_id: u64,
-    /// The offset that the first event must get, or 2^64 - 1 for any.
+    /// The required offset of the first event, or 2^64 - 1 for any.
     pub expected_offset: u64,
-    /// The producer from open_producer; 0 gives up exactly-once.
+    /// The id from open_producer; 0 disables deduplication.
     pub producer_id: u64,
-    /// The producer's number for this append, from 1.
+    /// The producer's sequence number for this append, starting at 1.
     pub sequence: u64,
     /// The producer has seen the outcome of every sequence number below this one.
     pub acked_below: u64,
-    /// How many events the payload holds.
+    /// The number of events in the payload.
     pub count: u32,
     /// CRC-32C of the payload.
     pub payload_crc: u32,
@@ -744,7 +744,7 @@ impl AppendRequest {
 pub struct AppendResponse {
     /// The offset of the first event.
     pub first_offset: u64,
-    /// How many events were appended.
+    /// The number of events appended.
     pub count: u32,
     /// The commit time, in nanoseconds since the Unix epoch.
     pub timestamp_ns: u64,
@@ -774,20 +774,20 @@ impl AppendResponse {
     }
 }
 
-/// Reads events of a stream in order, as raw blocks; none at the end of the stream.
+/// Reads a stream's events in order, as raw blocks. Returns none at the end of the stream.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ReadRequest {
     /// The stream.
     pub stream_id: u64,
-    /// The first offset wanted; at most the stream's next offset.
+    /// The first offset to read; at most the stream's next offset.
     pub from_offset: u64,
-    /// At most this many events; at least 1.
+    /// The maximum number of events; at least 1.
     pub max_events: u64,
-    /// At most about this many bytes of events, at least one event; 0 for the limit.
+    /// The approximate maximum size; 0 for the limit. The first event may exceed it.
     pub max_bytes: u64,
-    /// The answer reflects at least this position.
+    /// The response reflects at least this position.
     pub min_position: u64,
-    /// Allows an answer that may lag behind, from any member.
+    /// Allows any member to respond, possibly with stale data.
     pub stale: bool,
 }
 
@@ -822,7 +822,7 @@ impl ReadRequest {
 pub struct ReadResponse {
     /// The stream's next offset when it was read.
     pub next_offset: u64,
-    /// The position that the answer reflects.
+    /// The position that the response reflects.
     pub position: u64,
 }
 
@@ -844,12 +844,12 @@ impl ReadResponse {
     }
 }
 
-/// Sends everything from an offset on, then every event as it is committed, paced by credit, until cancelled.
+/// Sends existing events starting at an offset, then new events as they commit, until cancelled. Uses flow control.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SubscribeRequest {
     /// The stream.
     pub stream_id: u64,
-    /// The first offset wanted; at most the stream's next offset.
+    /// The first offset to read; at most the stream's next offset.
     pub from_offset: u64,
     /// Payload bytes that may be sent before the first credit; 0 for the connection's initial credit.
     pub credit_bytes: u32,
@@ -878,9 +878,9 @@ impl SubscribeRequest {
 /// The answer to [`SubscribeRequest`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SubscribeResponse {
-    /// The stream's next offset at the start.
+    /// The stream's next offset when the subscription started.
     pub next_offset: u64,
-    /// The position at the start.
+    /// The position when the subscription started.
     pub position: u64,
 }
 
@@ -902,20 +902,20 @@ impl SubscribeResponse {
     }
 }
 
-/// Runs one read-only SQL statement over one snapshot of the tenant's streams, now or in the past.
+/// Runs one read-only SQL statement on a current or historical snapshot of the tenant's streams.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct QueryRequest {
     /// One SELECT statement.
     pub sql: String,
     /// Values of the parameters `?`, `?1`.
     pub params: Vec<Value>,
-    /// An AtKind: which cut.
+    /// An AtKind, which selects the snapshot.
     pub at_kind: u8,
-    /// The position, or nanoseconds since the Unix epoch, by at_kind.
+    /// A position or nanoseconds since the Unix epoch, depending on at_kind.
     pub at: u64,
-    /// The answer reflects at least this position.
+    /// The response reflects at least this position.
     pub min_position: u64,
-    /// Allows an answer that may lag behind, from any member.
+    /// Allows any member to respond, possibly with stale data.
     pub stale: bool,
 }
 
@@ -950,7 +950,7 @@ impl QueryRequest {
 pub struct QueryResponse {
     /// The result's columns in order.
     pub columns: Vec<Column>,
-    /// The position that the answer reflects.
+    /// The position that the response reflects.
     pub position: u64,
 }
 
@@ -972,7 +972,7 @@ impl QueryResponse {
     }
 }
 
-/// Walks a stream's hash chain on the server.
+/// Verifies a stream's hash chain on the server.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct VerifyRequest {
     /// The stream.
@@ -996,15 +996,15 @@ impl VerifyRequest {
 /// The answer to [`VerifyRequest`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct VerifyResponse {
-    /// Whether every block fits.
+    /// Whether every block matches the hash chain.
     pub valid: bool,
-    /// Events that were verified.
+    /// The number of events verified.
     pub count: u64,
-    /// The first offset of the block that does not fit; 2^64 - 1 where all fit.
+    /// The first offset of the invalid block; 2^64 - 1 if all blocks are valid.
     pub first_bad_offset: u64,
-    /// The chain's last hash that fits.
+    /// The last valid hash of the chain.
     pub head: [u8; 32],
-    /// The position that the answer reflects.
+    /// The position that the response reflects.
     pub position: u64,
 }
 
@@ -1032,12 +1032,12 @@ impl VerifyResponse {
     }
 }
 
-/// Lists the tenant's streams by id.
+/// Lists the tenant's streams, ordered by id.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListStreamsRequest {
-    /// Only streams with a larger id; 0 from the start.
+    /// Lists only streams with a larger id; 0 starts at the first stream.
     pub after_stream_id: u64,
-    /// At most this many; 0 for the limit.
+    /// The maximum number of streams; 0 for the limit.
     pub max_streams: u32,
 }
 
@@ -1062,11 +1062,11 @@ impl ListStreamsRequest {
 /// The answer to [`ListStreamsRequest`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListStreamsResponse {
-    /// The streams, by id.
+    /// The streams, ordered by id.
     pub streams: Vec<StreamInfo>,
-    /// Whether there are streams after the last of these.
+    /// Whether more streams follow.
     pub more: bool,
-    /// The position that the answer reflects.
+    /// The position that the response reflects.
     pub position: u64,
 }
 
@@ -1093,9 +1093,9 @@ impl ListStreamsResponse {
 /// Describes one stream, by id or by name.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StreamInfoRequest {
-    /// The stream, or 0 to look for the name.
+    /// The stream, or 0 to look it up by name.
     pub stream_id: u64,
-    /// The stream's name where the id is 0.
+    /// The stream's name, used if the id is 0.
     pub name: String,
 }
 
@@ -1119,7 +1119,7 @@ impl StreamInfoRequest {
 pub struct StreamInfoResponse {
     /// The stream.
     pub stream: StreamInfo,
-    /// The position that the answer reflects.
+    /// The position that the response reflects.
     pub position: u64,
 }
 
@@ -1141,7 +1141,7 @@ impl StreamInfoResponse {
     }
 }
 
-/// Gives the caller a producer id, bound to its tenant and principal, for appends that happen exactly once. A repeat merely gives another id.
+/// Allocates a producer id for exactly-once appends, bound to the caller's tenant and principal. A retry only allocates another id.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OpenProducerRequest {}
 
@@ -1162,7 +1162,7 @@ impl OpenProducerRequest {
 pub struct OpenProducerResponse {
     /// The producer's id.
     pub producer_id: u64,
-    /// The position of the opening.
+    /// The position at which the producer was opened.
     pub position: u64,
 }
 
@@ -1184,7 +1184,7 @@ impl OpenProducerResponse {
     }
 }
 
-/// Creates a tenant. The token's role must be admin on it, or on every tenant.
+/// Creates a tenant. Requires the admin role on that tenant or on all tenants.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CreateTenantRequest {
     /// The tenant; not 0.
@@ -1210,7 +1210,7 @@ impl CreateTenantRequest {
 pub struct CreateTenantResponse {
     /// Whether this call created it.
     pub created: bool,
-    /// The position of the creation.
+    /// The position at which it was created.
     pub position: u64,
 }
 
@@ -1232,7 +1232,7 @@ impl CreateTenantResponse {
     }
 }
 
-/// Deletes a tenant: from then on its streams cannot be reached, and its number is never used again.
+/// Deletes a tenant. Its streams become inaccessible, and its id is never reused.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DeleteTenantRequest {
     /// The tenant.
@@ -1274,7 +1274,7 @@ impl DeleteTenantResponse {
     }
 }
 
-/// Lists the tenants on which the token is admin.
+/// Lists the tenants on which the token has the admin role.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListTenantsRequest {}
 
@@ -1295,7 +1295,7 @@ impl ListTenantsRequest {
 pub struct ListTenantsResponse {
     /// The tenants, in order.
     pub tenant_ids: Vec<u64>,
-    /// The position that the answer reflects.
+    /// The position that the response reflects.
     pub position: u64,
 }
 
@@ -1317,14 +1317,14 @@ impl ListTenantsResponse {
     }
 }
 
-/// Reads committed entries of the log in order, for a backup. Needs an admin of all tenants.
+/// Reads committed log entries in order, for a backup. Requires the admin role on all tenants.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ReadLogRequest {
-    /// The first entry wanted, from 1.
+    /// The index of the first entry to read, starting at 1.
     pub from_index: u64,
-    /// At most about this many bytes, at least one entry; 0 for the limit `read_bytes`.
+    /// The approximate maximum size; 0 for the `read_bytes` limit. The first entry may exceed it.
     pub max_bytes: u64,
-    /// How long to wait for the first entry if it is not committed yet; then the answer has none.
+    /// How long to wait for the first entry to commit before returning an empty response.
     pub wait_ms: u64,
 }
 
@@ -1375,7 +1375,7 @@ impl ReadLogResponse {
     }
 }
 
-/// Describes the cluster as the answering member sees it. Needs an admin of all tenants.
+/// Returns the responding member's view of the cluster. Requires the admin role on all tenants.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterStatusRequest {}
 
@@ -1394,15 +1394,15 @@ impl ClusterStatusRequest {
 /// The answer to [`ClusterStatusRequest`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterStatusResponse {
-    /// The member that answers.
+    /// The responding member.
     pub member_id: u64,
     /// The leader; 0 if none is known.
     pub leader_id: u64,
-    /// The answering member's term, which grows with every election.
+    /// The responding member's term, which increases with every election.
     pub term: u64,
-    /// The newest position that the answering member has applied.
+    /// The newest position that the responding member has applied.
     pub position: u64,
-    /// Every member, the answering one too.
+    /// All members, including the responding one.
     pub members: Vec<MemberStatus>,
 }
 
@@ -1430,12 +1430,12 @@ impl ClusterStatusResponse {
     }
 }
 
-/// Adds a member, removes one, or hands the lead to another. Needs an admin of all tenants.
+/// Adds or removes a member, or transfers leadership. Requires the admin role on all tenants.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ChangeClusterRequest {
     /// A ClusterChange.
     pub action: u8,
-    /// The member's address for members, or its id in 16 hex digits. For a transfer, empty means any other voter.
+    /// The member's cluster address, or its id as 16 hex digits. For a transfer, empty means any other voter.
     pub member: String,
 }
 
@@ -1460,7 +1460,7 @@ impl ChangeClusterRequest {
 /// The answer to [`ChangeClusterRequest`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ChangeClusterResponse {
-    /// A position at which the change has happened.
+    /// A position at which the change is in effect.
     pub position: u64,
 }
 
@@ -1478,10 +1478,10 @@ impl ChangeClusterResponse {
     }
 }
 
-/// Appends to several streams under conditions on others, all or nothing, at a position of its own.
+/// Appends to several streams atomically, with optional conditions on other streams. Each transaction has its own position.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TransactRequest {
-    /// At least one, each to another stream. They take the payload's events in turn.
+    /// One or more appends to distinct streams. They consume the payload's events in order.
     pub appends: Vec<StreamAppend>,
     /// Streams that must still have these next offsets.
     pub unchanged: Vec<StreamOffset>,
@@ -1491,7 +1491,7 @@ pub struct TransactRequest {
     pub sequence: u64,
     /// As in append.
     pub acked_below: u64,
-    /// How many events the payload holds.
+    /// The number of events in the payload.
     pub count: u32,
     /// CRC-32C of the payload.
     pub payload_crc: u32,
@@ -1556,22 +1556,22 @@ impl TransactResponse {
     }
 }
 
-/// Reads the events of a stream that pass a filter; none only if none follows.
+/// Reads a stream's events that match a filter. Returns none only if no match remains.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ReadFilteredRequest {
     /// The stream.
     pub stream_id: u64,
-    /// Where to begin; at most the stream's next offset.
+    /// The offset to start at; at most the stream's next offset.
     pub from_offset: u64,
-    /// Types and subjects.
+    /// The event types and subjects to match.
     pub filter: EventFilter,
-    /// At most this many events; at least 1.
+    /// The maximum number of events; at least 1.
     pub max_events: u64,
-    /// At most about this many bytes, at least one event; 0 for the limit.
+    /// The approximate maximum size; 0 for the limit. The first event may exceed it.
     pub max_bytes: u64,
-    /// The answer reflects at least this position.
+    /// The response reflects at least this position.
     pub min_position: u64,
-    /// Allows an answer that may lag behind, from any member.
+    /// Allows any member to respond, possibly with stale data.
     pub stale: bool,
 }
 
@@ -1608,7 +1608,7 @@ impl ReadFilteredRequest {
 pub struct ReadFilteredResponse {
     /// The stream's next offset when it was read.
     pub next_offset: u64,
-    /// The position that the answer reflects.
+    /// The position that the response reflects.
     pub position: u64,
 }
 
@@ -1630,14 +1630,14 @@ impl ReadFilteredResponse {
     }
 }
 
-/// Sends the events that pass a filter from a place on, then each as it is committed, paced by credit, until cancelled.
+/// Sends existing events that match a filter, starting at a place, then new ones as they commit, until cancelled. Uses flow control.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct FollowRequest {
-    /// One stream, or 0 for all of the tenant.
+    /// One stream, or 0 for all of the tenant's streams.
     pub stream_id: u64,
-    /// Where to begin. For one stream only its offset counts; otherwise the position 2^64 - 1 means from now on.
+    /// Where to start. For one stream, only the offset is used; otherwise, position 2^64 - 1 selects new events only.
     pub from: Place,
-    /// Which streams and events.
+    /// The streams and events to match.
     pub filter: EventFilter,
     /// As in subscribe.
     pub credit_bytes: u32,
@@ -1668,9 +1668,9 @@ impl FollowRequest {
 /// The answer to [`FollowRequest`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct FollowResponse {
-    /// For one stream, its next offset at the start; else 0.
+    /// For one stream, its next offset when the subscription started; otherwise 0.
     pub next_offset: u64,
-    /// The position at the start.
+    /// The position when the subscription started.
     pub position: u64,
 }
 
@@ -1692,16 +1692,16 @@ impl FollowResponse {
     }
 }
 
-/// Makes the caller the owner of a named reader, which is created if it is new. READER_TAKEN while another owner's lease lasts.
+/// Takes ownership of a named reader, creating it if necessary. Fails with READER_TAKEN while another owner holds the lease.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClaimReaderRequest {
     /// UTF-8 of 1 to `attribute_bytes` bytes without control characters.
     pub name: String,
-    /// A random number of the caller's; not 0.
+    /// A nonzero random number chosen by the caller.
     pub owner: u64,
-    /// Where a new reader begins; 2^64 - 1 for now.
+    /// Where a new reader starts; 2^64 - 1 for new events only.
     pub from_position: u64,
-    /// What it follows. Its lag counts the streams that pass.
+    /// The events to read. Lag is computed over the matching streams.
     pub filter: EventFilter,
 }
 
@@ -1730,9 +1730,9 @@ impl ClaimReaderRequest {
 /// The answer to [`ClaimReaderRequest`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClaimReaderResponse {
-    /// Where it goes on.
+    /// Where the reader resumes.
     pub place: Place,
-    /// A position at which the caller is its owner.
+    /// A position at which the caller owns the reader.
     pub position: u64,
 }
 
@@ -1754,16 +1754,16 @@ impl ClaimReaderResponse {
     }
 }
 
-/// Renews the lease of a named reader's owner, and moves its place forward.
+/// Renews the owner's lease on a named reader and advances the reader's place.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CommitReaderRequest {
     /// The reader.
     pub name: String,
     /// The number from claim_reader.
     pub owner: u64,
-    /// Where it goes on; an earlier place than its own changes nothing.
+    /// Where the reader resumes; ignored if it precedes the current place.
     pub place: Place,
-    /// Ends the lease, so that another owner need not wait.
+    /// Releases the lease, so that the next owner need not wait.
     pub release: bool,
 }
 
@@ -1792,7 +1792,7 @@ impl CommitReaderRequest {
 /// The answer to [`CommitReaderRequest`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CommitReaderResponse {
-    /// A position at which that has happened.
+    /// A position at which the commit is in effect.
     pub position: u64,
 }
 
@@ -1810,7 +1810,7 @@ impl CommitReaderResponse {
     }
 }
 
-/// Lists the tenant's named readers. Only a leader answers, because only it knows the leases.
+/// Lists the tenant's named readers. Served by the leader, because only it tracks leases.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListReadersRequest {}
 
@@ -1829,9 +1829,9 @@ impl ListReadersRequest {
 /// The answer to [`ListReadersRequest`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListReadersResponse {
-    /// The readers, by name.
+    /// The readers, ordered by name.
     pub readers: Vec<ReaderInfo>,
-    /// The position that the answer reflects.
+    /// The position that the response reflects.
     pub position: u64,
 }
 
@@ -1853,7 +1853,7 @@ impl ListReadersResponse {
     }
 }
 
-/// Forgets a named reader, if there is one. That of another principal needs the role Admin.
+/// Deletes a named reader if it exists. Deleting another principal's reader requires the admin role.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DeleteReaderRequest {
     /// The reader.
@@ -1877,7 +1877,7 @@ impl DeleteReaderRequest {
 /// The answer to [`DeleteReaderRequest`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DeleteReaderResponse {
-    /// A position at which it is gone.
+    /// A position at which the reader no longer exists.
     pub position: u64,
 }
 
@@ -1898,51 +1898,51 @@ impl DeleteReaderResponse {
 /// A request's body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
-    /// Opens a connection: negotiates the version, authenticates, names the tenant.
+    /// Opens a connection: negotiates the version, authenticates and selects the tenant.
     Hello(HelloRequest),
     /// Creates a stream, or returns the one with the same name and data class.
     CreateStream(CreateStreamRequest),
-    /// Appends a batch of events to a stream, all or none, and answers when they are durable.
+    /// Appends a batch of events to a stream atomically, and returns when they are durable.
     Append(AppendRequest),
-    /// Reads events of a stream in order, as raw blocks; none at the end of the stream.
+    /// Reads a stream's events in order, as raw blocks. Returns none at the end of the stream.
     Read(ReadRequest),
-    /// Sends everything from an offset on, then every event as it is committed, paced by credit, until cancelled.
+    /// Sends existing events starting at an offset, then new events as they commit, until cancelled. Uses flow control.
     Subscribe(SubscribeRequest),
-    /// Runs one read-only SQL statement over one snapshot of the tenant's streams, now or in the past.
+    /// Runs one read-only SQL statement on a current or historical snapshot of the tenant's streams.
     Query(QueryRequest),
-    /// Walks a stream's hash chain on the server.
+    /// Verifies a stream's hash chain on the server.
     Verify(VerifyRequest),
-    /// Lists the tenant's streams by id.
+    /// Lists the tenant's streams, ordered by id.
     ListStreams(ListStreamsRequest),
     /// Describes one stream, by id or by name.
     StreamInfo(StreamInfoRequest),
-    /// Gives the caller a producer id, bound to its tenant and principal, for appends that happen exactly once. A repeat merely gives another id.
+    /// Allocates a producer id for exactly-once appends, bound to the caller's tenant and principal. A retry only allocates another id.
     OpenProducer(OpenProducerRequest),
-    /// Creates a tenant. The token's role must be admin on it, or on every tenant.
+    /// Creates a tenant. Requires the admin role on that tenant or on all tenants.
     CreateTenant(CreateTenantRequest),
-    /// Deletes a tenant: from then on its streams cannot be reached, and its number is never used again.
+    /// Deletes a tenant. Its streams become inaccessible, and its id is never reused.
     DeleteTenant(DeleteTenantRequest),
-    /// Lists the tenants on which the token is admin.
+    /// Lists the tenants on which the token has the admin role.
     ListTenants(ListTenantsRequest),
-    /// Reads committed entries of the log in order, for a backup. Needs an admin of all tenants.
+    /// Reads committed log entries in order, for a backup. Requires the admin role on all tenants.
     ReadLog(ReadLogRequest),
-    /// Describes the cluster as the answering member sees it. Needs an admin of all tenants.
+    /// Returns the responding member's view of the cluster. Requires the admin role on all tenants.
     ClusterStatus(ClusterStatusRequest),
-    /// Adds a member, removes one, or hands the lead to another. Needs an admin of all tenants.
+    /// Adds or removes a member, or transfers leadership. Requires the admin role on all tenants.
     ChangeCluster(ChangeClusterRequest),
-    /// Appends to several streams under conditions on others, all or nothing, at a position of its own.
+    /// Appends to several streams atomically, with optional conditions on other streams. Each transaction has its own position.
     Transact(TransactRequest),
-    /// Reads the events of a stream that pass a filter; none only if none follows.
+    /// Reads a stream's events that match a filter. Returns none only if no match remains.
     ReadFiltered(ReadFilteredRequest),
-    /// Sends the events that pass a filter from a place on, then each as it is committed, paced by credit, until cancelled.
+    /// Sends existing events that match a filter, starting at a place, then new ones as they commit, until cancelled. Uses flow control.
     Follow(FollowRequest),
-    /// Makes the caller the owner of a named reader, which is created if it is new. READER_TAKEN while another owner's lease lasts.
+    /// Takes ownership of a named reader, creating it if necessary. Fails with READER_TAKEN while another owner holds the lease.
     ClaimReader(ClaimReaderRequest),
-    /// Renews the lease of a named reader's owner, and moves its place forward.
+    /// Renews the owner's lease on a named reader and advances the reader's place.
     CommitReader(CommitReaderRequest),
-    /// Lists the tenant's named readers. Only a leader answers, because only it knows the leases.
+    /// Lists the tenant's named readers. Served by the leader, because only it tracks leases.
     ListReaders(ListReadersRequest),
-    /// Forgets a named reader, if there is one. That of another principal needs the role Admin.
+    /// Deletes a named reader if it exists. Deleting another principal's reader requires the admin role.
     DeleteReader(DeleteReaderRequest),
 }
 
@@ -2038,51 +2038,51 @@ impl Request {
 /// The body of an answer.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Response {
-    /// Opens a connection: negotiates the version, authenticates, names the tenant.
+    /// Opens a connection: negotiates the version, authenticates and selects the tenant.
     Hello(HelloResponse),
     /// Creates a stream, or returns the one with the same name and data class.
     CreateStream(CreateStreamResponse),
-    /// Appends a batch of events to a stream, all or none, and answers when they are durable.
+    /// Appends a batch of events to a stream atomically, and returns when they are durable.
     Append(AppendResponse),
-    /// Reads events of a stream in order, as raw blocks; none at the end of the stream.
+    /// Reads a stream's events in order, as raw blocks. Returns none at the end of the stream.
     Read(ReadResponse),
-    /// Sends everything from an offset on, then every event as it is committed, paced by credit, until cancelled.
+    /// Sends existing events starting at an offset, then new events as they commit, until cancelled. Uses flow control.
     Subscribe(SubscribeResponse),
-    /// Runs one read-only SQL statement over one snapshot of the tenant's streams, now or in the past.
+    /// Runs one read-only SQL statement on a current or historical snapshot of the tenant's streams.
     Query(QueryResponse),
-    /// Walks a stream's hash chain on the server.
+    /// Verifies a stream's hash chain on the server.
     Verify(VerifyResponse),
-    /// Lists the tenant's streams by id.
+    /// Lists the tenant's streams, ordered by id.
     ListStreams(ListStreamsResponse),
     /// Describes one stream, by id or by name.
     StreamInfo(StreamInfoResponse),
-    /// Gives the caller a producer id, bound to its tenant and principal, for appends that happen exactly once. A repeat merely gives another id.
+    /// Allocates a producer id for exactly-once appends, bound to the caller's tenant and principal. A retry only allocates another id.
     OpenProducer(OpenProducerResponse),
-    /// Creates a tenant. The token's role must be admin on it, or on every tenant.
+    /// Creates a tenant. Requires the admin role on that tenant or on all tenants.
     CreateTenant(CreateTenantResponse),
-    /// Deletes a tenant: from then on its streams cannot be reached, and its number is never used again.
+    /// Deletes a tenant. Its streams become inaccessible, and its id is never reused.
     DeleteTenant(DeleteTenantResponse),
-    /// Lists the tenants on which the token is admin.
+    /// Lists the tenants on which the token has the admin role.
     ListTenants(ListTenantsResponse),
-    /// Reads committed entries of the log in order, for a backup. Needs an admin of all tenants.
+    /// Reads committed log entries in order, for a backup. Requires the admin role on all tenants.
     ReadLog(ReadLogResponse),
-    /// Describes the cluster as the answering member sees it. Needs an admin of all tenants.
+    /// Returns the responding member's view of the cluster. Requires the admin role on all tenants.
     ClusterStatus(ClusterStatusResponse),
-    /// Adds a member, removes one, or hands the lead to another. Needs an admin of all tenants.
+    /// Adds or removes a member, or transfers leadership. Requires the admin role on all tenants.
     ChangeCluster(ChangeClusterResponse),
-    /// Appends to several streams under conditions on others, all or nothing, at a position of its own.
+    /// Appends to several streams atomically, with optional conditions on other streams. Each transaction has its own position.
     Transact(TransactResponse),
-    /// Reads the events of a stream that pass a filter; none only if none follows.
+    /// Reads a stream's events that match a filter. Returns none only if no match remains.
     ReadFiltered(ReadFilteredResponse),
-    /// Sends the events that pass a filter from a place on, then each as it is committed, paced by credit, until cancelled.
+    /// Sends existing events that match a filter, starting at a place, then new ones as they commit, until cancelled. Uses flow control.
     Follow(FollowResponse),
-    /// Makes the caller the owner of a named reader, which is created if it is new. READER_TAKEN while another owner's lease lasts.
+    /// Takes ownership of a named reader, creating it if necessary. Fails with READER_TAKEN while another owner holds the lease.
     ClaimReader(ClaimReaderResponse),
-    /// Renews the lease of a named reader's owner, and moves its place forward.
+    /// Renews the owner's lease on a named reader and advances the reader's place.
     CommitReader(CommitReaderResponse),
-    /// Lists the tenant's named readers. Only a leader answers, because only it knows the leases.
+    /// Lists the tenant's named readers. Served by the leader, because only it tracks leases.
     ListReaders(ListReadersResponse),
-    /// Forgets a named reader, if there is one. That of another principal needs the role Admin.
+    /// Deletes a named reader if it exists. Deleting another principal's reader requires the admin role.
     DeleteReader(DeleteReaderResponse),
 }
 

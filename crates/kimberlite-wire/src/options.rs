@@ -5,29 +5,29 @@ use crate::error::Error;
 /// The options of a client. Every SDK has the same, with the same defaults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientOptions {
-    /// The deadline of a call without one of its own. In ms.
+    /// The timeout for calls that do not set their own. In ms.
     pub timeout_ms: u64,
-    /// How long connecting may take in all, every address included. In ms.
+    /// The total time allowed for connecting, across all addresses. In ms.
     pub connect_timeout_ms: u64,
-    /// Connections to keep to the server in use. Appends of one stream share one. In connections.
+    /// Connections to the current server. Appends to one stream share a connection. In connections.
     pub pool_connections: u64,
-    /// The most that one answer may hold in memory; larger ones need a cursor or an iterator. In bytes.
+    /// The memory limit for one response. Use a cursor or an iterator for larger results. In bytes.
     pub max_response_bytes: u64,
-    /// Bytes that a subscription receives ahead of its reader. In bytes.
+    /// The number of bytes that a subscription prefetches. In bytes.
     pub subscription_buffer_bytes: u64,
-    /// An idle connection is pinged after this long, and dropped when no answer comes within as long again. In ms.
+    /// Idle time before a connection is pinged. It is closed if no response arrives within the same interval. In ms.
     pub keepalive_ms: u64,
-    /// The first pause before an address is tried again; it doubles up to 40 times this, with jitter. In ms.
+    /// The initial delay before retrying an address. It doubles, with jitter, up to 40 times this value. In ms.
     pub reconnect_backoff_ms: u64,
-    /// A PEM file of certificate authorities for `tls://` addresses; empty: the system's.
+    /// A PEM file of CA certificates for `tls://` addresses; defaults to the system's.
     pub tls_ca_file: String,
-    /// A PEM file with the client's certificate chain, for servers that ask for one.
+    /// A PEM file with the client's certificate chain, for servers that require one.
     pub tls_client_cert_file: String,
     /// A PEM file with the private key of tls_client_cert_file.
     pub tls_client_key_file: String,
-    /// The name that the server's certificate must carry; empty: the host of the address.
+    /// The name required in the server's certificate; defaults to the address's host.
     pub tls_server_name: String,
-    /// The client's name in the server's log; empty: the SDK's name.
+    /// The client's name in the server's log; defaults to the SDK's name.
     pub client_name: String,
 }
 

@@ -38,80 +38,80 @@ import {
 /** The version of the C ABI. */
 export const ABI_VERSION = 1;
 
-/** The expected offset of an append that may land anywhere. */
+/** The expected offset of an unconditional append. */
 export const ANY_OFFSET = 18446744073709551615n;
 
-/** Stands for no offset: first_bad_offset of a verification without errors. */
+/** No offset: the first_bad_offset of a successful verification. */
 export const NO_OFFSET = 18446744073709551615n;
 
-/** The timeout_ms of a wait without end, for kmb_queue_poll and the next page of a subscription. */
+/** A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription. */
 export const FOREVER = 18446744073709551615n;
 
-/** The position from which to follow only what is committed from now on. */
+/** The starting position that selects only new events. */
 export const FROM_NOW = 18446744073709551615n;
 
-/** How long the owner of a named reader may be silent before another can take over. */
+/** How long a named reader's owner may be unresponsive before another can take over. */
 export const READER_LEASE_MS = 4000;
 
-/** Bytes of a hash. */
+/** The size of a hash in bytes. */
 export const HASH_BYTES = 32;
 
-/** A flag of KmbCallOptions: a read or query may be answered by a member that lags behind. */
+/** KmbCallOptions flag: a lagging member may serve the read or query. */
 export const CALL_STALE = 1;
 
-/** A flag of KmbDetail: a fresh call may succeed later and cannot duplicate. */
+/** KmbDetail flag: a retry may succeed and cannot create duplicates. */
 export const DETAIL_RETRYABLE = 1;
 
-/** A flag of KmbDetail: the append was sent, and whether it happened is unknown; kmb_append_with_key with the detail's key and the same events settles it. */
+/** KmbDetail flag: the append was sent and may have committed. Retry with kmb_append_with_key, passing the detail's key and the same events. */
 export const DETAIL_OUTCOME_UNKNOWN = 2;
 
-/** A parameter that is text with an explicit length, in value.bytes; for text that may hold a NUL. A cell never has this type: text cells are KMB_PARAM_STRING. */
+/** A string parameter with an explicit length, in value.bytes, which may contain NUL. Cells never have this type: string cells are KMB_PARAM_STRING. */
 export const PARAM_TEXT = 64;
 
-/** A text or bytes cell of KmbCells begins at value >> KMB_CELL_OFFSET_SHIFT in the heap; the bits below are its length. */
+/** A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the lower bits are its length. */
 export const CELL_OFFSET_SHIFT = 32;
 
-/** An integer cell that is read as a time counts what its column's name ends with, _ns, _us or _ms, else seconds. From this number on, the year 5138, an SDK refuses it instead: it may be milliseconds. */
+/** An integer cell read as a time is in seconds, unless its column name ends in _ns, _us or _ms. SDKs reject seconds at or above this value (the year 5138), which may be milliseconds. */
 export const TIME_SECONDS_BELOW = 100000000000;
 
-/** From this number on an integer cell that is read as a time counts nanoseconds, whatever its column is called. */
+/** At or above this value, an integer cell read as a time is in nanoseconds, regardless of its column name. */
 export const TIME_NS_FROM = 100000000000000000n;
 
 /** Bytes that kmb_read_into writes for each event before the data: its timestamp and its length. */
 export const READ_INTO_EVENT_BYTES = 12;
 
-/** How long closing a client waits by default, kmb_client_disconnect included. */
+/** The default timeout for closing a client, also used by kmb_client_disconnect. */
 export const CLOSE_TIMEOUT_MS = 5000;
 
-/** The longest deadline of a call, in milliseconds: a day. */
+/** The maximum timeout of a call, in milliseconds: one day. */
 export const MAX_TIMEOUT_MS = 86400000;
 
-/** The events that an SDK reads at once by default. */
+/** The default number of events per read in the SDKs. */
 export const READ_EVENTS = 1000;
 
-/** The events that an SDK's iterators read at a time by default. */
+/** The default number of events per page in SDK iterators. */
 export const PAGE_EVENTS = 10000;
 
-/** What an event may have beside its data. In a set of attributes, each is the bit 1 << its number. */
+/** An optional event attribute. A set of attributes is a bit mask of 1 << number. */
 export const Attribute = {
-  /** What has happened: UTF-8 without control characters. */
+  /** The event type: UTF-8 without control characters. */
   Type: 1,
-  /** Whom or what it is about: UTF-8 without control characters. */
+  /** The entity concerned: UTF-8 without control characters. */
   Subject: 2,
-  /** The writer's id for it: UTF-8 without control characters. */
+  /** A writer-assigned id: UTF-8 without control characters. */
   EventId: 3,
-  /** When it happened: nanoseconds since the Unix epoch, as a signed integer of 8 bytes, little-endian. */
+  /** When the event occurred: nanoseconds since the Unix epoch, as a signed 64-bit little-endian integer. */
   Time: 4,
   /** A JSON object in UTF-8. */
   Metadata: 5,
 } as const;
 
-/** What an event may have beside its data. In a set of attributes, each is the bit 1 << its number. */
+/** An optional event attribute. A set of attributes is a bit mask of 1 << number. */
 export type Attribute = (typeof Attribute)[keyof typeof Attribute];
 
 /** Which snapshot a query sees. */
 export const AtKind = {
-  /** The newest. */
+  /** The latest snapshot. */
   Now: 0,
   /** As of a position. */
   Position: 1,
@@ -122,7 +122,7 @@ export const AtKind = {
 /** Which snapshot a query sees. */
 export type AtKind = (typeof AtKind)[keyof typeof AtKind];
 
-/** What a completion of the C ABI ends. */
+/** The operation that a C ABI completion reports. */
 export const CompletionKind = {
   /** kmb_submit_connect; result: KmbClient. */
   Connect: 1,
@@ -144,7 +144,7 @@ export const CompletionKind = {
   StreamInfo: 9,
   /** kmb_submit_open_producer; values: producer id. */
   OpenProducer: 10,
-  /** kmb_submit_create_tenant; values: 1 where created. */
+  /** kmb_submit_create_tenant; values: 1 if created. */
   CreateTenant: 11,
   /** kmb_submit_delete_tenant. */
   DeleteTenant: 12,
@@ -166,15 +166,15 @@ export const CompletionKind = {
   CursorNext: 66,
   /** kmb_submit_reader_next; result: KmbPage, NULL at the end. */
   ReaderNext: 67,
-  /** kmb_submit_subscription_next; result: KmbPage, NULL where none came in time. */
+  /** kmb_submit_subscription_next; result: KmbPage, NULL on timeout. */
   SubscriptionNext: 68,
-  /** kmb_subscription_watch: pages are there, or the subscription ended. */
+  /** kmb_subscription_watch: pages are ready, or the subscription ended. */
   SubscriptionReady: 69,
   /** kmb_submit_close. */
   Close: 70,
 } as const;
 
-/** What a completion of the C ABI ends. */
+/** The operation that a C ABI completion reports. */
 export type CompletionKind = (typeof CompletionKind)[keyof typeof CompletionKind];
 
 type ErrorClass = new (detail?: string, facts?: ErrorFacts) => KimberliteError;

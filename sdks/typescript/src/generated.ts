@@ -11,7 +11,7 @@ const ERROR_PAGES = 'https://kimberlitedb.github.io/kimberlite/errors/';
 /** The port of a server where none is named. */
 export const DEFAULT_PORT = 5432;
 
-/** The class of a stream's data; decides what is audited. */
+/** A stream's data classification, which controls auditing. */
 export const DataClass = {
   /** Protected health information: every read and query is audited. */
   PHI: 0,
@@ -21,12 +21,12 @@ export const DataClass = {
   Deidentified: 2,
 } as const;
 
-/** The class of a stream's data; decides what is audited. */
+/** A stream's data classification, which controls auditing. */
 export type DataClass = (typeof DataClass)[keyof typeof DataClass];
 
 /** What a token grants on a tenant. */
 export const Role = {
-  /** Nothing. */
+  /** No access. */
   None: 0,
   /** Read, subscribe, query, verify and list. */
   Reader: 1,
@@ -34,7 +34,7 @@ export const Role = {
   Writer: 2,
   /** Also create and delete tenants and query `_audit`. */
   Admin: 3,
-  /** Query `_audit`, of a deleted tenant too; verify and list, but get no events. */
+  /** Query `_audit`, even of a deleted tenant; verify and list. Cannot read events. */
   Auditor: 4,
 } as const;
 
@@ -45,11 +45,11 @@ export type Role = (typeof Role)[keyof typeof Role];
 export const ValueType = {
   /** A signed 64-bit integer. */
   Int64: 0,
-  /** UTF-8 text. */
+  /** A UTF-8 string. */
   String: 1,
-  /** Bytes. */
+  /** A byte string. */
   Bytes: 2,
-  /** A truth value; SQL sees 0 or 1. */
+  /** A boolean; 0 or 1 in SQL. */
   Bool: 3,
   /** No value. */
   Null: 4,
@@ -60,24 +60,24 @@ export const ValueType = {
 /** The type of an SQL value or parameter. */
 export type ValueType = (typeof ValueType)[keyof typeof ValueType];
 
-/** How important a log line is. */
+/** The severity of a log message. */
 export const LogLevel = {
-  /** Something failed and stays so. */
+  /** A failure without recovery. */
   Error: 1,
-  /** Something is wrong and was worked around. */
+  /** A problem that was worked around. */
   Warn: 2,
-  /** Something worth knowing. */
+  /** An informational message. */
   Info: 3,
-  /** Details for whoever looks for a fault. */
+  /** Details for debugging. */
   Debug: 4,
-  /** Everything. */
+  /** The most detailed output. */
   Trace: 5,
 } as const;
 
-/** How important a log line is. */
+/** The severity of a log message. */
 export type LogLevel = (typeof LogLevel)[keyof typeof LogLevel];
 
-/** A required pointer is null. Pass a valid pointer for the argument that the detail names. */
+/** A required pointer is null. Pass a valid pointer for the argument named in the error detail. */
 export class NullPointerError extends KimberliteError {
   declare readonly code: 'NULL_POINTER';
 
@@ -95,7 +95,7 @@ export class NullPointerError extends KimberliteError {
   }
 }
 
-/** A string is not valid UTF-8. Encode the argument that the detail names as UTF-8. */
+/** A string is not valid UTF-8. Use UTF-8 for the argument named in the error detail. */
 export class InvalidUtf8Error extends KimberliteError {
   declare readonly code: 'INVALID_UTF8';
 
@@ -113,7 +113,7 @@ export class InvalidUtf8Error extends KimberliteError {
   }
 }
 
-/** No server could be reached. Check the addresses, that the server runs, and the network; the detail names each address tried. */
+/** No server could be reached. Check the addresses and the network, and that the server is running. The error detail lists each address tried. */
 export class ConnectionFailedError extends KimberliteError {
   declare readonly code: 'CONNECTION_FAILED';
 
@@ -149,7 +149,7 @@ export class StreamNotFoundError extends KimberliteError {
   }
 }
 
-/** The token does not allow this. Use a token with the role and tenant that the detail names. */
+/** The token does not allow this operation. Use a token with the role and tenant named in the error detail. */
 export class PermissionDeniedError extends KimberliteError {
   declare readonly code: 'PERMISSION_DENIED';
 
@@ -159,7 +159,7 @@ export class PermissionDeniedError extends KimberliteError {
       name: 'PermissionDeniedError',
       code: 'PERMISSION_DENIED',
       number: 5,
-      meaning: "The token does not allow this.",
+      meaning: "The token does not allow this operation.",
       retryable: false,
       helpUrl: `${ERROR_PAGES}PERMISSION_DENIED.html`,
     };
@@ -185,7 +185,7 @@ export class InvalidDataClassError extends KimberliteError {
   }
 }
 
-/** The offset lies beyond the end of the stream. Read from an offset no larger than the stream's next offset, which the detail names. */
+/** The offset is past the end of the stream. Read from an offset no larger than the stream's next offset, given in the error detail. */
 export class OffsetOutOfRangeError extends KimberliteError {
   declare readonly code: 'OFFSET_OUT_OF_RANGE';
 
@@ -195,7 +195,7 @@ export class OffsetOutOfRangeError extends KimberliteError {
       name: 'OffsetOutOfRangeError',
       code: 'OFFSET_OUT_OF_RANGE',
       number: 7,
-      meaning: "The offset lies beyond the end of the stream.",
+      meaning: "The offset is past the end of the stream.",
       retryable: false,
       helpUrl: `${ERROR_PAGES}OFFSET_OUT_OF_RANGE.html`,
     };
@@ -203,7 +203,7 @@ export class OffsetOutOfRangeError extends KimberliteError {
   }
 }
 
-/** The SQL statement is not valid. Correct the statement at the place that the detail names. */
+/** The SQL statement is not valid. Correct the statement at the location given in the error detail. */
 export class QuerySyntaxError extends KimberliteError {
   declare readonly code: 'QUERY_SYNTAX';
 
@@ -221,7 +221,7 @@ export class QuerySyntaxError extends KimberliteError {
   }
 }
 
-/** The SQL statement failed while it ran. See the detail; statements are read-only and bounded in time, memory and rows. */
+/** The SQL statement failed during execution. See the error detail. Statements are read-only and have time, memory and row limits. */
 export class QueryExecutionError extends KimberliteError {
   declare readonly code: 'QUERY_EXECUTION';
 
@@ -231,7 +231,7 @@ export class QueryExecutionError extends KimberliteError {
       name: 'QueryExecutionError',
       code: 'QUERY_EXECUTION',
       number: 9,
-      meaning: "The SQL statement failed while it ran.",
+      meaning: "The SQL statement failed during execution.",
       retryable: false,
       helpUrl: `${ERROR_PAGES}QUERY_EXECUTION.html`,
     };
@@ -239,7 +239,7 @@ export class QueryExecutionError extends KimberliteError {
   }
 }
 
-/** The tenant does not exist. Create the tenant, or check its number. */
+/** The tenant does not exist. Create the tenant, or check its id. */
 export class TenantNotFoundError extends KimberliteError {
   declare readonly code: 'TENANT_NOT_FOUND';
 
@@ -275,7 +275,7 @@ export class AuthFailedError extends KimberliteError {
   }
 }
 
-/** The deadline passed before the call was done. Give the call more time. An append may still have happened: settle it with its key. */
+/** The deadline expired before the call completed. Increase the timeout. An append may have committed; retry it with the same key. */
 export class TimeoutError extends KimberliteError {
   declare readonly code: 'TIMEOUT';
 
@@ -285,7 +285,7 @@ export class TimeoutError extends KimberliteError {
       name: 'TimeoutError',
       code: 'TIMEOUT',
       number: 12,
-      meaning: "The deadline passed before the call was done.",
+      meaning: "The deadline expired before the call completed.",
       retryable: false,
       helpUrl: `${ERROR_PAGES}TIMEOUT.html`,
     };
@@ -293,7 +293,7 @@ export class TimeoutError extends KimberliteError {
   }
 }
 
-/** Kimberlite has an internal error. Report it with the detail and the log. */
+/** An internal error occurred in Kimberlite. Report the bug, including the error detail and the log. */
 export class InternalError extends KimberliteError {
   declare readonly code: 'INTERNAL';
 
@@ -303,7 +303,7 @@ export class InternalError extends KimberliteError {
       name: 'InternalError',
       code: 'INTERNAL',
       number: 13,
-      meaning: "Kimberlite has an internal error.",
+      meaning: "An internal error occurred in Kimberlite.",
       retryable: false,
       helpUrl: `${ERROR_PAGES}INTERNAL.html`,
     };
@@ -311,7 +311,7 @@ export class InternalError extends KimberliteError {
   }
 }
 
-/** The database could not be reached, or the connection was lost during its answer; nothing was changed. Try again later. */
+/** The database could not be reached, or the connection was lost during the response; nothing was changed. Try again later. */
 export class ClusterUnavailableError extends KimberliteError {
   declare readonly code: 'CLUSTER_UNAVAILABLE';
 
@@ -321,7 +321,7 @@ export class ClusterUnavailableError extends KimberliteError {
       name: 'ClusterUnavailableError',
       code: 'CLUSTER_UNAVAILABLE',
       number: 14,
-      meaning: "The database could not be reached, or the connection was lost during its answer; nothing was changed.",
+      meaning: "The database could not be reached, or the connection was lost during the response; nothing was changed.",
       retryable: true,
       helpUrl: `${ERROR_PAGES}CLUSTER_UNAVAILABLE.html`,
     };
@@ -329,7 +329,7 @@ export class ClusterUnavailableError extends KimberliteError {
   }
 }
 
-/** An error that this version does not know. See the detail, or use a newer version of the SDK. */
+/** This version does not recognize the error. See the error detail, or upgrade the SDK. */
 export class UnknownError extends KimberliteError {
   declare readonly code: 'UNKNOWN';
 
@@ -339,7 +339,7 @@ export class UnknownError extends KimberliteError {
       name: 'UnknownError',
       code: 'UNKNOWN',
       number: 15,
-      meaning: "An error that this version does not know.",
+      meaning: "This version does not recognize the error.",
       retryable: false,
       helpUrl: `${ERROR_PAGES}UNKNOWN.html`,
     };
@@ -347,7 +347,7 @@ export class UnknownError extends KimberliteError {
   }
 }
 
-/** The stream's next offset is not the expected one. Read what was appended meanwhile, then append with the offset that the detail names. */
+/** The stream's next offset does not match the expected offset. Read the newly appended events, then retry with the offset given in the error detail. */
 export class OffsetMismatchError extends KimberliteError {
   declare readonly code: 'OFFSET_MISMATCH';
 
@@ -357,7 +357,7 @@ export class OffsetMismatchError extends KimberliteError {
       name: 'OffsetMismatchError',
       code: 'OFFSET_MISMATCH',
       number: 16,
-      meaning: "The stream's next offset is not the expected one.",
+      meaning: "The stream's next offset does not match the expected offset.",
       retryable: false,
       helpUrl: `${ERROR_PAGES}OFFSET_MISMATCH.html`,
     };
@@ -365,7 +365,7 @@ export class OffsetMismatchError extends KimberliteError {
   }
 }
 
-/** A stream of this name exists with another data class. Use another name, or the data class that the detail names. */
+/** A stream with this name exists with a different data class. Use a different name, or the data class given in the error detail. */
 export class StreamExistsError extends KimberliteError {
   declare readonly code: 'STREAM_EXISTS';
 
@@ -375,7 +375,7 @@ export class StreamExistsError extends KimberliteError {
       name: 'StreamExistsError',
       code: 'STREAM_EXISTS',
       number: 17,
-      meaning: "A stream of this name exists with another data class.",
+      meaning: "A stream with this name exists with a different data class.",
       retryable: false,
       helpUrl: `${ERROR_PAGES}STREAM_EXISTS.html`,
     };
@@ -383,7 +383,7 @@ export class StreamExistsError extends KimberliteError {
   }
 }
 
-/** An argument is not valid. Correct the argument that the detail names. */
+/** An argument is not valid. Correct the argument named in the error detail. */
 export class InvalidArgumentError extends KimberliteError {
   declare readonly code: 'INVALID_ARGUMENT';
 
@@ -401,7 +401,7 @@ export class InvalidArgumentError extends KimberliteError {
   }
 }
 
-/** A limit was exceeded. Stay within the bound that the detail names. */
+/** A limit was exceeded. Stay within the limit given in the error detail. */
 export class LimitExceededError extends KimberliteError {
   declare readonly code: 'LIMIT_EXCEEDED';
 
@@ -419,7 +419,7 @@ export class LimitExceededError extends KimberliteError {
   }
 }
 
-/** The client, cursor or subscription is closed. Open a new one. An append under way at the close may still have happened: settle it with its key. */
+/** The client, cursor or subscription is closed. Open a new one. An append that was pending at close may have committed; retry it with the same key. */
 export class ClosedError extends KimberliteError {
   declare readonly code: 'CLOSED';
 
@@ -437,7 +437,7 @@ export class ClosedError extends KimberliteError {
   }
 }
 
-/** The call was cancelled. Nothing to do. An append may still have happened: settle it with its key. */
+/** The call was cancelled. An append may have committed; retry it with the same key. Other calls need no action. */
 export class CancelledError extends KimberliteError {
   declare readonly code: 'CANCELLED';
 
@@ -455,7 +455,7 @@ export class CancelledError extends KimberliteError {
   }
 }
 
-/** The other side broke the protocol. Check that the address is a Kimberlite server of a matching version. */
+/** The peer violated the protocol. Check that the address belongs to a Kimberlite server with a compatible version. */
 export class ProtocolError extends KimberliteError {
   declare readonly code: 'PROTOCOL';
 
@@ -465,7 +465,7 @@ export class ProtocolError extends KimberliteError {
       name: 'ProtocolError',
       code: 'PROTOCOL',
       number: 22,
-      meaning: "The other side broke the protocol.",
+      meaning: "The peer violated the protocol.",
       retryable: false,
       helpUrl: `${ERROR_PAGES}PROTOCOL.html`,
     };
@@ -473,7 +473,7 @@ export class ProtocolError extends KimberliteError {
   }
 }
 
-/** The disk or the data folder failed. See the detail: free space, permissions, or another process that holds the folder. */
+/** A disk or data directory operation failed. See the error detail. Check free space, permissions, and whether another process has locked the directory. */
 export class StorageError extends KimberliteError {
   declare readonly code: 'STORAGE';
 
@@ -483,7 +483,7 @@ export class StorageError extends KimberliteError {
       name: 'StorageError',
       code: 'STORAGE',
       number: 23,
-      meaning: "The disk or the data folder failed.",
+      meaning: "A disk or data directory operation failed.",
       retryable: false,
       helpUrl: `${ERROR_PAGES}STORAGE.html`,
     };
@@ -491,7 +491,7 @@ export class StorageError extends KimberliteError {
   }
 }
 
-/** The server has no room for this request now. Try again after a moment. */
+/** The server is temporarily overloaded. Retry after a short delay. */
 export class OverloadedError extends KimberliteError {
   declare readonly code: 'OVERLOADED';
 
@@ -501,7 +501,7 @@ export class OverloadedError extends KimberliteError {
       name: 'OverloadedError',
       code: 'OVERLOADED',
       number: 24,
-      meaning: "The server has no room for this request now.",
+      meaning: "The server is temporarily overloaded.",
       retryable: true,
       helpUrl: `${ERROR_PAGES}OVERLOADED.html`,
     };
@@ -509,7 +509,7 @@ export class OverloadedError extends KimberliteError {
   }
 }
 
-/** The process was forked after the library was used. Fork before the parent first uses the library, whatever it closes, or exec in the child. */
+/** The process was forked after the library was used. Fork before using the library, or exec in the child. Closing clients is not enough. */
 export class ForkedError extends KimberliteError {
   declare readonly code: 'FORKED';
 
@@ -527,7 +527,7 @@ export class ForkedError extends KimberliteError {
   }
 }
 
-/** A defect inside Kimberlite was caught; this call failed. Report it with the detail and the log. */
+/** The call failed because of a bug in Kimberlite. Report the bug, including the error detail and the log. */
 export class PanicError extends KimberliteError {
   declare readonly code: 'PANIC';
 
@@ -537,7 +537,7 @@ export class PanicError extends KimberliteError {
       name: 'PanicError',
       code: 'PANIC',
       number: 26,
-      meaning: "A defect inside Kimberlite was caught; this call failed.",
+      meaning: "The call failed because of a bug in Kimberlite.",
       retryable: false,
       helpUrl: `${ERROR_PAGES}PANIC.html`,
     };
@@ -545,7 +545,7 @@ export class PanicError extends KimberliteError {
   }
 }
 
-/** Two parts have incompatible versions. Install matching versions; the detail names both. */
+/** Two components have incompatible versions. Install matching versions. The error detail lists both. */
 export class VersionMismatchError extends KimberliteError {
   declare readonly code: 'VERSION_MISMATCH';
 
@@ -555,7 +555,7 @@ export class VersionMismatchError extends KimberliteError {
       name: 'VersionMismatchError',
       code: 'VERSION_MISMATCH',
       number: 27,
-      meaning: "Two parts have incompatible versions.",
+      meaning: "Two components have incompatible versions.",
       retryable: false,
       helpUrl: `${ERROR_PAGES}VERSION_MISMATCH.html`,
     };
@@ -563,7 +563,7 @@ export class VersionMismatchError extends KimberliteError {
   }
 }
 
-/** Stored data is damaged. Restore the part that the detail names from a backup. */
+/** Stored data is damaged. Use a backup to restore the data named in the error detail. */
 export class CorruptionError extends KimberliteError {
   declare readonly code: 'CORRUPTION';
 
@@ -581,7 +581,7 @@ export class CorruptionError extends KimberliteError {
   }
 }
 
-/** The producer of this append has expired, so the outcome can no longer be determined. Read the stream to see whether the events are there. */
+/** The producer of this append has expired, so the outcome can no longer be determined. Read the stream to check whether the events were committed. */
 export class ProducerExpiredError extends KimberliteError {
   declare readonly code: 'PRODUCER_EXPIRED';
 
@@ -599,7 +599,7 @@ export class ProducerExpiredError extends KimberliteError {
   }
 }
 
-/** The named reader has another owner, or was deleted. Open it again: that waits until the other owner has closed it or has been silent for seconds. */
+/** The named reader has another owner, or was deleted. Reopen the reader. The call waits until the other owner closes it or is unresponsive for a few seconds. */
 export class ReaderTakenError extends KimberliteError {
   declare readonly code: 'READER_TAKEN';
 
@@ -662,23 +662,23 @@ export const Limit = {
   ATTRIBUTE_BYTES: 255,
   /** Bytes of JSON in an event's metadata. */
   METADATA_BYTES: 16384,
-  /** Appends and conditions of one transaction. Its events together have the limits of one append. */
+  /** Appends and conditions in one transaction. The limits of one append apply to its combined events. */
   TRANSACTION_STREAMS: 256,
-  /** Types of one filter; the same for its subjects. */
+  /** Event types in one filter; also applies to subjects. */
   FILTER_VALUES: 256,
-  /** Named readers of one tenant. */
+  /** Named readers per tenant. */
   READERS_PER_TENANT: 1024,
-  /** Bytes of event data and attributes in one read result, unless its one event is larger; a read that asks for more gets this. */
+  /** Bytes of event data and attributes in one read result, unless a single event is larger. Larger requests are capped. */
   READ_BYTES: 16777216,
   /** Body and payload of one request frame. */
   REQUEST_FRAME_BYTES: 17825792,
   /** Body and payload of one frame before authentication. */
   UNAUTHENTICATED_FRAME_BYTES: 65536,
-  /** Payload of one response frame; larger answers continue in further frames. */
+  /** Payload of one response frame; larger responses span multiple frames. */
   RESPONSE_PAYLOAD_BYTES: 262144,
   /** Body of one response frame. */
   RESPONSE_BODY_BYTES: 4194304,
-  /** Payload bytes of one answer that a server sends before it waits for credit. */
+  /** Payload bytes of one response that a server sends before it waits for credit. */
   INITIAL_CREDIT_BYTES: 1048576,
   /** Bytes of UTF-8 in a stream's name; at least 1. */
   STREAM_NAME_BYTES: 255,
@@ -688,46 +688,46 @@ export const Limit = {
   SQL_BYTES: 1048576,
   /** Parameters of one statement. */
   QUERY_PARAMS: 32766,
-  /** Appends of one producer whose outcome is not yet known. */
+  /** Appends per producer whose outcome is not yet known. */
   OUTSTANDING_APPENDS: 1024,
-  /** Append outcomes that a log remembers for exactly-once; idle producers' make room, then appends are OVERLOADED. */
+  /** Append outcomes retained for deduplication. Idle producers are evicted first, then appends fail with OVERLOADED. */
   REMEMBERED_OUTCOMES: 262144,
-  /** Producers that a tenant may have open; idle ones make room. */
+  /** Open producers per tenant; idle ones are evicted. */
   PRODUCERS_PER_TENANT: 65536,
-  /** Streams in one answer of list_streams. */
+  /** Streams in one list_streams response. */
   LIST_STREAMS: 4096,
   /** Elements of one list inside a message. */
   LIST_ELEMENTS: 65536,
-  /** Addresses that one client takes. */
+  /** Addresses per client. */
   ADDRESSES: 64,
-  /** Requests under way on one connection; more are OVERLOADED. */
+  /** Concurrent requests per connection; more fail with OVERLOADED. */
   INFLIGHT_REQUESTS: 4096,
 } as const;
 
 /** The options of a client. */
 export interface ClientOptions {
-  /** The deadline of a call without one of its own. In ms. Default: 30000. */
+  /** The timeout for calls that do not set their own. In ms. Default: 30000. */
   timeoutMs?: number | undefined;
-  /** How long connecting may take in all, every address included. In ms. Default: 10000. */
+  /** The total time allowed for connecting, across all addresses. In ms. Default: 10000. */
   connectTimeoutMs?: number | undefined;
-  /** Connections to keep to the server in use. Appends of one stream share one. In connections. Default: 2. */
+  /** Connections to the current server. Appends to one stream share a connection. In connections. Default: 2. */
   poolConnections?: number | undefined;
-  /** The most that one answer may hold in memory; larger ones need a cursor or an iterator. In bytes. Default: 67108864. */
+  /** The memory limit for one response. Use a cursor or an iterator for larger results. In bytes. Default: 67108864. */
   maxResponseBytes?: number | undefined;
-  /** Bytes that a subscription receives ahead of its reader. In bytes. Default: 4194304. */
+  /** The number of bytes that a subscription prefetches. In bytes. Default: 4194304. */
   subscriptionBufferBytes?: number | undefined;
-  /** An idle connection is pinged after this long, and dropped when no answer comes within as long again. In ms. Default: 15000. */
+  /** Idle time before a connection is pinged. It is closed if no response arrives within the same interval. In ms. Default: 15000. */
   keepaliveMs?: number | undefined;
-  /** The first pause before an address is tried again; it doubles up to 40 times this, with jitter. In ms. Default: 50. */
+  /** The initial delay before retrying an address. It doubles, with jitter, up to 40 times this value. In ms. Default: 50. */
   reconnectBackoffMs?: number | undefined;
-  /** A PEM file of certificate authorities for `tls://` addresses; empty: the system's. Default: "". */
+  /** A PEM file of CA certificates for `tls://` addresses; defaults to the system's. Default: "". */
   tlsCaFile?: string | undefined;
-  /** A PEM file with the client's certificate chain, for servers that ask for one. Default: "". */
+  /** A PEM file with the client's certificate chain, for servers that require one. Default: "". */
   tlsClientCertFile?: string | undefined;
   /** A PEM file with the private key of tls_client_cert_file. Default: "". */
   tlsClientKeyFile?: string | undefined;
-  /** The name that the server's certificate must carry; empty: the host of the address. Default: "". */
+  /** The name required in the server's certificate; defaults to the address's host. Default: "". */
   tlsServerName?: string | undefined;
-  /** The client's name in the server's log; empty: the SDK's name. Default: "". */
+  /** The client's name in the server's log; defaults to the SDK's name. Default: "". */
   clientName?: string | undefined;
 }

@@ -11,22 +11,22 @@
 namespace kimberlite {
 inline namespace KIMBERLITE_MODE {
 
-/// A required pointer is null. Pass a valid pointer for the argument that the detail names.
+/// A required pointer is null. Pass a valid pointer for the argument named in the error detail.
 class NullPointerError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit NullPointerError(Error error) : Error(std::move(error)) {}
 };
 
-/// A string is not valid UTF-8. Encode the argument that the detail names as UTF-8.
+/// A string is not valid UTF-8. Use UTF-8 for the argument named in the error detail.
 class InvalidUtf8Error final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit InvalidUtf8Error(Error error) : Error(std::move(error)) {}
 };
 
-/// No server could be reached. Check the addresses, that the server runs, and the network; the
-/// detail names each address tried.
+/// No server could be reached. Check the addresses and the network, and that the server is running.
+/// The error detail lists each address tried.
 class ConnectionFailedError final : public Error {
  public:
   /// Made by the library, and by tests.
@@ -40,7 +40,8 @@ class StreamNotFoundError final : public Error {
   explicit StreamNotFoundError(Error error) : Error(std::move(error)) {}
 };
 
-/// The token does not allow this. Use a token with the role and tenant that the detail names.
+/// The token does not allow this operation. Use a token with the role and tenant named in the error
+/// detail.
 class PermissionDeniedError final : public Error {
  public:
   /// Made by the library, and by tests.
@@ -54,30 +55,30 @@ class InvalidDataClassError final : public Error {
   explicit InvalidDataClassError(Error error) : Error(std::move(error)) {}
 };
 
-/// The offset lies beyond the end of the stream. Read from an offset no larger than the stream's
-/// next offset, which the detail names.
+/// The offset is past the end of the stream. Read from an offset no larger than the stream's next
+/// offset, given in the error detail.
 class OffsetOutOfRangeError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit OffsetOutOfRangeError(Error error) : Error(std::move(error)) {}
 };
 
-/// The SQL statement is not valid. Correct the statement at the place that the detail names.
+/// The SQL statement is not valid. Correct the statement at the location given in the error detail.
 class QuerySyntaxError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit QuerySyntaxError(Error error) : Error(std::move(error)) {}
 };
 
-/// The SQL statement failed while it ran. See the detail; statements are read-only and bounded in
-/// time, memory and rows.
+/// The SQL statement failed during execution. See the error detail. Statements are read-only and
+/// have time, memory and row limits.
 class QueryExecutionError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit QueryExecutionError(Error error) : Error(std::move(error)) {}
 };
 
-/// The tenant does not exist. Create the tenant, or check its number.
+/// The tenant does not exist. Create the tenant, or check its id.
 class TenantNotFoundError final : public Error {
  public:
   /// Made by the library, and by tests.
@@ -91,22 +92,23 @@ class AuthFailedError final : public Error {
   explicit AuthFailedError(Error error) : Error(std::move(error)) {}
 };
 
-/// The deadline passed before the call was done. Give the call more time. An append may still have
-/// happened: settle it with its key.
+/// The deadline expired before the call completed. Increase the timeout. An append may have
+/// committed; retry it with the same key.
 class TimeoutError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit TimeoutError(Error error) : Error(std::move(error)) {}
 };
 
-/// Kimberlite has an internal error. Report it with the detail and the log.
+/// An internal error occurred in Kimberlite. Report the bug, including the error detail and the
+/// log.
 class InternalError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit InternalError(Error error) : Error(std::move(error)) {}
 };
 
-/// The database could not be reached, or the connection was lost during its answer; nothing was
+/// The database could not be reached, or the connection was lost during the response; nothing was
 /// changed. Try again later.
 class ClusterUnavailableError final : public Error {
  public:
@@ -114,105 +116,107 @@ class ClusterUnavailableError final : public Error {
   explicit ClusterUnavailableError(Error error) : Error(std::move(error)) {}
 };
 
-/// An error that this version does not know. See the detail, or use a newer version of the SDK.
+/// This version does not recognize the error. See the error detail, or upgrade the SDK.
 class UnknownError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit UnknownError(Error error) : Error(std::move(error)) {}
 };
 
-/// The stream's next offset is not the expected one. Read what was appended meanwhile, then append
-/// with the offset that the detail names.
+/// The stream's next offset does not match the expected offset. Read the newly appended events,
+/// then retry with the offset given in the error detail.
 class OffsetMismatchError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit OffsetMismatchError(Error error) : Error(std::move(error)) {}
 };
 
-/// A stream of this name exists with another data class. Use another name, or the data class that
-/// the detail names.
+/// A stream with this name exists with a different data class. Use a different name, or the data
+/// class given in the error detail.
 class StreamExistsError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit StreamExistsError(Error error) : Error(std::move(error)) {}
 };
 
-/// An argument is not valid. Correct the argument that the detail names.
+/// An argument is not valid. Correct the argument named in the error detail.
 class InvalidArgumentError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit InvalidArgumentError(Error error) : Error(std::move(error)) {}
 };
 
-/// A limit was exceeded. Stay within the bound that the detail names.
+/// A limit was exceeded. Stay within the limit given in the error detail.
 class LimitExceededError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit LimitExceededError(Error error) : Error(std::move(error)) {}
 };
 
-/// The client, cursor or subscription is closed. Open a new one. An append under way at the close
-/// may still have happened: settle it with its key.
+/// The client, cursor or subscription is closed. Open a new one. An append that was pending at
+/// close may have committed; retry it with the same key.
 class ClosedError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit ClosedError(Error error) : Error(std::move(error)) {}
 };
 
-/// The call was cancelled. Nothing to do. An append may still have happened: settle it with its
-/// key.
+/// The call was cancelled. An append may have committed; retry it with the same key. Other calls
+/// need no action.
 class CancelledError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit CancelledError(Error error) : Error(std::move(error)) {}
 };
 
-/// The other side broke the protocol. Check that the address is a Kimberlite server of a matching
-/// version.
+/// The peer violated the protocol. Check that the address belongs to a Kimberlite server with a
+/// compatible version.
 class ProtocolError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit ProtocolError(Error error) : Error(std::move(error)) {}
 };
 
-/// The disk or the data folder failed. See the detail: free space, permissions, or another process
-/// that holds the folder.
+/// A disk or data directory operation failed. See the error detail. Check free space, permissions,
+/// and whether another process has locked the directory.
 class StorageError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit StorageError(Error error) : Error(std::move(error)) {}
 };
 
-/// The server has no room for this request now. Try again after a moment.
+/// The server is temporarily overloaded. Retry after a short delay.
 class OverloadedError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit OverloadedError(Error error) : Error(std::move(error)) {}
 };
 
-/// The process was forked after the library was used. Fork before the parent first uses the
-/// library, whatever it closes, or exec in the child.
+/// The process was forked after the library was used. Fork before using the library, or exec in the
+/// child. Closing clients is not enough.
 class ForkedError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit ForkedError(Error error) : Error(std::move(error)) {}
 };
 
-/// A defect inside Kimberlite was caught; this call failed. Report it with the detail and the log.
+/// The call failed because of a bug in Kimberlite. Report the bug, including the error detail and
+/// the log.
 class PanicError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit PanicError(Error error) : Error(std::move(error)) {}
 };
 
-/// Two parts have incompatible versions. Install matching versions; the detail names both.
+/// Two components have incompatible versions. Install matching versions. The error detail lists
+/// both.
 class VersionMismatchError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit VersionMismatchError(Error error) : Error(std::move(error)) {}
 };
 
-/// Stored data is damaged. Restore the part that the detail names from a backup.
+/// Stored data is damaged. Use a backup to restore the data named in the error detail.
 class CorruptionError final : public Error {
  public:
   /// Made by the library, and by tests.
@@ -220,15 +224,15 @@ class CorruptionError final : public Error {
 };
 
 /// The producer of this append has expired, so the outcome can no longer be determined. Read the
-/// stream to see whether the events are there.
+/// stream to check whether the events were committed.
 class ProducerExpiredError final : public Error {
  public:
   /// Made by the library, and by tests.
   explicit ProducerExpiredError(Error error) : Error(std::move(error)) {}
 };
 
-/// The named reader has another owner, or was deleted. Open it again: that waits until the other
-/// owner has closed it or has been silent for seconds.
+/// The named reader has another owner, or was deleted. Reopen the reader. The call waits until the
+/// other owner closes it or is unresponsive for a few seconds.
 class ReaderTakenError final : public Error {
  public:
   /// Made by the library, and by tests.

@@ -22,7 +22,7 @@ inline constexpr const char *error_pages = "https://kimberlitedb.github.io/kimbe
 /// The port of a server where an address names none.
 inline constexpr std::uint16_t default_port = 5432;
 
-/// The class of a stream's data; decides what is audited.
+/// A stream's data classification, which controls auditing.
 enum class DataClass : std::uint8_t {
   /// Protected health information: every read and query is audited.
   PHI = 0,
@@ -46,11 +46,11 @@ constexpr const char *name(DataClass value) noexcept {
 enum class ValueType : std::uint32_t {
   /// A signed 64-bit integer.
   Int64 = 0,
-  /// UTF-8 text.
+  /// A UTF-8 string.
   String = 1,
-  /// Bytes.
+  /// A byte string.
   Bytes = 2,
-  /// A truth value; SQL sees 0 or 1.
+  /// A boolean; 0 or 1 in SQL.
   Bool = 3,
   /// No value.
   Null = 4,
@@ -71,17 +71,17 @@ constexpr const char *name(ValueType value) noexcept {
   return "unknown";
 }
 
-/// How important a log line is.
+/// The severity of a log message.
 enum class LogLevel : std::uint32_t {
-  /// Something failed and stays so.
+  /// A failure without recovery.
   Error = 1,
-  /// Something is wrong and was worked around.
+  /// A problem that was worked around.
   Warn = 2,
-  /// Something worth knowing.
+  /// An informational message.
   Info = 3,
-  /// Details for whoever looks for a fault.
+  /// Details for debugging.
   Debug = 4,
-  /// Everything.
+  /// The most detailed output.
   Trace = 5,
 };
 
@@ -99,80 +99,84 @@ constexpr const char *name(LogLevel value) noexcept {
 
 /// An error's number, the same in every language.
 enum class ErrorCode : std::uint32_t {
-  /// A required pointer is null. Pass a valid pointer for the argument that the detail names.
+  /// A required pointer is null. Pass a valid pointer for the argument named in the error detail.
   NullPointer = 1,
-  /// A string is not valid UTF-8. Encode the argument that the detail names as UTF-8.
+  /// A string is not valid UTF-8. Use UTF-8 for the argument named in the error detail.
   InvalidUtf8 = 2,
-  /// No server could be reached. Check the addresses, that the server runs, and the network; the
-  /// detail names each address tried.
+  /// No server could be reached. Check the addresses and the network, and that the server is
+  /// running. The error detail lists each address tried.
   ConnectionFailed = 3,
   /// The stream does not exist in this tenant. Create the stream, or check its id or name.
   StreamNotFound = 4,
-  /// The token does not allow this. Use a token with the role and tenant that the detail names.
+  /// The token does not allow this operation. Use a token with the role and tenant named in the
+  /// error detail.
   PermissionDenied = 5,
   /// The data class is unknown. Use PHI (0), NonPHI (1) or Deidentified (2).
   InvalidDataClass = 6,
-  /// The offset lies beyond the end of the stream. Read from an offset no larger than the stream's
-  /// next offset, which the detail names.
+  /// The offset is past the end of the stream. Read from an offset no larger than the stream's next
+  /// offset, given in the error detail.
   OffsetOutOfRange = 7,
-  /// The SQL statement is not valid. Correct the statement at the place that the detail names.
+  /// The SQL statement is not valid. Correct the statement at the location given in the error
+  /// detail.
   QuerySyntax = 8,
-  /// The SQL statement failed while it ran. See the detail; statements are read-only and bounded in
-  /// time, memory and rows.
+  /// The SQL statement failed during execution. See the error detail. Statements are read-only and
+  /// have time, memory and row limits.
   QueryExecution = 9,
-  /// The tenant does not exist. Create the tenant, or check its number.
+  /// The tenant does not exist. Create the tenant, or check its id.
   TenantNotFound = 10,
   /// The token is missing or unknown. Check the token.
   AuthFailed = 11,
-  /// The deadline passed before the call was done. Give the call more time. An append may still
-  /// have happened: settle it with its key.
+  /// The deadline expired before the call completed. Increase the timeout. An append may have
+  /// committed; retry it with the same key.
   Timeout = 12,
-  /// Kimberlite has an internal error. Report it with the detail and the log.
+  /// An internal error occurred in Kimberlite. Report the bug, including the error detail and the
+  /// log.
   Internal = 13,
-  /// The database could not be reached, or the connection was lost during its answer; nothing was
+  /// The database could not be reached, or the connection was lost during the response; nothing was
   /// changed. Try again later.
   ClusterUnavailable = 14,
-  /// An error that this version does not know. See the detail, or use a newer version of the SDK.
+  /// This version does not recognize the error. See the error detail, or upgrade the SDK.
   Unknown = 15,
-  /// The stream's next offset is not the expected one. Read what was appended meanwhile, then
-  /// append with the offset that the detail names.
+  /// The stream's next offset does not match the expected offset. Read the newly appended events,
+  /// then retry with the offset given in the error detail.
   OffsetMismatch = 16,
-  /// A stream of this name exists with another data class. Use another name, or the data class that
-  /// the detail names.
+  /// A stream with this name exists with a different data class. Use a different name, or the data
+  /// class given in the error detail.
   StreamExists = 17,
-  /// An argument is not valid. Correct the argument that the detail names.
+  /// An argument is not valid. Correct the argument named in the error detail.
   InvalidArgument = 18,
-  /// A limit was exceeded. Stay within the bound that the detail names.
+  /// A limit was exceeded. Stay within the limit given in the error detail.
   LimitExceeded = 19,
-  /// The client, cursor or subscription is closed. Open a new one. An append under way at the close
-  /// may still have happened: settle it with its key.
+  /// The client, cursor or subscription is closed. Open a new one. An append that was pending at
+  /// close may have committed; retry it with the same key.
   Closed = 20,
-  /// The call was cancelled. Nothing to do. An append may still have happened: settle it with its
-  /// key.
+  /// The call was cancelled. An append may have committed; retry it with the same key. Other calls
+  /// need no action.
   Cancelled = 21,
-  /// The other side broke the protocol. Check that the address is a Kimberlite server of a matching
-  /// version.
+  /// The peer violated the protocol. Check that the address belongs to a Kimberlite server with a
+  /// compatible version.
   Protocol = 22,
-  /// The disk or the data folder failed. See the detail: free space, permissions, or another
-  /// process that holds the folder.
+  /// A disk or data directory operation failed. See the error detail. Check free space,
+  /// permissions, and whether another process has locked the directory.
   Storage = 23,
-  /// The server has no room for this request now. Try again after a moment.
+  /// The server is temporarily overloaded. Retry after a short delay.
   Overloaded = 24,
-  /// The process was forked after the library was used. Fork before the parent first uses the
-  /// library, whatever it closes, or exec in the child.
+  /// The process was forked after the library was used. Fork before using the library, or exec in
+  /// the child. Closing clients is not enough.
   Forked = 25,
-  /// A defect inside Kimberlite was caught; this call failed. Report it with the detail and the
-  /// log.
+  /// The call failed because of a bug in Kimberlite. Report the bug, including the error detail and
+  /// the log.
   Panic = 26,
-  /// Two parts have incompatible versions. Install matching versions; the detail names both.
+  /// Two components have incompatible versions. Install matching versions. The error detail lists
+  /// both.
   VersionMismatch = 27,
-  /// Stored data is damaged. Restore the part that the detail names from a backup.
+  /// Stored data is damaged. Use a backup to restore the data named in the error detail.
   Corruption = 28,
   /// The producer of this append has expired, so the outcome can no longer be determined. Read the
-  /// stream to see whether the events are there.
+  /// stream to check whether the events were committed.
   ProducerExpired = 29,
-  /// The named reader has another owner, or was deleted. Open it again: that waits until the other
-  /// owner has closed it or has been silent for seconds.
+  /// The named reader has another owner, or was deleted. Reopen the reader. The call waits until
+  /// the other owner closes it or is unresponsive for a few seconds.
   ReaderTaken = 30,
 };
 
@@ -190,24 +194,25 @@ inline constexpr std::uint64_t batch_bytes = 16777216;
 inline constexpr std::uint64_t attribute_bytes = 255;
 /// Bytes of JSON in an event's metadata.
 inline constexpr std::uint64_t metadata_bytes = 16384;
-/// Appends and conditions of one transaction. Its events together have the limits of one append.
+/// Appends and conditions in one transaction. The limits of one append apply to its combined
+/// events.
 inline constexpr std::uint64_t transaction_streams = 256;
-/// Types of one filter; the same for its subjects.
+/// Event types in one filter; also applies to subjects.
 inline constexpr std::uint64_t filter_values = 256;
-/// Named readers of one tenant.
+/// Named readers per tenant.
 inline constexpr std::uint64_t readers_per_tenant = 1024;
-/// Bytes of event data and attributes in one read result, unless its one event is larger; a read
-/// that asks for more gets this.
+/// Bytes of event data and attributes in one read result, unless a single event is larger. Larger
+/// requests are capped.
 inline constexpr std::uint64_t read_bytes = 16777216;
 /// Body and payload of one request frame.
 inline constexpr std::uint64_t request_frame_bytes = 17825792;
 /// Body and payload of one frame before authentication.
 inline constexpr std::uint64_t unauthenticated_frame_bytes = 65536;
-/// Payload of one response frame; larger answers continue in further frames.
+/// Payload of one response frame; larger responses span multiple frames.
 inline constexpr std::uint64_t response_payload_bytes = 262144;
 /// Body of one response frame.
 inline constexpr std::uint64_t response_body_bytes = 4194304;
-/// Payload bytes of one answer that a server sends before it waits for credit.
+/// Payload bytes of one response that a server sends before it waits for credit.
 inline constexpr std::uint64_t initial_credit_bytes = 1048576;
 /// Bytes of UTF-8 in a stream's name; at least 1.
 inline constexpr std::uint64_t stream_name_bytes = 255;
@@ -217,20 +222,20 @@ inline constexpr std::uint64_t token_bytes = 4096;
 inline constexpr std::uint64_t sql_bytes = 1048576;
 /// Parameters of one statement.
 inline constexpr std::uint64_t query_params = 32766;
-/// Appends of one producer whose outcome is not yet known.
+/// Appends per producer whose outcome is not yet known.
 inline constexpr std::uint64_t outstanding_appends = 1024;
-/// Append outcomes that a log remembers for exactly-once; idle producers' make room, then appends
-/// are OVERLOADED.
+/// Append outcomes retained for deduplication. Idle producers are evicted first, then appends fail
+/// with OVERLOADED.
 inline constexpr std::uint64_t remembered_outcomes = 262144;
-/// Producers that a tenant may have open; idle ones make room.
+/// Open producers per tenant; idle ones are evicted.
 inline constexpr std::uint64_t producers_per_tenant = 65536;
-/// Streams in one answer of list_streams.
+/// Streams in one list_streams response.
 inline constexpr std::uint64_t list_streams = 4096;
 /// Elements of one list inside a message.
 inline constexpr std::uint64_t list_elements = 65536;
-/// Addresses that one client takes.
+/// Addresses per client.
 inline constexpr std::uint64_t addresses = 64;
-/// Requests under way on one connection; more are OVERLOADED.
+/// Concurrent requests per connection; more fail with OVERLOADED.
 inline constexpr std::uint64_t inflight_requests = 4096;
 
 }  // namespace limits
@@ -245,30 +250,31 @@ struct Options {
   std::uint64_t tenant_id = 1;
   /// What the server's administrator gave out; an embedded database needs none.
   std::string auth_token{};
-  /// The deadline of a call without one of its own.
+  /// The timeout for calls that do not set their own.
   std::chrono::milliseconds timeout{30000};
-  /// How long connecting may take in all, every address included.
+  /// The total time allowed for connecting, across all addresses.
   std::chrono::milliseconds connect_timeout{10000};
-  /// Connections to keep to the server in use. Appends of one stream share one.
+  /// Connections to the current server. Appends to one stream share a connection.
   std::uint64_t pool_connections = 2;
-  /// The most that one answer may hold in memory; larger ones need a cursor or an iterator.
+  /// The memory limit for one response. Use a cursor or an iterator for larger results.
   std::uint64_t max_response_bytes = 67108864;
-  /// Bytes that a subscription receives ahead of its reader.
+  /// The number of bytes that a subscription prefetches.
   std::uint64_t subscription_buffer_bytes = 4194304;
-  /// An idle connection is pinged after this long, and dropped when no answer comes within as long
-  /// again.
+  /// Idle time before a connection is pinged. It is closed if no response arrives within the same
+  /// interval.
   std::chrono::milliseconds keepalive{15000};
-  /// The first pause before an address is tried again; it doubles up to 40 times this, with jitter.
+  /// The initial delay before retrying an address. It doubles, with jitter, up to 40 times this
+  /// value.
   std::chrono::milliseconds reconnect_backoff{50};
-  /// A PEM file of certificate authorities for `tls://` addresses; empty: the system's.
+  /// A PEM file of CA certificates for `tls://` addresses; defaults to the system's.
   std::string tls_ca_file{};
-  /// A PEM file with the client's certificate chain, for servers that ask for one.
+  /// A PEM file with the client's certificate chain, for servers that require one.
   std::string tls_client_cert_file{};
   /// A PEM file with the private key of tls_client_cert_file.
   std::string tls_client_key_file{};
-  /// The name that the server's certificate must carry; empty: the host of the address.
+  /// The name required in the server's certificate; defaults to the address's host.
   std::string tls_server_name{};
-  /// The client's name in the server's log; empty: the SDK's name.
+  /// The client's name in the server's log; defaults to the SDK's name.
   std::string client_name{};
 
   /// Hands each option to `visit`, with its name in the contract.

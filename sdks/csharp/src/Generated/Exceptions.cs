@@ -2,8 +2,8 @@
 
 namespace Kimberlite.Client
 {
-    /// <summary>A required pointer is null. Pass a valid pointer for the argument that the detail
-    /// names.</summary>
+    /// <summary>A required pointer is null. Pass a valid pointer for the argument named in the
+    /// error detail.</summary>
     public sealed class NullArgumentException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -18,8 +18,8 @@ namespace Kimberlite.Client
             "A required pointer is null.";
     }
 
-    /// <summary>A string is not valid UTF-8. Encode the argument that the detail names as
-    /// UTF-8.</summary>
+    /// <summary>A string is not valid UTF-8. Use UTF-8 for the argument named in the error
+    /// detail.</summary>
     public sealed class InvalidUtf8Exception : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -34,8 +34,8 @@ namespace Kimberlite.Client
             "A string is not valid UTF-8.";
     }
 
-    /// <summary>No server could be reached. Check the addresses, that the server runs, and the
-    /// network; the detail names each address tried.</summary>
+    /// <summary>No server could be reached. Check the addresses and the network, and that the
+    /// server is running. The error detail lists each address tried.</summary>
     public sealed class ConnectionFailedException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -66,8 +66,8 @@ namespace Kimberlite.Client
             "The stream does not exist in this tenant.";
     }
 
-    /// <summary>The token does not allow this. Use a token with the role and tenant that the detail
-    /// names.</summary>
+    /// <summary>The token does not allow this operation. Use a token with the role and tenant named
+    /// in the error detail.</summary>
     public sealed class PermissionDeniedException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -79,7 +79,7 @@ namespace Kimberlite.Client
             : base(failure, "PERMISSION_DENIED", Meaning) { }
 
         private const string Meaning =
-            "The token does not allow this.";
+            "The token does not allow this operation.";
     }
 
     /// <summary>The data class is unknown. Use PHI (0), NonPHI (1) or Deidentified (2).</summary>
@@ -97,8 +97,8 @@ namespace Kimberlite.Client
             "The data class is unknown.";
     }
 
-    /// <summary>The offset lies beyond the end of the stream. Read from an offset no larger than
-    /// the stream's next offset, which the detail names.</summary>
+    /// <summary>The offset is past the end of the stream. Read from an offset no larger than the
+    /// stream's next offset, given in the error detail.</summary>
     public sealed class OffsetOutOfRangeException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -110,11 +110,11 @@ namespace Kimberlite.Client
             : base(failure, "OFFSET_OUT_OF_RANGE", Meaning) { }
 
         private const string Meaning =
-            "The offset lies beyond the end of the stream.";
+            "The offset is past the end of the stream.";
     }
 
-    /// <summary>The SQL statement is not valid. Correct the statement at the place that the detail
-    /// names.</summary>
+    /// <summary>The SQL statement is not valid. Correct the statement at the location given in the
+    /// error detail.</summary>
     public sealed class QuerySyntaxException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -129,8 +129,8 @@ namespace Kimberlite.Client
             "The SQL statement is not valid.";
     }
 
-    /// <summary>The SQL statement failed while it ran. See the detail; statements are read-only and
-    /// bounded in time, memory and rows.</summary>
+    /// <summary>The SQL statement failed during execution. See the error detail. Statements are
+    /// read-only and have time, memory and row limits.</summary>
     public sealed class QueryExecutionException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -142,10 +142,10 @@ namespace Kimberlite.Client
             : base(failure, "QUERY_EXECUTION", Meaning) { }
 
         private const string Meaning =
-            "The SQL statement failed while it ran.";
+            "The SQL statement failed during execution.";
     }
 
-    /// <summary>The tenant does not exist. Create the tenant, or check its number.</summary>
+    /// <summary>The tenant does not exist. Create the tenant, or check its id.</summary>
     public sealed class TenantNotFoundException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -175,8 +175,8 @@ namespace Kimberlite.Client
             "The token is missing or unknown.";
     }
 
-    /// <summary>The deadline passed before the call was done. Give the call more time. An append
-    /// may still have happened: settle it with its key.</summary>
+    /// <summary>The deadline expired before the call completed. Increase the timeout. An append may
+    /// have committed; retry it with the same key.</summary>
     public sealed class TimedOutException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -188,10 +188,11 @@ namespace Kimberlite.Client
             : base(failure, "TIMEOUT", Meaning) { }
 
         private const string Meaning =
-            "The deadline passed before the call was done.";
+            "The deadline expired before the call completed.";
     }
 
-    /// <summary>Kimberlite has an internal error. Report it with the detail and the log.</summary>
+    /// <summary>An internal error occurred in Kimberlite. Report the bug, including the error
+    /// detail and the log.</summary>
     public sealed class InternalException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -203,10 +204,10 @@ namespace Kimberlite.Client
             : base(failure, "INTERNAL", Meaning) { }
 
         private const string Meaning =
-            "Kimberlite has an internal error.";
+            "An internal error occurred in Kimberlite.";
     }
 
-    /// <summary>The database could not be reached, or the connection was lost during its answer;
+    /// <summary>The database could not be reached, or the connection was lost during the response;
     /// nothing was changed. Try again later.</summary>
     public sealed class ClusterUnavailableException : KimberliteException
     {
@@ -219,11 +220,11 @@ namespace Kimberlite.Client
             : base(failure, "CLUSTER_UNAVAILABLE", Meaning) { }
 
         private const string Meaning =
-            "The database could not be reached, or the connection was lost during its answer; nothing was changed.";
+            "The database could not be reached, or the connection was lost during the response; nothing was changed.";
     }
 
-    /// <summary>An error that this version does not know. See the detail, or use a newer version of
-    /// the SDK.</summary>
+    /// <summary>This version does not recognize the error. See the error detail, or upgrade the
+    /// SDK.</summary>
     public sealed class UnknownException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -235,11 +236,11 @@ namespace Kimberlite.Client
             : base(failure, "UNKNOWN", Meaning) { }
 
         private const string Meaning =
-            "An error that this version does not know.";
+            "This version does not recognize the error.";
     }
 
-    /// <summary>The stream's next offset is not the expected one. Read what was appended meanwhile,
-    /// then append with the offset that the detail names.</summary>
+    /// <summary>The stream's next offset does not match the expected offset. Read the newly
+    /// appended events, then retry with the offset given in the error detail.</summary>
     public sealed class OffsetMismatchException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -251,11 +252,11 @@ namespace Kimberlite.Client
             : base(failure, "OFFSET_MISMATCH", Meaning) { }
 
         private const string Meaning =
-            "The stream's next offset is not the expected one.";
+            "The stream's next offset does not match the expected offset.";
     }
 
-    /// <summary>A stream of this name exists with another data class. Use another name, or the data
-    /// class that the detail names.</summary>
+    /// <summary>A stream with this name exists with a different data class. Use a different name,
+    /// or the data class given in the error detail.</summary>
     public sealed class StreamExistsException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -267,10 +268,10 @@ namespace Kimberlite.Client
             : base(failure, "STREAM_EXISTS", Meaning) { }
 
         private const string Meaning =
-            "A stream of this name exists with another data class.";
+            "A stream with this name exists with a different data class.";
     }
 
-    /// <summary>An argument is not valid. Correct the argument that the detail names.</summary>
+    /// <summary>An argument is not valid. Correct the argument named in the error detail.</summary>
     public sealed class InvalidArgumentException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -285,7 +286,7 @@ namespace Kimberlite.Client
             "An argument is not valid.";
     }
 
-    /// <summary>A limit was exceeded. Stay within the bound that the detail names.</summary>
+    /// <summary>A limit was exceeded. Stay within the limit given in the error detail.</summary>
     public sealed class LimitExceededException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -300,8 +301,8 @@ namespace Kimberlite.Client
             "A limit was exceeded.";
     }
 
-    /// <summary>The client, cursor or subscription is closed. Open a new one. An append under way
-    /// at the close may still have happened: settle it with its key.</summary>
+    /// <summary>The client, cursor or subscription is closed. Open a new one. An append that was
+    /// pending at close may have committed; retry it with the same key.</summary>
     public sealed class ClosedException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -316,8 +317,8 @@ namespace Kimberlite.Client
             "The client, cursor or subscription is closed.";
     }
 
-    /// <summary>The call was cancelled. Nothing to do. An append may still have happened: settle it
-    /// with its key.</summary>
+    /// <summary>The call was cancelled. An append may have committed; retry it with the same key.
+    /// Other calls need no action.</summary>
     public sealed class CallCancelledException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -332,8 +333,8 @@ namespace Kimberlite.Client
             "The call was cancelled.";
     }
 
-    /// <summary>The other side broke the protocol. Check that the address is a Kimberlite server of
-    /// a matching version.</summary>
+    /// <summary>The peer violated the protocol. Check that the address belongs to a Kimberlite
+    /// server with a compatible version.</summary>
     public sealed class ProtocolException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -345,11 +346,11 @@ namespace Kimberlite.Client
             : base(failure, "PROTOCOL", Meaning) { }
 
         private const string Meaning =
-            "The other side broke the protocol.";
+            "The peer violated the protocol.";
     }
 
-    /// <summary>The disk or the data folder failed. See the detail: free space, permissions, or
-    /// another process that holds the folder.</summary>
+    /// <summary>A disk or data directory operation failed. See the error detail. Check free space,
+    /// permissions, and whether another process has locked the directory.</summary>
     public sealed class StorageException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -361,10 +362,10 @@ namespace Kimberlite.Client
             : base(failure, "STORAGE", Meaning) { }
 
         private const string Meaning =
-            "The disk or the data folder failed.";
+            "A disk or data directory operation failed.";
     }
 
-    /// <summary>The server has no room for this request now. Try again after a moment.</summary>
+    /// <summary>The server is temporarily overloaded. Retry after a short delay.</summary>
     public sealed class OverloadedException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -376,11 +377,11 @@ namespace Kimberlite.Client
             : base(failure, "OVERLOADED", Meaning) { }
 
         private const string Meaning =
-            "The server has no room for this request now.";
+            "The server is temporarily overloaded.";
     }
 
-    /// <summary>The process was forked after the library was used. Fork before the parent first
-    /// uses the library, whatever it closes, or exec in the child.</summary>
+    /// <summary>The process was forked after the library was used. Fork before using the library,
+    /// or exec in the child. Closing clients is not enough.</summary>
     public sealed class ForkedException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -395,8 +396,8 @@ namespace Kimberlite.Client
             "The process was forked after the library was used.";
     }
 
-    /// <summary>A defect inside Kimberlite was caught; this call failed. Report it with the detail
-    /// and the log.</summary>
+    /// <summary>The call failed because of a bug in Kimberlite. Report the bug, including the error
+    /// detail and the log.</summary>
     public sealed class PanicException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -408,11 +409,11 @@ namespace Kimberlite.Client
             : base(failure, "PANIC", Meaning) { }
 
         private const string Meaning =
-            "A defect inside Kimberlite was caught; this call failed.";
+            "The call failed because of a bug in Kimberlite.";
     }
 
-    /// <summary>Two parts have incompatible versions. Install matching versions; the detail names
-    /// both.</summary>
+    /// <summary>Two components have incompatible versions. Install matching versions. The error
+    /// detail lists both.</summary>
     public sealed class VersionMismatchException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -424,11 +425,11 @@ namespace Kimberlite.Client
             : base(failure, "VERSION_MISMATCH", Meaning) { }
 
         private const string Meaning =
-            "Two parts have incompatible versions.";
+            "Two components have incompatible versions.";
     }
 
-    /// <summary>Stored data is damaged. Restore the part that the detail names from a
-    /// backup.</summary>
+    /// <summary>Stored data is damaged. Use a backup to restore the data named in the error
+    /// detail.</summary>
     public sealed class CorruptionException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -444,7 +445,7 @@ namespace Kimberlite.Client
     }
 
     /// <summary>The producer of this append has expired, so the outcome can no longer be
-    /// determined. Read the stream to see whether the events are there.</summary>
+    /// determined. Read the stream to check whether the events were committed.</summary>
     public sealed class ProducerExpiredException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -459,8 +460,8 @@ namespace Kimberlite.Client
             "The producer of this append has expired, so the outcome can no longer be determined.";
     }
 
-    /// <summary>The named reader has another owner, or was deleted. Open it again: that waits until
-    /// the other owner has closed it or has been silent for seconds.</summary>
+    /// <summary>The named reader has another owner, or was deleted. Reopen the reader. The call
+    /// waits until the other owner closes it or is unresponsive for a few seconds.</summary>
     public sealed class ReaderTakenException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>

@@ -6,14 +6,14 @@ namespace Kimberlite.Client
 {
     public sealed partial class KimberliteOptions
     {
-        /// <summary>The deadline of a call without one of its own. Default: 30000 ms.</summary>
+        /// <summary>The timeout for calls that do not set their own. Default: 30000 ms.</summary>
         public TimeSpan Timeout
         {
             get => Duration("timeout_ms", 30000);
             set => Set("timeout_ms", value);
         }
 
-        /// <summary>How long connecting may take in all, every address included. Default: 10000
+        /// <summary>The total time allowed for connecting, across all addresses. Default: 10000
         /// ms.</summary>
         public TimeSpan ConnectTimeout
         {
@@ -21,7 +21,7 @@ namespace Kimberlite.Client
             set => Set("connect_timeout_ms", value);
         }
 
-        /// <summary>Connections to keep to the server in use. Appends of one stream share one.
+        /// <summary>Connections to the current server. Appends to one stream share a connection.
         /// Default: 2 connections.</summary>
         public long PoolConnections
         {
@@ -29,15 +29,15 @@ namespace Kimberlite.Client
             set => Set("pool_connections", value);
         }
 
-        /// <summary>The most that one answer may hold in memory; larger ones need a cursor or an
-        /// iterator. Default: 67108864 bytes.</summary>
+        /// <summary>The memory limit for one response. Use a cursor or an iterator for larger
+        /// results. Default: 67108864 bytes.</summary>
         public long MaxResponseBytes
         {
             get => Number("max_response_bytes", 67108864);
             set => Set("max_response_bytes", value);
         }
 
-        /// <summary>Bytes that a subscription receives ahead of its reader. Default: 4194304
+        /// <summary>The number of bytes that a subscription prefetches. Default: 4194304
         /// bytes.</summary>
         public long SubscriptionBufferBytes
         {
@@ -45,23 +45,23 @@ namespace Kimberlite.Client
             set => Set("subscription_buffer_bytes", value);
         }
 
-        /// <summary>An idle connection is pinged after this long, and dropped when no answer comes
-        /// within as long again. Default: 15000 ms.</summary>
+        /// <summary>Idle time before a connection is pinged. It is closed if no response arrives
+        /// within the same interval. Default: 15000 ms.</summary>
         public TimeSpan Keepalive
         {
             get => Duration("keepalive_ms", 15000);
             set => Set("keepalive_ms", value);
         }
 
-        /// <summary>The first pause before an address is tried again; it doubles up to 40 times
-        /// this, with jitter. Default: 50 ms.</summary>
+        /// <summary>The initial delay before retrying an address. It doubles, with jitter, up to 40
+        /// times this value. Default: 50 ms.</summary>
         public TimeSpan ReconnectBackoff
         {
             get => Duration("reconnect_backoff_ms", 50);
             set => Set("reconnect_backoff_ms", value);
         }
 
-        /// <summary>A PEM file of certificate authorities for <c>tls://</c> addresses; empty: the
+        /// <summary>A PEM file of CA certificates for <c>tls://</c> addresses; defaults to the
         /// system's.</summary>
         public string TlsCaFile
         {
@@ -69,7 +69,7 @@ namespace Kimberlite.Client
             set => Set("tls_ca_file", value);
         }
 
-        /// <summary>A PEM file with the client's certificate chain, for servers that ask for
+        /// <summary>A PEM file with the client's certificate chain, for servers that require
         /// one.</summary>
         public string TlsClientCertFile
         {
@@ -84,15 +84,15 @@ namespace Kimberlite.Client
             set => Set("tls_client_key_file", value);
         }
 
-        /// <summary>The name that the server's certificate must carry; empty: the host of the
-        /// address.</summary>
+        /// <summary>The name required in the server's certificate; defaults to the address's
+        /// host.</summary>
         public string TlsServerName
         {
             get => Text("tls_server_name", "");
             set => Set("tls_server_name", value);
         }
 
-        /// <summary>The client's name in the server's log; empty: the SDK's name.</summary>
+        /// <summary>The client's name in the server's log; defaults to the SDK's name.</summary>
         public string ClientName
         {
             get => Text("client_name", "");

@@ -14,71 +14,68 @@ namespace Kimberlite.Client
         /// <summary>The site's folder with a page for each error.</summary>
         internal const string ErrorPages = "https://kimberlitedb.github.io/kimberlite/errors/";
 
-        /// <summary>The expected offset of an append that may land anywhere.</summary>
+        /// <summary>The expected offset of an unconditional append.</summary>
         internal const ulong AnyOffset = ulong.MaxValue;
 
-        /// <summary>Stands for no offset: first_bad_offset of a verification without
-        /// errors.</summary>
+        /// <summary>No offset: the first_bad_offset of a successful verification.</summary>
         internal const ulong NoOffset = ulong.MaxValue;
 
-        /// <summary>The timeout_ms of a wait without end, for kmb_queue_poll and the next page of a
+        /// <summary>A timeout_ms that never expires, for kmb_queue_poll and the next page of a
         /// subscription.</summary>
         internal const ulong Forever = ulong.MaxValue;
 
-        /// <summary>The position from which to follow only what is committed from now on.</summary>
+        /// <summary>The starting position that selects only new events.</summary>
         internal const ulong FromNow = ulong.MaxValue;
 
-        /// <summary>How long the owner of a named reader may be silent before another can take
+        /// <summary>How long a named reader's owner may be unresponsive before another can take
         /// over.</summary>
         internal const ulong ReaderLeaseMs = 4000;
 
-        /// <summary>Bytes of a hash.</summary>
+        /// <summary>The size of a hash in bytes.</summary>
         internal const int HashBytes = 32;
 
-        /// <summary>A flag of KmbCallOptions: a read or query may be answered by a member that lags
-        /// behind.</summary>
+        /// <summary>KmbCallOptions flag: a lagging member may serve the read or query.</summary>
         internal const uint CallStale = 1;
 
-        /// <summary>A flag of KmbDetail: a fresh call may succeed later and cannot
-        /// duplicate.</summary>
+        /// <summary>KmbDetail flag: a retry may succeed and cannot create duplicates.</summary>
         internal const uint DetailRetryable = 1;
 
-        /// <summary>A flag of KmbDetail: the append was sent, and whether it happened is unknown;
-        /// kmb_append_with_key with the detail's key and the same events settles it.</summary>
+        /// <summary>KmbDetail flag: the append was sent and may have committed. Retry with
+        /// kmb_append_with_key, passing the detail's key and the same events.</summary>
         internal const uint DetailOutcomeUnknown = 2;
 
-        /// <summary>A parameter that is text with an explicit length, in value.bytes; for text that
-        /// may hold a NUL. A cell never has this type: text cells are KMB_PARAM_STRING.</summary>
+        /// <summary>A string parameter with an explicit length, in value.bytes, which may contain
+        /// NUL. Cells never have this type: string cells are KMB_PARAM_STRING.</summary>
         internal const uint ParamText = 64;
 
-        /// <summary>A text or bytes cell of KmbCells begins at value &gt;&gt; KMB_CELL_OFFSET_SHIFT
-        /// in the heap; the bits below are its length.</summary>
+        /// <summary>A string or bytes cell of KmbCells starts at heap offset value &gt;&gt;
+        /// KMB_CELL_OFFSET_SHIFT; the lower bits are its length.</summary>
         internal const uint CellOffsetShift = 32;
 
-        /// <summary>An integer cell that is read as a time counts what its column's name ends with,
-        /// _ns, _us or _ms, else seconds. From this number on, the year 5138, an SDK refuses it
-        /// instead: it may be milliseconds.</summary>
+        /// <summary>An integer cell read as a time is in seconds, unless its column name ends in
+        /// _ns, _us or _ms. SDKs reject seconds at or above this value (the year 5138), which may
+        /// be milliseconds.</summary>
         internal const ulong TimeSecondsBelow = 100000000000;
 
-        /// <summary>From this number on an integer cell that is read as a time counts nanoseconds,
-        /// whatever its column is called.</summary>
+        /// <summary>At or above this value, an integer cell read as a time is in nanoseconds,
+        /// regardless of its column name.</summary>
         internal const ulong TimeNsFrom = 100000000000000000;
 
         /// <summary>Bytes that kmb_read_into writes for each event before the data: its timestamp
         /// and its length.</summary>
         internal const int ReadIntoEventBytes = 12;
 
-        /// <summary>How long closing a client waits by default, kmb_client_disconnect
-        /// included.</summary>
+        /// <summary>The default timeout for closing a client, also used by
+        /// kmb_client_disconnect.</summary>
         internal const ulong CloseTimeoutMs = 5000;
 
-        /// <summary>The longest deadline of a call, in milliseconds: a day.</summary>
+        /// <summary>The maximum timeout of a call, in milliseconds: one day.</summary>
         internal const ulong MaxTimeoutMs = 86400000;
 
-        /// <summary>The events that an SDK reads at once by default.</summary>
+        /// <summary>The default number of events per read in the SDKs.</summary>
         internal const ulong ReadEvents = 1000;
 
-        /// <summary>The events that an SDK's iterators read at a time by default.</summary>
+        /// <summary>The default number of events per page in SDK iterators.</summary>
         internal const ulong PageEvents = 10000;
 
         /// <summary>The client, cursor or subscription is closed.</summary>
@@ -99,13 +96,13 @@ namespace Kimberlite.Client
         /// <summary>A signed 64-bit integer.</summary>
         internal const uint ParamInt64 = 0;
 
-        /// <summary>UTF-8 text.</summary>
+        /// <summary>A UTF-8 string.</summary>
         internal const uint ParamString = 1;
 
-        /// <summary>Bytes.</summary>
+        /// <summary>A byte string.</summary>
         internal const uint ParamBytes = 2;
 
-        /// <summary>A truth value; SQL sees 0 or 1.</summary>
+        /// <summary>A boolean; 0 or 1 in SQL.</summary>
         internal const uint ParamBool = 3;
 
         /// <summary>No value.</summary>
@@ -114,23 +111,23 @@ namespace Kimberlite.Client
         /// <summary>A 64-bit floating-point number.</summary>
         internal const uint ParamFloat64 = 5;
 
-        /// <summary>What has happened: UTF-8 without control characters.</summary>
+        /// <summary>The event type: UTF-8 without control characters.</summary>
         internal const uint AttributeType = 1;
 
-        /// <summary>Whom or what it is about: UTF-8 without control characters.</summary>
+        /// <summary>The entity concerned: UTF-8 without control characters.</summary>
         internal const uint AttributeSubject = 2;
 
-        /// <summary>The writer's id for it: UTF-8 without control characters.</summary>
+        /// <summary>A writer-assigned id: UTF-8 without control characters.</summary>
         internal const uint AttributeEventId = 3;
 
-        /// <summary>When it happened: nanoseconds since the Unix epoch, as a signed integer of 8
-        /// bytes, little-endian.</summary>
+        /// <summary>When the event occurred: nanoseconds since the Unix epoch, as a signed 64-bit
+        /// little-endian integer.</summary>
         internal const uint AttributeTime = 4;
 
         /// <summary>A JSON object in UTF-8.</summary>
         internal const uint AttributeMetadata = 5;
 
-        /// <summary>The newest.</summary>
+        /// <summary>The latest snapshot.</summary>
         internal const uint AtNow = 0;
 
         /// <summary>As of a position.</summary>
@@ -139,19 +136,19 @@ namespace Kimberlite.Client
         /// <summary>As of a time in nanoseconds since the Unix epoch.</summary>
         internal const uint AtTimestamp = 2;
 
-        /// <summary>Something failed and stays so.</summary>
+        /// <summary>A failure without recovery.</summary>
         internal const uint LogLevelError = 1;
 
-        /// <summary>Something is wrong and was worked around.</summary>
+        /// <summary>A problem that was worked around.</summary>
         internal const uint LogLevelWarn = 2;
 
-        /// <summary>Something worth knowing.</summary>
+        /// <summary>An informational message.</summary>
         internal const uint LogLevelInfo = 3;
 
-        /// <summary>Details for whoever looks for a fault.</summary>
+        /// <summary>Details for debugging.</summary>
         internal const uint LogLevelDebug = 4;
 
-        /// <summary>Everything.</summary>
+        /// <summary>The most detailed output.</summary>
         internal const uint LogLevelTrace = 5;
 
         /// <summary>kmb_submit_connect; result: KmbClient.</summary>
@@ -188,7 +185,7 @@ namespace Kimberlite.Client
         /// <summary>kmb_submit_open_producer; values: producer id.</summary>
         internal const uint CompletionOpenProducer = 10;
 
-        /// <summary>kmb_submit_create_tenant; values: 1 where created.</summary>
+        /// <summary>kmb_submit_create_tenant; values: 1 if created.</summary>
         internal const uint CompletionCreateTenant = 11;
 
         /// <summary>kmb_submit_delete_tenant.</summary>
@@ -221,11 +218,10 @@ namespace Kimberlite.Client
         /// <summary>kmb_submit_reader_next; result: KmbPage, NULL at the end.</summary>
         internal const uint CompletionReaderNext = 67;
 
-        /// <summary>kmb_submit_subscription_next; result: KmbPage, NULL where none came in
-        /// time.</summary>
+        /// <summary>kmb_submit_subscription_next; result: KmbPage, NULL on timeout.</summary>
         internal const uint CompletionSubscriptionNext = 68;
 
-        /// <summary>kmb_subscription_watch: pages are there, or the subscription ended.</summary>
+        /// <summary>kmb_subscription_watch: pages are ready, or the subscription ended.</summary>
         internal const uint CompletionSubscriptionReady = 69;
 
         /// <summary>kmb_submit_close.</summary>

@@ -2,7 +2,7 @@
 
 namespace Kimberlite.Client
 {
-    /// <summary>The class of a stream's data; decides what is audited.</summary>
+    /// <summary>A stream's data classification, which controls auditing.</summary>
     public enum DataClass
     {
         /// <summary>Protected health information: every read and query is audited.</summary>
@@ -13,18 +13,18 @@ namespace Kimberlite.Client
         Deidentified = 2,
     }
 
-    /// <summary>How important a log line is.</summary>
+    /// <summary>The severity of a log message.</summary>
     public enum LogLevel
     {
-        /// <summary>Something failed and stays so.</summary>
+        /// <summary>A failure without recovery.</summary>
         Error = 1,
-        /// <summary>Something is wrong and was worked around.</summary>
+        /// <summary>A problem that was worked around.</summary>
         Warn = 2,
-        /// <summary>Something worth knowing.</summary>
+        /// <summary>An informational message.</summary>
         Info = 3,
-        /// <summary>Details for whoever looks for a fault.</summary>
+        /// <summary>Details for debugging.</summary>
         Debug = 4,
-        /// <summary>Everything.</summary>
+        /// <summary>The most detailed output.</summary>
         Trace = 5,
     }
 
@@ -47,18 +47,18 @@ namespace Kimberlite.Client
         /// <summary>Bytes of JSON in an event's metadata.</summary>
         public const int MetadataBytes = 16384;
 
-        /// <summary>Appends and conditions of one transaction. Its events together have the limits
-        /// of one append.</summary>
+        /// <summary>Appends and conditions in one transaction. The limits of one append apply to
+        /// its combined events.</summary>
         public const int TransactionStreams = 256;
 
-        /// <summary>Types of one filter; the same for its subjects.</summary>
+        /// <summary>Event types in one filter; also applies to subjects.</summary>
         public const int FilterValues = 256;
 
-        /// <summary>Named readers of one tenant.</summary>
+        /// <summary>Named readers per tenant.</summary>
         public const int ReadersPerTenant = 1024;
 
-        /// <summary>Bytes of event data and attributes in one read result, unless its one event is
-        /// larger; a read that asks for more gets this.</summary>
+        /// <summary>Bytes of event data and attributes in one read result, unless a single event is
+        /// larger. Larger requests are capped.</summary>
         public const int ReadBytes = 16777216;
 
         /// <summary>Body and payload of one request frame.</summary>
@@ -67,14 +67,13 @@ namespace Kimberlite.Client
         /// <summary>Body and payload of one frame before authentication.</summary>
         public const int UnauthenticatedFrameBytes = 65536;
 
-        /// <summary>Payload of one response frame; larger answers continue in further
-        /// frames.</summary>
+        /// <summary>Payload of one response frame; larger responses span multiple frames.</summary>
         public const int ResponsePayloadBytes = 262144;
 
         /// <summary>Body of one response frame.</summary>
         public const int ResponseBodyBytes = 4194304;
 
-        /// <summary>Payload bytes of one answer that a server sends before it waits for
+        /// <summary>Payload bytes of one response that a server sends before it waits for
         /// credit.</summary>
         public const int InitialCreditBytes = 1048576;
 
@@ -90,26 +89,26 @@ namespace Kimberlite.Client
         /// <summary>Parameters of one statement.</summary>
         public const int QueryParams = 32766;
 
-        /// <summary>Appends of one producer whose outcome is not yet known.</summary>
+        /// <summary>Appends per producer whose outcome is not yet known.</summary>
         public const int OutstandingAppends = 1024;
 
-        /// <summary>Append outcomes that a log remembers for exactly-once; idle producers' make
-        /// room, then appends are OVERLOADED.</summary>
+        /// <summary>Append outcomes retained for deduplication. Idle producers are evicted first,
+        /// then appends fail with OVERLOADED.</summary>
         public const int RememberedOutcomes = 262144;
 
-        /// <summary>Producers that a tenant may have open; idle ones make room.</summary>
+        /// <summary>Open producers per tenant; idle ones are evicted.</summary>
         public const int ProducersPerTenant = 65536;
 
-        /// <summary>Streams in one answer of list_streams.</summary>
+        /// <summary>Streams in one list_streams response.</summary>
         public const int ListStreams = 4096;
 
         /// <summary>Elements of one list inside a message.</summary>
         public const int ListElements = 65536;
 
-        /// <summary>Addresses that one client takes.</summary>
+        /// <summary>Addresses per client.</summary>
         public const int Addresses = 64;
 
-        /// <summary>Requests under way on one connection; more are OVERLOADED.</summary>
+        /// <summary>Concurrent requests per connection; more fail with OVERLOADED.</summary>
         public const int InflightRequests = 4096;
 
         /// <summary>The port of an address that names none.</summary>

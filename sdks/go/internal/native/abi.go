@@ -13,41 +13,41 @@ const SupportedABI = 1
 
 // Numbers that both sides must agree on.
 const (
-	// The expected offset of an append that may land anywhere.
+	// The expected offset of an unconditional append.
 	AnyOffset = 0xffffffffffffffff
-	// Stands for no offset: first_bad_offset of a verification without errors.
+	// No offset: the first_bad_offset of a successful verification.
 	NoOffset = 0xffffffffffffffff
-	// The timeout_ms of a wait without end, for kmb_queue_poll and the next page of a subscription.
+	// A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription.
 	Forever = 0xffffffffffffffff
-	// The position from which to follow only what is committed from now on.
+	// The starting position that selects only new events.
 	FromNow = 0xffffffffffffffff
-	// How long the owner of a named reader may be silent before another can take over.
+	// How long a named reader's owner may be unresponsive before another can take over.
 	ReaderLeaseMS = 0xfa0
-	// Bytes of a hash.
+	// The size of a hash in bytes.
 	HashBytes = 0x20
-	// A flag of KmbCallOptions: a read or query may be answered by a member that lags behind.
+	// KmbCallOptions flag: a lagging member may serve the read or query.
 	CallStale = 0x1
-	// A flag of KmbDetail: a fresh call may succeed later and cannot duplicate.
+	// KmbDetail flag: a retry may succeed and cannot create duplicates.
 	DetailRetryable = 0x1
-	// A flag of KmbDetail: the append was sent, and whether it happened is unknown; kmb_append_with_key with the detail's key and the same events settles it.
+	// KmbDetail flag: the append was sent and may have committed. Retry with kmb_append_with_key, passing the detail's key and the same events.
 	DetailOutcomeUnknown = 0x2
-	// A parameter that is text with an explicit length, in value.bytes; for text that may hold a NUL. A cell never has this type: text cells are KMB_PARAM_STRING.
+	// A string parameter with an explicit length, in value.bytes, which may contain NUL. Cells never have this type: string cells are KMB_PARAM_STRING.
 	ParamText = 0x40
-	// A text or bytes cell of KmbCells begins at value >> KMB_CELL_OFFSET_SHIFT in the heap; the bits below are its length.
+	// A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the lower bits are its length.
 	CellOffsetShift = 0x20
-	// An integer cell that is read as a time counts what its column's name ends with, _ns, _us or _ms, else seconds. From this number on, the year 5138, an SDK refuses it instead: it may be milliseconds.
+	// An integer cell read as a time is in seconds, unless its column name ends in _ns, _us or _ms. SDKs reject seconds at or above this value (the year 5138), which may be milliseconds.
 	TimeSecondsBelow = 0x174876e800
-	// From this number on an integer cell that is read as a time counts nanoseconds, whatever its column is called.
+	// At or above this value, an integer cell read as a time is in nanoseconds, regardless of its column name.
 	TimeNSFrom = 0x16345785d8a0000
 	// Bytes that kmb_read_into writes for each event before the data: its timestamp and its length.
 	ReadIntoEventBytes = 0xc
-	// How long closing a client waits by default, kmb_client_disconnect included.
+	// The default timeout for closing a client, also used by kmb_client_disconnect.
 	CloseTimeoutMS = 0x1388
-	// The longest deadline of a call, in milliseconds: a day.
+	// The maximum timeout of a call, in milliseconds: one day.
 	MaxTimeoutMS = 0x5265c00
-	// The events that an SDK reads at once by default.
+	// The default number of events per read in the SDKs.
 	ReadEvents = 0x3e8
-	// The events that an SDK's iterators read at a time by default.
+	// The default number of events per page in SDK iterators.
 	PageEvents = 0x2710
 	// The client, cursor or subscription is closed.
 	ErrClosed = 20
@@ -57,11 +57,11 @@ const (
 const (
 	// A signed 64-bit integer.
 	ParamInt64 = 0
-	// UTF-8 text.
+	// A UTF-8 string.
 	ParamString = 1
-	// Bytes.
+	// A byte string.
 	ParamBytes = 2
-	// A truth value; SQL sees 0 or 1.
+	// A boolean; 0 or 1 in SQL.
 	ParamBool = 3
 	// No value.
 	ParamNull = 4
@@ -69,15 +69,15 @@ const (
 	ParamFloat64 = 5
 )
 
-// What an event may have beside its data. In a set of attributes, each is the bit 1 << its number.
+// An optional event attribute. A set of attributes is a bit mask of 1 << number.
 const (
-	// What has happened: UTF-8 without control characters.
+	// The event type: UTF-8 without control characters.
 	AttributeType = 1
-	// Whom or what it is about: UTF-8 without control characters.
+	// The entity concerned: UTF-8 without control characters.
 	AttributeSubject = 2
-	// The writer's id for it: UTF-8 without control characters.
+	// A writer-assigned id: UTF-8 without control characters.
 	AttributeEventID = 3
-	// When it happened: nanoseconds since the Unix epoch, as a signed integer of 8 bytes, little-endian.
+	// When the event occurred: nanoseconds since the Unix epoch, as a signed 64-bit little-endian integer.
 	AttributeTime = 4
 	// A JSON object in UTF-8.
 	AttributeMetadata = 5
@@ -85,7 +85,7 @@ const (
 
 // Which snapshot a query sees.
 const (
-	// The newest.
+	// The latest snapshot.
 	AtNow = 0
 	// As of a position.
 	AtPosition = 1
@@ -93,21 +93,21 @@ const (
 	AtTimestamp = 2
 )
 
-// How important a log line is.
+// The severity of a log message.
 const (
-	// Something failed and stays so.
+	// A failure without recovery.
 	LogLevelError = 1
-	// Something is wrong and was worked around.
+	// A problem that was worked around.
 	LogLevelWarn = 2
-	// Something worth knowing.
+	// An informational message.
 	LogLevelInfo = 3
-	// Details for whoever looks for a fault.
+	// Details for debugging.
 	LogLevelDebug = 4
-	// Everything.
+	// The most detailed output.
 	LogLevelTrace = 5
 )
 
-// What a completion of the C ABI ends.
+// The operation that a C ABI completion reports.
 const (
 	// kmb_submit_connect; result: KmbClient.
 	CompletionConnect = 1
@@ -129,7 +129,7 @@ const (
 	CompletionStreamInfo = 9
 	// kmb_submit_open_producer; values: producer id.
 	CompletionOpenProducer = 10
-	// kmb_submit_create_tenant; values: 1 where created.
+	// kmb_submit_create_tenant; values: 1 if created.
 	CompletionCreateTenant = 11
 	// kmb_submit_delete_tenant.
 	CompletionDeleteTenant = 12
@@ -151,9 +151,9 @@ const (
 	CompletionCursorNext = 66
 	// kmb_submit_reader_next; result: KmbPage, NULL at the end.
 	CompletionReaderNext = 67
-	// kmb_submit_subscription_next; result: KmbPage, NULL where none came in time.
+	// kmb_submit_subscription_next; result: KmbPage, NULL on timeout.
 	CompletionSubscriptionNext = 68
-	// kmb_subscription_watch: pages are there, or the subscription ended.
+	// kmb_subscription_watch: pages are ready, or the subscription ended.
 	CompletionSubscriptionReady = 69
 	// kmb_submit_close.
 	CompletionClose = 70

@@ -11,41 +11,41 @@ ABI_VERSION: Final = 1
 UNKNOWN_CODE: Final = 15
 ERROR_PAGES: Final = "https://kimberlitedb.github.io/kimberlite/errors/"
 ANY_OFFSET: Final = 18446744073709551615
-"""The expected offset of an append that may land anywhere."""
+"""The expected offset of an unconditional append."""
 NO_OFFSET: Final = 18446744073709551615
-"""Stands for no offset: first_bad_offset of a verification without errors."""
+"""No offset: the first_bad_offset of a successful verification."""
 FOREVER: Final = 18446744073709551615
-"""The timeout_ms of a wait without end, for kmb_queue_poll and the next page of a subscription."""
+"""A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription."""
 FROM_NOW: Final = 18446744073709551615
-"""The position from which to follow only what is committed from now on."""
+"""The starting position that selects only new events."""
 READER_LEASE_MS: Final = 4000
-"""How long the owner of a named reader may be silent before another can take over."""
+"""How long a named reader's owner may be unresponsive before another can take over."""
 HASH_BYTES: Final = 32
-"""Bytes of a hash."""
+"""The size of a hash in bytes."""
 CALL_STALE: Final = 1
-"""A flag of KmbCallOptions: a read or query may be answered by a member that lags behind."""
+"""KmbCallOptions flag: a lagging member may serve the read or query."""
 DETAIL_RETRYABLE: Final = 1
-"""A flag of KmbDetail: a fresh call may succeed later and cannot duplicate."""
+"""KmbDetail flag: a retry may succeed and cannot create duplicates."""
 DETAIL_OUTCOME_UNKNOWN: Final = 2
-"""A flag of KmbDetail: the append was sent, and whether it happened is unknown; kmb_append_with_key with the detail's key and the same events settles it."""
+"""KmbDetail flag: the append was sent and may have committed. Retry with kmb_append_with_key, passing the detail's key and the same events."""
 PARAM_TEXT: Final = 64
-"""A parameter that is text with an explicit length, in value.bytes; for text that may hold a NUL. A cell never has this type: text cells are KMB_PARAM_STRING."""
+"""A string parameter with an explicit length, in value.bytes, which may contain NUL. Cells never have this type: string cells are KMB_PARAM_STRING."""
 CELL_OFFSET_SHIFT: Final = 32
-"""A text or bytes cell of KmbCells begins at value >> KMB_CELL_OFFSET_SHIFT in the heap; the bits below are its length."""
+"""A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the lower bits are its length."""
 TIME_SECONDS_BELOW: Final = 100000000000
-"""An integer cell that is read as a time counts what its column's name ends with, _ns, _us or _ms, else seconds. From this number on, the year 5138, an SDK refuses it instead: it may be milliseconds."""
+"""An integer cell read as a time is in seconds, unless its column name ends in _ns, _us or _ms. SDKs reject seconds at or above this value (the year 5138), which may be milliseconds."""
 TIME_NS_FROM: Final = 100000000000000000
-"""From this number on an integer cell that is read as a time counts nanoseconds, whatever its column is called."""
+"""At or above this value, an integer cell read as a time is in nanoseconds, regardless of its column name."""
 READ_INTO_EVENT_BYTES: Final = 12
 """Bytes that kmb_read_into writes for each event before the data: its timestamp and its length."""
 CLOSE_TIMEOUT_MS: Final = 5000
-"""How long closing a client waits by default, kmb_client_disconnect included."""
+"""The default timeout for closing a client, also used by kmb_client_disconnect."""
 MAX_TIMEOUT_MS: Final = 86400000
-"""The longest deadline of a call, in milliseconds: a day."""
+"""The maximum timeout of a call, in milliseconds: one day."""
 READ_EVENTS: Final = 1000
-"""The events that an SDK reads at once by default."""
+"""The default number of events per read in the SDKs."""
 PAGE_EVENTS: Final = 10000
-"""The events that an SDK's iterators read at a time by default."""
+"""The default number of events per page in SDK iterators."""
 APPENDED: Final = Struct("=QQQII")
 """KmbAppended: first_offset, position, timestamp_ns, count, reserved."""
 ATTRIBUTES: Final = Struct("=IIQQQ")

@@ -12,7 +12,7 @@ DEFAULT_PORT: Final = 5432
 
 
 class DataClass(enum.IntEnum):
-    """The class of a stream's data; decides what is audited."""
+    """A stream's data classification, which controls auditing."""
 
     PHI = 0
     """Protected health information: every read and query is audited."""
@@ -28,7 +28,7 @@ class Role(enum.IntEnum):
     """What a token grants on a tenant."""
 
     NONE = 0
-    """Nothing."""
+    """No access."""
 
     READER = 1
     """Read, subscribe, query, verify and list."""
@@ -40,7 +40,7 @@ class Role(enum.IntEnum):
     """Also create and delete tenants and query `_audit`."""
 
     AUDITOR = 4
-    """Query `_audit`, of a deleted tenant too; verify and list, but get no events."""
+    """Query `_audit`, even of a deleted tenant; verify and list. Cannot read events."""
 
 
 class ValueType(enum.IntEnum):
@@ -50,13 +50,13 @@ class ValueType(enum.IntEnum):
     """A signed 64-bit integer."""
 
     STRING = 1
-    """UTF-8 text."""
+    """A UTF-8 string."""
 
     BYTES = 2
-    """Bytes."""
+    """A byte string."""
 
     BOOL = 3
-    """A truth value; SQL sees 0 or 1."""
+    """A boolean; 0 or 1 in SQL."""
 
     NULL = 4
     """No value."""
@@ -66,19 +66,19 @@ class ValueType(enum.IntEnum):
 
 
 class Attribute(enum.IntEnum):
-    """What an event may have beside its data. In a set of attributes, each is the bit 1 << its number."""
+    """An optional event attribute. A set of attributes is a bit mask of 1 << number."""
 
     TYPE = 1
-    """What has happened: UTF-8 without control characters."""
+    """The event type: UTF-8 without control characters."""
 
     SUBJECT = 2
-    """Whom or what it is about: UTF-8 without control characters."""
+    """The entity concerned: UTF-8 without control characters."""
 
     EVENT_ID = 3
-    """The writer's id for it: UTF-8 without control characters."""
+    """A writer-assigned id: UTF-8 without control characters."""
 
     TIME = 4
-    """When it happened: nanoseconds since the Unix epoch, as a signed integer of 8 bytes, little-endian."""
+    """When the event occurred: nanoseconds since the Unix epoch, as a signed 64-bit little-endian integer."""
 
     METADATA = 5
     """A JSON object in UTF-8."""
@@ -88,7 +88,7 @@ class AtKind(enum.IntEnum):
     """Which snapshot a query sees."""
 
     NOW = 0
-    """The newest."""
+    """The latest snapshot."""
 
     POSITION = 1
     """As of a position."""
@@ -101,45 +101,45 @@ class FrameKind(enum.IntEnum):
     """The kind of a frame."""
 
     REQUEST = 1
-    """A client asks."""
+    """A client's request."""
 
     RESPONSE = 2
-    """A part of an answer."""
+    """One part of a response."""
 
     CREDIT = 3
-    """Grants payload bytes to a request's answer."""
+    """Grants payload bytes for a response."""
 
     CANCEL = 4
-    """Stops a request."""
+    """Cancels a request."""
 
     PING = 5
-    """Asks for the same frame back with the END flag."""
+    """Asks the peer to echo the frame with the END flag."""
 
     GOAWAY = 6
     """Asks the client to use another connection for new requests."""
 
 
 class LogLevel(enum.IntEnum):
-    """How important a log line is."""
+    """The severity of a log message."""
 
     ERROR = 1
-    """Something failed and stays so."""
+    """A failure without recovery."""
 
     WARN = 2
-    """Something is wrong and was worked around."""
+    """A problem that was worked around."""
 
     INFO = 3
-    """Something worth knowing."""
+    """An informational message."""
 
     DEBUG = 4
-    """Details for whoever looks for a fault."""
+    """Details for debugging."""
 
     TRACE = 5
-    """Everything."""
+    """The most detailed output."""
 
 
 class CompletionKind(enum.IntEnum):
-    """What a completion of the C ABI ends."""
+    """The operation that a C ABI completion reports."""
 
     CONNECT = 1
     """kmb_submit_connect; result: KmbClient."""
@@ -172,7 +172,7 @@ class CompletionKind(enum.IntEnum):
     """kmb_submit_open_producer; values: producer id."""
 
     CREATE_TENANT = 11
-    """kmb_submit_create_tenant; values: 1 where created."""
+    """kmb_submit_create_tenant; values: 1 if created."""
 
     DELETE_TENANT = 12
     """kmb_submit_delete_tenant."""
@@ -205,10 +205,10 @@ class CompletionKind(enum.IntEnum):
     """kmb_submit_reader_next; result: KmbPage, NULL at the end."""
 
     SUBSCRIPTION_NEXT = 68
-    """kmb_submit_subscription_next; result: KmbPage, NULL where none came in time."""
+    """kmb_submit_subscription_next; result: KmbPage, NULL on timeout."""
 
     SUBSCRIPTION_READY = 69
-    """kmb_subscription_watch: pages are there, or the subscription ended."""
+    """kmb_subscription_watch: pages are ready, or the subscription ended."""
 
     CLOSE = 70
     """kmb_submit_close."""
@@ -217,7 +217,7 @@ class CompletionKind(enum.IntEnum):
 class NullPointerError(KimberliteError):
     """A required pointer is null.
 
-    Pass a valid pointer for the argument that the detail names.
+    Pass a valid pointer for the argument named in the error detail.
     """
 
     code = 1
@@ -229,7 +229,7 @@ class NullPointerError(KimberliteError):
 class InvalidUtf8Error(KimberliteError):
     """A string is not valid UTF-8.
 
-    Encode the argument that the detail names as UTF-8.
+    Use UTF-8 for the argument named in the error detail.
     """
 
     code = 2
@@ -241,7 +241,7 @@ class InvalidUtf8Error(KimberliteError):
 class ConnectionFailedError(KimberliteError):
     """No server could be reached.
 
-    Check the addresses, that the server runs, and the network; the detail names each address tried.
+    Check the addresses and the network, and that the server is running. The error detail lists each address tried.
     """
 
     code = 3
@@ -263,14 +263,14 @@ class StreamNotFoundError(KimberliteError):
 
 
 class PermissionDeniedError(KimberliteError):
-    """The token does not allow this.
+    """The token does not allow this operation.
 
-    Use a token with the role and tenant that the detail names.
+    Use a token with the role and tenant named in the error detail.
     """
 
     code = 5
     name = "PERMISSION_DENIED"
-    message = "The token does not allow this."
+    message = "The token does not allow this operation."
     retryable = False
 
 
@@ -287,21 +287,21 @@ class InvalidDataClassError(KimberliteError):
 
 
 class OffsetOutOfRangeError(KimberliteError):
-    """The offset lies beyond the end of the stream.
+    """The offset is past the end of the stream.
 
-    Read from an offset no larger than the stream's next offset, which the detail names.
+    Read from an offset no larger than the stream's next offset, given in the error detail.
     """
 
     code = 7
     name = "OFFSET_OUT_OF_RANGE"
-    message = "The offset lies beyond the end of the stream."
+    message = "The offset is past the end of the stream."
     retryable = False
 
 
 class QuerySyntaxError(KimberliteError):
     """The SQL statement is not valid.
 
-    Correct the statement at the place that the detail names.
+    Correct the statement at the location given in the error detail.
     """
 
     code = 8
@@ -311,21 +311,21 @@ class QuerySyntaxError(KimberliteError):
 
 
 class QueryExecutionError(KimberliteError):
-    """The SQL statement failed while it ran.
+    """The SQL statement failed during execution.
 
-    See the detail; statements are read-only and bounded in time, memory and rows.
+    See the error detail. Statements are read-only and have time, memory and row limits.
     """
 
     code = 9
     name = "QUERY_EXECUTION"
-    message = "The SQL statement failed while it ran."
+    message = "The SQL statement failed during execution."
     retryable = False
 
 
 class TenantNotFoundError(KimberliteError):
     """The tenant does not exist.
 
-    Create the tenant, or check its number.
+    Create the tenant, or check its id.
     """
 
     code = 10
@@ -347,81 +347,81 @@ class AuthFailedError(KimberliteError):
 
 
 class TimedOutError(KimberliteError, TimeoutError):
-    """The deadline passed before the call was done.
+    """The deadline expired before the call completed.
 
-    Give the call more time. An append may still have happened: settle it with its key.
+    Increase the timeout. An append may have committed; retry it with the same key.
     """
 
     code = 12
     name = "TIMEOUT"
-    message = "The deadline passed before the call was done."
+    message = "The deadline expired before the call completed."
     retryable = False
 
 
 class InternalError(KimberliteError):
-    """Kimberlite has an internal error.
+    """An internal error occurred in Kimberlite.
 
-    Report it with the detail and the log.
+    Report the bug, including the error detail and the log.
     """
 
     code = 13
     name = "INTERNAL"
-    message = "Kimberlite has an internal error."
+    message = "An internal error occurred in Kimberlite."
     retryable = False
 
 
 class ClusterUnavailableError(KimberliteError):
-    """The database could not be reached, or the connection was lost during its answer; nothing was changed.
+    """The database could not be reached, or the connection was lost during the response; nothing was changed.
 
     Try again later.
     """
 
     code = 14
     name = "CLUSTER_UNAVAILABLE"
-    message = "The database could not be reached, or the connection was lost during its answer; nothing was changed."
+    message = "The database could not be reached, or the connection was lost during the response; nothing was changed."
     retryable = True
 
 
 class UnknownError(KimberliteError):
-    """An error that this version does not know.
+    """This version does not recognize the error.
 
-    See the detail, or use a newer version of the SDK.
+    See the error detail, or upgrade the SDK.
     """
 
     code = 15
     name = "UNKNOWN"
-    message = "An error that this version does not know."
+    message = "This version does not recognize the error."
     retryable = False
 
 
 class OffsetMismatchError(KimberliteError):
-    """The stream's next offset is not the expected one.
+    """The stream's next offset does not match the expected offset.
 
-    Read what was appended meanwhile, then append with the offset that the detail names.
+    Read the newly appended events, then retry with the offset given in the error detail.
     """
 
     code = 16
     name = "OFFSET_MISMATCH"
-    message = "The stream's next offset is not the expected one."
+    message = "The stream's next offset does not match the expected offset."
     retryable = False
 
 
 class StreamExistsError(KimberliteError):
-    """A stream of this name exists with another data class.
+    """A stream with this name exists with a different data class.
 
-    Use another name, or the data class that the detail names.
+    Use a different name, or the data class given in the error detail.
     """
 
     code = 17
     name = "STREAM_EXISTS"
-    message = "A stream of this name exists with another data class."
+    message = "A stream with this name exists with a different data class."
     retryable = False
 
 
 class InvalidArgumentError(KimberliteError):
     """An argument is not valid.
 
-    Correct the argument that the detail names.
+    Correct the argument named in the error detail.
     """
 
     code = 18
@@ -433,7 +433,7 @@ class InvalidArgumentError(KimberliteError):
 class LimitExceededError(KimberliteError):
     """A limit was exceeded.
 
-    Stay within the bound that the detail names.
+    Stay within the limit given in the error detail.
     """
 
     code = 19
@@ -445,7 +445,7 @@ class LimitExceededError(KimberliteError):
 class ClosedError(KimberliteError):
     """The client, cursor or subscription is closed.
 
-    Open a new one. An append under way at the close may still have happened: settle it with its key.
+    Open a new one. An append that was pending at close may have committed; retry it with the same key.
     """
 
     code = 20
@@ -457,7 +457,7 @@ class ClosedError(KimberliteError):
 class CallCancelledError(KimberliteError):
     """The call was cancelled.
 
-    Nothing to do. An append may still have happened: settle it with its key.
+    An append may have committed; retry it with the same key. Other calls need no action.
     """
 
     code = 21
@@ -467,45 +467,45 @@ class CallCancelledError(KimberliteError):
 
 
 class ProtocolError(KimberliteError):
-    """The other side broke the protocol.
+    """The peer violated the protocol.
 
-    Check that the address is a Kimberlite server of a matching version.
+    Check that the address belongs to a Kimberlite server with a compatible version.
     """
 
     code = 22
     name = "PROTOCOL"
-    message = "The other side broke the protocol."
+    message = "The peer violated the protocol."
     retryable = False
 
 
 class StorageError(KimberliteError):
-    """The disk or the data folder failed.
+    """A disk or data directory operation failed.
 
-    See the detail: free space, permissions, or another process that holds the folder.
+    See the error detail. Check free space, permissions, and whether another process has locked the directory.
     """
 
     code = 23
     name = "STORAGE"
-    message = "The disk or the data folder failed."
+    message = "A disk or data directory operation failed."
     retryable = False
 
 
 class OverloadedError(KimberliteError):
-    """The server has no room for this request now.
+    """The server is temporarily overloaded.
 
-    Try again after a moment.
+    Retry after a short delay.
     """
 
     code = 24
     name = "OVERLOADED"
-    message = "The server has no room for this request now."
+    message = "The server is temporarily overloaded."
     retryable = True
 
 
 class ForkedError(KimberliteError):
     """The process was forked after the library was used.
 
-    Fork before the parent first uses the library, whatever it closes, or exec in the child.
+    Fork before using the library, or exec in the child. Closing clients is not enough.
     """
 
     code = 25
@@ -515,33 +515,33 @@ class ForkedError(KimberliteError):
 
 
 class PanicError(KimberliteError):
-    """A defect inside Kimberlite was caught; this call failed.
+    """The call failed because of a bug in Kimberlite.
 
-    Report it with the detail and the log.
+    Report the bug, including the error detail and the log.
     """
 
     code = 26
     name = "PANIC"
-    message = "A defect inside Kimberlite was caught; this call failed."
+    message = "The call failed because of a bug in Kimberlite."
     retryable = False
 
 
 class VersionMismatchError(KimberliteError):
-    """Two parts have incompatible versions.
+    """Two components have incompatible versions.
 
-    Install matching versions; the detail names both.
+    Install matching versions. The error detail lists both.
     """
 
     code = 27
     name = "VERSION_MISMATCH"
-    message = "Two parts have incompatible versions."
+    message = "Two components have incompatible versions."
     retryable = False
 
 
 class CorruptionError(KimberliteError):
     """Stored data is damaged.
 
-    Restore the part that the detail names from a backup.
+    Use a backup to restore the data named in the error detail.
     """
 
     code = 28
@@ -553,7 +553,7 @@ class CorruptionError(KimberliteError):
 class ProducerExpiredError(KimberliteError):
     """The producer of this append has expired, so the outcome can no longer be determined.
 
-    Read the stream to see whether the events are there.
+    Read the stream to check whether the events were committed.
     """
 
     code = 29
@@ -565,7 +565,7 @@ class ProducerExpiredError(KimberliteError):
 class ReaderTakenError(KimberliteError):
     """The named reader has another owner, or was deleted.
 
-    Open it again: that waits until the other owner has closed it or has been silent for seconds.
+    Reopen the reader. The call waits until the other owner closes it or is unresponsive for a few seconds.
     """
 
     code = 30
@@ -627,16 +627,16 @@ class Limit:
     """Bytes of JSON in an event's metadata."""
 
     TRANSACTION_STREAMS: Final = 256
-    """Appends and conditions of one transaction. Its events together have the limits of one append."""
+    """Appends and conditions in one transaction. The limits of one append apply to its combined events."""
 
     FILTER_VALUES: Final = 256
-    """Types of one filter; the same for its subjects."""
+    """Event types in one filter; also applies to subjects."""
 
     READERS_PER_TENANT: Final = 1024
-    """Named readers of one tenant."""
+    """Named readers per tenant."""
 
     READ_BYTES: Final = 16777216
-    """Bytes of event data and attributes in one read result, unless its one event is larger; a read that asks for more gets this."""
+    """Bytes of event data and attributes in one read result, unless a single event is larger. Larger requests are capped."""
 
     REQUEST_FRAME_BYTES: Final = 17825792
     """Body and payload of one request frame."""
@@ -645,13 +645,13 @@ class Limit:
     """Body and payload of one frame before authentication."""
 
     RESPONSE_PAYLOAD_BYTES: Final = 262144
-    """Payload of one response frame; larger answers continue in further frames."""
+    """Payload of one response frame; larger responses span multiple frames."""
 
     RESPONSE_BODY_BYTES: Final = 4194304
     """Body of one response frame."""
 
     INITIAL_CREDIT_BYTES: Final = 1048576
-    """Payload bytes of one answer that a server sends before it waits for credit."""
+    """Payload bytes of one response that a server sends before it waits for credit."""
 
     STREAM_NAME_BYTES: Final = 255
     """Bytes of UTF-8 in a stream's name; at least 1."""
@@ -666,65 +666,65 @@ class Limit:
     """Parameters of one statement."""
 
     OUTSTANDING_APPENDS: Final = 1024
-    """Appends of one producer whose outcome is not yet known."""
+    """Appends per producer whose outcome is not yet known."""
 
     REMEMBERED_OUTCOMES: Final = 262144
-    """Append outcomes that a log remembers for exactly-once; idle producers' make room, then appends are OVERLOADED."""
+    """Append outcomes retained for deduplication. Idle producers are evicted first, then appends fail with OVERLOADED."""
 
     PRODUCERS_PER_TENANT: Final = 65536
-    """Producers that a tenant may have open; idle ones make room."""
+    """Open producers per tenant; idle ones are evicted."""
 
     LIST_STREAMS: Final = 4096
-    """Streams in one answer of list_streams."""
+    """Streams in one list_streams response."""
 
     LIST_ELEMENTS: Final = 65536
     """Elements of one list inside a message."""
 
     ADDRESSES: Final = 64
-    """Addresses that one client takes."""
+    """Addresses per client."""
 
     INFLIGHT_REQUESTS: Final = 4096
-    """Requests under way on one connection; more are OVERLOADED."""
+    """Concurrent requests per connection; more fail with OVERLOADED."""
 
 
 class ClientOptions(TypedDict, total=False):
     """The options of a client."""
 
     timeout_ms: int
-    """The deadline of a call without one of its own. In ms. Default: 30000."""
+    """The timeout for calls that do not set their own. In ms. Default: 30000."""
 
     connect_timeout_ms: int
-    """How long connecting may take in all, every address included. In ms. Default: 10000."""
+    """The total time allowed for connecting, across all addresses. In ms. Default: 10000."""
 
     pool_connections: int
-    """Connections to keep to the server in use. Appends of one stream share one. In connections. Default: 2."""
+    """Connections to the current server. Appends to one stream share a connection. In connections. Default: 2."""
 
     max_response_bytes: int
-    """The most that one answer may hold in memory; larger ones need a cursor or an iterator. In bytes. Default: 67108864."""
+    """The memory limit for one response. Use a cursor or an iterator for larger results. In bytes. Default: 67108864."""
 
     subscription_buffer_bytes: int
-    """Bytes that a subscription receives ahead of its reader. In bytes. Default: 4194304."""
+    """The number of bytes that a subscription prefetches. In bytes. Default: 4194304."""
 
     keepalive_ms: int
-    """An idle connection is pinged after this long, and dropped when no answer comes within as long again. In ms. Default: 15000."""
+    """Idle time before a connection is pinged. It is closed if no response arrives within the same interval. In ms. Default: 15000."""
 
     reconnect_backoff_ms: int
-    """The first pause before an address is tried again; it doubles up to 40 times this, with jitter. In ms. Default: 50."""
+    """The initial delay before retrying an address. It doubles, with jitter, up to 40 times this value. In ms. Default: 50."""
 
     tls_ca_file: str
-    """A PEM file of certificate authorities for `tls://` addresses; empty: the system's. Default: ""."""
+    """A PEM file of CA certificates for `tls://` addresses; defaults to the system's. Default: ""."""
 
     tls_client_cert_file: str
-    """A PEM file with the client's certificate chain, for servers that ask for one. Default: ""."""
+    """A PEM file with the client's certificate chain, for servers that require one. Default: ""."""
 
     tls_client_key_file: str
     """A PEM file with the private key of tls_client_cert_file. Default: ""."""
 
     tls_server_name: str
-    """The name that the server's certificate must carry; empty: the host of the address. Default: ""."""
+    """The name required in the server's certificate; defaults to the address's host. Default: ""."""
 
     client_name: str
-    """The client's name in the server's log; empty: the SDK's name. Default: ""."""
+    """The client's name in the server's log; defaults to the SDK's name. Default: ""."""
 
 
 # Every option's default; a text's default is a text.

@@ -16,73 +16,72 @@ final class Abi {
     static final String ERROR_PAGES = "https://kimberlitedb.github.io/kimberlite/errors/";
 
     /**
-     * The expected offset of an append that may land anywhere.
+     * The expected offset of an unconditional append.
      */
     static final long ANY_OFFSET = -1L;
 
     /**
-     * Stands for no offset: first_bad_offset of a verification without errors.
+     * No offset: the first_bad_offset of a successful verification.
      */
     static final long NO_OFFSET = -1L;
 
     /**
-     * The timeout_ms of a wait without end, for kmb_queue_poll and the next page of a subscription.
+     * A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription.
      */
     static final long FOREVER = -1L;
 
     /**
-     * The position from which to follow only what is committed from now on.
+     * The starting position that selects only new events.
      */
     static final long FROM_NOW = -1L;
 
     /**
-     * How long the owner of a named reader may be silent before another can take over.
+     * How long a named reader's owner may be unresponsive before another can take over.
      */
     static final long READER_LEASE_MS = 4000L;
 
     /**
-     * Bytes of a hash.
+     * The size of a hash in bytes.
      */
     static final int HASH_BYTES = 32;
 
     /**
-     * A flag of KmbCallOptions: a read or query may be answered by a member that lags behind.
+     * KmbCallOptions flag: a lagging member may serve the read or query.
      */
     static final int CALL_STALE = 1;
 
     /**
-     * A flag of KmbDetail: a fresh call may succeed later and cannot duplicate.
+     * KmbDetail flag: a retry may succeed and cannot create duplicates.
      */
     static final int DETAIL_RETRYABLE = 1;
 
     /**
-     * A flag of KmbDetail: the append was sent, and whether it happened is unknown;
-     * kmb_append_with_key with the detail's key and the same events settles it.
+     * KmbDetail flag: the append was sent and may have committed. Retry with kmb_append_with_key,
+     * passing the detail's key and the same events.
      */
     static final int DETAIL_OUTCOME_UNKNOWN = 2;
 
     /**
-     * A parameter that is text with an explicit length, in value.bytes; for text that may hold a
-     * NUL. A cell never has this type: text cells are KMB_PARAM_STRING.
+     * A string parameter with an explicit length, in value.bytes, which may contain NUL. Cells
+     * never have this type: string cells are KMB_PARAM_STRING.
      */
     static final int PARAM_TEXT = 64;
 
     /**
-     * A text or bytes cell of KmbCells begins at value &gt;&gt; KMB_CELL_OFFSET_SHIFT in the heap;
-     * the bits below are its length.
+     * A string or bytes cell of KmbCells starts at heap offset value &gt;&gt;
+     * KMB_CELL_OFFSET_SHIFT; the lower bits are its length.
      */
     static final int CELL_OFFSET_SHIFT = 32;
 
     /**
-     * An integer cell that is read as a time counts what its column's name ends with, _ns, _us or
-     * _ms, else seconds. From this number on, the year 5138, an SDK refuses it instead: it may be
-     * milliseconds.
+     * An integer cell read as a time is in seconds, unless its column name ends in _ns, _us or _ms.
+     * SDKs reject seconds at or above this value (the year 5138), which may be milliseconds.
      */
     static final long TIME_SECONDS_BELOW = 100000000000L;
 
     /**
-     * From this number on an integer cell that is read as a time counts nanoseconds, whatever its
-     * column is called.
+     * At or above this value, an integer cell read as a time is in nanoseconds, regardless of its
+     * column name.
      */
     static final long TIME_NS_FROM = 100000000000000000L;
 
@@ -92,22 +91,22 @@ final class Abi {
     static final int READ_INTO_EVENT_BYTES = 12;
 
     /**
-     * How long closing a client waits by default, kmb_client_disconnect included.
+     * The default timeout for closing a client, also used by kmb_client_disconnect.
      */
     static final long CLOSE_TIMEOUT_MS = 5000L;
 
     /**
-     * The longest deadline of a call, in milliseconds: a day.
+     * The maximum timeout of a call, in milliseconds: one day.
      */
     static final long MAX_TIMEOUT_MS = 86400000L;
 
     /**
-     * The events that an SDK reads at once by default.
+     * The default number of events per read in the SDKs.
      */
     static final long READ_EVENTS = 1000L;
 
     /**
-     * The events that an SDK's iterators read at a time by default.
+     * The default number of events per page in SDK iterators.
      */
     static final long PAGE_EVENTS = 10000L;
 
@@ -132,17 +131,17 @@ final class Abi {
     static final int PARAM_INT64 = 0;
 
     /**
-     * UTF-8 text.
+     * A UTF-8 string.
      */
     static final int PARAM_STRING = 1;
 
     /**
-     * Bytes.
+     * A byte string.
      */
     static final int PARAM_BYTES = 2;
 
     /**
-     * A truth value; SQL sees 0 or 1.
+     * A boolean; 0 or 1 in SQL.
      */
     static final int PARAM_BOOL = 3;
 
@@ -157,23 +156,23 @@ final class Abi {
     static final int PARAM_FLOAT64 = 5;
 
     /**
-     * What has happened: UTF-8 without control characters.
+     * The event type: UTF-8 without control characters.
      */
     static final int ATTRIBUTE_TYPE = 1;
 
     /**
-     * Whom or what it is about: UTF-8 without control characters.
+     * The entity concerned: UTF-8 without control characters.
      */
     static final int ATTRIBUTE_SUBJECT = 2;
 
     /**
-     * The writer's id for it: UTF-8 without control characters.
+     * A writer-assigned id: UTF-8 without control characters.
      */
     static final int ATTRIBUTE_EVENT_ID = 3;
 
     /**
-     * When it happened: nanoseconds since the Unix epoch, as a signed integer of 8 bytes,
-     * little-endian.
+     * When the event occurred: nanoseconds since the Unix epoch, as a signed 64-bit little-endian
+     * integer.
      */
     static final int ATTRIBUTE_TIME = 4;
 
@@ -183,7 +182,7 @@ final class Abi {
     static final int ATTRIBUTE_METADATA = 5;
 
     /**
-     * The newest.
+     * The latest snapshot.
      */
     static final int AT_NOW = 0;
 
@@ -198,27 +197,27 @@ final class Abi {
     static final int AT_TIMESTAMP = 2;
 
     /**
-     * Something failed and stays so.
+     * A failure without recovery.
      */
     static final int LOG_LEVEL_ERROR = 1;
 
     /**
-     * Something is wrong and was worked around.
+     * A problem that was worked around.
      */
     static final int LOG_LEVEL_WARN = 2;
 
     /**
-     * Something worth knowing.
+     * An informational message.
      */
     static final int LOG_LEVEL_INFO = 3;
 
     /**
-     * Details for whoever looks for a fault.
+     * Details for debugging.
      */
     static final int LOG_LEVEL_DEBUG = 4;
 
     /**
-     * Everything.
+     * The most detailed output.
      */
     static final int LOG_LEVEL_TRACE = 5;
 
@@ -275,7 +274,7 @@ final class Abi {
     static final int COMPLETION_OPEN_PRODUCER = 10;
 
     /**
-     * kmb_submit_create_tenant; values: 1 where created.
+     * kmb_submit_create_tenant; values: 1 if created.
      */
     static final int COMPLETION_CREATE_TENANT = 11;
 
@@ -330,12 +329,12 @@ final class Abi {
     static final int COMPLETION_READER_NEXT = 67;
 
     /**
-     * kmb_submit_subscription_next; result: KmbPage, NULL where none came in time.
+     * kmb_submit_subscription_next; result: KmbPage, NULL on timeout.
      */
     static final int COMPLETION_SUBSCRIPTION_NEXT = 68;
 
     /**
-     * kmb_subscription_watch: pages are there, or the subscription ended.
+     * kmb_subscription_watch: pages are ready, or the subscription ended.
      */
     static final int COMPLETION_SUBSCRIPTION_READY = 69;
 

@@ -4,7 +4,7 @@ package com.kimberlite;
 /**
  * The call was cancelled.
  *
- * <p>Nothing to do. An append may still have happened: settle it with its key.
+ * <p>An append may have committed; retry it with the same key. Other calls need no action.
  */
 public final class CallCancelledException extends KimberliteException {
     private static final long serialVersionUID = 1L;

@@ -29,7 +29,7 @@ public abstract class ClientOptions<B extends ClientOptions<B>> {
     }
 
     /**
-     * The deadline of a call without one of its own. Default: 30000 ms.
+     * The timeout for calls that do not set their own. Default: 30000 ms.
      *
      * @param value the duration
      * @return this builder
@@ -39,7 +39,7 @@ public abstract class ClientOptions<B extends ClientOptions<B>> {
     }
 
     /**
-     * How long connecting may take in all, every address included. Default: 10000 ms.
+     * The total time allowed for connecting, across all addresses. Default: 10000 ms.
      *
      * @param value the duration
      * @return this builder
@@ -49,7 +49,7 @@ public abstract class ClientOptions<B extends ClientOptions<B>> {
     }
 
     /**
-     * Connections to keep to the server in use. Appends of one stream share one. Default: 2
+     * Connections to the current server. Appends to one stream share a connection. Default: 2
      * connections.
      *
      * @param value the number
@@ -60,8 +60,8 @@ public abstract class ClientOptions<B extends ClientOptions<B>> {
     }
 
     /**
-     * The most that one answer may hold in memory; larger ones need a cursor or an iterator.
-     * Default: 67108864 bytes.
+     * The memory limit for one response. Use a cursor or an iterator for larger results. Default:
+     * 67108864 bytes.
      *
      * @param value the number
      * @return this builder
@@ -71,7 +71,7 @@ public abstract class ClientOptions<B extends ClientOptions<B>> {
     }
 
     /**
-     * Bytes that a subscription receives ahead of its reader. Default: 4194304 bytes.
+     * The number of bytes that a subscription prefetches. Default: 4194304 bytes.
      *
      * @param value the number
      * @return this builder
@@ -81,8 +81,8 @@ public abstract class ClientOptions<B extends ClientOptions<B>> {
     }
 
     /**
-     * An idle connection is pinged after this long, and dropped when no answer comes within as long
-     * again. Default: 15000 ms.
+     * Idle time before a connection is pinged. It is closed if no response arrives within the same
+     * interval. Default: 15000 ms.
      *
      * @param value the duration
      * @return this builder
@@ -92,8 +92,8 @@ public abstract class ClientOptions<B extends ClientOptions<B>> {
     }
 
     /**
-     * The first pause before an address is tried again; it doubles up to 40 times this, with
-     * jitter. Default: 50 ms.
+     * The initial delay before retrying an address. It doubles, with jitter, up to 40 times this
+     * value. Default: 50 ms.
      *
      * @param value the duration
      * @return this builder
@@ -103,7 +103,7 @@ public abstract class ClientOptions<B extends ClientOptions<B>> {
     }
 
     /**
-     * A PEM file of certificate authorities for {@code tls://} addresses; empty: the system's.
+     * A PEM file of CA certificates for {@code tls://} addresses; defaults to the system's.
      *
      * @param value the file
      * @return this builder
@@ -113,7 +113,7 @@ public abstract class ClientOptions<B extends ClientOptions<B>> {
     }
 
     /**
-     * A PEM file with the client's certificate chain, for servers that ask for one.
+     * A PEM file with the client's certificate chain, for servers that require one.
      *
      * @param value the file
      * @return this builder
@@ -133,7 +133,7 @@ public abstract class ClientOptions<B extends ClientOptions<B>> {
     }
 
     /**
-     * The name that the server's certificate must carry; empty: the host of the address.
+     * The name required in the server's certificate; defaults to the address's host.
      *
      * @param value the text
      * @return this builder
@@ -143,7 +143,7 @@ public abstract class ClientOptions<B extends ClientOptions<B>> {
     }
 
     /**
-     * The client's name in the server's log; empty: the SDK's name.
+     * The client's name in the server's log; defaults to the SDK's name.
      *
      * @param value the text
      * @return this builder

@@ -4,7 +4,7 @@ package com.kimberlite;
 /**
  * The client, cursor or subscription is closed.
  *
- * <p>Open a new one. An append under way at the close may still have happened: settle it with its
+ * <p>Open a new one. An append that was pending at close may have committed; retry it with the same
  * key.
  */
 public final class ClosedException extends KimberliteException {

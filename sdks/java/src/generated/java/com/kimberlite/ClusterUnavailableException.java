@@ -2,7 +2,7 @@
 package com.kimberlite;
 
 /**
- * The database could not be reached, or the connection was lost during its answer; nothing was
+ * The database could not be reached, or the connection was lost during the response; nothing was
  * changed.
  *
  * <p>Try again later.
@@ -20,6 +20,6 @@ public final class ClusterUnavailableException extends KimberliteException {
     }
 
     ClusterUnavailableException(Failure failure) {
-        super(failure, "CLUSTER_UNAVAILABLE", "The database could not be reached, or the connection was lost during its answer; nothing was changed.");
+        super(failure, "CLUSTER_UNAVAILABLE", "The database could not be reached, or the connection was lost during the response; nothing was changed.");
     }
 }

@@ -4,8 +4,8 @@ package com.kimberlite;
 /**
  * No server could be reached.
  *
- * <p>Check the addresses, that the server runs, and the network; the detail names each address
- * tried.
+ * <p>Check the addresses and the network, and that the server is running. The error detail lists
+ * each address tried.
  */
 public final class ConnectionFailedException extends KimberliteException {
     private static final long serialVersionUID = 1L;

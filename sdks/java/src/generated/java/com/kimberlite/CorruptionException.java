@@ -4,7 +4,7 @@ package com.kimberlite;
 /**
  * Stored data is damaged.
  *
- * <p>Restore the part that the detail names from a backup.
+ * <p>Use a backup to restore the data named in the error detail.
  */
 public final class CorruptionException extends KimberliteException {
     private static final long serialVersionUID = 1L;

@@ -2,7 +2,7 @@
 package com.kimberlite;
 
 /**
- * The class of a stream's data; decides what is audited.
+ * A stream's data classification, which controls auditing.
  */
 public enum DataClass {
     /**

@@ -4,7 +4,7 @@ package com.kimberlite;
 /**
  * The process was forked after the library was used.
  *
- * <p>Fork before the parent first uses the library, whatever it closes, or exec in the child.
+ * <p>Fork before using the library, or exec in the child. Closing clients is not enough.
  */
 public final class ForkedException extends KimberliteException {
     private static final long serialVersionUID = 1L;

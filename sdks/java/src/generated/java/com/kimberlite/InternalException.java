@@ -2,9 +2,9 @@
 package com.kimberlite;
 
 /**
- * Kimberlite has an internal error.
+ * An internal error occurred in Kimberlite.
  *
- * <p>Report it with the detail and the log.
+ * <p>Report the bug, including the error detail and the log.
  */
 public final class InternalException extends KimberliteException {
     private static final long serialVersionUID = 1L;
@@ -19,6 +19,6 @@ public final class InternalException extends KimberliteException {
     }
 
     InternalException(Failure failure) {
-        super(failure, "INTERNAL", "Kimberlite has an internal error.");
+        super(failure, "INTERNAL", "An internal error occurred in Kimberlite.");
     }
 }

@@ -4,7 +4,7 @@ package com.kimberlite;
 /**
  * An argument is not valid.
  *
- * <p>Correct the argument that the detail names.
+ * <p>Correct the argument named in the error detail.
  */
 public final class InvalidArgumentException extends KimberliteException {
     private static final long serialVersionUID = 1L;

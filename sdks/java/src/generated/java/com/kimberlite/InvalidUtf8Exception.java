@@ -4,7 +4,7 @@ package com.kimberlite;
 /**
  * A string is not valid UTF-8.
  *
- * <p>Encode the argument that the detail names as UTF-8.
+ * <p>Use UTF-8 for the argument named in the error detail.
  */
 public final class InvalidUtf8Exception extends KimberliteException {
     private static final long serialVersionUID = 1L;

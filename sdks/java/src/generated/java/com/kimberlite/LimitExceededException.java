@@ -4,7 +4,7 @@ package com.kimberlite;
 /**
  * A limit was exceeded.
  *
- * <p>Stay within the bound that the detail names.
+ * <p>Stay within the limit given in the error detail.
  */
 public final class LimitExceededException extends KimberliteException {
     private static final long serialVersionUID = 1L;

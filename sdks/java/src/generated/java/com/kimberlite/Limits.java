@@ -32,23 +32,24 @@ public final class Limits {
     public static final int METADATA_BYTES = 16384;
 
     /**
-     * Appends and conditions of one transaction. Its events together have the limits of one append.
+     * Appends and conditions in one transaction. The limits of one append apply to its combined
+     * events.
      */
     public static final int TRANSACTION_STREAMS = 256;
 
     /**
-     * Types of one filter; the same for its subjects.
+     * Event types in one filter; also applies to subjects.
      */
     public static final int FILTER_VALUES = 256;
 
     /**
-     * Named readers of one tenant.
+     * Named readers per tenant.
      */
     public static final int READERS_PER_TENANT = 1024;
 
     /**
-     * Bytes of event data and attributes in one read result, unless its one event is larger; a read
-     * that asks for more gets this.
+     * Bytes of event data and attributes in one read result, unless a single event is larger.
+     * Larger requests are capped.
      */
     public static final int READ_BYTES = 16777216;
 
@@ -63,7 +64,7 @@ public final class Limits {
     public static final int UNAUTHENTICATED_FRAME_BYTES = 65536;
 
     /**
-     * Payload of one response frame; larger answers continue in further frames.
+     * Payload of one response frame; larger responses span multiple frames.
      */
     public static final int RESPONSE_PAYLOAD_BYTES = 262144;
 
@@ -73,7 +74,7 @@ public final class Limits {
     public static final int RESPONSE_BODY_BYTES = 4194304;
 
     /**
-     * Payload bytes of one answer that a server sends before it waits for credit.
+     * Payload bytes of one response that a server sends before it waits for credit.
      */
     public static final int INITIAL_CREDIT_BYTES = 1048576;
 
@@ -98,23 +99,23 @@ public final class Limits {
     public static final int QUERY_PARAMS = 32766;
 
     /**
-     * Appends of one producer whose outcome is not yet known.
+     * Appends per producer whose outcome is not yet known.
      */
     public static final int OUTSTANDING_APPENDS = 1024;
 
     /**
-     * Append outcomes that a log remembers for exactly-once; idle producers' make room, then
-     * appends are OVERLOADED.
+     * Append outcomes retained for deduplication. Idle producers are evicted first, then appends
+     * fail with OVERLOADED.
      */
     public static final int REMEMBERED_OUTCOMES = 262144;
 
     /**
-     * Producers that a tenant may have open; idle ones make room.
+     * Open producers per tenant; idle ones are evicted.
      */
     public static final int PRODUCERS_PER_TENANT = 65536;
 
     /**
-     * Streams in one answer of list_streams.
+     * Streams in one list_streams response.
      */
     public static final int LIST_STREAMS = 4096;
 
@@ -124,12 +125,12 @@ public final class Limits {
     public static final int LIST_ELEMENTS = 65536;
 
     /**
-     * Addresses that one client takes.
+     * Addresses per client.
      */
     public static final int ADDRESSES = 64;
 
     /**
-     * Requests under way on one connection; more are OVERLOADED.
+     * Concurrent requests per connection; more fail with OVERLOADED.
      */
     public static final int INFLIGHT_REQUESTS = 4096;
 

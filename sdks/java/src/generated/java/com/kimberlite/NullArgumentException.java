@@ -4,7 +4,7 @@ package com.kimberlite;
 /**
  * A required pointer is null.
  *
- * <p>Pass a valid pointer for the argument that the detail names.
+ * <p>Pass a valid pointer for the argument named in the error detail.
  */
 public final class NullArgumentException extends KimberliteException {
     private static final long serialVersionUID = 1L;

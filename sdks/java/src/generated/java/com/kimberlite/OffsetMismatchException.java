@@ -2,9 +2,9 @@
 package com.kimberlite;
 
 /**
- * The stream's next offset is not the expected one.
+ * The stream's next offset does not match the expected offset.
  *
- * <p>Read what was appended meanwhile, then append with the offset that the detail names.
+ * <p>Read the newly appended events, then retry with the offset given in the error detail.
  */
 public final class OffsetMismatchException extends KimberliteException {
     private static final long serialVersionUID = 1L;
@@ -19,6 +19,6 @@ public final class OffsetMismatchException extends KimberliteException {
     }
 
     OffsetMismatchException(Failure failure) {
-        super(failure, "OFFSET_MISMATCH", "The stream's next offset is not the expected one.");
+        super(failure, "OFFSET_MISMATCH", "The stream's next offset does not match the expected offset.");
     }
 }

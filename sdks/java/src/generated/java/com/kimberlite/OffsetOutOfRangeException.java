@@ -2,9 +2,9 @@
 package com.kimberlite;
 
 /**
- * The offset lies beyond the end of the stream.
+ * The offset is past the end of the stream.
  *
- * <p>Read from an offset no larger than the stream's next offset, which the detail names.
+ * <p>Read from an offset no larger than the stream's next offset, given in the error detail.
  */
 public final class OffsetOutOfRangeException extends KimberliteException {
     private static final long serialVersionUID = 1L;
@@ -19,6 +19,6 @@ public final class OffsetOutOfRangeException extends KimberliteException {
     }
 
     OffsetOutOfRangeException(Failure failure) {
-        super(failure, "OFFSET_OUT_OF_RANGE", "The offset lies beyond the end of the stream.");
+        super(failure, "OFFSET_OUT_OF_RANGE", "The offset is past the end of the stream.");
     }
 }

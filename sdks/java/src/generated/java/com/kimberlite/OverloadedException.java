@@ -2,9 +2,9 @@
 package com.kimberlite;
 
 /**
- * The server has no room for this request now.
+ * The server is temporarily overloaded.
  *
- * <p>Try again after a moment.
+ * <p>Retry after a short delay.
  */
 public final class OverloadedException extends KimberliteException {
     private static final long serialVersionUID = 1L;
@@ -19,6 +19,6 @@ public final class OverloadedException extends KimberliteException {
     }
 
     OverloadedException(Failure failure) {
-        super(failure, "OVERLOADED", "The server has no room for this request now.");
+        super(failure, "OVERLOADED", "The server is temporarily overloaded.");
     }
 }

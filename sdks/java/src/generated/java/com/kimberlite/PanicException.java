@@ -2,9 +2,9 @@
 package com.kimberlite;
 
 /**
- * A defect inside Kimberlite was caught; this call failed.
+ * The call failed because of a bug in Kimberlite.
  *
- * <p>Report it with the detail and the log.
+ * <p>Report the bug, including the error detail and the log.
  */
 public final class PanicException extends KimberliteException {
     private static final long serialVersionUID = 1L;
@@ -19,6 +19,6 @@ public final class PanicException extends KimberliteException {
     }
 
     PanicException(Failure failure) {
-        super(failure, "PANIC", "A defect inside Kimberlite was caught; this call failed.");
+        super(failure, "PANIC", "The call failed because of a bug in Kimberlite.");
     }
 }

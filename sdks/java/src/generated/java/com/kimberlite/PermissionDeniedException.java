@@ -2,9 +2,9 @@
 package com.kimberlite;
 
 /**
- * The token does not allow this.
+ * The token does not allow this operation.
  *
- * <p>Use a token with the role and tenant that the detail names.
+ * <p>Use a token with the role and tenant named in the error detail.
  */
 public final class PermissionDeniedException extends KimberliteException {
     private static final long serialVersionUID = 1L;
@@ -19,6 +19,6 @@ public final class PermissionDeniedException extends KimberliteException {
     }
 
     PermissionDeniedException(Failure failure) {
-        super(failure, "PERMISSION_DENIED", "The token does not allow this.");
+        super(failure, "PERMISSION_DENIED", "The token does not allow this operation.");
     }
 }

@@ -4,7 +4,7 @@ package com.kimberlite;
 /**
  * The producer of this append has expired, so the outcome can no longer be determined.
  *
- * <p>Read the stream to see whether the events are there.
+ * <p>Read the stream to check whether the events were committed.
  */
 public final class ProducerExpiredException extends KimberliteException {
     private static final long serialVersionUID = 1L;

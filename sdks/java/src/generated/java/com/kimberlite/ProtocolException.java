@@ -2,9 +2,9 @@
 package com.kimberlite;
 
 /**
- * The other side broke the protocol.
+ * The peer violated the protocol.
  *
- * <p>Check that the address is a Kimberlite server of a matching version.
+ * <p>Check that the address belongs to a Kimberlite server with a compatible version.
  */
 public final class ProtocolException extends KimberliteException {
     private static final long serialVersionUID = 1L;
@@ -19,6 +19,6 @@ public final class ProtocolException extends KimberliteException {
     }
 
     ProtocolException(Failure failure) {
-        super(failure, "PROTOCOL", "The other side broke the protocol.");
+        super(failure, "PROTOCOL", "The peer violated the protocol.");
     }
 }

@@ -2,9 +2,9 @@
 package com.kimberlite;
 
 /**
- * The SQL statement failed while it ran.
+ * The SQL statement failed during execution.
  *
- * <p>See the detail; statements are read-only and bounded in time, memory and rows.
+ * <p>See the error detail. Statements are read-only and have time, memory and row limits.
  */
 public final class QueryExecutionException extends KimberliteException {
     private static final long serialVersionUID = 1L;
@@ -19,6 +19,6 @@ public final class QueryExecutionException extends KimberliteException {
     }
 
     QueryExecutionException(Failure failure) {
-        super(failure, "QUERY_EXECUTION", "The SQL statement failed while it ran.");
+        super(failure, "QUERY_EXECUTION", "The SQL statement failed during execution.");
     }
 }

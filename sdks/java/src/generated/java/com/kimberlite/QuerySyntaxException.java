@@ -4,7 +4,7 @@ package com.kimberlite;
 /**
  * The SQL statement is not valid.
  *
- * <p>Correct the statement at the place that the detail names.
+ * <p>Correct the statement at the location given in the error detail.
  */
 public final class QuerySyntaxException extends KimberliteException {
     private static final long serialVersionUID = 1L;

@@ -4,7 +4,8 @@ package com.kimberlite;
 /**
  * The named reader has another owner, or was deleted.
  *
- * <p>Open it again: that waits until the other owner has closed it or has been silent for seconds.
+ * <p>Reopen the reader. The call waits until the other owner closes it or is unresponsive for a few
+ * seconds.
  */
 public final class ReaderTakenException extends KimberliteException {
     private static final long serialVersionUID = 1L;

@@ -2,9 +2,10 @@
 package com.kimberlite;
 
 /**
- * The disk or the data folder failed.
+ * A disk or data directory operation failed.
  *
- * <p>See the detail: free space, permissions, or another process that holds the folder.
+ * <p>See the error detail. Check free space, permissions, and whether another process has locked
+ * the directory.
  */
 public final class StorageException extends KimberliteException {
     private static final long serialVersionUID = 1L;
@@ -19,6 +20,6 @@ public final class StorageException extends KimberliteException {
     }
 
     StorageException(Failure failure) {
-        super(failure, "STORAGE", "The disk or the data folder failed.");
+        super(failure, "STORAGE", "A disk or data directory operation failed.");
     }
 }

@@ -4,7 +4,7 @@ package com.kimberlite;
 /**
  * The tenant does not exist.
  *
- * <p>Create the tenant, or check its number.
+ * <p>Create the tenant, or check its id.
  */
 public final class TenantNotFoundException extends KimberliteException {
     private static final long serialVersionUID = 1L;

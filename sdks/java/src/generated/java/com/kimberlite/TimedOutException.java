@@ -2,9 +2,9 @@
 package com.kimberlite;
 
 /**
- * The deadline passed before the call was done.
+ * The deadline expired before the call completed.
  *
- * <p>Give the call more time. An append may still have happened: settle it with its key.
+ * <p>Increase the timeout. An append may have committed; retry it with the same key.
  */
 public final class TimedOutException extends KimberliteException {
     private static final long serialVersionUID = 1L;
@@ -19,6 +19,6 @@ public final class TimedOutException extends KimberliteException {
     }
 
     TimedOutException(Failure failure) {
-        super(failure, "TIMEOUT", "The deadline passed before the call was done.");
+        super(failure, "TIMEOUT", "The deadline expired before the call completed.");
     }
 }

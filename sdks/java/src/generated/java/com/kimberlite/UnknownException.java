@@ -2,9 +2,9 @@
 package com.kimberlite;
 
 /**
- * An error that this version does not know.
+ * This version does not recognize the error.
  *
- * <p>See the detail, or use a newer version of the SDK.
+ * <p>See the error detail, or upgrade the SDK.
  */
 public final class UnknownException extends KimberliteException {
     private static final long serialVersionUID = 1L;
@@ -19,6 +19,6 @@ public final class UnknownException extends KimberliteException {
     }
 
     UnknownException(Failure failure) {
-        super(failure, "UNKNOWN", "An error that this version does not know.");
+        super(failure, "UNKNOWN", "This version does not recognize the error.");
     }
 }

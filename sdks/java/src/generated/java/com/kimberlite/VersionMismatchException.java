@@ -2,9 +2,9 @@
 package com.kimberlite;
 
 /**
- * Two parts have incompatible versions.
+ * Two components have incompatible versions.
  *
- * <p>Install matching versions; the detail names both.
+ * <p>Install matching versions. The error detail lists both.
  */
 public final class VersionMismatchException extends KimberliteException {
     private static final long serialVersionUID = 1L;
@@ -19,6 +19,6 @@ public final class VersionMismatchException extends KimberliteException {
     }
 
     VersionMismatchException(Failure failure) {
-        super(failure, "VERSION_MISMATCH", "Two parts have incompatible versions.");
+        super(failure, "VERSION_MISMATCH", "Two components have incompatible versions.");
     }
 }
