@@ -17,7 +17,7 @@ pub(crate) struct Arguments {
     #[command(subcommand)]
     pub(crate) command: Command,
 
-    /// Logs more to standard error; can be given up to three times
+    /// Increases logging to standard error; may be given up to three times
     #[arg(short, long, global = true, action = clap::ArgAction::Count)]
     pub(crate) verbose: u8,
 }
@@ -28,9 +28,9 @@ const EXIT_CODES: &str = "Exit codes:
     1  failure
     2  invalid arguments, SQL or input
     3  not found
-    4  refused: token or its role
-    5  unavailable or too slow; try again
-    6  conflict: something else exists already
+    4  authentication failed or permission denied
+    5  unavailable or timed out; try again
+    6  conflict with existing data
     7  verification failed: data is damaged
     8  the outcome of an append or a transaction is unknown
   130  interrupted by Ctrl-C (143: SIGTERM)";

@@ -29,22 +29,22 @@ const MAX_TIMEOUT_MS: u64 = 86_400_000;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Connection")]
 pub(crate) struct ConnectionOptions {
-    /// The database's address: host:port, tls://host:port, or embedded:FOLDER for a database
-    /// without a server; may be repeated for several ways to one database [env: KIMBERLITE_ADDRESS,
-    /// comma-separated] [default: localhost:5432]
+    /// The database address: host:port, tls://host:port, or embedded:FOLDER to open a data
+    /// directory without a server; repeat for alternative addresses of the same database [env:
+    /// KIMBERLITE_ADDRESS, comma-separated] [default: localhost:5432]
     #[arg(short, long, value_name = "ADDRESS")]
     pub(crate) address: Vec<String>,
 
-    /// Opens an embedded database without locking or changing it, also one that is in use, on
-    /// read-only media, or damaged. Audit records go to standard error
+    /// Opens an embedded database without locking or modifying it, even if it is in use, on
+    /// read-only media, or corrupt. Audit records go to standard error
     #[arg(long)]
     pub(crate) read_only: bool,
 
-    /// The tenant's number [env: KIMBERLITE_TENANT] [default: 1]
+    /// The tenant id [env: KIMBERLITE_TENANT] [default: 1]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) tenant: Option<u64>,
 
-    /// A file with the token. An embedded database needs none
+    /// Reads the token from this file. Embedded databases need no token
     #[arg(long, value_name = "FILE", conflicts_with = "token")]
     pub(crate) token_file: Option<PathBuf>,
 
@@ -53,12 +53,12 @@ pub(crate) struct ConnectionOptions {
     #[arg(long, value_name = "TOKEN")]
     pub(crate) token: Option<String>,
 
-    /// The person on whose behalf the token is used; recorded with what is written, and in _audit
-    /// with what is read [env: KIMBERLITE_ACTING_FOR]
+    /// The person on whose behalf the token is used; recorded with written events, and in _audit
+    /// for reads [env: KIMBERLITE_ACTING_FOR]
     #[arg(long, value_name = "USER", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) acting_for: Option<String>,
 
-    /// Why that person does it, such as treatment [env: KIMBERLITE_PURPOSE]
+    /// The purpose of that person's access, such as treatment [env: KIMBERLITE_PURPOSE]
     #[arg(long, value_name = "TEXT")]
     pub(crate) purpose: Option<String>,
 
@@ -78,7 +78,7 @@ pub(crate) struct ConnectionOptions {
     #[arg(long, value_name = "NAME")]
     pub(crate) tls_server_name: Option<String>,
 
-    /// Timeout of each call, connecting included, in milliseconds
+    /// Timeout for each call, including connecting, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 30_000,
           value_parser = clap::value_parser!(u64).range(1..=MAX_TIMEOUT_MS))]
     pub(crate) timeout_ms: u64,

@@ -10,7 +10,7 @@ use crate::signals::Signals;
 /// How to reach a bucket, besides its provider's environment variables.
 #[derive(Debug, clap::Args)]
 pub(crate) struct BucketOptions {
-    /// Asks this machine's metadata service for a bucket's credentials if the environment has none
+    /// Gets bucket credentials from the instance metadata service if the environment has none
     #[arg(long)]
     instance_credentials: bool,
 }

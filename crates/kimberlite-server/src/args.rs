@@ -36,8 +36,8 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with = "memory")]
     pub(crate) no_create: bool,
 
-    /// Serves the data directory as it is now, without locking or changing it. Writes are refused,
-    /// and audit records go to the server's log.
+    /// Serves a snapshot of the data directory without locking or modifying it. Writes are
+    /// rejected, and audit records go to the server's log.
     #[arg(long, conflicts_with = "memory")]
     pub(crate) read_only: bool,
 
@@ -49,8 +49,8 @@ pub(crate) struct Args {
     #[arg(long, value_name = "NUMBER")]
     pub(crate) tenant: Vec<u64>,
 
-    /// A development token: admin of every tenant. Every user of this machine can see it in the
-    /// process list.
+    /// A development token with the admin role on all tenants. Other users of this machine can see
+    /// it in the process list.
     #[arg(long, value_name = "TOKEN")]
     pub(crate) dev_token: Option<String>,
 
@@ -70,29 +70,29 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub(crate) tls_client_ca: Option<PathBuf>,
 
-    /// With TLS: also accepts connections without it.
+    /// Also accepts unencrypted connections when TLS is configured.
     #[arg(long)]
     pub(crate) allow_plaintext: bool,
 
-    /// Allows listening beyond loopback without TLS.
+    /// Allows listening on non-loopback addresses without TLS.
     #[arg(long)]
     pub(crate) insecure_listen: bool,
 
     /// An address for the admin port (metrics and health checks over HTTP), host:port; may be
-    /// repeated. Without it there is no admin port.
+    /// repeated. The admin port is disabled by default.
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) admin_listen: Vec<String>,
 
-    /// Allows the admin port to listen beyond loopback.
+    /// Allows the admin port to listen on non-loopback addresses.
     #[arg(long)]
     pub(crate) admin_exposed: bool,
 
-    /// Where other members of the cluster reach this server, host:port, so that all of them can
-    /// share one configuration file.
+    /// The address that other members connect to, host:port. Setting it here lets all members share
+    /// one configuration file.
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) cluster_address: Option<String>,
 
-    /// Where clients reach this member, host:port or tls://host:port.
+    /// The address advertised to clients, host:port or tls://host:port.
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) cluster_client_address: Option<String>,
 
@@ -104,12 +104,12 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FORMAT", value_parser = log_format)]
     pub(crate) log_format: Option<LogFormat>,
 
-    /// Runs as a service of Windows, which starts the server with this flag. Paths must be absolute.
+    /// Runs as a Windows service; for use in the service's command line. Paths must be absolute.
     #[cfg(windows)]
     #[arg(long, requires_all = ["config", "log_file"])]
     pub(crate) service: bool,
 
-    /// The file that a service appends its log to, because it has no standard error.
+    /// The file to append the log to when running as a service, which has no standard error.
     #[cfg(windows)]
     #[arg(long, value_name = "FILE", requires = "service")]
     pub(crate) log_file: Option<PathBuf>,
@@ -126,7 +126,7 @@ pub(crate) enum Command {
     Token(TokenArgs),
     /// Prints a configuration file that explains every option.
     Config {
-        /// Checks this file instead of printing one.
+        /// Validates this file instead of printing one.
         #[arg(long, value_name = "FILE")]
         check: Option<PathBuf>,
     },
@@ -143,12 +143,12 @@ pub(crate) struct TokenArgs {
     #[arg(long)]
     pub(crate) role: String,
 
-    /// Tenant numbers separated by commas, or * for every tenant.
+    /// Comma-separated tenant ids, or * for all tenants.
     #[arg(long)]
     pub(crate) tenants: String,
 
-    /// The token reads and writes events only on behalf of a person, whom the client names with
-    /// acting_for.
+    /// Requires clients to identify a person with acting_for when they read or write events with
+    /// this token.
     #[arg(long)]
     pub(crate) require_actor: bool,
 

@@ -27,8 +27,8 @@ const APPEND_BYTES: usize = 4 << 20;
 
 /// Appends events
 ///
-/// Events are read from the arguments, from files, or from standard input. Each append is atomic,
-/// and durable when it is reported. Files are checked completely before anything is written.
+/// Reads events from the arguments, files or standard input. Each append is atomic, and durable
+/// once reported. Files are validated in full before anything is written.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite append visits '{\"patient\": 7}' '{\"patient\": 9}'
@@ -43,26 +43,26 @@ pub(crate) struct Args {
     /// The stream's name
     stream: String,
 
-    /// The events; without any, or with a single -, and without --file, they are read from standard
-    /// input
+    /// The events to append. Without --file, reads standard input if none is given or the only one
+    /// is -
     #[arg(value_name = "EVENT", allow_negative_numbers = true,
           conflicts_with_all = ["file", "format", "encoding", "separator", "number"])]
     events: Vec<String>,
 
-    /// Accepts events that are - or the name of a file
+    /// Treats - and file names as literal event data
     #[arg(long, requires = "events")]
     text: bool,
 
-    /// A file with events; may be repeated; - is standard input
+    /// Reads events from a file, or from standard input for -; may be repeated
     #[arg(short = 'F', long, value_name = "FILE")]
     file: Vec<PathBuf>,
 
-    /// What counts as one event [default: hl7 if the input starts with MSH, ndjson by the file's
-    /// name, else lines]
+    /// How to split the input into events [default: hl7 if it starts with MSH, ndjson if the file
+    /// name indicates it, otherwise lines]
     #[arg(short, long, value_enum)]
     format: Option<InputFormat>,
 
-    /// Appends only if the first event gets this offset; further batches follow it
+    /// Appends only if this is the stream's next offset; later batches must follow contiguously
     #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(u64).range(..u64::MAX))]
     expected_offset: Option<u64>,
 
@@ -100,11 +100,11 @@ impl Args {
 /// What counts as one event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum InputFormat {
-    /// Each non-empty line, without its line end; a line of spaces is an event
+    /// Each non-empty line, without its line ending; a line of spaces is an event
     Lines,
     /// Each line, which must be one JSON value; blank lines are skipped
     Ndjson,
-    /// Each row of a table, as a JSON object with the column names of the first row
+    /// Each row, as a JSON object keyed by the column names in the first row
     Csv,
     /// Each HL7 version 2 message, which starts with MSH
     Hl7,
@@ -133,7 +133,7 @@ pub(crate) enum Class {
     /// Data without health information
     #[value(alias = "NonPHI", alias = "nonphi")]
     NonPhi,
-    /// Health data without identities
+    /// Health data with identities removed
     #[value(alias = "Deidentified")]
     Deidentified,
 }

@@ -8,21 +8,21 @@ use crate::transfer::attributes;
 
 /// The help of `--time`, which `append` also takes for the name of a field.
 pub(super) const TIME_HELP: &str = "When the events happened, such as 2026-03-01T12:00:00Z (RFC \
-    3339). Any other value is the column or field that must have a time in each event of a file";
+    3339). Any other value names a required time column or field in the input file";
 
 /// The attributes of all events of an `append` or `transact`, except their time.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Attributes")]
 pub(super) struct AttributeOptions {
-    /// What has happened, such as visit.created
+    /// The event type, such as visit.created
     #[arg(long = "type", value_name = "TYPE")]
     event_type: Option<String>,
 
-    /// Whom or what the events are about: a pseudonym such as patient/7, never a name
+    /// The subject of the events; use a pseudonym such as patient/7, never a name
     #[arg(long, value_name = "SUBJECT")]
     subject: Option<String>,
 
-    /// Your id for the event, if there is only one
+    /// An application-defined event id; requires a single event
     #[arg(long, value_name = "ID")]
     event_id: Option<String>,
 

@@ -14,24 +14,25 @@ use crate::signals::Signals;
 use crate::stores::{BucketOptions, failure, with_source};
 use crate::time;
 
-/// Backs up the whole database, or adds what is new to its backup
+/// Creates or incrementally updates a backup of the whole database
 ///
-/// The database may be in use: a server, which needs the token of an admin of all tenants, or
-/// embedded:FOLDER. Nothing in the backup is ever overwritten or deleted, and an interrupted backup
-/// continues when the command is repeated.
+/// The database may be in use, either as embedded:FOLDER or through a server, which requires the
+/// admin role on all tenants. Backup data is never overwritten or deleted. To resume an interrupted
+/// backup, run the command again.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite backup /mnt/backups/clinic --address embedded:./clinic
   kimberlite backup s3://backups/clinic --token-file admin.token --follow")]
 pub(crate) struct Args {
-    /// A folder, s3://BUCKET/PATH, az://CONTAINER/PATH or gs://BUCKET/PATH, for this database alone
+    /// The destination, dedicated to this database: a directory, s3://BUCKET/PATH,
+    /// az://CONTAINER/PATH or gs://BUCKET/PATH
     to: String,
 
-    /// Keeps the backup up to date until the command is ended
+    /// Updates the backup continuously until interrupted
     #[arg(short, long)]
     follow: bool,
 
-    /// With --follow, the pause between two writes, in milliseconds
+    /// The interval between writes with --follow, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 1000, requires = "follow",
           value_parser = clap::value_parser!(u64).range(1..=3_600_000))]
     interval_ms: u64,

@@ -18,10 +18,10 @@ use crate::signals::Signals;
 
 /// Runs a load test and prints latencies
 ///
-/// It appends to the stream kimberlite_bench, where the events stay, so use a test database.
-/// Without --rate, each of the --in-flight appends starts when the previous one is done; with it,
-/// appends start on a schedule, and delays behind it count. docs/BENCHMARKS.md has carefully
-/// measured numbers; these are quick ones.
+/// Appends permanent events to the kimberlite_bench stream, so use a test database. Without --rate,
+/// each of the --in-flight appends starts when the previous one completes. With --rate, appends
+/// follow a schedule, and latency includes any delay in starting. The results are estimates; see
+/// docs/BENCHMARKS.md for controlled measurements.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite bench --address embedded:/tmp/bench --in-flight 64
@@ -36,7 +36,7 @@ pub(crate) struct Args {
           value_parser = clap::value_parser!(u64).range(1..=3_600))]
     seconds: u64,
 
-    /// Number of appends in flight
+    /// Number of concurrent appends
     #[arg(long, value_name = "COUNT", default_value_t = 16,
           value_parser = clap::value_parser!(u64).range(1..=limit::OUTSTANDING_APPENDS))]
     in_flight: u64,

@@ -12,9 +12,9 @@ use crate::signals::Signals;
 /// A larger difference between clocks is reported, because events get their times from the leader.
 const MAX_CLOCK_OFFSET_MS: u64 = 1000;
 
-/// Shows a cluster, and changes its members and its leader
+/// Shows cluster status and changes membership or leadership
 ///
-/// It needs the token of an admin of all tenants. --address is any member's address for clients.
+/// Requires the admin role on all tenants. Set --address to the client address of any member.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite cluster status
@@ -36,25 +36,25 @@ enum Action {
         #[command(flatten)]
         connection: ConnectionOptions,
     },
-    /// Makes a running server with an empty folder a member
+    /// Adds a running server with an empty data directory to the cluster
     Add {
-        /// Its address for members: cluster.address in its configuration
+        /// The server's cluster address (cluster.address in its configuration)
         #[arg(value_name = "ADDRESS", value_parser = member_name)]
         member: String,
         #[command(flatten)]
         connection: ConnectionOptions,
     },
-    /// Removes a member for good
+    /// Removes a member permanently
     Remove {
-        /// Its address for members, or its id
+        /// The member's cluster address or id
         #[arg(value_parser = member_name)]
         member: String,
         #[command(flatten)]
         connection: ConnectionOptions,
     },
-    /// Hands the lead to another member
+    /// Transfers leadership to another member
     Transfer {
-        /// Its address for members, or its id [default: any other voter]
+        /// The new leader's cluster address or id [default: any other voter]
         #[arg(value_parser = member_name)]
         member: Option<String>,
         #[command(flatten)]

@@ -19,8 +19,8 @@ const FAILURE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs a development server
 ///
-/// It prints how to connect from each language and runs until Ctrl-C. Without --data-dir its
-/// database is in a temporary folder, which is removed at the end. Use `kimberlite-server` in
+/// Prints connection instructions for each language and runs until Ctrl-C. Without --data-dir, the
+/// database is stored in a temporary directory that is removed on exit. Use `kimberlite-server` in
 /// production.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
@@ -29,7 +29,7 @@ const FAILURE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
   kimberlite dev --token-file token.txt
   kimberlite dev --members 3")]
 pub(crate) struct Args {
-    /// Keeps the database in this folder, which is created if it does not exist
+    /// Stores the database in this directory, which is created if necessary
     #[arg(short, long, value_name = "FOLDER")]
     data_dir: Option<PathBuf>,
 
@@ -42,11 +42,11 @@ pub(crate) struct Args {
           value_parser = clap::value_parser!(u64).range(1..))]
     tenant: u64,
 
-    /// A file with the token to accept, instead of a new one at every start
+    /// Reads the token from this file instead of generating one at each startup
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
 
-    /// Runs a cluster of this many members, which use twice as many ports from that of --listen on
+    /// Runs a cluster with this many members. Each uses two ports, starting at the --listen port
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u8).range(1..=9))]
     members: Option<u8>,
 }

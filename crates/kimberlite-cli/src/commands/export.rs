@@ -19,9 +19,9 @@ use crate::transfer::{ExportFormat, raw};
 
 /// Exports events to a file
 ///
-/// Exports the events that the stream has now. With --resume it completes the file of an
-/// interrupted export: it checks the last complete event against the stream and continues after it.
-/// A file with protected health information is readable only by its owner.
+/// Exports up to the current end of the stream. --resume continues an interrupted export after
+/// checking the file's last complete event against the stream. A file with protected health
+/// information is readable only by its owner.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite export visits --output visits.ndjson
@@ -45,7 +45,7 @@ pub(crate) struct Args {
     #[arg(short, long, value_enum, default_value_t = ExportFormat::Ndjson)]
     format: ExportFormat,
 
-    /// Continues an existing file
+    /// Resumes an export to an existing file
     #[arg(long, requires = "to_file")]
     resume: bool,
 
@@ -53,7 +53,7 @@ pub(crate) struct Args {
     #[arg(long, allow_negative_numbers = true, value_name = "OFFSET", default_value_t = 0)]
     from: u64,
 
-    /// The offset to stop before
+    /// The end offset (exclusive)
     #[arg(long, allow_negative_numbers = true, value_name = "OFFSET")]
     to: Option<u64>,
 

@@ -9,11 +9,11 @@ use crate::failure::{CliResult, Failure};
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Filter")]
 pub(super) struct FilterOptions {
-    /// Only events of this type; may be repeated for any of several
+    /// Selects events of this type; repeat to match any of several
     #[arg(long = "type", value_name = "TYPE", value_parser = NonEmptyStringValueParser::new())]
     types: Vec<String>,
 
-    /// Only events about this subject; may be repeated for any of several
+    /// Selects events with this subject; repeat to match any of several
     #[arg(long = "subject", value_name = "SUBJECT",
           value_parser = NonEmptyStringValueParser::new())]
     subjects: Vec<String>,

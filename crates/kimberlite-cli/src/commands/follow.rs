@@ -13,33 +13,33 @@ use crate::output::events::{EventFormat, EventWriter};
 use crate::output::{self, Output};
 use crate::signals::Signals;
 
-/// Shows the events of all streams in one order, and waits for more
+/// Shows the events of all streams in a single order, and waits for more
 ///
-/// Streams that are created later join by themselves. It ends with Ctrl-C or after --limit events,
-/// and reconnects after lost connections. With --reader the database keeps its place: events are
-/// committed once they are written and flushed, so after a crash some may come twice.
+/// Includes new streams and reconnects automatically. Exits on Ctrl-C or after --limit events. With
+/// --reader, progress is saved in the database after the output is flushed, so some events may be
+/// repeated after a crash.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite follow --from now
   kimberlite follow --prefix account- --type deposited --limit 10
   kimberlite follow --reader archive --format ndjson >>archive.ndjson")]
 pub(crate) struct Args {
-    /// The position whose events come first, or now for new events only. A --reader that exists
-    /// continues at its own place
+    /// The starting position, or now for new events only. An existing --reader resumes where it
+    /// stopped instead
     #[arg(long, value_name = "POSITION", default_value = "0", allow_negative_numbers = true,
           value_parser = parse_from)]
     from: u64,
 
-    /// Continues where the named reader stopped, and creates it if it is new. While it is open
-    /// elsewhere, this waits for up to --timeout-ms
+    /// Resumes this named reader, creating it if necessary. Waits up to --timeout-ms if another
+    /// client has it open
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     reader: Option<String>,
 
-    /// Ends after this many events
+    /// Exits after this many events
     #[arg(short, long, value_name = "COUNT")]
     limit: Option<u64>,
 
-    /// The output format; all but lines and raw also name the position, the stream and the writer
+    /// The output format; all except lines and raw include the position, stream and writer
     #[arg(short, long, value_enum, default_value_t = EventFormat::Text)]
     format: EventFormat,
 
@@ -47,12 +47,12 @@ pub(crate) struct Args {
     #[arg(long)]
     raw: bool,
 
-    /// Only streams whose names begin so, in any case of ASCII letters
+    /// Selects streams whose names start with this prefix, ignoring ASCII case
     #[arg(long, value_name = "TEXT", help_heading = "Filter",
           value_parser = NonEmptyStringValueParser::new())]
     prefix: Option<String>,
 
-    /// Only streams of this data class; may be repeated for any of several
+    /// Selects streams of this data class; repeat to match any of several
     #[arg(long, value_enum, help_heading = "Filter")]
     class: Vec<Class>,
 

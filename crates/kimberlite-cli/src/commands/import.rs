@@ -31,10 +31,10 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Imports events from a file
 ///
-/// The file is checked completely before anything is written. After an interruption, the same
-/// command continues without duplicates or gaps. It stops if anybody else appends to the stream
-/// meanwhile. The progress is kept in FILE.progress, even after the import: running it again only
-/// imports what was added to the file since.
+/// The file is validated in full before anything is written. After an interruption, run the same
+/// command to resume without duplicates or gaps. The import stops if another client appends to the
+/// stream. Progress remains in FILE.progress afterwards, so a later run imports only data added to
+/// the file since.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite import visits visits.ndjson --create phi
@@ -48,7 +48,7 @@ pub(crate) struct Args {
     /// The file; - is standard input, which cannot be resumed
     file: PathBuf,
 
-    /// The format of the file [default: detected from its name and beginning, else ndjson]
+    /// The file format [default: detected from the name and first bytes, otherwise ndjson]
     #[arg(short, long, value_enum)]
     format: Option<FileFormat>,
 
@@ -56,7 +56,7 @@ pub(crate) struct Args {
     #[arg(long, value_enum, value_name = "CLASS")]
     create: Option<Class>,
 
-    /// Keeps the progress in this file instead of FILE.progress
+    /// Records progress in this file instead of FILE.progress
     #[arg(long, value_name = "FILE")]
     progress: Option<PathBuf>,
 
@@ -86,7 +86,7 @@ impl Args {
 enum FileFormat {
     /// One JSON value per line; exported lines are converted back to their events
     Ndjson,
-    /// Each row of a table, as a JSON object with the column names of the first row
+    /// Each row, as a JSON object keyed by the column names in the first row
     Csv,
     /// Each HL7 version 2 message, which starts with MSH
     Hl7,
@@ -94,7 +94,7 @@ enum FileFormat {
     Lines,
     /// The output of `export --format raw`
     Raw,
-    /// CloudEvents in JSON, one per line or in arrays; never detected
+    /// CloudEvents in JSON, one per line or in arrays; not detected automatically
     #[value(name = "cloudevents")]
     CloudEvents,
 }

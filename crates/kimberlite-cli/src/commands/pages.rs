@@ -20,13 +20,13 @@ pub(crate) struct Completions {
     shell: Shell,
 }
 
-/// Prints the manual page, or writes all manual pages to a folder
+/// Prints the manual page, or writes all manual pages to a directory
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite man | man -l -
   kimberlite man --dir ~/.local/share/man/man1")]
 pub(crate) struct Man {
-    /// Writes a page for each subcommand to this folder, and those of kimberlite-server
+    /// Writes pages for every subcommand and for kimberlite-server to this directory
     #[arg(long, value_name = "FOLDER")]
     dir: Option<PathBuf>,
 }

@@ -17,8 +17,8 @@ use crate::transfer::encoding::decode_text;
 /// Runs SQL, or a SQL shell if no statement is given
 ///
 /// Every stream is a table with id (the offset), timestamp (Unix seconds) and data, and the hidden
-/// columns timestamp_ns and text (data as text). _streams lists the streams. Statements can only
-/// read.
+/// columns timestamp_ns and text (data as text). _streams lists the streams. Statements are
+/// read-only.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite query \"SELECT id, data ->> '$.reason' AS reason FROM visits\"
@@ -31,22 +31,22 @@ pub(crate) struct Args {
     #[arg(value_name = "SQL")]
     statement: Option<String>,
 
-    /// The value of the next ? in the statement. Numbers such as 7, -1.50 and .5 are numbers;
-    /// everything else is text, even 007, +1 and 1e3. Set the type with int:, float:, text:, bool:
-    /// or base64: before the value, or with null
+    /// Binds the next ? in the statement. Values such as 7, -1.50 and .5 are numbers; all others
+    /// are strings, including 007, +1 and 1e3. To set the type, prefix the value with int:, float:,
+    /// text:, bool: or base64:, or pass null
     #[arg(short, long, value_name = "VALUE", value_parser = parameter,
           allow_negative_numbers = true)]
     param: Vec<Value>,
 
-    /// Shows the data as of a position, which appends and queries report
+    /// Queries the data as of a position reported by an append or a query
     #[arg(long, value_name = "POSITION", conflicts_with = "at_time")]
     at_position: Option<u64>,
 
-    /// Shows the data as of a time: RFC 3339 or Unix seconds
+    /// Queries the data as of a time: RFC 3339 or Unix seconds
     #[arg(long, value_name = "TIME", value_parser = time::parse_inclusive)]
     at_time: Option<u64>,
 
-    /// The output format [default: by the extension of --output, else table]
+    /// The output format [default: inferred from the --output extension, otherwise table]
     #[arg(short, long, value_enum)]
     format: Option<RowFormat>,
 

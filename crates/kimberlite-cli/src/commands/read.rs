@@ -19,8 +19,8 @@ const PAGE_BYTES: u64 = 1 << 20;
 
 /// Reads events
 ///
-/// Reads from an offset to the current end of the stream. `kimberlite tail -f` continues after
-/// that.
+/// Reads from an offset to the current end of the stream. To wait for new events, use `kimberlite
+/// tail -f`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite read visits --from 100 --limit 10
@@ -40,7 +40,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TIME", value_parser = time::parse_since, conflicts_with = "from")]
     since: Option<u64>,
 
-    /// The offset to stop before
+    /// The end offset (exclusive)
     #[arg(long, allow_negative_numbers = true, value_name = "OFFSET")]
     to: Option<u64>,
 

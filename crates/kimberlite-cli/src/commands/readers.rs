@@ -14,8 +14,7 @@ const COLUMNS: [&str; 6] = ["name", "principal", "active", "position", "lag_even
 
 /// Lists named readers with their lag, or deletes one
 ///
-/// A reader's lag counts all events after its place in the streams that it follows, of any type and
-/// subject.
+/// Lag is the number of events remaining in the reader's streams, regardless of type and subject.
 #[derive(Debug, clap::Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -46,7 +45,7 @@ struct ListArgs {
 enum Action {
     /// Lists the tenant's named readers; the default
     List(ListArgs),
-    /// Forgets a reader and its place; a program that has it open fails
+    /// Deletes a reader and its saved progress; a client that has it open gets an error
     Delete {
         /// The reader's name
         #[arg(value_parser = NonEmptyStringValueParser::new())]

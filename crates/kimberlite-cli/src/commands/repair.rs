@@ -13,23 +13,24 @@ use crate::output::{Output, escape};
 use crate::signals::Signals;
 use crate::stores::{BucketOptions, failure, with_source};
 
-/// Repairs the folder of a database that is closed
+/// Repairs the data directory of a closed database
 ///
-/// With --from, takes damaged and missing segments from a copy of the same database. Nothing is
+/// With --from, replaces corrupt and missing segments from a copy of the same database. Nothing is
 /// changed unless all of them can be repaired.
 ///
-/// Without it, checks every segment and ends the log before damage that keeps the database from
-/// opening, as a copy of a running database needs. What follows is set aside in the folder.
+/// Without --from, checks every segment and truncates the log before any corruption that prevents
+/// the database from opening. A copy of a running database needs this. The truncated data is set
+/// aside in the directory.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite repair ./copy --dry-run
   kimberlite repair ./clinic --from s3://backups/clinic
   kimberlite repair ./member --from tls://db.example.com:5432 --token-file token")]
 pub(crate) struct Args {
-    /// The database's folder
+    /// The data directory
     folder: PathBuf,
 
-    /// A backup, or the address of a server, a cluster or embedded:FOLDER
+    /// The source of intact data: a backup, a server or cluster address, or embedded:FOLDER
     #[arg(long, value_name = "BACKUP_OR_ADDRESS", conflicts_with = "address")]
     from: Option<String>,
 

@@ -11,19 +11,20 @@ use crate::signals::Signals;
 use crate::stores::{BucketOptions, failure};
 use crate::time;
 
-/// Writes a new database from a backup
+/// Creates a new database from a backup
 ///
-/// It has the same offsets, times, hashes, positions and audit trails, and gets its name after all
-/// of it was verified. It is a new database to clients, members and backups of the original.
+/// Preserves offsets, timestamps, hashes, positions and audit trails. The database appears under
+/// its final name only after full verification. Clients, cluster members and backups of the
+/// original treat it as a different database.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite restore /mnt/backups/clinic ./clinic
   kimberlite restore s3://backups/clinic ./clinic --at-time 2026-03-01T12:00:00Z")]
 pub(crate) struct Args {
-    /// The backup: a folder, s3://BUCKET/PATH, az://CONTAINER/PATH or gs://BUCKET/PATH
+    /// The backup: a directory, s3://BUCKET/PATH, az://CONTAINER/PATH or gs://BUCKET/PATH
     from: String,
 
-    /// The database's folder, which must be new or empty
+    /// The data directory, which must be new or empty
     folder: PathBuf,
 
     /// Restores the state at this position

@@ -14,12 +14,12 @@ use crate::time::rfc3339;
 #[derive(Debug, clap::Args)]
 #[group(id = "salvage")]
 pub(crate) struct Options {
-    /// Says what would be set aside, and changes nothing
+    /// Reports what would be set aside, without changing anything
     #[arg(long, conflicts_with = "from")]
     pub(super) dry_run: bool,
 
-    /// Ends the log at its first damage, even if the database opens around it; everything later is
-    /// set aside
+    /// Truncates the log at the first corruption, even if the database can still open; all later
+    /// data is set aside
     #[arg(long, conflicts_with = "from")]
     at_first_damage: bool,
 }

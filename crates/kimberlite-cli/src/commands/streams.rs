@@ -33,13 +33,13 @@ enum Action {
     Create {
         /// The stream's name
         stream: String,
-        /// Its data class, which never changes
+        /// The data class, which cannot be changed later
         #[arg(short, long, value_enum)]
         class: Class,
         #[command(flatten)]
         connection: ConnectionOptions,
     },
-    /// Shows everything about a stream
+    /// Shows the details of a stream
     Info {
         /// The stream's name
         stream: String,

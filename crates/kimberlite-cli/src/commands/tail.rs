@@ -15,7 +15,7 @@ use crate::time;
 
 /// Shows the last events of a stream
 ///
-/// With -f it continues with every new event until Ctrl-C, and reconnects after lost connections.
+/// With -f, also shows new events until Ctrl-C, and reconnects automatically.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite tail visits
@@ -30,7 +30,7 @@ pub(crate) struct Args {
     #[arg(short = 'f', long)]
     follow: bool,
 
-    /// Number of last events to show first
+    /// Number of recent events to show first
     #[arg(short = 'n', long, value_name = "COUNT", default_value_t = 10)]
     lines: u64,
 

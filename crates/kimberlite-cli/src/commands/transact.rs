@@ -22,11 +22,11 @@ use crate::transfer::check::in_background;
 use crate::transfer::source::Source;
 use crate::transfer::transaction::{self, NamedAppend, NamedTransaction, NextOffset};
 
-/// Appends to several streams, all or nothing
+/// Appends to several streams atomically
 ///
-/// The events come from --append, or from one JSON object in --file or on standard input, in which
-/// each event has its own attributes. If a stream has another next offset than is demanded, nothing
-/// is appended and the exit code is 6.
+/// Takes events from --append, or from one JSON object in --file or on standard input. In JSON,
+/// each event has its own attributes. If a stream's next offset differs from the expected one,
+/// nothing is appended and the exit code is 6.
 #[derive(Debug, clap::Args)]
 #[command(after_help = r#"Examples:
   kimberlite transact --append stock '{"taken": 1}' --expected-offset stock=4 \
@@ -36,11 +36,11 @@ use crate::transfer::transaction::{self, NamedAppend, NamedTransaction, NextOffs
       {"stream": "orders", "events": [{"type": "placed", "data": {"id": 17}}]}],
     "unchanged": [{"stream": "frozen", "offset": 0}]}' | kimberlite transact"#)]
 pub(crate) struct Args {
-    /// An event for a stream; may be repeated, also for one stream
+    /// Appends an event to a stream; may be repeated for the same or other streams
     #[arg(long, num_args = 2, value_names = ["STREAM", "EVENT"], allow_negative_numbers = true)]
     append: Vec<String>,
 
-    /// Accepts events that are - or the name of a file
+    /// Treats - and file names as literal event data
     #[arg(long)]
     text: bool,
 
@@ -48,7 +48,7 @@ pub(crate) struct Args {
     #[arg(short = 'F', long, value_name = "FILE", conflicts_with = "append")]
     file: Option<PathBuf>,
 
-    /// Commits only if the stream's first event gets this offset; may be repeated
+    /// Commits only if the first event appended to the stream gets this offset; may be repeated
     #[arg(long, value_name = "STREAM=OFFSET", value_parser = parse_next_offset)]
     expected_offset: Vec<NextOffset>,
 
@@ -56,8 +56,8 @@ pub(crate) struct Args {
     #[arg(long, value_name = "STREAM=OFFSET", value_parser = parse_next_offset)]
     unchanged: Vec<NextOffset>,
 
-    /// First creates the streams that get events with this data class, if they do not exist. They
-    /// stay if the transaction fails
+    /// Creates missing target streams with this data class first. They remain if the transaction
+    /// fails
     #[arg(long, value_enum, value_name = "CLASS")]
     create: Option<Class>,
 

@@ -17,11 +17,12 @@ use crate::signals::Signals;
   kimberlite verify
   kimberlite verify visits --local")]
 pub(crate) struct Args {
-    /// The streams' names [default: all streams of the tenant, and _audit if you may verify it]
+    /// The streams to verify [default: all of the tenant's streams, and _audit if your role allows
+    /// it]
     stream: Vec<String>,
 
-    /// Reads every block and verifies the chain locally, without trusting the server; except for
-    /// _audit, whose blocks cannot be read
+    /// Reads every block and verifies the chain locally, without trusting the server. Does not
+    /// apply to _audit, whose blocks cannot be read
     #[arg(long)]
     local: bool,
 

@@ -23,7 +23,8 @@ const ORIGIN_EXTENSIONS: [&str; 6] = [
 /// The option of the commands that write CloudEvents.
 #[derive(Debug, clap::Args)]
 pub(crate) struct SourceOption {
-    /// The source of CloudEvents whose metadata names none [default: /tenants/ID/streams/NAME]
+    /// The CloudEvents source for events without one in their metadata [default:
+    /// /tenants/ID/streams/NAME]
     #[arg(long, value_name = "URI", value_parser = NonEmptyStringValueParser::new())]
     source: Option<String>,
 }

@@ -19,7 +19,7 @@ pub(crate) enum EventFormat {
     /// One JSON object per line: offset, timestamp, data (data_base64 if it is not UTF-8), and
     /// attributes
     Ndjson,
-    /// The data of each event, followed by a line end
+    /// The data of each event, followed by a newline
     Lines,
     /// Only the data, byte for byte, without separators
     Raw,

@@ -17,9 +17,9 @@ pub(crate) enum RowFormat {
     Ndjson,
     /// Comma-separated values with a header line, as in RFC 4180
     Csv,
-    /// The same for spreadsheets, in which a text such as 007 stays as it is
+    /// CSV for spreadsheets; preserves strings such as 007
     Excel,
-    /// The same where numbers have a decimal comma, with ; between cells
+    /// Like excel, with decimal commas and ; as the separator
     ExcelComma,
     /// An Arrow IPC file, for pandas, Polars and DuckDB
     Arrow,

@@ -16,11 +16,11 @@ pub(super) struct Cell {
 /// The decimal separator of numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Decimal {
-    /// 1,234.50: a point; commas separate thousands
+    /// 1,234.50: decimal point; commas separate thousands
     Point,
-    /// 1.234,50: a comma; points separate thousands
+    /// 1.234,50: decimal comma; points separate thousands
     Comma,
-    /// Numbers stay as they are written
+    /// Leaves numbers as written
     Text,
 }
 

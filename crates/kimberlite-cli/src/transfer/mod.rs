@@ -39,7 +39,7 @@ pub(crate) const MAX_LINE_BYTES: u64 =
 pub(crate) enum ExportFormat {
     /// One JSON object per line, like `read --format ndjson`
     Ndjson,
-    /// Binary records with checksums and an end mark, as described in docs/guides/cli.md
+    /// Binary records with checksums and an end marker, as described in docs/guides/cli.md
     Raw,
     /// One CloudEvent in JSON per line
     #[value(name = "cloudevents")]

@@ -16,7 +16,7 @@ struct Separator(Vec<u8>);
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Files")]
 pub(crate) struct FileOptions {
-    /// Shows the first events and their number, and writes nothing
+    /// Shows the first events and the total count, without writing anything
     #[arg(long)]
     pub(crate) dry_run: bool,
 
@@ -25,13 +25,12 @@ pub(crate) struct FileOptions {
     #[arg(long, value_name = "NAME", value_parser = Encoding::parse)]
     encoding: Option<Encoding>,
 
-    /// The separator between the cells of a table, or between events that are not lines: ; or \t or
-    /// \0
+    /// The cell separator for tables, or an event separator other than newline: ; or \t or \0
     #[arg(long, value_name = "TEXT", value_parser = separator, allow_hyphen_values = true)]
     separator: Option<Separator>,
 
-    /// The column or field with the time of each event. It is required; a table's times are stored
-    /// as RFC 3339
+    /// The column or field that holds the event time. Every event must have it; times in tables are
+    /// stored as RFC 3339
     #[arg(long, value_name = "FIELD")]
     pub(crate) time: Option<String>,
 
@@ -43,7 +42,7 @@ pub(crate) struct FileOptions {
     #[arg(long, value_name = "COLUMN")]
     number: Vec<String>,
 
-    /// A text that means null in the columns of --number, such as n/a; may be repeated
+    /// A string that represents null in --number columns, such as n/a; may be repeated
     #[arg(long, value_name = "TEXT", requires = "number", allow_hyphen_values = true)]
     null: Vec<String>,
 
