@@ -10,7 +10,7 @@ import java.util.function.Consumer;
  * slice of it, after that throws an exception.
  *
  * <p>This requires Java 22. In older versions, only the garbage collector can tell when a buffer is
- * no longer used, which costs more than a copy: see ARCHITECTURE.md.
+ * no longer used, which costs more than a copy: see docs/benchmarks/design.md.
  */
 final class Loan implements AutoCloseable {
     private static final boolean POSSIBLE = Runtime.version().feature() >= 22;
