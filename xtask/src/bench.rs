@@ -66,7 +66,7 @@ pub struct Options {
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// Writes the figures and plots of each experiment into docs/benchmarks, and those that
-    /// README.md and docs/BENCHMARKS.md quote into these.
+    /// README.md quotes into it.
     #[arg(long)]
     write: bool,
     /// The folder to work in; choose it on the disk that you want to measure.

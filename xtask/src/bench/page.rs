@@ -1,5 +1,5 @@
 //! Puts an experiment's figures into `docs/benchmarks/<experiment>.md`, and copies the rows that
-//! other pages quote into those.
+//! the README quotes.
 
 use std::path::Path;
 
@@ -7,8 +7,10 @@ use crate::files;
 
 /// The folder of the pages with all figures and of their plots.
 const FOLDER: &str = "docs/benchmarks";
-/// The pages that quote rows, between `<!-- quoted:EXPERIMENT -->` and `<!-- /quoted -->`.
-const QUOTING: [&str; 2] = ["README.md", "docs/BENCHMARKS.md"];
+/// The only page that repeats figures, between `<!-- quoted:EXPERIMENT -->` and `<!-- /quoted -->`.
+const README: &str = "README.md";
+/// The start of the quoted line that names the hardware.
+const HARDWARE: &str = "Measured on ";
 
 /// Replaces the figures of the experiment everywhere and copies its plots. Nothing is written
 /// unless every page fits.
@@ -18,12 +20,10 @@ pub fn write(root: &Path, out: &Path, experiment: &str, text: &str) -> Result<()
     let measured = replace(&read(&own)?, "measured", experiment, |_| Ok(text.trim().to_owned()))
         .map_err(|e| format!("{own}: {e}"))?;
     let mut pages = vec![(own, measured)];
-    for name in QUOTING {
-        let page = read(name)?;
-        if page.contains(&mark("quoted", experiment)) {
-            let quoting = replace(&page, "quoted", experiment, |old| quote(old, text));
-            pages.push((name.to_owned(), quoting.map_err(|e| format!("{name}: {e}"))?));
-        }
+    let readme = read(README)?;
+    if readme.contains(&mark("quoted", experiment)) {
+        let quoting = replace(&readme, "quoted", experiment, |old| quote(old, text));
+        pages.push((README.to_owned(), quoting.map_err(|e| format!("{README}: {e}"))?));
     }
     for plot in plots_of(text) {
         files::copy(&out.join(plot), &root.join(FOLDER).join(plot))?;
@@ -58,32 +58,48 @@ fn replace(
     Ok(format!("{head}{begin}\n{}\n\n{end}{tail}", body(old.trim())?))
 }
 
-/// The quoted lines with their new figures: rows keep their first cell, and the line that names
-/// command, machine and date begins with a backquote.
+/// Updates the hardware and the rows of a quoted region. Commit and load averages are left out.
 fn quote(old: &str, text: &str) -> Result<String, String> {
-    let first_cell = |line: &str| line.split('|').nth(1).map(|cell| cell.trim().to_owned());
     let renewed = old.lines().map(|line| {
-        if line.starts_with('`') {
-            return Ok(text.lines().next().unwrap_or_default());
+        if line.starts_with(HARDWARE) {
+            let hardware = hardware_of(text).ok_or("the run does not name its hardware")?;
+            return Ok(format!("{HARDWARE}{hardware}."));
         }
-        let Some(label) = first_cell(line) else { return Ok(line) };
-        let row = text.lines().find(|new| first_cell(new).as_ref() == Some(&label));
-        row.ok_or_else(|| {
-            format!(
-                "the page quotes {label:?}, which this run did not measure; other databases are \
-                 measured with --peers"
-            )
-        })
+        quote_row(line, text)
     });
     Ok(renewed.collect::<Result<Vec<_>, _>>()?.join("\n"))
+}
+
+/// Parses the first line of a run: "COMMAND at COMMIT, DATE, HARDWARE. Medians of ...".
+fn hardware_of(text: &str) -> Option<&str> {
+    text.lines().next()?.split_once(". Median")?.0.splitn(3, ", ").nth(2)
+}
+
+/// Gives `| title <!-- LABEL --> |` the median and range of the measured row with that label.
+/// Other lines are unchanged.
+fn quote_row(line: &str, text: &str) -> Result<String, String> {
+    let Some((title, label)) =
+        line.split_once(" --> |").and_then(|(cell, _)| cell.split_once("<!-- "))
+    else {
+        return Ok(line.to_owned());
+    };
+    let start = format!("| {label} |");
+    let cells = text.lines().find_map(|row| row.strip_prefix(&start)).ok_or_else(|| {
+        format!(
+            "the page quotes {label:?}, which this run did not measure; other databases are \
+             measured with --peers"
+        )
+    })?;
+    let figures: String = cells.split_inclusive('|').take(2).collect();
+    Ok(format!("{title}<!-- {label} --> |{figures}"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const TEXT: &str =
-        "`new run`, today.\n\n| work | median |\n| --- | --- |\n| a | 3 |\n| b | 4 |";
+    const TEXT: &str = "`run` at abc1234, today, 2 cores. Medians of 3 rounds; load average 1.\n\n\
+                        | a | 3 | 2 to 4 | 9 |\n| b | 4 | 3 to 5 | 9 |";
 
     /// Only the region of the name is replaced, and a page without it is an error.
     #[test]
@@ -97,20 +113,19 @@ mod tests {
         assert!(fill("z").is_err());
     }
 
-    /// Quoted rows and the line about their run are renewed; other text stays.
+    /// Quoted rows and the hardware are renewed; other text stays.
     #[test]
     fn renews_quoted_rows() {
-        let old = "Some words.\n\n`old run`, then.\n\n| work | median |\n| --- | --- |\n| b | 1 |";
+        let old = "Words.\nMeasured on 1 core.\n| work |\n| B <!-- b --> | 1 | 0 to 2 |";
         let new = quote(old, TEXT).unwrap();
-        let expected =
-            "Some words.\n\n`new run`, today.\n\n| work | median |\n| --- | --- |\n| b | 4 |";
+        let expected = "Words.\nMeasured on 2 cores.\n| work |\n| B <!-- b --> | 4 | 3 to 5 |";
         assert_eq!(new, expected);
     }
 
-    /// A row that the run did not measure must not keep an old figure beside a new date.
+    /// A row that the run did not measure must not keep an old figure among new ones.
     #[test]
     fn refuses_rows_that_were_not_measured() {
-        assert!(quote("| c | 1 |", TEXT).unwrap_err().contains("\"c\""));
+        assert!(quote("| C <!-- c --> | 1 |", TEXT).unwrap_err().contains("\"c\""));
     }
 
     /// Every plot that the text shows is copied.
@@ -120,7 +135,7 @@ mod tests {
         assert_eq!(plots_of(text).collect::<Vec<_>>(), ["a.svg", "b.svg"]);
     }
 
-    /// Figures reach the experiment's page and those that quote it; a run that lacks a quoted row
+    /// Figures reach the experiment's page and the README; a run that lacks a quoted row
     /// changes nothing.
     #[test]
     fn writes_every_page_or_none() {
@@ -129,17 +144,19 @@ mod tests {
         files::create(&root.join(FOLDER)).unwrap();
         files::write(&out.join("p.svg"), "plot").unwrap();
         let page = |name: &str| root.join(name);
-        let quoting = "<!-- quoted:load -->\n| b | 1 |\n<!-- /quoted -->\n";
-        std::fs::write(page("README.md"), "no figures").unwrap();
-        std::fs::write(page("docs/BENCHMARKS.md"), quoting).unwrap();
+        let quoting = "<!-- quoted:load -->\n| B <!-- b --> | 1 |\n<!-- /quoted -->\n";
+        std::fs::write(page(README), quoting).unwrap();
         let own = page("docs/benchmarks/load.md");
         std::fs::write(&own, "<!-- measured:load -->\n<!-- /measured -->\n").unwrap();
 
         write(root, &out, "load", &format!("{TEXT}\n\n![p](p.svg)")).unwrap();
         let measured = std::fs::read_to_string(&own).unwrap();
         assert!(measured.contains("| a | 3 |"));
-        let quoted = std::fs::read_to_string(page("docs/BENCHMARKS.md")).unwrap();
-        assert_eq!(quoted, "<!-- quoted:load -->\n\n| b | 4 |\n\n<!-- /quoted -->\n");
+        let quoted = std::fs::read_to_string(page(README)).unwrap();
+        assert_eq!(
+            quoted,
+            "<!-- quoted:load -->\n\n| B <!-- b --> | 4 | 3 to 5 |\n\n<!-- /quoted -->\n"
+        );
         assert!(page("docs/benchmarks/p.svg").is_file());
 
         write(root, &out, "load", "| a | 5 |").unwrap_err();
@@ -160,13 +177,10 @@ mod tests {
                 Ok(String::new())
             })
             .unwrap();
-            for name in QUOTING {
-                let quoting = std::fs::read_to_string(root.join(name)).unwrap();
-                if quoting.contains(&mark("quoted", &experiment)) {
-                    let renew = |old: &str| quote(old, &text);
-                    let renewed = replace(&quoting, "quoted", &experiment, renew);
-                    assert!(renewed.unwrap() == quoting, "{name} quotes other figures");
-                }
+            let readme = std::fs::read_to_string(root.join(README)).unwrap();
+            if readme.contains(&mark("quoted", &experiment)) {
+                let renewed = replace(&readme, "quoted", &experiment, |old| quote(old, &text));
+                assert!(renewed.unwrap() == readme, "{README} quotes other figures");
             }
         }
     }
