@@ -95,10 +95,11 @@ class Pages:
         return f"api/{key}/{_FIRST_PAGES.get(key, 'index.html')}"
 
     def _with_reference(self, text: str, source: str) -> str:
-        """A language's page gets a button to its API reference below the heading."""
+        """Replaces a README's link to the published API reference with a button to this build's."""
         for language in LANGUAGES:
             if language.readme == source and (path := self._reference(language.key)):
-                return text.replace("\n", f"\n\n[API reference](../{path}){{ .md-button }}\n", 1)
+                button = f"[API reference](../{path}){{ .md-button }}\n"
+                return re.sub(r"^\[API reference\](.+\n)+", button, text, count=1, flags=re.M)
         return text
 
     def _quickstarts(self) -> str:
