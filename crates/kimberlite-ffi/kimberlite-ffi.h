@@ -1418,7 +1418,7 @@ typedef struct {
 #define KMB_ERR_CLUSTER_UNAVAILABLE 14
 
 /**
- * This version does not recognize the error.
+ * An error that this version does not know.
  */
 #define KMB_ERR_UNKNOWN 15
 

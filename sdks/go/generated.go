@@ -73,7 +73,7 @@ const (
 	// ErrClusterUnavailable: The database could not be reached, or the connection was lost during
 	// the response; nothing was changed. Try again later.
 	ErrClusterUnavailable ErrorCode = 14
-	// ErrUnknown: This version does not recognize the error. See the error detail, or upgrade the
+	// ErrUnknown: An error that this version does not know. See the error detail, or upgrade the
 	// SDK.
 	ErrUnknown ErrorCode = 15
 	// ErrOffsetMismatch: The stream's next offset does not match the expected offset. Read the
@@ -152,7 +152,7 @@ func (c ErrorCode) text() (name, message string) {
 	case ErrClusterUnavailable:
 		return "CLUSTER_UNAVAILABLE", "The database could not be reached, or the connection was lost during the response; nothing was changed."
 	case ErrUnknown:
-		return "UNKNOWN", "This version does not recognize the error."
+		return "UNKNOWN", "An error that this version does not know."
 	case ErrOffsetMismatch:
 		return "OFFSET_MISMATCH", "The stream's next offset does not match the expected offset."
 	case ErrStreamExists:

@@ -52,7 +52,7 @@ pub const KMB_ERR_INTERNAL: KmbError = 13;
 /// changed.
 pub const KMB_ERR_CLUSTER_UNAVAILABLE: KmbError = 14;
 
-/// This version does not recognize the error.
+/// An error that this version does not know.
 pub const KMB_ERR_UNKNOWN: KmbError = 15;
 
 /// The stream's next offset does not match the expected offset.

@@ -329,7 +329,7 @@ export class ClusterUnavailableError extends KimberliteError {
   }
 }
 
-/** This version does not recognize the error. See the error detail, or upgrade the SDK. */
+/** An error that this version does not know. See the error detail, or upgrade the SDK. */
 export class UnknownError extends KimberliteError {
   declare readonly code: 'UNKNOWN';
 
@@ -339,7 +339,7 @@ export class UnknownError extends KimberliteError {
       name: 'UnknownError',
       code: 'UNKNOWN',
       number: 15,
-      meaning: "This version does not recognize the error.",
+      meaning: "An error that this version does not know.",
       retryable: false,
       helpUrl: `${ERROR_PAGES}UNKNOWN.html`,
     };

@@ -116,7 +116,7 @@ class ClusterUnavailableError final : public Error {
   explicit ClusterUnavailableError(Error error) : Error(std::move(error)) {}
 };
 
-/// This version does not recognize the error. See the error detail, or upgrade the SDK.
+/// An error that this version does not know. See the error detail, or upgrade the SDK.
 class UnknownError final : public Error {
  public:
   /// Made by the library, and by tests.

@@ -135,7 +135,7 @@ enum class ErrorCode : std::uint32_t {
   /// The database could not be reached, or the connection was lost during the response; nothing was
   /// changed. Try again later.
   ClusterUnavailable = 14,
-  /// This version does not recognize the error. See the error detail, or upgrade the SDK.
+  /// An error that this version does not know. See the error detail, or upgrade the SDK.
   Unknown = 15,
   /// The stream's next offset does not match the expected offset. Read the newly appended events,
   /// then retry with the offset given in the error detail.

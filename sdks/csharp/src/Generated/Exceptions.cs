@@ -223,7 +223,7 @@ namespace Kimberlite.Client
             "The database could not be reached, or the connection was lost during the response; nothing was changed.";
     }
 
-    /// <summary>This version does not recognize the error. See the error detail, or upgrade the
+    /// <summary>An error that this version does not know. See the error detail, or upgrade the
     /// SDK.</summary>
     public sealed class UnknownException : KimberliteException
     {
@@ -236,7 +236,7 @@ namespace Kimberlite.Client
             : base(failure, "UNKNOWN", Meaning) { }
 
         private const string Meaning =
-            "This version does not recognize the error.";
+            "An error that this version does not know.";
     }
 
     /// <summary>The stream's next offset does not match the expected offset. Read the newly

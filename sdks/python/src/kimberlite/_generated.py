@@ -383,14 +383,14 @@ class ClusterUnavailableError(KimberliteError):
 
 
 class UnknownError(KimberliteError):
-    """This version does not recognize the error.
+    """An error that this version does not know.
 
     See the error detail, or upgrade the SDK.
     """
 
     code = 15
     name = "UNKNOWN"
-    message = "This version does not recognize the error."
+    message = "An error that this version does not know."
     retryable = False
 
 

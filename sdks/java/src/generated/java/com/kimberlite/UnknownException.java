@@ -2,7 +2,7 @@
 package com.kimberlite;
 
 /**
- * This version does not recognize the error.
+ * An error that this version does not know.
  *
  * <p>See the error detail, or upgrade the SDK.
  */
@@ -19,6 +19,6 @@ public final class UnknownException extends KimberliteException {
     }
 
     UnknownException(Failure failure) {
-        super(failure, "UNKNOWN", "This version does not recognize the error.");
+        super(failure, "UNKNOWN", "An error that this version does not know.");
     }
 }
