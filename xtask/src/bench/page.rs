@@ -72,7 +72,7 @@ fn quote(old: &str, text: &str) -> Result<String, String> {
 
 /// Parses the first line of a run: "COMMAND at COMMIT, DATE, HARDWARE. Medians of ...".
 fn hardware_of(text: &str) -> Option<&str> {
-    text.lines().next()?.split_once(". Median")?.0.splitn(3, ", ").nth(2)
+    text.lines().next()?.rsplit_once(". ")?.0.splitn(3, ", ").nth(2)
 }
 
 /// Gives `| title <!-- LABEL --> |` the median and range of the measured row with that label.
