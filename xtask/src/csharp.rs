@@ -11,7 +11,8 @@ use crate::{files, native, tools};
 
 const OLDEST_SDK: u32 = 8;
 
-/// SDK 8 bundles the reference packs of both frameworks in the package, netstandard2.1 and net8.0.
+/// Has the reference assemblies of the package's two target frameworks. Nothing in it is run.
+const CONDA_REFERENCES: &str = "dotnet-sdk=3.1.426";
 const CONDA_OLDEST: &str = "dotnet-sdk=8.0.408";
 const CONDA_NEWEST: &str = "dotnet-sdk=10.0.401";
 
@@ -73,11 +74,14 @@ pub fn dotnet(root: &Path, arguments: impl Arguments) -> Result<Command, String>
     start(root, installed().is_none().then_some(CONDA_OLDEST), arguments)
 }
 
-/// `dotnet` that builds for all frameworks of the package. It prefers SDK 8, because a newer one
-/// downloads reference packs from NuGet.
+/// `dotnet` that builds for all frameworks of the package. Their reference assemblies come from
+/// conda-forge if micromamba is installed, and otherwise from NuGet.
 pub fn dotnet_for_package(root: &Path, arguments: impl Arguments) -> Result<Command, String> {
-    let fetch = installed() != Some(OLDEST_SDK) && exists("micromamba");
-    let mut dotnet = start(root, fetch.then_some(CONDA_OLDEST), arguments)?;
+    let mut dotnet = dotnet(root, arguments)?;
+    if exists("micromamba") {
+        let packs = tools::from_conda(root, &[CONDA_REFERENCES])?.join("lib/dotnet/packs");
+        dotnet.env("NetCoreTargetingPackRoot", packs);
+    }
     dotnet.env_remove("BundledFrameworkOnly");
     Ok(dotnet)
 }

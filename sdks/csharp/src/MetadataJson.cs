@@ -80,9 +80,9 @@ namespace Kimberlite.Client
         /// <summary>Refuses a lone surrogate, instead of replacing it.</summary>
         private sealed class StrictText : JsonConverter<string>
         {
-            public override string? Read(
+            public override string Read(
                 ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
-                reader.GetString();
+                reader.GetString()!;
 
             public override void Write(
                 Utf8JsonWriter writer, string value, JsonSerializerOptions options) =>
