@@ -27,7 +27,7 @@ jobs:
         parts:
           - ""
           - release mutants rust-long c-sanitizers cpp-sanitizers
-          - python-versions go-versions typescript-versions wasm-versions java-versions
+          - python-versions go-versions typescript-versions wasm-versions java-versions csharp-versions
           - arm64 wine
     runs-on: ubuntu-24.04
     timeout-minutes: 180

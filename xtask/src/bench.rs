@@ -88,8 +88,7 @@ pub struct Options {
 /// not stop the others; the error at the end names it.
 pub fn run_all(root: &Path, options: &Options) -> Result<(), String> {
     println!("building releases (the first time takes minutes)");
-    let packages =
-        words!("--package kimberlite-ffi --package kimberlite-server --package kimberlite-bench");
+    let packages = words!("--package kimberlite-server --package kimberlite-bench");
     run(cargo(root, words!("build --release {packages...}")))?;
     let own = |folder: &PathBuf| folder.join("kimberlite-bench");
     let folder = options.folder.as_ref().map_or_else(|| target(root).join("bench"), own);

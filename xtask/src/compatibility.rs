@@ -296,8 +296,7 @@ fn rust(tree: &Tree<'_>) -> Result<(), String> {
     let built = native::built(tree.root);
     let mut rustc = cmd!("rustc --test --edition 2024 --cap-lints allow -Cstrip=debuginfo");
     rustc.args(words!("-L dependency={built}/deps {tests}/all.rs -o {tests}/all"));
-    let messages =
-        quiet(native::build(tree.root, PROFILE).args(["--lib", "--message-format=json"]))?;
+    let messages = quiet(native::build(tree.root).args(["--lib", "--message-format=json"]))?;
     for message in messages.lines().filter_map(|line| serde_json::from_str::<Json>(line).ok()) {
         let name = message["target"]["name"].as_str().filter(|name| RUST_CRATES.contains(name));
         if let (Some(name), Some(path)) = (name, message["filenames"][0].as_str()) {

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::cross::Artifact;
 use crate::files;
 use crate::native::{self, PROFILE};
 use crate::once::once;
@@ -26,7 +27,7 @@ pub fn java() -> PathBuf {
 
 /// Maven for the package, whose native library is built first.
 pub fn maven(root: &Path, profile: &str) -> Result<Command, String> {
-    native::build_package(root, "kimberlite-jni", profile)?;
+    native::build_artifact(root, Artifact::Jni, profile)?;
     let mut maven = cmd!("mvn --batch-mode --no-transfer-progress");
     maven.current_dir(package(root));
     if profile != PROFILE {

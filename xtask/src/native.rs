@@ -1,10 +1,10 @@
 //! Builds the native code that SDKs load and run, and programs that link the C library.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-pub use xtask_launcher::built;
+pub use xtask_launcher::{build, built};
 
+use crate::cross::Artifact;
 use crate::files;
 use crate::once::once;
 use crate::process::{cargo, cmd, exists, quiet, run, shown, target, words};
@@ -12,23 +12,10 @@ use crate::process::{cargo, cmd, exists, quiet, run, shown, target, words};
 /// The profile of the development build, which the quickstart and all tests share.
 pub const PROFILE: &str = "dev";
 
-/// The packages whose features a release build has; those of tests stay out of it.
-const SHIPPED: [&str; 3] = ["kimberlite-ffi", "kimberlite-server", "kimberlite-cli"];
-
-/// `cargo build` with the same features whichever targets the caller adds: `--lib`, `--bin NAME`.
-pub fn build(root: &Path, profile: &str) -> Command {
-    if profile == PROFILE {
-        return xtask_launcher::build(root);
-    }
-    let mut build = cargo(root, ["build", "--profile", profile]);
-    build.args(SHIPPED.iter().flat_map(|package| ["--package", package]));
-    build
-}
-
 /// Builds everything that the SDKs' tests load or run.
 pub fn build_all(root: &Path) -> Result<(), String> {
     let programs = words!("--bin kimberlite-server --bin kimberlite --bin kimberlite-scenarios");
-    once("native", || run(build(root, PROFILE).arg("--lib").args(programs)))
+    once("native", || run(build(root).arg("--lib").args(programs)))
 }
 
 /// Builds the C, Node and JNI libraries; returns their directory.
@@ -43,17 +30,24 @@ pub fn build_server(root: &Path) -> Result<PathBuf, String> {
 
 /// Builds any program of the workspace; returns its path.
 pub fn build_program(root: &Path, name: &str) -> Result<PathBuf, String> {
-    once(name, || run(build(root, PROFILE).args(["--bin", name])))?;
+    once(name, || run(build(root).args(["--bin", name])))?;
     Ok(built(root).join(name))
 }
 
-/// Builds a package's library in any profile; returns its directory.
-pub fn build_package(root: &Path, package: &str, profile: &str) -> Result<PathBuf, String> {
+/// Builds an artifact for this machine, the same way for packages and benchmarks; returns its
+/// directory.
+pub fn build_artifact(root: &Path, artifact: Artifact, profile: &str) -> Result<PathBuf, String> {
     if profile == PROFILE {
         return build_library(root);
     }
-    run(build(root, profile).args(["--package", package, "--lib"]))?;
-    Ok(target(root).join(profile))
+    let built = target(root).join(profile);
+    if artifact == Artifact::Library {
+        // A plain `cargo build` leaves a library of the same name without link-time optimization,
+        // which Cargo would consider up to date.
+        let _ = std::fs::remove_file(built.join("deps").join(library_name()));
+    }
+    run(cargo(root, artifact.arguments()).args(["--profile", profile]))?;
+    Ok(built)
 }
 
 /// The C library's file name on this platform.

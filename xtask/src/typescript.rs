@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::cross::Artifact;
 use crate::native::{self, PROFILE};
 use crate::once::once;
 use crate::process::{Arguments, cmd, command, exists, quiet, run, target};
@@ -77,7 +78,7 @@ pub fn install(package: &Path) -> Result<(), String> {
 /// Builds the addon; returns it under the name by which Node knows addons.
 pub fn build_addon(root: &Path, profile: &str) -> Result<PathBuf, String> {
     let library = native::library_name().replace("_ffi", "_node");
-    let built = native::build_package(root, "kimberlite-node", profile)?.join(library);
+    let built = native::build_artifact(root, Artifact::Addon, profile)?.join(library);
     let addon = target(root).join("typescript").join(profile).join("kimberlite.node");
     once(&addon.to_string_lossy(), || {
         let new = addon.with_extension(std::process::id().to_string());

@@ -7,7 +7,7 @@ use crate::cross::{self, MINGW_COMPILER, MINGW_TARGET};
 use crate::files;
 use crate::needs::{Toolchain, need};
 use crate::process::{self, cmd, exists, quiet, run, target, words};
-use crate::test::rust;
+use crate::rust;
 
 pub const SHELL: &str = "cmd.exe";
 

@@ -4,14 +4,15 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::process::{cmd, run, target, words};
+use crate::cross::Artifact;
+use crate::process::{cmd, run, words};
 use crate::server::Certificate;
 use crate::{csharp, go, java, native, python, typescript, wasm};
 
 /// Builds them in `folder`, and names them to kimberlite-bench.
 pub fn add(root: &Path, folder: &Path, bench: &mut Command) -> Result<(), String> {
     let text = |path: PathBuf| path.display().to_string();
-    let built = target(root).join("release");
+    let built = native::build_artifact(root, Artifact::Library, "release")?;
     let library = built.join(native::library_name());
     let compile = |mut compiler: Command, source: &str, name: &str, libraries: &[&str]| {
         compiler.args(words!("{root}/benches/{source} -o {folder}/{name}"));

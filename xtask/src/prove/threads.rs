@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::process::{again, cargo, cargo_at, cmd, quiet, target, words};
-use crate::test::rust;
+use crate::rust;
 use crate::tools::{host, nightly};
 
 /// The crates with hand-written synchronisation.

@@ -1,9 +1,7 @@
 //! `cargo xtask test`: selects the parts, runs those whose tools are installed, and summarizes.
 
-pub mod counts;
 mod deny;
 mod parts;
-pub mod rust;
 mod schedule;
 mod setup;
 mod workflows;
@@ -13,9 +11,9 @@ use std::num::NonZeroUsize;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use self::counts::Counts;
 use self::parts::{PARTS, Part, Tier};
 use self::schedule::{Outcome, clock};
+use crate::counts::Counts;
 use crate::needs::{self, Need};
 use crate::process::{cmd, cores, or_all, target};
 use crate::scenario::run::ScenarioOptions;

@@ -7,12 +7,12 @@ use super::setup::{
     ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, GTEST, JSON, OPENSSL, SANITIZERS, SHELLCHECK,
     VALGRIND, WEBSOCKET,
 };
-use super::{deny, rust, workflows};
+use super::{deny, workflows};
 use crate::needs::{C, CONDA, CPP, DOTNET, GO, JAVA, NODE, Need, PYTHON, RELEASE, Toolchain, WASM};
 use crate::process::{cargo, cmd, run, run_within, words};
 use crate::scenario::run::ScenarioOptions;
 use crate::{compatibility, cpp, csharp, fuzz, go, java, native, once, prove, python};
-use crate::{quickstart, scenario, site, typescript, wasm, wine};
+use crate::{quickstart, rust, scenario, site, typescript, wasm, wine};
 
 /// When a part runs without being named.
 #[derive(Clone, Copy, PartialEq, Eq)]

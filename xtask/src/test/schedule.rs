@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use super::counts::Counts;
 use super::parts::Part;
+use crate::counts::Counts;
 use crate::{files, process};
 
 /// The longest time without output.

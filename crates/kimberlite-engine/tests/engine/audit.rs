@@ -233,7 +233,10 @@ fn the_end_of_a_window_records_its_totals() {
     assert_eq!((&ended[0]["calls"], &ended[0]["events"]), (&2.into(), &6.into()));
     assert_eq!(ended[0]["operation"], "read");
     assert_eq!((&ended[0]["first_offset"], &ended[0]["end_offset"]), (&0.into(), &3.into()));
-    assert_eq!((&ended[0]["stream"], &ended[0]["window_ms"]), (&"vitals".into(), &3_600_000.into()));
+    assert_eq!(
+        (&ended[0]["stream"], &ended[0]["window_ms"]),
+        (&"vitals".into(), &3_600_000.into())
+    );
     let queries = named(&records, "query_ended");
     assert_eq!((queries.len(), &queries[0]["calls"]), (1, &3.into()));
     assert_eq!(queries[0]["sql_sha256"], named(&records, "query_started")[0]["sql_sha256"]);

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use flate2::Compression;
 use xtask::cross::{self, Artifact};
 use xtask::needs::{self, Need, need};
-use xtask::process::{cargo, cmd, exists, quiet, run, target};
+use xtask::process::{cmd, exists, quiet};
 use xtask::targets::{self, Target};
 use xtask::{files, native};
 
@@ -83,28 +83,11 @@ impl<'a> Builds<'a> {
         }
         let profile = self.profile;
         let folder = match self.is_local(target) {
-            true => self.build_locally(artifact, profile)?,
+            true => native::build_artifact(self.root, artifact, profile)?,
             false => cross::build(self.root, target, profile, artifact)?,
         };
         self.folders.borrow_mut().insert(key, folder.clone());
         Ok(folder)
-    }
-
-    fn build_locally(&self, artifact: Artifact, profile: &str) -> Result<PathBuf, String> {
-        let root = self.root;
-        println!("building {}, profile {profile}", artifact.crates().join(" and "));
-        let built = target(root).join(cross::profile_folder(profile));
-        if profile != native::PROFILE {
-            if artifact == Artifact::Library {
-                // A plain `cargo build` leaves one of the same name that is not optimised as a
-                // whole, and which Cargo would take for this one.
-                let _ = std::fs::remove_file(built.join("deps").join(&self.here().library));
-            }
-            run(cargo(root, artifact.arguments()).args(["--profile", profile]))?;
-        } else {
-            native::build_all(root)?;
-        }
-        Ok(built)
     }
 
     /// Copies an artifact's shared library, stripped, and checks it unless it is unoptimized.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value as Json;
 
-use super::counts::Counts;
+use crate::counts::Counts;
 use crate::native;
 use crate::process::{self, again, captured, cargo, in_parallel, quiet, shown, words};
 
