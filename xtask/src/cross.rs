@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::native::Artifact;
 use crate::process::{
     self, Arguments, cmd, exists, path_with, quiet, run, search_path, target, with_program, words,
 };
@@ -100,48 +101,6 @@ pub fn cargo(
 
 pub fn folder(root: &Path) -> PathBuf {
     target(root).join("cross")
-}
-
-/// A product of a platform's build.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Artifact {
-    /// The C library, shared and static.
-    Library,
-    /// The addon for Node.
-    Addon,
-    /// The library for Java.
-    Jni,
-    /// The command and the server.
-    Programs,
-}
-
-impl Artifact {
-    /// The crates that it is built from.
-    pub const fn crates(self) -> &'static [&'static str] {
-        match self {
-            Artifact::Library => &["kimberlite-ffi"],
-            Artifact::Addon => &["kimberlite-node"],
-            Artifact::Jni => &["kimberlite-jni"],
-            Artifact::Programs => &["kimberlite-cli", "kimberlite-server"],
-        }
-    }
-
-    /// Cargo's subcommand and what it selects.
-    pub fn arguments(self) -> Vec<&'static str> {
-        let mut arguments = match self {
-            // Cargo leaves out link-time optimisation if the crate is also built as an rlib.
-            Artifact::Library => vec!["rustc", "--lib", "--crate-type", "cdylib,staticlib"],
-            Artifact::Addon | Artifact::Jni => vec!["build", "--lib"],
-            Artifact::Programs => vec!["build", "--bins"],
-        };
-        let crates = match self {
-            // Apart, each would compile what they share with other features.
-            Artifact::Addon | Artifact::Jni => &["kimberlite-node", "kimberlite-jni"],
-            _ => self.crates(),
-        };
-        arguments.extend(crates.iter().flat_map(|name| ["--package", name]));
-        arguments
-    }
 }
 
 /// The folder of a profile below a target folder.

@@ -3,9 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::cross::Artifact;
 use crate::files;
-use crate::native::{self, PROFILE};
+use crate::native::{self, Artifact, PROFILE};
 use crate::once::once;
 use crate::process::{cmd, run, target, words};
 

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 
 pub use xtask_launcher::{build, built};
 
-use crate::cross::Artifact;
 use crate::files;
 use crate::once::once;
 use crate::process::{cargo, cmd, exists, quiet, run, shown, target, words};
@@ -32,6 +31,48 @@ pub fn build_server(root: &Path) -> Result<PathBuf, String> {
 pub fn build_program(root: &Path, name: &str) -> Result<PathBuf, String> {
     once(name, || run(build(root).args(["--bin", name])))?;
     Ok(built(root).join(name))
+}
+
+/// A product of a platform's build.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Artifact {
+    /// The C library, shared and static.
+    Library,
+    /// The addon for Node.
+    Addon,
+    /// The library for Java.
+    Jni,
+    /// The command and the server.
+    Programs,
+}
+
+impl Artifact {
+    /// The crates that it is built from.
+    pub const fn crates(self) -> &'static [&'static str] {
+        match self {
+            Artifact::Library => &["kimberlite-ffi"],
+            Artifact::Addon => &["kimberlite-node"],
+            Artifact::Jni => &["kimberlite-jni"],
+            Artifact::Programs => &["kimberlite-cli", "kimberlite-server"],
+        }
+    }
+
+    /// Cargo's subcommand and what it selects.
+    pub fn arguments(self) -> Vec<&'static str> {
+        let mut arguments = match self {
+            // Cargo leaves out link-time optimisation if the crate is also built as an rlib.
+            Artifact::Library => vec!["rustc", "--lib", "--crate-type", "cdylib,staticlib"],
+            Artifact::Addon | Artifact::Jni => vec!["build", "--lib"],
+            Artifact::Programs => vec!["build", "--bins"],
+        };
+        let crates = match self {
+            // Apart, each would compile what they share with other features.
+            Artifact::Addon | Artifact::Jni => &["kimberlite-node", "kimberlite-jni"],
+            _ => self.crates(),
+        };
+        arguments.extend(crates.iter().flat_map(|name| ["--package", name]));
+        arguments
+    }
 }
 
 /// Builds an artifact for this machine, the same way for packages and benchmarks; returns its

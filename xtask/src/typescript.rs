@@ -4,8 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::cross::Artifact;
-use crate::native::{self, PROFILE};
+use crate::native::{self, Artifact, PROFILE};
 use crate::once::once;
 use crate::process::{Arguments, cmd, command, exists, quiet, run, target};
 use crate::{files, stamp, tools};

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::cross::Artifact;
+use crate::native::Artifact;
 use crate::process::{cmd, run, words};
 use crate::server::Certificate;
 use crate::{csharp, go, java, native, python, typescript, wasm};

@@ -219,7 +219,9 @@ fn c(root: &Path, modes: &[&str]) -> Result<(), String> {
 fn clippy(root: &Path) -> Result<(), String> {
     run(cargo(
         root,
-        words!("clippy --workspace --all-targets --locked --keep-going -- -D warnings"),
+        words!(
+            "clippy --workspace --all-targets --all-features --locked --keep-going -- -D warnings"
+        ),
     ))
 }
 

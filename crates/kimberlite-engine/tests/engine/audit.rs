@@ -221,7 +221,7 @@ fn the_end_of_a_window_records_its_totals() {
     for _ in 0..3 {
         writer.query("SELECT count(*) FROM vitals").unwrap();
     }
-    assert_eq!(take(&mut *writer.subscribe(once, 1).unwrap(), 2).len(), 2);
+    assert_eq!(take(&mut *writer.subscribe(once, 0).unwrap(), 3).len(), 3);
     // Closing ends the windows, in the order in which they began.
     engine.close();
     drop((writer, engine));
@@ -229,7 +229,7 @@ fn the_end_of_a_window_records_its_totals() {
     let records = client(&engine, "ann", 1, Role::Admin).audited();
     let ended = named(&records, "access_ended");
     assert_eq!(ended.len(), 2, "{records:?}");
-    assert_eq!((&ended[1]["operation"], &ended[1]["events"]), (&"subscribe".into(), &2.into()));
+    assert_eq!((&ended[1]["operation"], &ended[1]["events"]), (&"subscribe".into(), &3.into()));
     assert_eq!((&ended[0]["calls"], &ended[0]["events"]), (&2.into(), &6.into()));
     assert_eq!(ended[0]["operation"], "read");
     assert_eq!((&ended[0]["first_offset"], &ended[0]["end_offset"]), (&0.into(), &3.into()));

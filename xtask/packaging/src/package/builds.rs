@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use flate2::Compression;
-use xtask::cross::{self, Artifact};
+use xtask::cross;
+use xtask::native::Artifact;
 use xtask::needs::{self, Need, need};
 use xtask::process::{cmd, exists, quiet};
 use xtask::targets::{self, Target};

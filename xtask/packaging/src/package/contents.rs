@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use xtask::cross::Artifact;
 use xtask::files;
+use xtask::native::Artifact;
 use xtask::targets::Target;
 
 use super::{VERSION, notices};

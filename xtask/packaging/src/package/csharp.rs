@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use flate2::Compression;
-use xtask::cross::Artifact;
 use xtask::csharp::{dotnet, dotnet_for_package};
 use xtask::files::{copy, fresh, write};
+use xtask::native::Artifact;
 use xtask::process::{run, target, words};
 
 use super::builds::Builds;

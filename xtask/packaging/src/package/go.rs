@@ -5,9 +5,10 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use flate2::write::GzEncoder;
-use xtask::cross::{self, Artifact};
+use xtask::cross;
 use xtask::files::{copy, copy_tracked, fresh, inside, named, read_bytes, write};
 use xtask::go::plain;
+use xtask::native::Artifact;
 use xtask::process::{command, quiet, run, target, words};
 use xtask::targets::{self, Target};
 

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use xtask::cross::Artifact;
 use xtask::files::{copy, read_bytes, write};
 use xtask::java::{java, package};
+use xtask::native::Artifact;
 use xtask::process::{cmd, command, run, target, words};
 use xtask::targets::Target;
 

@@ -25,7 +25,8 @@ pub mod zip_entries;
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
-use xtask::cross::{self, Artifact};
+use xtask::cross;
+use xtask::native::Artifact;
 use xtask::needs::{self, C, DOTNET, GO, JAVA, NODE, Need, PYTHON, Toolchain, WASM};
 use xtask::process::{cmd, or_all, quiet, target};
 use xtask::targets::{self, Target};

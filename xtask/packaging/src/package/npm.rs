@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value as Json, json};
-use xtask::cross::Artifact;
 use xtask::files;
+use xtask::native::Artifact;
 use xtask::process::{cmd, quiet, run, words};
 use xtask::targets::{self, Target, addon_package};
 use xtask::typescript::{self, npm};

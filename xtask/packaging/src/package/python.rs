@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::process::Command;
 
-use xtask::cross::{self, Artifact};
+use xtask::cross;
 use xtask::files;
+use xtask::native::Artifact;
 use xtask::process::{again, cargo, cmd, quiet, run, words};
 use xtask::python::{install_pinned, plain};
 use xtask::targets::Target;

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use flate2::Compression;
-use xtask::cross::{self, Artifact};
+use xtask::cross;
+use xtask::native::Artifact;
 use xtask::process::{cmd, quiet, run, words};
 use xtask::targets::Target;
 use xtask::{files, native};
