@@ -26,7 +26,7 @@ jobs:
         # The first row is the gate. The parts `prove` and `fuzz` have their own workflows.
         parts:
           - ""
-          - release mutants rust-long c-sanitizers cpp-sanitizers
+          - release source-installs mutants rust-long c-sanitizers cpp-sanitizers
           - python-versions go-versions typescript-versions wasm-versions java-versions csharp-versions
           - arm64 wine
     runs-on: ubuntu-24.04

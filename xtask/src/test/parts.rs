@@ -4,11 +4,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::setup::{
-    ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, GTEST, JSON, OPENSSL, SANITIZERS, SHELLCHECK,
-    VALGRIND, WEBSOCKET,
+    ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, GTEST, JSON, OPENSSL, RPM, SANITIZERS,
+    SHELLCHECK, VALGRIND, WEBSOCKET,
 };
 use super::{deny, workflows};
-use crate::needs::{C, CONDA, CPP, DOTNET, GO, JAVA, NODE, Need, PYTHON, RELEASE, Toolchain, WASM};
+use crate::needs::{
+    C, CONDA, CPP, DOTNET, GO, JAVA, NODE, Need, PYTHON, RELEASE, Toolchain, WASM, need,
+};
 use crate::process::{cargo, cmd, run, run_within, words};
 use crate::scenario::run::ScenarioOptions;
 use crate::{compatibility, cpp, csharp, fuzz, go, java, native, once, prove, python};
@@ -65,12 +67,15 @@ const fn scenarios(tier: Tier, name: &'static str, about: &'static str, mutate: 
     Part { name, about, tier, toolchains: &[], action: Action::Scenarios { mutate } }
 }
 
-/// Toolchains that build in a shared directory, such as node_modules. One part uses each at a time.
-const EXCLUSIVE: [Toolchain; 5] = [PYTHON, NODE, JAVA, DOTNET, GTEST];
+/// Marks parts that would otherwise occupy a job while they wait minutes for Cargo's build lock.
+const CARGO: Toolchain = &[need("Cargo", "", || true)];
 
-const SDKS: &[Toolchain] = &[CPP, PYTHON, GO, NODE, JAVA, DOTNET];
+/// Toolchains that build in a shared directory, such as node_modules. One part uses each at a time.
+const EXCLUSIVE: [Toolchain; 6] = [CARGO, PYTHON, NODE, JAVA, DOTNET, GTEST];
+
+const SDKS: &[Toolchain] = &[CARGO, CPP, PYTHON, GO, NODE, JAVA, DOTNET];
 const PACKAGES: &[Toolchain] =
-    &[CPP, PYTHON, GO, NODE, JAVA, DOTNET, WASM, WEBSOCKET, CMAKE, BINUTILS, CHROMIUM];
+    &[CARGO, CPP, PYTHON, GO, NODE, JAVA, DOTNET, RPM, WASM, WEBSOCKET, CMAKE, BINUTILS, CHROMIUM];
 
 pub static PARTS: &[Part] = {
     use Tier::{Check, Default, Long, Manual};
@@ -105,7 +110,7 @@ pub static PARTS: &[Part] = {
             JSON,
             CPP_LINTERS,
         ]),
-        part(Check, "clippy", "Rust lints", clippy),
+        part(Check, "clippy", "Rust lints", clippy).needing(&[CARGO]),
         part(Check, "go-lint", "style, vet and Staticcheck", go::lint).needing(&[GO]),
         part(Check, "csharp-lint", "style, analyzers, netstandard2.1", csharp::lint)
             .needing(&[DOTNET]),
@@ -113,7 +118,7 @@ pub static PARTS: &[Part] = {
             .needing(&[PYTHON, NODE, WASM, WEBSOCKET, CHROMIUM]),
         part(Check, "quickstart", "the quickstart in every language", quickstart::test)
             .needing(SDKS),
-        part(Check, "docs", "Rust reference", docs),
+        part(Check, "docs", "Rust reference", docs).needing(&[CARGO]),
         part(Check, "deny", "licenses and sources of dependencies", deny::check),
         part(Check, "workflows", "actionlint and ShellCheck", workflows::check)
             .needing(&[GO, SHELLCHECK]),

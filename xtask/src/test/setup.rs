@@ -46,6 +46,10 @@ pub const WEBSOCKET: Toolchain = &[need("Node 20.10 or newer, or micromamba", ""
     .enabled_by("see https://nodejs.org/en/download or https://mamba.readthedocs.io")];
 pub const OPENSSL: Toolchain =
     &[need("OpenSSL's command, for certificates", "openssl", || exists("openssl"))];
+pub const RPM: Toolchain = &[need("the tools for .deb and .rpm packages", "dpkg rpm cpio", || {
+    !cfg!(target_os = "linux")
+        || ["dpkg-deb", "rpmbuild", "rpm2cpio", "cpio"].into_iter().all(exists)
+})];
 pub const SHELLCHECK: Toolchain = &[need("ShellCheck", "shellcheck", || exists("shellcheck"))];
 pub const ARM64: Toolchain = &[
     need("a C++ compiler for Linux on arm64", "g++-aarch64-linux-gnu", || {

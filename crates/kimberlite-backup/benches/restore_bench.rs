@@ -1,6 +1,6 @@
 //! Measures a backup and a restore beside the speed of the disk.
 //!
-//! `cargo run --release -p kimberlite-backup --example restore_bench -- FOLDER MEGABYTES` needs
+//! `cargo bench -p kimberlite-backup --bench restore_bench -- FOLDER MEGABYTES` needs
 //! twice that much space in FOLDER. Events have 100 bytes and are appended in batches of 1,000.
 //! The disk's speed is that of writing as many bytes in pieces of 4 MiB, with a sync every 64 MiB.
 
@@ -19,7 +19,8 @@ type Outcome<T> = Result<T, Box<dyn Error>>;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Outcome<()> {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let arguments: Vec<String> =
+        std::env::args().skip(1).filter(|word| word != "--bench").collect();
     let [folder, megabytes] = &arguments[..] else { return Err("give FOLDER MEGABYTES".into()) };
     let place = tempfile::tempdir_in(folder)?;
     let path = |name| place.path().join(name);
