@@ -251,7 +251,7 @@ pub fn test(root: &Path) -> Result<(), String> {
 }
 
 /// Installs from the repository with pip and with CMake. Both compile an optimized library, which
-/// takes too long for [`test`].
+/// takes too long for [`test()`].
 pub fn test_source_installs(root: &Path) -> Result<(), String> {
     let folder = files::fresh(target(root).join("source-installs"))?;
     python::test_repository(root, &folder)?;
