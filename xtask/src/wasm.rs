@@ -59,8 +59,7 @@ fn build_module(root: &Path, profile: &str) -> Result<PathBuf, String> {
         if profile == SHIPPED {
             build.env("CARGO_ENCODED_RUSTFLAGS", cross::portable_flags(root).join("\x1f"));
         }
-        // JavaScript's stack traces use only the names of functions.
-        run(build.env("CARGO_PROFILE_DEV_DEBUG", "false").args(["--profile", profile]))
+        run(build.args(["--profile", profile]))
     })?;
     let built = cross::folder(root).join(TARGET).join(cross::profile_folder(profile));
     Ok(built.join("kimberlite_wasm.wasm"))
