@@ -10,6 +10,7 @@ use flate2::read::GzDecoder;
 use kimberlite_server::{ClusterConfig, Server, ServerConfig};
 use kimberlite_testbed::TIMEOUT;
 use kimberlite_wire::frame::{Frame, FrameDecoder, FrameHeader, encode_frame_head, flag};
+use kimberlite_wire::runs::RunView;
 use kimberlite_wire::{FrameKind, Operation, Response};
 use serde_json::Value;
 
@@ -175,6 +176,21 @@ fn is_success(frame: &&Frame) -> bool {
     frame.header.kind == FrameKind::Response && !frame.header.has(flag::ERROR)
 }
 
+/// A payload without progress reports, whose positions depend on when audit records commit.
+fn without_progress(operation: u16, mut payload: &[u8]) -> Vec<u8> {
+    if operation != Operation::Follow as u16 {
+        return payload.to_vec();
+    }
+    let mut events = Vec::new();
+    while let Some((run, length)) = RunView::parse(payload).unwrap() {
+        if run.events.count() > 0 {
+            events.extend_from_slice(&payload[..length]);
+        }
+        payload = &payload[length..];
+    }
+    events
+}
+
 /// Sends each request that succeeded in the recording, and expects the recorded payload.
 fn replay(session: &[Frame], server: &Server) {
     let mut socket = TcpStream::connect(server.local_addr()).unwrap();
@@ -193,7 +209,7 @@ fn replay(session: &[Frame], server: &Server) {
         encode_frame_head(kind, flags, operation, request_id, 0, body, length, &mut bytes);
         bytes.extend_from_slice(payload);
         socket.write_all(&bytes).unwrap();
-        let (expected, mut found) = (recorded.concat(), Vec::new());
+        let (expected, mut found) = (without_progress(operation, &recorded.concat()), Vec::new());
         loop {
             let Some(frame) = decoder.next().unwrap() else {
                 let count = socket.read(&mut buffer).unwrap();
@@ -204,12 +220,13 @@ fn replay(session: &[Frame], server: &Server) {
             if frame.header.request_id == request_id {
                 assert!(is_success(&&frame), "{header:?}: {frame:?}");
                 found.extend_from_slice(&frame.payload);
-                if frame.header.has(flag::END) || found.len() >= expected.len() {
+                let is_complete = without_progress(operation, &found).len() >= expected.len();
+                if frame.header.has(flag::END) || is_complete {
                     break;
                 }
             }
         }
-        assert_eq!(found, expected, "{header:?}");
+        assert_eq!(without_progress(operation, &found), expected, "{header:?}");
     }
 }
 
