@@ -100,14 +100,16 @@ pub fn run(suites: &[Suite], filter: &[&str]) -> Result<(), String> {
         let listed = quiet(again(&suite.command).args(["--list", "--format=terse"]).args(filter))?;
         let names = listed.lines().filter_map(|line| line.strip_suffix(": test"));
         progress.push(Mutex::new((names.clone().count(), Counts::default())));
-        tests.extend(names.map(|name| (index, name.to_string())));
+        tests.extend(names.enumerate().map(|(turn, name)| (turn, index, name.to_string())));
     }
     if tests.is_empty() {
         return Err("no Rust test was found".into());
     }
+    // Suites take turns, so that tests that wait for timers overlap with tests that compute.
+    tests.sort();
     let ignored = filter.iter().find(|word| **word == "--include-ignored");
     // Many tests wait for the disk or a timer.
-    let failures = in_parallel(2 * process::cores(), tests.iter(), |(index, test)| {
+    let failures = in_parallel(2 * process::cores(), tests.iter(), |(_, index, test)| {
         let Suite { name, command } = &suites[*index];
         let label = format!("{name} {test}");
         let counts = run_one(&label, again(command).args(["--exact", test]).args(ignored));
