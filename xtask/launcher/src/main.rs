@@ -8,7 +8,12 @@ use std::process::{Command, ExitCode};
 use xtask_launcher::{build, built, deadline, root, target};
 
 fn main() -> ExitCode {
-    let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
+    let mut arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
+    // Only the program that implements a subcommand knows its options.
+    if arguments.len() > 1 && arguments[0] == "help" {
+        arguments.remove(0);
+        arguments.push("--help".into());
+    }
     launch(&root(), &arguments).unwrap_or_else(|error| {
         eprintln!("error: {error}");
         ExitCode::FAILURE
