@@ -68,8 +68,6 @@ pub fn from_conda(root: &Path, packages: &[&str]) -> Result<PathBuf, String> {
         println!("installing {} from conda-forge in {}", packages.join(" "), prefix.display());
         let _ = std::fs::remove_dir_all(&prefix);
         let mut create = cmd!("micromamba create --yes --override-channels --channel conda-forge");
-        // Otherwise it lists the environment in the user's home directory.
-        create.env("MAMBA_REGISTER_ENVS", "false");
         quiet(create.args(words!("--prefix {prefix} {packages...}")))?;
         files::write(&complete, "")
     })?;

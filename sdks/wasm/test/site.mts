@@ -5,6 +5,7 @@ import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { delimiter, extname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { type Browser, type Page, chromium } from 'playwright-core';
 
 const TYPES: Readonly<Record<string, string>> = {
@@ -47,6 +48,8 @@ export class Site implements AsyncDisposable {
       executablePath: browserPath(),
       // The tests use self-signed certificates.
       args: ['--no-sandbox', '--ignore-certificate-errors'],
+      // Chromium would create its certificate database in the user's home directory.
+      env: { ...process.env, XDG_DATA_HOME: fileURLToPath(new URL('browser', import.meta.url)) },
     });
     const { port } = server.address() as AddressInfo;
     return new Site(`http://127.0.0.1:${port}`, browser, () => {
