@@ -113,7 +113,8 @@ impl Member {
     pub fn is_ready(&self) -> bool {
         let is_current = self.node.lag().is_some_and(|lag| lag <= self.node.options.max_lag());
         let is_voter = is_voter(self.node.members().membership(), self.node.id);
-        self.node.leader().is_some() && is_current && is_voter
+        let is_usable = self.node.observed().client_problem.is_none();
+        self.node.leader().is_some() && is_current && is_voter && is_usable
     }
 
     /// The address for clients of the leader, if another member is known to be it.
@@ -144,6 +145,12 @@ impl Member {
     /// Sets the digest of its tokens and tenants, by which operators see where members differ.
     pub fn set_config_digest(&self, digest: u64) {
         self.node.observed().config_digest = digest;
+    }
+
+    /// Sets why clients cannot use its server, such as an expired certificate. While a problem is
+    /// set, the member is not ready and transfers leadership to another member.
+    pub fn set_client_problem(&self, problem: Option<&'static str>) {
+        self.node.observed().client_problem = problem;
     }
 
     /// The disk's error or the defect that has stopped it.

@@ -73,6 +73,8 @@ pub(crate) enum Request {
     Change(ChangeClusterRequest),
     /// Answered with the response or the error for the client.
     Relay(Box<RelayedWrite>),
+    /// A request of `node::repair`, which defines its format and its reply.
+    Repair(Vec<u8>),
 }
 
 impl Request {
@@ -114,6 +116,7 @@ impl Request {
             }
             Request::Change(change) => change.encode(kind(10, out)),
             Request::Relay(write) => put_relayed(&write, kind(11, out)),
+            Request::Repair(body) => put_bytes(kind(12, out), &body),
         }
     }
 
@@ -145,6 +148,7 @@ impl Request {
                 Request::Change(ChangeClusterRequest::decode(reader.take(reader.len())?)?)
             }
             (GROUP, 11) => Request::Relay(Box::new(take_relayed(reader)?)),
+            (GROUP, 12) => Request::Repair(reader.take_bytes()?.to_vec()),
             (group, kind) => {
                 let detail =
                     format!("request {kind} of group {group} is unknown; upgrade this member");

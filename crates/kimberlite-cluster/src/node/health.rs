@@ -1,15 +1,10 @@
 //! What is wrong with a member, and what it tells the others about itself.
 
-use std::time::Duration;
-
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::state::Node;
 use crate::link::reply::{ClockState, Report};
 use crate::members::is_majority;
-
-/// For how long a member that could not read its log leaves the lead to others.
-const DAMAGE_MEMORY: Duration = Duration::from_secs(60);
 
 impl Node {
     /// Whether the disk has kept a write waiting for so long that others must do without it.
@@ -20,16 +15,14 @@ impl Node {
 
     /// Why clients and members are better served by another leader, if they are.
     pub(crate) fn problem(&self) -> Option<&'static str> {
-        let (is_full, unreadable_at) = {
-            let tail = self.tail.lock();
-            (tail.no_room.is_some(), tail.unreadable_at)
-        };
-        if is_full {
+        let is_full = self.tail.lock().no_room.is_some();
+        let client_problem = self.observed().client_problem;
+        if client_problem.is_some() {
+            client_problem
+        } else if is_full {
             Some("its disk is full")
         } else if self.is_disk_stalled() {
             Some("its disk has stalled")
-        } else if unreadable_at.is_some_and(|at| at.elapsed() < DAMAGE_MEMORY) {
-            Some("it cannot read entries that another member lacks; its log names the place")
         } else if !self.engine.damage().places().is_empty() {
             Some("its data is damaged; its log names the place")
         } else {

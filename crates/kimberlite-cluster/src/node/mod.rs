@@ -11,6 +11,7 @@ pub(crate) mod handover;
 mod health;
 pub(crate) mod reads;
 pub(crate) mod relay;
+pub(crate) mod repair;
 mod role;
 pub(crate) mod serve;
 pub(crate) mod start;

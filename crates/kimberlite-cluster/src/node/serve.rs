@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 
 use super::relay::RelayedCallers;
 use super::state::{Heard, Node, Role};
-use super::{changes, reads, role};
+use super::{changes, reads, repair, role};
 use crate::environment::{Connection, Environment, unavailable};
 use crate::link::frame::{FrameReader, frame};
 use crate::link::reply::{self, AppendReply, Report, VoteReply};
@@ -204,6 +204,7 @@ async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8>
         ),
         Request::Announce(from) => reply::encode(announced(node, from).await),
         Request::Change(change) => reply::encode(changes::change(node, &change).await),
+        Request::Repair(body) => repair::serve(node, body).await,
         // Its connection has queued it already.
         Request::Relay(_) => reply::encode::<bool>(Err(node.refusal())),
     }

@@ -13,7 +13,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::state::{Node, Observed, Role};
-use super::{commit, reads, role, survey};
+use super::{commit, reads, repair, role, survey};
 use crate::environment::{Environment, lock, run_blocking};
 use crate::members::MemberInfo;
 use crate::network::Links;
@@ -53,7 +53,7 @@ pub(crate) async fn start(
     let store = LogStore {
         tail: tail.clone(),
         commands: commands.clone(),
-        reader,
+        reader: reader.clone(),
         environment: environment.clone(),
         term_ends: term_ends.into(),
         cursor: None,
@@ -75,6 +75,8 @@ pub(crate) async fn start(
         engine,
         committer,
         tail,
+        reader,
+        environment: environment.clone(),
         links,
         role,
         proposer,
@@ -90,6 +92,7 @@ pub(crate) async fn start(
     tasks.spawn(reads::run(node.clone(), to_confirm));
     tasks.spawn(survey::watch_members(node.clone()));
     tasks.spawn(survey::supervise(node.clone()));
+    tasks.spawn(repair::run(node.clone()));
     let supervisor = tokio::spawn(fail_with_first(node.clone(), tasks));
     Ok(Tasks { node, environment, commands, writer, supervisor })
 }
@@ -104,6 +107,7 @@ fn nothing_observed(is_new: bool) -> Observed {
         agreed_clock_ns: None,
         is_clock_wrong: false,
         config_digest: 0,
+        client_problem: None,
         led_term: 0,
         leader_changes: 0,
         is_new,

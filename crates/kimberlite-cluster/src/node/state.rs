@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kimberlite_engine::Engine;
 use kimberlite_engine::member::MemberCommitter;
+use kimberlite_log::LogReader;
 use kimberlite_wire::codec::Field;
 use kimberlite_wire::{Error, ErrorCode};
 use openraft::alias::StoredMembershipOf;
@@ -13,7 +14,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
-use crate::environment::{lock, unavailable};
+use crate::environment::{Environment, lock, unavailable};
 use crate::link::client::Link;
 use crate::link::reply::Report;
 use crate::link::request::Request;
@@ -52,6 +53,8 @@ pub(crate) struct Node {
     pub engine: Engine,
     pub committer: Arc<Mutex<MemberCommitter>>,
     pub tail: Arc<Tail>,
+    pub reader: LogReader,
+    pub environment: Arc<dyn Environment>,
     pub links: Links,
     pub role: watch::Sender<Role>,
     /// Held by whoever proposes. It has the term of this member's epoch for as long as all that was
@@ -85,6 +88,8 @@ pub(crate) struct Observed {
     pub agreed_clock_ns: Option<i64>,
     pub is_clock_wrong: bool,
     pub config_digest: u64,
+    /// Why clients cannot use this member's server.
+    pub client_problem: Option<&'static str>,
     /// The last term in which it led or followed, and how many such terms it has seen.
     pub led_term: u64,
     pub leader_changes: u64,

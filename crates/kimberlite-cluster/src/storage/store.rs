@@ -150,7 +150,6 @@ impl RaftLogReader<RaftTypes> for LogStore {
             Err(error) => {
                 // An error would stop this member, although only the one that is behind suffers.
                 tracing::error!(%error, "cannot read the entries that another member lacks");
-                self.tail.lock().unreadable_at = Some(tokio::time::Instant::now());
                 tokio::time::sleep(UNREADABLE_PAUSE).await;
                 Ok(Vec::new())
             }

@@ -38,8 +38,6 @@ pub(crate) struct TailState {
     pub writing_since: Option<Instant>,
     /// Set while the disk is so full that the reserve is in use.
     pub no_room: Option<Error>,
-    /// When entries that another member lacks could last not be read.
-    pub unreadable_at: Option<Instant>,
     /// Why nothing more is written.
     pub ended: Option<Error>,
 }
@@ -83,7 +81,6 @@ impl Tail {
             vote,
             writing_since: None,
             no_room: None,
-            unreadable_at: None,
             ended: None,
         };
         Tail { state: Mutex::new(state), written: Notify::new() }
