@@ -287,6 +287,11 @@ impl Client {
         block_on(self.inner.cluster_status(options))
     }
 
+    /// See [`crate::Client::accept_cluster_loss`].
+    pub fn accept_cluster_loss(&self, options: &CallOptions) -> Result<u64, Error> {
+        block_on(self.inner.accept_cluster_loss(options))
+    }
+
     /// See [`crate::Client::change_cluster`].
     pub fn change_cluster(
         &self,

@@ -531,6 +531,22 @@ impl Client {
             return Err(Error::invalid("member is empty; name its address for members, or its id"));
         }
         let request = ChangeClusterRequest { action: action.number(), member: member.to_string() };
+        self.request_change(request, options).await
+    }
+
+    /// Lets a cluster elect a leader although members may have lost acknowledged appends, and
+    /// returns its position. Appends that no reachable member has are lost. Needs an admin of all
+    /// tenants, and is audited. INVALID_ARGUMENT unless the cluster is waiting for that reason.
+    pub async fn accept_cluster_loss(&self, options: &CallOptions) -> Result<u64, Error> {
+        let action = kimberlite_wire::constant::ACCEPT_LOSS;
+        self.request_change(ChangeClusterRequest { action, member: String::new() }, options).await
+    }
+
+    async fn request_change(
+        &self,
+        request: ChangeClusterRequest,
+        options: &CallOptions,
+    ) -> Result<u64, Error> {
         match self.request(Request::ChangeCluster(request), options).await? {
             Response::ChangeCluster(body) => Ok(body.position),
             other => Err(unexpected_response(&other)),

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use kimberlite_engine::member::folder_kind;
 use kimberlite_engine::{BoxFuture, Caller, Engine, EngineResponse};
 use kimberlite_log::FolderKind;
+use kimberlite_wire::constant::ACCEPT_LOSS;
 use kimberlite_wire::{
     ChangeClusterRequest, ChangeClusterResponse, ClusterStatusResponse, Error, ErrorCode, Request,
     Response,
@@ -26,7 +27,7 @@ use crate::node::relay::WriteRelay;
 use crate::node::serve::{Answerer, accept};
 use crate::node::start::{Tasks, start};
 use crate::node::state::{Node, Role};
-use crate::node::{changes, handover, reads, survey};
+use crate::node::{accept_loss, changes, handover, reads, survey};
 use crate::options::{MemberOptions, check_address};
 use crate::storage::writer::stopped;
 
@@ -114,7 +115,17 @@ impl Member {
         let is_current = self.node.lag().is_some_and(|lag| lag <= self.node.options.max_lag());
         let is_voter = is_voter(self.node.members().membership(), self.node.id);
         let is_usable = self.node.observed().client_problem.is_none();
-        self.node.leader().is_some() && is_current && is_voter && is_usable
+        self.node.leader().is_some() && is_current && is_voter && is_usable && !self.is_recovering()
+    }
+
+    /// Whether it may have lost entries that it acknowledged, and therefore restricts its votes.
+    pub fn is_recovering(&self) -> bool {
+        self.node.tail.lock().trust.is_recovering()
+    }
+
+    /// Whether it knows of a member, itself included, whose history contradicts the leader's.
+    pub fn has_seen_divergence(&self) -> bool {
+        !self.node.links.diverged().is_empty() || self.node.tail.lock().trust.integrity.is_diverged
     }
 
     /// The address for clients of the leader, if another member is known to be it.
@@ -198,7 +209,10 @@ impl Member {
                 }
                 Request::ChangeCluster(ref wanted) => {
                     caller.check_admin_of_all(request.operation())?;
-                    let changed = runtime.spawn(change(node, wanted.clone()));
+                    let changed = match wanted.action {
+                        ACCEPT_LOSS => runtime.spawn(accept_loss::accept(node, caller)),
+                        _ => runtime.spawn(change(node, wanted.clone())),
+                    };
                     let position = changed.await.map_err(|_| stopped())??;
                     Response::ChangeCluster(ChangeClusterResponse { position })
                 }

@@ -1,13 +1,13 @@
 //! A member's links, and openraft's messages over them. Entries have a connection of their own to
 //! each member, so that heartbeats and votes never wait behind them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::stream::unfold;
 use futures_util::{Stream, StreamExt};
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, ErrorCode};
 use openraft::alias::SnapshotOf;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::entry::RaftEntry;
@@ -26,6 +26,7 @@ use crate::link::reply::{AppendReply, VoteReply};
 use crate::link::request::{Addressee, Request};
 use crate::members::{MemberInfo, Membership};
 use crate::storage::apply::no_snapshots;
+use crate::storage::tail::Tail;
 use crate::types::{RaftTypes, RaftVote};
 
 /// Entries are sent while fewer bytes than this are unanswered, which bounds a follower's memory.
@@ -46,6 +47,9 @@ pub(crate) struct Links {
     patience: Duration,
     shared: Arc<Mutex<BTreeMap<u64, Link>>>,
     acknowledged: Arc<Mutex<BTreeMap<u64, Acknowledged>>>,
+    tail: Arc<Tail>,
+    /// The members that have stopped because their history contradicts the leader's.
+    diverged: Arc<Mutex<BTreeSet<u64>>>,
 }
 
 impl Links {
@@ -53,6 +57,7 @@ impl Links {
         environment: Arc<dyn Environment>,
         cluster_id: [u8; 16],
         patience: Duration,
+        tail: Arc<Tail>,
     ) -> Links {
         Links {
             environment,
@@ -60,6 +65,8 @@ impl Links {
             patience,
             shared: Arc::default(),
             acknowledged: Arc::default(),
+            tail,
+            diverged: Arc::default(),
         }
     }
 
@@ -88,19 +95,33 @@ impl Links {
         )
     }
 
+    /// Remembers a member that reports its divergence, because its process exits soon afterwards.
+    pub(crate) fn note_error(&self, member_id: u64, error: &Error) {
+        if error.code == ErrorCode::Corruption && lock(&self.diverged).insert(member_id) {
+            let member = format!("{member_id:016x}");
+            tracing::error!(member, error.detail, "another member has diverged");
+        }
+    }
+
+    pub(crate) fn diverged(&self) -> BTreeSet<u64> {
+        lock(&self.diverged).clone()
+    }
+
     fn addressee(&self, member_id: u64) -> Addressee {
         Addressee { cluster_id: self.cluster_id, member_id }
     }
 
     /// Closes the shared links to all others.
     pub(crate) fn retain(&self, members: &Membership) {
+        lock(&self.diverged).retain(|id| members.get_node(id).is_some());
         lock(&self.shared).retain(|id, _| members.get_node(id).is_some());
         lock(&self.acknowledged).retain(|id, _| members.get_node(id).is_some());
     }
 
     fn peer(&self, member_id: u64, info: &MemberInfo, entries: Link) -> Peer {
         let acknowledged = lock(&self.acknowledged).entry(member_id).or_default().clone();
-        Peer { shared: self.to(member_id, info), entries, acknowledged }
+        let (shared, links) = (self.to(member_id, info), Arc::new(self.clone()));
+        Peer { member_id, links, shared, entries, acknowledged }
     }
 }
 
@@ -120,6 +141,8 @@ impl RaftNetworkFactory<RaftTypes> for Links {
 /// Another member, as openraft calls it.
 #[derive(Clone)]
 pub(crate) struct Peer {
+    member_id: u64,
+    links: Arc<Links>,
     shared: Link,
     entries: Link,
     acknowledged: Acknowledged,
@@ -154,11 +177,13 @@ async fn send_entries(
     let before = request.prev_log_id;
     let last = request.entries.last().map(RaftEntry::log_id).or(before);
     let (term, (known_term, known)) = (request.vote.leader_id.term, *lock(&peer.acknowledged));
-    let request = Request::Append(request, if known_term == term { known } else { 0 });
+    let mark = peer.links.tail.lock().mark();
+    let request = Request::Append(request, if known_term == term { known } else { 0 }, mark);
     let room = window.acquire_many_owned(request.bytes().min(WINDOW_BYTES) as u32).await;
     let reply = peer.entries.call(request);
     async move {
-        let AppendReply(reply) = reply.await.map_err(unreachable)?;
+        let reply = reply.await.inspect_err(|error| peer.links.note_error(peer.member_id, error));
+        let AppendReply(reply) = reply.map_err(unreachable)?;
         drop(room);
         if reply.is_conflict() && before.is_none() {
             return Err(unreachable(Error::protocol("a conflict before the first entry")));

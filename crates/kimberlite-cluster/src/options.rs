@@ -54,6 +54,8 @@ impl MemberOptions {
             quorum_loss_probe_interval: Some(timeout_ms),
             enable_pre_vote: Some(true),
             enable_leader_restore: Some(false),
+            // A follower that has lost entries gets them again; see `node::recovery`.
+            allow_log_reversion: Some(true),
             snapshot_policy: SnapshotPolicy::Never,
             // Messages are bounded by their bytes.
             max_payload_entries: 16_384,

@@ -75,6 +75,11 @@ pub fn open(options: &EngineOptions) -> Result<OpenMember, Error> {
     Ok(OpenMember { engine, committer: MemberCommitter::new(decider), log, reader })
 }
 
+/// See [`MemberLog::truncate_at_damage`].
+pub fn truncate_at_damage(options: &EngineOptions) -> Result<bool, Error> {
+    MemberLog::truncate_at_damage(engine::disk(options)?.0)
+}
+
 /// Makes a write that another member has forwarded; returns a position by which it is in the log.
 pub fn commit_forwarded(engine: &Engine, bytes: &[u8]) -> BoxFuture<'static, Result<u64, Error>> {
     let (engine, operation) = (engine.clone(), forwarding::decode(bytes));

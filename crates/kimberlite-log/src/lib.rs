@@ -35,6 +35,7 @@
 //! - `reserve`: space for audit and control entries on a full disk.
 //! - `lock`: locked while the log is open.
 //! - `vote`: a member's id and vote. A single node refuses a folder with this file.
+//! - `integrity`: how far a member's log reached, and whether it may have lost entries.
 //! - `set-aside-<repair>-<name>`: what a repair has taken out of the log.
 //! - `state-<index>`: the checkpoint at an entry.
 //! - `footer-<level>-<number>`: the index of a segment, or of sixteen footers of the level below.
@@ -49,6 +50,7 @@ mod entries;
 mod errors;
 mod format;
 mod index;
+mod integrity;
 mod member;
 mod options;
 pub mod os;
@@ -91,6 +93,7 @@ pub use index::attribute_filter::{AttributeFilter, Candidates};
 pub use index::state_machine::{Database, StateMachine};
 pub use index::window_list::WindowMatches;
 pub use index::{BlockPage, LogIndex};
+pub use integrity::{LogIntegrity, PossibleLoss};
 pub use member::log::{FolderKind, MemberLog};
 pub use member::placement::LogEnd;
 pub use options::LogOptions;

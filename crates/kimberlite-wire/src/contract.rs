@@ -59,6 +59,8 @@ pub mod constant {
     pub const FRAME_ACTOR: u8 = 8;
     /// The attribute field in which the server records a block's writer.
     pub const ORIGIN_FIELD: u8 = 127;
+    /// The action of change_cluster that accepts a possible loss of acknowledged entries.
+    pub const ACCEPT_LOSS: u8 = 4;
     /// The size of an event run's header in bytes.
     pub const RUN_HEADER_BYTES: usize = 56;
     /// The size of a block header in bytes.

@@ -247,6 +247,11 @@ impl Client {
         block_on(self.inner.cluster_status())
     }
 
+    /// See [`crate::Client::accept_cluster_loss`].
+    pub fn accept_cluster_loss(&self) -> Result<u64, Error> {
+        block_on(self.inner.accept_cluster_loss())
+    }
+
     /// See [`crate::Client::change_cluster`].
     pub fn change_cluster(&self, action: ClusterChange, member: &str) -> Result<u64, Error> {
         block_on(self.inner.change_cluster(action, member))

@@ -297,6 +297,12 @@ impl Client {
         self.core.cluster_status(&self.options).await
     }
 
+    /// Lets a cluster elect a leader although acknowledged appends may be lost: see
+    /// [`kimberlite_client::Client::accept_cluster_loss`]. Needs an admin of all tenants.
+    pub async fn accept_cluster_loss(&self) -> Result<u64, Error> {
+        self.core.accept_cluster_loss(&self.options).await
+    }
+
     /// Adds a member, removes one or hands it the lead: see
     /// [`kimberlite_client::Client::change_cluster`]. Needs an admin of all tenants.
     pub async fn change_cluster(&self, action: ClusterChange, member: &str) -> Result<u64, Error> {

@@ -60,6 +60,15 @@ enum Action {
         #[command(flatten)]
         connection: ConnectionOptions,
     },
+    /// Elects a leader although acknowledged appends may be lost
+    ///
+    /// After a storage fault, a member waits until it has compared logs with all voters. Use this
+    /// command only if `cluster status` suggests it and the missing members cannot be started. Appends
+    /// that only they have are lost, and their offsets are reused. The decision is audited.
+    AcceptLoss {
+        #[command(flatten)]
+        connection: ConnectionOptions,
+    },
 }
 
 /// Refuses an empty name, for example from an unset shell variable.
@@ -76,6 +85,10 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         Action::Status { format, connection } => {
             rows::check_printable(*format)?;
             let work = async |client: Client| signals.interruptible(status(&client, *format)).await;
+            return connection.with_client(DatabaseMode::MustExist, signals, work).await;
+        }
+        Action::AcceptLoss { connection } => {
+            let work = async |client: Client| signals.interruptible(accept_loss(&client)).await;
             return connection.with_client(DatabaseMode::MustExist, signals, work).await;
         }
         Action::Add { member, connection } => (ClusterChange::Add, Some(member), connection),
@@ -114,6 +127,13 @@ async fn change(client: &Client, action: ClusterChange, member: &str) -> CliResu
     out.flush()
 }
 
+async fn accept_loss(client: &Client) -> CliResult<()> {
+    let position = client.accept_cluster_loss().await?;
+    let mut out = Output::stdout();
+    out.line(&format!("the possible loss is accepted; there is a leader (position {position})"))?;
+    out.flush()
+}
+
 fn check_is_member(status: &ClusterStatusResponse, name: &str) -> CliResult<()> {
     let has_name = |member: &MemberStatus| {
         member.address == name || name.eq_ignore_ascii_case(&format!("{:016x}", member.member_id))
@@ -131,8 +151,9 @@ async fn status(client: &Client, format: RowFormat) -> CliResult<()> {
     rows::print(format, &table(&status, format)?)?;
     warnings(&status).iter().for_each(|warning| note(warning));
     if status.leader_id == 0 {
-        return Err(Failure::new(exit::UNAVAILABLE, "the answering member knows no leader")
-            .hint("a majority of the voters must run and reach each other"));
+        return Err(Failure::new(exit::UNAVAILABLE, "the answering member knows no leader").hint(
+            "a majority of the voters must run and reach each other; see any problems above",
+        ));
     }
     Ok(())
 }
@@ -199,12 +220,12 @@ fn warnings(status: &ClusterStatusResponse) -> Vec<String> {
             let other = escape::text(&other.address);
             warnings.push(format!("{name} has the same cluster.client_address as {other}"));
         }
+        if !member.problem.is_empty() {
+            warnings.push(format!("{name} has a problem: {}", escape::text(&member.problem)));
+        }
         if !member.is_reachable {
             warnings.push(format!("{own_name} does not reach {name}"));
             continue;
-        }
-        if !member.problem.is_empty() {
-            warnings.push(format!("{name} has a problem: {}", escape::text(&member.problem)));
         }
         if member.config_digest != 0 && member.config_digest != own.config_digest {
             warnings.push(format!("{name} has other tokens or tenants configured than {own_name}"));

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod cluster_audit;
+mod cluster_recovery;
 mod common;
 mod embedded;
 mod following;

@@ -5,6 +5,7 @@
 
 pub(crate) mod client;
 pub(crate) mod frame;
+pub(crate) mod log_report;
 pub(crate) mod reply;
 pub(crate) mod request;
 #[cfg(test)]

@@ -12,6 +12,7 @@ use kimberlite_wire::{
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 
 use crate::members::{self, MemberInfo};
+use crate::storage::trust::HistoryMark;
 use crate::types::{
     LogId, RaftLogEntry, RaftTypes, RaftVote, UNPLACED, from_raft_vote, log_id, term_of,
     to_raft_vote,
@@ -56,8 +57,9 @@ pub(crate) struct RelayedWrite {
 pub(crate) enum Request {
     /// Answered with a `Report`, also by a server that is not a member yet.
     Describe,
-    /// With the highest index that the member has acknowledged to this leader.
-    Append(AppendEntriesRequest<RaftTypes>, u64),
+    /// With the highest index that the member has acknowledged to this leader. Older releases send
+    /// no mark, and cannot send acknowledged entries again.
+    Append(AppendEntriesRequest<RaftTypes>, u64, Option<HistoryMark>),
     Vote(VoteRequest<RaftTypes>),
     PreVote(VoteRequest<RaftTypes>),
     TakeOver(TransferLeaderRequest<RaftTypes>),
@@ -75,13 +77,17 @@ pub(crate) enum Request {
     Relay(Box<RelayedWrite>),
     /// A request of `node::repair`, which defines its format and its reply.
     Repair(Vec<u8>),
+    /// Returns a `LogReport`.
+    DescribeLog,
+    /// Carries the encoded operator. Returns whether the member had a possible loss to accept.
+    AcceptLoss(Vec<u8>),
 }
 
 impl Request {
     /// About how long it is.
     pub(crate) fn bytes(&self) -> usize {
         128 + match self {
-            Request::Append(append, _) => append.entries.iter().map(RaftLogEntry::bytes).sum(),
+            Request::Append(append, ..) => append.entries.iter().map(RaftLogEntry::bytes).sum(),
             Request::Forward(write) => write.len(),
             Request::Relay(write) => write.payload.len(),
             _ => 0,
@@ -94,9 +100,12 @@ impl Request {
         to.member_id.put(out);
         match self {
             Request::Describe => out.push(1),
-            Request::Append(append, acknowledged) => {
+            Request::Append(append, acknowledged, mark) => {
                 put_append(append, kind(2, out));
                 acknowledged.put(out);
+                if let Some(HistoryMark { last, applied, digest }) = mark {
+                    [term_of(&last), last.index(), applied, digest].iter().for_each(|n| n.put(out));
+                }
             }
             Request::Vote(vote) => put_vote_request(&vote, kind(3, out)),
             Request::PreVote(vote) => put_vote_request(&vote, kind(4, out)),
@@ -117,6 +126,8 @@ impl Request {
             Request::Change(change) => change.encode(kind(10, out)),
             Request::Relay(write) => put_relayed(&write, kind(11, out)),
             Request::Repair(body) => put_bytes(kind(12, out), &body),
+            Request::DescribeLog => out.push(13),
+            Request::AcceptLoss(operator) => put_bytes(kind(14, out), &operator),
         }
     }
 
@@ -127,7 +138,11 @@ impl Request {
             (reader.required("cluster_id")?, reader.required("member_id")?);
         let request = match (group, reader.required::<u8>("kind")?) {
             (GROUP, 1) => Request::Describe,
-            (GROUP, 2) => Request::Append(take_append(reader)?, reader.required("acknowledged")?),
+            (GROUP, 2) => Request::Append(
+                take_append(reader)?,
+                reader.required("acknowledged")?,
+                take_mark(reader)?,
+            ),
             (GROUP, 3) => Request::Vote(take_vote_request(reader)?),
             (GROUP, 4) => Request::PreVote(take_vote_request(reader)?),
             (GROUP, 5) => Request::TakeOver(TransferLeaderRequest::new(
@@ -149,6 +164,8 @@ impl Request {
             }
             (GROUP, 11) => Request::Relay(Box::new(take_relayed(reader)?)),
             (GROUP, 12) => Request::Repair(reader.take_bytes()?.to_vec()),
+            (GROUP, 13) => Request::DescribeLog,
+            (GROUP, 14) => Request::AcceptLoss(reader.take_bytes()?.to_vec()),
             (group, kind) => {
                 let detail =
                     format!("request {kind} of group {group} is unknown; upgrade this member");
@@ -199,6 +216,17 @@ fn take_append(reader: &mut Reader<'_>) -> Result<AppendEntriesRequest<RaftTypes
     }
     *reader = Reader::new(rest);
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
+}
+
+fn take_mark(reader: &mut Reader<'_>) -> Result<Option<HistoryMark>, DecodeError> {
+    if reader.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(HistoryMark {
+        last: log_id(reader.required("last_term")?, reader.required("last_index")?),
+        applied: reader.required("applied")?,
+        digest: reader.required("digest")?,
+    }))
 }
 
 fn put_relayed(write: &RelayedWrite, out: &mut Vec<u8>) {

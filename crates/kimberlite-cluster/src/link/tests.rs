@@ -11,9 +11,11 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 
+use super::log_report::LogReport;
 use super::reply::{self, AppendReply, RelayReply, Report, VoteReply};
 use super::request::{Addressee, Announcement, RelayedWrite, Request};
 use crate::members::{self, MemberInfo, Membership};
+use crate::storage::trust::HistoryMark;
 use crate::types::{RaftVote, log_id, membership_draft, to_raft_vote};
 
 fn vote() -> RaftVote {
@@ -51,7 +53,10 @@ fn requests() -> Vec<Request> {
     };
     vec![
         Request::Describe,
-        Request::Append(append, 4),
+        Request::Append(append.clone(), 4, None),
+        Request::Append(append, 4, Some(HistoryMark { last: log_id(3, 6), applied: 4, digest: 9 })),
+        Request::DescribeLog,
+        Request::AcceptLoss(vec![1]),
         Request::Vote(VoteRequest::new(vote(), last)),
         Request::PreVote(VoteRequest::new(vote(), None)),
         Request::TakeOver(TransferLeaderRequest::new(vote(), 8, last)),
@@ -115,13 +120,20 @@ fn changed_replies_are_refused_or_decoded() {
         assert_eq!(reply::encode(reply::decode::<T>(&again)), again);
         true
     }
-    let checks = [check::<Report>, check::<AppendReply>, check::<VoteReply>, check::<RelayReply>];
+    let checks = [
+        check::<Report>,
+        check::<AppendReply>,
+        check::<VoteReply>,
+        check::<RelayReply>,
+        check::<LogReport>,
+    ];
     let granted = VoteResponse { vote: vote(), last_log_id: None, vote_granted: true };
     let replies = [
         reply::encode(Ok(Report { info: info(), listed: vec!["a:1".into()], ..Report::default() })),
         reply::encode(Ok(AppendReply(AppendEntriesResponse::HigherVote(vote())))),
         reply::encode(Ok(VoteReply(granted))),
         reply::encode(Ok(RelayReply(Err(Error::invalid("no"))))),
+        reply::encode(Ok(LogReport { membership: Some(membership()), ..LogReport::default() })),
     ];
     for (bytes, own_check) in replies.iter().zip(checks) {
         assert!(own_check(bytes));

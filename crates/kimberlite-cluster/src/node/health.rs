@@ -70,7 +70,7 @@ impl Node {
             config_digest,
             has_room,
             clock: self.clock_state(),
-            problem: self.problem().unwrap_or_default().to_string(),
+            problem: self.recovery_problem().or(self.problem().map(Into::into)).unwrap_or_default(),
         }
     }
 }

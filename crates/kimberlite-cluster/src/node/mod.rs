@@ -3,13 +3,16 @@
 //! [`start`] starts them. Invariants: one proposer at a time, who begins an epoch whenever the fate
 //! of an earlier entry is open; no answer from a state that a majority has not confirmed.
 
+pub(crate) mod accept_loss;
 pub(crate) mod changes;
 mod clocks;
 mod commit;
+mod divergence;
 mod gathering;
 pub(crate) mod handover;
 mod health;
 pub(crate) mod reads;
+mod recovery;
 pub(crate) mod relay;
 pub(crate) mod repair;
 mod role;

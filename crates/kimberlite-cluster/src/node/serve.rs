@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 
 use super::relay::RelayedCallers;
 use super::state::{Heard, Node, Role};
-use super::{changes, reads, repair, role};
+use super::{accept_loss, changes, divergence, reads, recovery, repair, role};
 use crate::environment::{Connection, Environment, unavailable};
 use crate::link::frame::{FrameReader, frame};
 use crate::link::reply::{self, AppendReply, Report, VoteReply};
@@ -113,37 +113,35 @@ fn receive(answerer: &Answerer, body: &Bytes, leader: &mut Option<u64>) -> Resul
         answerer.is_expected.fetch_or(to.member_id != 0, Ordering::Relaxed);
         return Err(starting());
     };
-    let is_for_any = to.member_id == 0 && matches!(request, Request::Announce(_));
+    let is_for_any =
+        to.member_id == 0 && matches!(request, Request::Announce(_) | Request::DescribeLog);
     if to.cluster_id != node.links.cluster_id || !(to.member_id == node.id || is_for_any) {
         let address = &node.info.address;
         return Err(unavailable(format!("another member or cluster is at {address} now")));
     }
-    if let Request::Append(append, acknowledged) = &request {
-        check_memory(node, append.vote.leader_id.term, *acknowledged)?;
+    {
+        let tail = node.tail.lock();
+        tail.ended.clone().filter(|_| tail.trust.integrity.is_diverged).map_or(Ok(()), Err)?;
+    }
+    check_election(node, &request)?;
+    if let Request::Append(append, acknowledged, mark) = &request {
+        divergence::check(&node.tail, append, *acknowledged, *mark)?;
         *leader = Some(append.vote.leader_id.voted_for);
         hear(node, append);
     }
     Ok(request)
 }
 
-/// Stops a member that lacks entries which it has acknowledged to its leader: it may have forgotten
-/// votes as well. Only the leader of a later term has such entries cut.
-fn check_memory(node: &Node, term: u64, acknowledged: u64) -> Result<(), Error> {
-    let tail = node.tail.lock();
-    let last = tail.last().index;
-    if acknowledged <= last || term < tail.vote.term {
-        return Ok(());
-    }
-    drop(tail);
-    let detail = format!(
-        "the member at {} has acknowledged entry {acknowledged}, but its log ends with entry \
-         {last}: its folder is an older copy, or its disk has lost writes; empty the folder and \
-         start the server again",
-        node.info.address
-    );
-    let error = Error::new(ErrorCode::Corruption, detail);
-    node.tail.end(error.clone());
-    Err(error)
+/// Keeps a recovering member from helping to elect a leader that may lack what it has lost.
+fn check_election(node: &Node, request: &Request) -> Result<(), Error> {
+    let is_safe = match request {
+        Request::Vote(vote) | Request::PreVote(vote) => {
+            node.tail.lock().trust.may_elect(vote.last_log_id)
+        }
+        Request::TakeOver(to) => *to.to_node_id() != node.id || node.tail.lock().may_stand(),
+        _ => true,
+    };
+    if is_safe { Ok(()) } else { Err(unavailable("the member may have lost acknowledged entries")) }
 }
 
 fn hear(node: &Node, append: &AppendEntriesRequest<RaftTypes>) {
@@ -176,7 +174,7 @@ async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8>
     };
     match request {
         Request::Describe => reply::encode(Ok(node.report())),
-        Request::Append(append, _) => {
+        Request::Append(append, ..) => {
             reply::encode(raft.append_entries(append).await.map(AppendReply).map_err(ended))
         }
         Request::Vote(vote) => reply::encode(raft.vote(vote).await.map(VoteReply).map_err(ended)),
@@ -205,6 +203,8 @@ async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8>
         Request::Announce(from) => reply::encode(announced(node, from).await),
         Request::Change(change) => reply::encode(changes::change(node, &change).await),
         Request::Repair(body) => repair::serve(node, body).await,
+        Request::DescribeLog => reply::encode(Ok(recovery::log_report(node))),
+        Request::AcceptLoss(by) => reply::encode(Ok(accept_loss::accept_here(node, by))),
         // Its connection has queued it already.
         Request::Relay(_) => reply::encode::<bool>(Err(node.refusal())),
     }

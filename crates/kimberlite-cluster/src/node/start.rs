@@ -13,7 +13,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::state::{Node, Observed, Role};
-use super::{commit, reads, repair, role, survey};
+use super::{accept_loss, commit, reads, recovery, repair, role, survey};
 use crate::environment::{Environment, lock, run_blocking};
 use crate::members::MemberInfo;
 use crate::network::Links;
@@ -41,7 +41,7 @@ pub(crate) async fn start(
     info: MemberInfo,
     environment: Arc<dyn Environment>,
 ) -> Result<Tasks, Error> {
-    let (config, opening) = (Arc::new(options.raft()?), (options.engine.clone(), info.clone()));
+    let (mut config, opening) = (options.raft()?, (options.engine.clone(), info.clone()));
     let opened = run_blocking(&*environment, move || open(&opening.0, &opening.1)).await??;
     let OpenStorage { member, tail, term_ends, applied, membership, is_new } = opened;
     let OpenMember { engine, committer, log, reader } = member;
@@ -60,8 +60,9 @@ pub(crate) async fn start(
         added: (0, 0),
     };
     let applier = Applier { tail: tail.clone(), committer: committer.clone(), applied, membership };
-    let links = Links::new(environment.clone(), cluster_id, options.patience());
-    let raft = Raft::new(id, config, links.clone(), store, applier).await;
+    let links = Links::new(environment.clone(), cluster_id, options.patience(), tail.clone());
+    config.enable_elect = tail.lock().may_stand();
+    let raft = Raft::new(id, Arc::new(config), links.clone(), store, applier).await;
     let raft =
         raft.map_err(|e| Error::new(ErrorCode::Internal, format!("cannot replicate: {e}")))?;
     let (readers, to_confirm) = mpsc::unbounded_channel();
@@ -93,6 +94,8 @@ pub(crate) async fn start(
     tasks.spawn(survey::watch_members(node.clone()));
     tasks.spawn(survey::supervise(node.clone()));
     tasks.spawn(repair::run(node.clone()));
+    tasks.spawn(recovery::run(node.clone()));
+    tasks.spawn(accept_loss::audit(node.clone()));
     let supervisor = tokio::spawn(fail_with_first(node.clone(), tasks));
     Ok(Tasks { node, environment, commands, writer, supervisor })
 }

@@ -46,7 +46,7 @@ pub(super) async fn watch_members(node: Arc<Node>) -> Error {
         node.observed().peers = peers;
         // As a last resort it stands anyway, to pass on entries that only it has.
         let may_stand = node.has_agreed_clock() || node.role() == Role::Unavailable;
-        node.raft.runtime_config().elect(may_stand);
+        node.raft.runtime_config().elect(may_stand && node.tail.lock().may_stand());
         sleep(pause(&node)).await;
     }
 }
@@ -60,6 +60,7 @@ async fn describe<'a>(
     let reply = node.links.to(id, info).call::<Report>(Request::Describe);
     let silent = |_| Err(Error::invalid(format!("the member at {} is silent", info.address)));
     let answer = timeout(node.options.election_timeout, reply).await.unwrap_or_else(silent);
+    let answer = answer.inspect_err(|error| node.links.note_error(id, error));
     let round_trip = asked_at.elapsed();
     let peer = answer.map(|report| {
         let then_ns = asked_ns.wrapping_add((round_trip / 2).as_nanos() as u64);
@@ -137,6 +138,7 @@ pub(crate) fn status(node: &Node) -> ClusterStatusResponse {
     let (position, term) = (own.position, node.tail.lock().vote.term);
     let mut peers = node.observed().peers.clone();
     peers.insert(node.id, PeerReport { report: own, clock_offset_ns: None });
+    let diverged = node.links.diverged();
     let describe = |(id, info): (&u64, &MemberInfo)| {
         let peer = peers.get(id);
         let report = peer.map(|peer| &peer.report);
@@ -150,7 +152,10 @@ pub(crate) fn status(node: &Node) -> ClusterStatusResponse {
             version: report.map_or(info, |report| &report.info).release.clone(),
             config_digest: report.map_or(0, |report| report.config_digest),
             clock_offset_ms: peer.and_then(|peer| peer.clock_offset_ns).unwrap_or(0) / 1_000_000,
-            problem: report.map_or_else(String::new, |report| report.problem.clone()),
+            problem: match diverged.contains(id) {
+                true => "it has stopped, because its history contradicts the leader's".into(),
+                false => report.map_or_else(String::new, |report| report.problem.clone()),
+            },
         }
     };
     let mut members: Vec<MemberStatus> = members.membership().nodes().map(describe).collect();

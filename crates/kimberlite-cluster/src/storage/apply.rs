@@ -45,7 +45,8 @@ impl RaftStateMachine<RaftTypes> for Applier {
             // A majority may have the entry before this member does, but readers read its file.
             let location = self.tail.location(entry.index).await.map_err(io::Error::other)?;
             lock(&self.committer).apply(&entry, location).map_err(io::Error::other)?;
-            self.tail.lock().set_applied(entry.index);
+            let digest = lock(&self.committer).history_digest();
+            self.tail.set_applied(self.applied, digest).map_err(io::Error::other)?;
             if let Some(responder) = responder {
                 responder.send(());
             }

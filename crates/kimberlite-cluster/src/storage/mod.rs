@@ -8,4 +8,5 @@ pub(crate) mod apply;
 pub(crate) mod open;
 pub(crate) mod store;
 pub(crate) mod tail;
+pub(crate) mod trust;
 pub(crate) mod writer;

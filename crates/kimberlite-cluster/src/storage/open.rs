@@ -10,8 +10,9 @@ use kimberlite_wire::{Error, ErrorCode};
 use openraft::alias::StoredMembershipOf;
 
 use super::tail::Tail;
+use super::trust::Trust;
 use crate::members::{self, MemberInfo, Membership};
-use crate::types::{LogId, RaftTypes, log_id, membership_draft};
+use crate::types::{LogId, RaftTypes, log_id, membership_draft, term_of};
 
 /// The term of a single node's entries.
 const FIRST_TERM: u64 = 1;
@@ -28,10 +29,21 @@ pub(crate) struct OpenStorage {
     pub is_new: bool,
 }
 
-/// Blocks until the folder is open.
+/// Blocks until the directory is open. A log that is too damaged to open is truncated, and the
+/// member then recovers the rest from its peers.
 pub(crate) fn open(options: &EngineOptions, own: &MemberInfo) -> Result<OpenStorage, Error> {
+    open_intact(options, own).or_else(|error| {
+        if error.code == ErrorCode::Corruption && member::truncate_at_damage(options)? {
+            return open_intact(options, own);
+        }
+        Err(error)
+    })
+}
+
+fn open_intact(options: &EngineOptions, own: &MemberInfo) -> Result<OpenStorage, Error> {
     let mut member = member::open(options)?;
-    if member.log.adopted_entries() > 0 && member.log.last_index() == member.log.adopted_entries() {
+    let (adopted, term) = (member.log.adopted_entries(), member.log.vote().term);
+    if adopted > 0 && member.log.last_index() == adopted && term <= FIRST_TERM {
         name_first_member(&mut member, own)?;
     }
     let (applied, last) = (member.engine.position(), member.log.last_index());
@@ -64,9 +76,17 @@ pub(crate) fn open(options: &EngineOptions, own: &MemberInfo) -> Result<OpenStor
         log_id(start.map_or(0, |(term, _)| *term), index)
     };
     let ends = term_starts[1..].iter().map(|(_, first)| first - 1).chain([last]);
+    let applied_ends = ends.clone().filter(|end| *end < applied).chain([applied]).map(id_at);
+    let trust = Trust::new(member.log.integrity().clone(), applied_ends.collect());
+    let (digest, vote) = (member.committer.history_digest(), member.log.vote());
+    if term_of(&id_at(last)) > vote.term {
+        let detail = "the file vote is older than the log, so this member could vote twice; start \
+                      it with an empty data directory";
+        return Err(Error::new(ErrorCode::Corruption, detail));
+    }
     let stored_at = |(at, members)| StoredMembershipOf::<RaftTypes>::new(Some(id_at(at)), members);
     Ok(OpenStorage {
-        tail: Arc::new(Tail::new(stored, applied, member.log.vote(), options.segment_bytes)),
+        tail: Arc::new(Tail::new(stored, (applied, digest), trust, vote, options.segment_bytes)),
         term_ends: ends.map(id_at).collect(),
         applied: id_at(applied),
         membership: applied_membership.map(stored_at).unwrap_or_default(),

@@ -5,12 +5,13 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use kimberlite_log::{EntryDraft, EntryKind, EntryLocation, LogEnd, LogEntry, Vote};
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, ErrorCode};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use super::trust::{HistoryMark, Trust};
 use crate::environment::lock;
-use crate::types::{UNPLACED, entry_bytes};
+use crate::types::{LogId, UNPLACED, entry_bytes, log_id};
 
 /// Applied entries are dropped beyond this. Members that are further behind get theirs from disk.
 const KEPT_BYTES: usize = 32 << 20;
@@ -32,6 +33,7 @@ pub(crate) struct TailState {
     /// Of all entries that were added since the start.
     pub added_bytes: u64,
     pub applied: u64,
+    pub trust: Trust,
     /// The newest vote, from before it is durable.
     pub vote: Vote,
     /// Since when the writer has been waiting for the disk.
@@ -48,6 +50,8 @@ struct TailEntry {
     end: LogEnd,
     /// Known once it is durable.
     location: Option<EntryLocation>,
+    /// The engine's history digest, once it is applied.
+    digest: u64,
 }
 
 /// openraft counts from 0 and our log from 1, so every member has this entry, on no disk.
@@ -60,15 +64,17 @@ impl Tail {
     /// `stored` are the last applied entry, if there is one, and all after it.
     pub(crate) fn new(
         stored: Vec<(LogEntry, EntryLocation)>,
-        applied: u64,
+        (applied, digest): (u64, u64),
+        trust: Trust,
         vote: Vote,
         segment_bytes: u64,
     ) -> Tail {
-        let zero = TailEntry { entry: entry_zero(), end: LogEnd::START, location: None };
+        let zero = TailEntry { entry: entry_zero(), end: LogEnd::START, location: None, digest: 0 };
         let stored = stored.into_iter().map(|(entry, location)| TailEntry {
             entry,
             end: LogEnd::of(location),
             location: Some(location),
+            digest,
         });
         let entries: VecDeque<_> =
             (applied == 0).then_some(zero).into_iter().chain(stored).collect();
@@ -78,6 +84,7 @@ impl Tail {
             segment_bytes,
             added_bytes: 0,
             applied,
+            trust,
             vote,
             writing_since: None,
             no_room: None,
@@ -106,6 +113,42 @@ impl Tail {
     pub(crate) fn end(&self, why: Error) {
         self.lock().ended.get_or_insert(why);
         self.written.notify_waiters();
+    }
+
+    /// Stops the member permanently, because its history contradicts the leader's.
+    pub(crate) fn diverge(&self, why: impl std::fmt::Display) -> Error {
+        let detail = format!(
+            "this member's history contradicts its leader's: {why}; move its data directory away \
+             for inspection, and start it with an empty one"
+        );
+        let error = Error::new(ErrorCode::Corruption, detail);
+        self.lock().trust.integrity.is_diverged = true;
+        self.end(error.clone());
+        error
+    }
+
+    /// Compares a leader's digest with this member's, now or when it has applied that entry.
+    pub(crate) fn compare(&self, mark: HistoryMark) -> Result<(), Error> {
+        let mut state = self.lock();
+        if mark.applied > state.applied {
+            state.trust.expected.get_or_insert(mark);
+        } else if state.digest_at(mark.applied).is_some_and(|digest| digest != mark.digest) {
+            drop(state);
+            return Err(self.diverge(format!("the events up to entry {} differ", mark.applied)));
+        }
+        Ok(())
+    }
+
+    /// Notes that an entry is applied, with the resulting history digest.
+    pub(crate) fn set_applied(&self, id: LogId, digest: u64) -> Result<(), Error> {
+        let mut state = self.lock();
+        let at = (id.index() - state.first_index()) as usize;
+        state.entries[at].digest = digest;
+        state.set_applied(id.index());
+        state.trust.note_applied(id);
+        let due = state.trust.expected.take_if(|mark| mark.applied <= id.index());
+        drop(state);
+        due.map_or(Ok(()), |mark| self.compare(mark))
     }
 
     /// Waits until an entry that is not applied yet is durable.
@@ -138,6 +181,24 @@ impl TailState {
         &self.back().entry
     }
 
+    pub(crate) fn last_id(&self) -> LogId {
+        log_id(self.last().term, self.last().index)
+    }
+
+    /// Whether a possible loss permits this member to be a candidate.
+    pub(crate) fn may_stand(&self) -> bool {
+        self.trust.may_elect(Some(self.last_id()))
+    }
+
+    fn digest_at(&self, index: u64) -> Option<u64> {
+        Some(self.entries.get(index.checked_sub(self.first_index())? as usize)?.digest)
+    }
+
+    pub(crate) fn mark(&self) -> Option<HistoryMark> {
+        let (last, applied) = (self.last_id(), self.applied);
+        Some(HistoryMark { last, applied, digest: self.digest_at(applied)? })
+    }
+
     /// The entries of a range that the tail holds.
     pub(crate) fn range(&self, indexes: Range<u64>) -> impl Iterator<Item = &LogEntry> {
         let place = |index: u64| {
@@ -160,7 +221,7 @@ impl TailState {
         let end = last.end.after(&entry);
         self.bytes += entry_bytes(&entry.draft);
         self.added_bytes += entry_bytes(&entry.draft) as u64;
-        self.entries.push_back(TailEntry { entry: entry.clone(), end, location: None });
+        self.entries.push_back(TailEntry { entry: entry.clone(), end, location: None, digest: 0 });
         entry
     }
 
@@ -171,10 +232,33 @@ impl TailState {
         }
     }
 
-    pub(crate) fn set_applied(&mut self, index: u64) {
+    fn set_applied(&mut self, index: u64) {
         self.applied = index;
         while self.bytes > KEPT_BYTES && self.first_index() < index {
             self.bytes -= self.entries.pop_front().map_or(0, |old| entry_bytes(&old.entry.draft));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Different events under equal terms and indexes are detected, whichever member is ahead.
+    #[test]
+    fn digests_are_compared_at_equal_positions() {
+        for (mark_comes_first, digest) in [(true, 7), (true, 8), (false, 7), (false, 8)] {
+            let trust = Trust::new(Default::default(), vec![log_id(0, 0)]);
+            let tail = Tail::new(Vec::new(), (0, 0), trust, Vote::default(), 1 << 20);
+            let mark = HistoryMark { last: log_id(1, 2), applied: 1, digest };
+            let mut results = Vec::from_iter(mark_comes_first.then(|| tail.compare(mark)));
+            for (index, digest) in [(1, 7), (2, 8)] {
+                tail.lock().push(LogEntry { term: 1, index, ..entry_zero() });
+                results.push(tail.set_applied(log_id(1, index), digest));
+            }
+            results.extend((!mark_comes_first).then(|| tail.compare(mark)));
+            assert_eq!(results.iter().any(Result::is_err), digest != 7);
+            assert_eq!(tail.lock().trust.integrity.is_diverged, digest != 7);
         }
     }
 }

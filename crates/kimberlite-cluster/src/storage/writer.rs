@@ -71,6 +71,8 @@ impl LogWriterTask {
             callback.io_completed(Err(io::Error::other(why.clone())));
         }
         self.tail.end(why);
+        // If this fails, the next start repeats the recovery or detects the divergence again.
+        let _ = self.save_integrity().await;
         self.log
     }
 
@@ -137,12 +139,28 @@ impl LogWriterTask {
 
     async fn maintain(&mut self) -> Result<(), Error> {
         self.tail.lock().writing_since = Some(Instant::now());
+        if let Some(sync) = self.log.as_mut().and_then(MemberLog::take_watermark_sync) {
+            self.environment.spawn_blocking(sync);
+        }
+        self.save_integrity().await?;
         if std::mem::replace(&mut self.is_idle, true) {
             self.attempt(MemberLog::store_committed).await??;
         }
         let no_room = self.attempt(MemberLog::check_room).await?.err();
         self.tail.lock().writing_since = None;
         self.note_room(no_room);
+        Ok(())
+    }
+
+    /// After a disk error, the next maintenance tries again.
+    async fn save_integrity(&mut self) -> Result<(), Error> {
+        let integrity = self.tail.lock().trust.integrity.clone();
+        if integrity != self.tail.lock().trust.saved {
+            let copy = integrity.clone();
+            if self.attempt(|log| log.save_integrity(copy)).await?.is_ok() {
+                self.tail.lock().trust.saved = integrity;
+            }
+        }
         Ok(())
     }
 

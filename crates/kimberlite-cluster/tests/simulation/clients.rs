@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use tracing::debug;
 
 use crate::connection::{Connection, TENANT, only_cell};
+use crate::corruption;
 use crate::history::History;
 use crate::machine::{Server, machine_at};
 use crate::random::{index, number, one_in, within};
@@ -56,6 +57,13 @@ fn is_connection_lost(error: &Error) -> bool {
 fn check_error(error: &Error) {
     use ErrorCode::{Closed, ClusterUnavailable, Storage};
     assert!(matches!(error.code, ClusterUnavailable | Closed | Storage), "a client got {error}");
+}
+
+/// Reads of damaged entries fail until the member has repaired them.
+fn check_read_error(error: &Error) {
+    if error.code != ErrorCode::Corruption || !corruption::has_happened() {
+        check_error(error);
+    }
 }
 
 /// Most appends are small, and some fill a good part of a segment.
@@ -281,7 +289,7 @@ impl Clients {
             Err(error) if error.code == ErrorCode::StreamNotFound => {
                 panic!("a stale read: {error}")
             }
-            Err(error) => return check_error(&error),
+            Err(error) => return check_read_error(&error),
         };
         assert!(
             next_offset >= least,
@@ -320,7 +328,7 @@ impl Clients {
                 count("queries as of a time");
                 self.state().history.counts.push((ORDERS, at, events.cast_unsigned()));
             }
-            Err(error) => check_error(&error),
+            Err(error) => check_read_error(&error),
         }
     }
 }

@@ -38,6 +38,8 @@ pub struct DiskState {
     pub trap: Option<Trap>,
     /// Whether it has failed or been full since the process started.
     pub was_faulty: bool,
+    /// Whether durable data was ever damaged.
+    pub was_corrupted: bool,
     pub reads: u64,
     pub writes: u64,
     /// The longest usual time of a piece of work, and what a slow disk adds.
@@ -84,6 +86,9 @@ impl SimulatedDisk {
 
     /// The folder must open if the power fails now. Cuts are too rare to leave that to chance.
     fn check_crash(&self) {
+        if self.state().was_corrupted {
+            return;
+        }
         let copy = self.faulty.duplicate().power_cycle(UnsyncedWrites::Random);
         copy.set_capacity(None);
         let copy = SimulatedDisk { is_copy: true, ..SimulatedDisk::new(copy, 0) };

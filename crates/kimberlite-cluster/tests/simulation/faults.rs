@@ -8,6 +8,7 @@ use kimberlite_wire::{ChangeClusterRequest, ClusterChange, Request};
 use tracing::info;
 
 use crate::connection::Connection;
+use crate::corruption::{self, corrupt};
 use crate::disk::{Operation, Trap};
 use crate::machine::{ELECTION_MS, Pause, address};
 use crate::network::Cut;
@@ -35,6 +36,7 @@ pub enum Fault {
     StalledDisk,
     FailingDisk,
     FullDisk,
+    Corrupt,
     ClockJump,
     Transfer,
     Wipe,
@@ -43,7 +45,7 @@ pub enum Fault {
 
 use Fault::*;
 
-const ALL: [Fault; 20] = [
+const ALL: [Fault; 21] = [
     Kill,
     PowerCut,
     TornWrite,
@@ -60,6 +62,7 @@ const ALL: [Fault; 20] = [
     StalledDisk,
     FailingDisk,
     FullDisk,
+    Corrupt,
     ClockJump,
     Transfer,
     Wipe,
@@ -83,9 +86,16 @@ impl Faults {
     /// still forming has no member to spare, and no other clock to go by.
     pub fn choose(is_formed: bool) -> Faults {
         let mut usable = ALL.to_vec();
-        usable.retain(|fault| is_formed || !matches!(fault, ClockJump | Wipe | Remove));
+        usable.retain(|fault| is_formed || !matches!(fault, ClockJump | Corrupt | Wipe | Remove));
         let kinds = (0..pick(&[1, 2, 3, 5, 8, 20])).map(|_| pick(&usable)).collect();
         Faults { kinds, repairs: Vec::new(), expendable: BTreeSet::new(), bad_clock: None }
+    }
+
+    /// Begins with a storage fault, and makes more of them likely.
+    pub fn add_corruption(&mut self, world: &mut World) {
+        let (target, until) = (index(world.machines.len()), now() + within(1..=ELECTION_MS * 2));
+        self.replace(world, Corrupt, target, until);
+        self.kinds.push(Corrupt);
     }
 
     pub fn run(&mut self, world: &mut World, for_ms: u64) {
@@ -130,7 +140,7 @@ impl Faults {
                 change(world, ClusterChange::Transfer, to);
                 None
             }
-            Wipe | Remove => self.replace(world, fault, target, until),
+            Corrupt | Wipe | Remove => self.replace(world, fault, target, until),
         };
         self.repairs.extend(repair.map(|repair| (until, repair)));
         if fault == Pause && one_in(2) {
@@ -154,6 +164,10 @@ impl Faults {
             self.expendable.insert(wanted);
         }
         let target = *self.expendable.range(wanted..).next().or(self.expendable.first())?;
+        if fault == Corrupt {
+            hit_storage(world, target, until);
+            return None;
+        }
         if fault == Wipe {
             world.machines[target].replace_disk();
             world.machines[target].starts_at = until;
@@ -291,6 +305,21 @@ fn hit_disk(world: &mut World, fault: Fault, target: usize) -> Option<Repair> {
             Some(Box::new(|world| world.machines.iter_mut().for_each(|m| m.set_free_bytes(None))))
         }
     }
+}
+
+/// Damage matters most if a bare majority has the entries, and the rest of it crashes too.
+fn hit_storage(world: &mut World, target: usize, until: u64) {
+    let mut others = Vec::from_iter((0..world.machines.len()).filter(|m| *m != target));
+    others.sort_by_key(|machine| Some(*machine) == world.last_leader());
+    if one_in(2) {
+        let (behind, holders) = others.split_at(others.len() / 2);
+        behind.iter().for_each(|machine| _ = hit_process(world, Kill, *machine, now() + 150));
+        world.run_for(150);
+        let until = now() + within(1..=ELECTION_MS * 5);
+        holders.iter().for_each(|machine| _ = hit_process(world, PowerCut, *machine, until));
+    }
+    corrupt(&mut world.machines[target], pick(&corruption::ALL), within(0..=12));
+    world.machines[target].starts_at = until;
 }
 
 fn jump(world: &mut World, target: usize) -> Repair {

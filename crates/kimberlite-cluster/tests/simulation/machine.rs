@@ -77,6 +77,8 @@ pub struct Machine {
     pub starts_at: u64,
     pub pause: Option<Pause>,
     pub is_full: bool,
+    /// If set, failures are collected here instead of failing the run, and the machine stays down.
+    pub failures: Option<Vec<Error>>,
     cluster_size: usize,
     network: Network,
     process: Option<Process>,
@@ -110,6 +112,7 @@ impl Machine {
             starts_at: within(0..=30),
             pause: None,
             is_full: false,
+            failures: None,
             cluster_size,
             network,
             process: None,
@@ -206,7 +209,10 @@ impl Machine {
             (None, _) => None,
         };
         let Some(result) = result else { return };
-        if let Err(error) = result {
+        if let (Err(error), Some(failures)) = (&result, &mut self.failures) {
+            failures.push(error.clone());
+            self.starts_at = u64::MAX;
+        } else if let Err(error) = result {
             let is_excused = self.disk.state().was_faulty && error.code == ErrorCode::Storage;
             assert!(is_excused, "m{} has failed: {error}", self.number);
             count("members that their disk stopped");

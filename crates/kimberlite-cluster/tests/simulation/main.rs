@@ -4,9 +4,11 @@
 //! `KIMBERLITE_SEED` is the first seed and `KIMBERLITE_ROUNDS` the number of seeds.
 //! `KIMBERLITE_TRACE=info` prints what happens, and `KIMBERLITE_KEEP_GOING=1` lists all seeds that
 //! fail. `KIMBERLITE_REPLAYS` is the number of seeds that run twice to be compared.
+//! `KIMBERLITE_CORRUPT=1` adds storage faults to every seed.
 
 mod clients;
 mod connection;
+mod corruption;
 mod disk;
 mod faults;
 mod history;
@@ -14,6 +16,7 @@ mod machine;
 mod network;
 mod processes;
 mod random;
+mod recovery_stories;
 mod run;
 mod stories;
 mod trace;
@@ -86,7 +89,9 @@ fn replay(seed: u64) -> String {
         }
         false => format!("cargo xtask prove simulation --first {seed} --seeds 1"),
     };
-    format!("KIMBERLITE_TRACE=info {command}")
+    let corrupt =
+        if variable("KIMBERLITE_CORRUPT").is_some() { "KIMBERLITE_CORRUPT=1 " } else { "" };
+    format!("{corrupt}KIMBERLITE_TRACE=info {command}")
 }
 
 /// Situations that random faults reach too seldom.

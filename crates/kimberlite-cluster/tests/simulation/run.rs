@@ -31,7 +31,8 @@ pub fn simulate() {
     if one_in(4) {
         fill_single_node(&world);
     }
-    let is_formed = !one_in(6);
+    let must_corrupt = std::env::var_os("KIMBERLITE_CORRUPT").is_some();
+    let is_formed = must_corrupt || !one_in(6);
     let mut faults = Faults::choose(is_formed);
     info!("the faults are {:?}", faults.kinds);
     world.clients.state().clocks_may_jump = faults.kinds.contains(&Fault::ClockJump);
@@ -41,6 +42,9 @@ pub fn simulate() {
         world.run_until("the cluster forms", SETTLING_MS, World::is_whole);
         // The members show as voters before the change is complete.
         wait_for_append(&mut world);
+    }
+    if must_corrupt {
+        faults.add_corruption(&mut world);
     }
     faults.run(&mut world, FAULTS_MS);
     faults.heal(&mut world);
@@ -153,7 +157,7 @@ fn read_all(world: &mut World, machine: usize, stream_id: u64) -> Vec<u8> {
 }
 
 /// Every member must have the same blocks, and so the same chain, and these must fit the history.
-fn check_streams(world: &mut World) {
+pub fn check_streams(world: &mut World) {
     let clients = world.clients.clone();
     let mut payloads = Vec::new();
     for stream in 0..STREAMS.len() {

@@ -12,6 +12,7 @@ use kimberlite_wire::{
 use crate::connection::{Connection, TENANT};
 use crate::machine::{ELECTION_MS, address};
 use crate::network::Cut;
+use crate::recovery_stories;
 use crate::run::{SETTLING_MS, wait_for_append};
 use crate::trace::now;
 use crate::world::World;
@@ -19,9 +20,17 @@ use crate::world::World;
 /// It gets the numbers of the leader and of the two followers.
 type Story = fn(&mut World, [usize; 3]);
 
-pub const ALL: [(&str, Story); 5] = [
+pub const ALL: [(&str, Story); 10] = [
     ("a full leader hands over", a_full_leader_hands_over),
     ("a clock that was set right waits", a_clock_that_was_set_right_waits),
+    ("the only copy is awaited", recovery_stories::the_only_copy_is_awaited),
+    ("a leader restores lost entries", recovery_stories::a_leader_restores_lost_entries),
+    (
+        "torn writes everywhere need no operator",
+        recovery_stories::torn_writes_everywhere_need_no_operator,
+    ),
+    ("a loss on a majority is reported", recovery_stories::a_loss_on_a_majority_is_reported),
+    ("a rollback is detected", recovery_stories::a_rollback_is_detected),
     ("all clocks jump", all_clocks_jump),
     ("a member that is ready takes the lead", a_member_that_is_ready_takes_the_lead),
     ("a change without a majority stays open", a_change_without_a_majority_stays_open),
@@ -43,11 +52,11 @@ pub fn tell(story: Story) {
     std::mem::forget(world);
 }
 
-fn wait(world: &mut World, what: &str, holds: impl Fn(&World) -> bool) {
+pub fn wait(world: &mut World, what: &str, holds: impl Fn(&World) -> bool) {
     world.run_until(what, now() + SETTLING_MS, holds);
 }
 
-fn leads(world: &World, machine: usize) -> bool {
+pub fn leads(world: &World, machine: usize) -> bool {
     let member = world.machines[machine].member();
     member.is_some_and(|member| matches!(*member.role().borrow(), Role::Leader { .. }))
 }
@@ -57,7 +66,7 @@ fn set_clock(world: &World, machine: usize, ahead_ms: i64) {
 }
 
 /// What one member knows to be wrong with another.
-fn problem(world: &World, asked: usize, machine: usize) -> String {
+pub fn problem(world: &World, asked: usize, machine: usize) -> String {
     let members = world.machines[asked].view().unwrap().1.status.members;
     members.into_iter().find(|member| member.address == address(machine)).unwrap().problem
 }

@@ -1,5 +1,6 @@
 //! Administrative acts that happen outside the engine, and their records.
 
+use kimberlite_wire::constant::ACCEPT_LOSS;
 use kimberlite_wire::{ChangeClusterRequest, ClusterChange, Error, EventBatch, Origin, Role};
 use serde_json::{Value, json};
 
@@ -46,6 +47,8 @@ pub enum AdminAct {
     ClusterChange(ChangeClusterRequest),
     /// A clock was accepted that had jumped so many seconds ahead.
     ClockConfirmed(u64),
+    /// An admin let a member vote although acknowledged appends may be lost.
+    LossAccepted,
 }
 
 impl AdminAct {
@@ -65,9 +68,11 @@ impl AdminAct {
             AdminAct::Reloaded => ("config_reloaded", json!({})),
             AdminAct::ClusterChange(request) => {
                 let action = ClusterChange::from_number(request.action).map(ClusterChange::name);
+                let action = action.or((request.action == ACCEPT_LOSS).then_some("accept_loss"));
                 let member: String = request.member.chars().take(MAX_MEMBER_CHARS).collect();
                 ("cluster_change_requested", json!({ "action": action, "member": member }))
             }
+            AdminAct::LossAccepted => ("loss_accepted", json!({})),
             AdminAct::ClockConfirmed(seconds) => ("clock_confirmed", json!({ "ahead_s": seconds })),
         };
         fields["event"] = json!(event);

@@ -56,6 +56,11 @@ impl MemberCommitter {
         self.decider.machine.cluster.clone().unwrap_or_default()
     }
 
+    /// A digest of all applied events. Members at the same position have the same one.
+    pub fn history_digest(&self) -> u64 {
+        self.decider.machine.history_digest
+    }
+
     /// Whether it would give times by its clock, which it does not after a long jump ahead.
     pub fn accepts_clock(&self) -> bool {
         self.decider.clock.commit_ns(0).is_ok()

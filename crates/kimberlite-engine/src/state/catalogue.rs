@@ -107,6 +107,11 @@ impl Catalogue {
         self.streams.values()
     }
 
+    /// Combines the heads of all hash chains, and so depends on every event.
+    pub(super) fn history_digest(&self) -> u64 {
+        self.streams().fold(0, |digest, stream| digest ^ stream.digest())
+    }
+
     /// Any stream by its id, including audit streams.
     pub(crate) fn stream(&self, stream_id: u64) -> Option<&Arc<Stream>> {
         self.streams.get(&stream_id)

@@ -115,6 +115,7 @@ impl EngineStateMachine {
                 }
             }
         }
+        self.history_digest = catalogue.history_digest();
         *applied.catalogue.write().unwrap_or_else(PoisonError::into_inner) = catalogue;
         *applied.times.write().unwrap_or_else(PoisonError::into_inner) = times;
         self.producers = producers;

@@ -41,6 +41,8 @@ pub(crate) struct EngineStateMachine {
     /// How many streams a tenant may have besides its audit stream. It limits new streams only:
     /// what the log holds is applied whatever the limit is now.
     pub(crate) streams_per_tenant: u64,
+    /// The catalogue's history digest, maintained incrementally.
+    pub(crate) history_digest: u64,
     /// Whether any block has attributes.
     pub(super) has_attributes: bool,
     /// The streams with new blocks whose waiters were not woken yet.
@@ -57,6 +59,7 @@ impl EngineStateMachine {
             sequence: SequencerPosition::default(),
             cluster: None,
             streams_per_tenant: u64::MAX,
+            history_digest: 0,
             has_attributes: false,
             changed: Vec::new(),
             changed_tenants: Vec::new(),
@@ -149,11 +152,12 @@ impl EngineStateMachine {
                 Error::new(ErrorCode::Corruption, detail)
             })?;
             let start = entry.blocks_start + at as u64;
-            let last_index = stream.last_index();
+            let (last_index, digest) = (stream.last_index(), stream.digest());
             if stream.add(&header, entry.index, entry.segment, start)? {
                 let mut by_segment = lock(&self.applied.streams_by_segment);
                 by_segment.entry(entry.segment).or_default().push(stream.clone());
             }
+            self.history_digest ^= digest ^ stream.digest();
             if last_index != entry.index
                 && !stream.is_audit()
                 && let Some(tenant) = catalogue.tenant(stream.identity.tenant_id)
@@ -179,6 +183,8 @@ impl EngineStateMachine {
                 catalogue.create_tenant(tenant_id, audit_stream_id, timestamp_ns, index);
             }
             Command::DeleteTenant { tenant_id } => {
+                let streams = catalogue.tenant(tenant_id).map(|tenant| tenant.streams_after(0));
+                streams.into_iter().flatten().for_each(|s| self.history_digest ^= s.digest());
                 catalogue.delete_tenant(tenant_id, index);
                 self.producers.delete_tenant(tenant_id);
             }

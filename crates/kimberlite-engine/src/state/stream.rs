@@ -137,6 +137,13 @@ impl Stream {
         drop(forgotten);
     }
 
+    /// Its share of the history digest. Members of different releases compare that digest, so this
+    /// definition must not change.
+    pub(super) fn digest(&self) -> u64 {
+        let (next_offset, head) = self.head();
+        if next_offset == 0 { 0 } else { u64::from_le_bytes(std::array::from_fn(|at| head[at])) }
+    }
+
     /// The next offset, and the hash at the end of the chain.
     pub(crate) fn head(&self) -> (u64, Hash) {
         let blocks = self.blocks();

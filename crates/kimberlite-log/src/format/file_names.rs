@@ -8,6 +8,8 @@ pub(crate) const SPARE: &str = "spare";
 pub(crate) const RESERVE: &str = "reserve";
 /// Exists only in the folder of a cluster's member.
 pub(crate) const VOTE: &str = "vote";
+/// A member's record of lost entries and divergence.
+pub(crate) const INTEGRITY: &str = "integrity";
 /// The suffix of a file that is still being written.
 const UNFINISHED: &str = ".unfinished";
 
@@ -53,7 +55,10 @@ pub(crate) fn unfinished(name: &str) -> String {
 /// Whether this is the name of a checkpoint, footer or vote that was never finished.
 pub(crate) fn is_unfinished(name: &str) -> bool {
     name.strip_suffix(UNFINISHED).is_some_and(|name| {
-        name == VOTE || checkpoint_index(name).is_some() || footer_number(name).is_some()
+        name == INTEGRITY
+            || name == VOTE
+            || checkpoint_index(name).is_some()
+            || footer_number(name).is_some()
     })
 }
 

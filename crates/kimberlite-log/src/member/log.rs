@@ -9,13 +9,14 @@ use super::cut::cut_after;
 use super::vote_file::{self, VoteFile};
 use crate::disk::Disk;
 use crate::disk::open_files::OpenFiles;
-use crate::errors::{WriteError, lock_failed};
-use crate::format::entry::{EntryDraft, EntryLocation};
+use crate::errors::{WriteError, lock_failed, storage};
+use crate::format::entry::{EntryDraft, EntryKind, EntryLocation};
 use crate::format::file_names;
 use crate::format::group::{self, GroupLayout};
 use crate::format::log_entry::LogEntry;
 use crate::format::vote::{Vote, VoteRecord};
 use crate::index::state_machine::{Database, StateMachine};
+use crate::integrity::{IntegrityFile, LogIntegrity};
 use crate::options::LogOptions;
 use crate::reader::LogReader;
 use crate::recovery;
@@ -55,6 +56,7 @@ impl FolderKind {
 #[derive(Debug)]
 pub struct MemberLog {
     vote_file: VoteFile,
+    integrity: IntegrityFile,
     writer: LogWriter,
     /// Whether a full disk has taken the reserve.
     is_full: bool,
@@ -68,8 +70,9 @@ impl MemberLog {
         let joined_at = writer.next_index() - 1;
         let record = new_member(writer.log_id(), random()?, joined_at)?;
         let vote_file = VoteFile::create(writer.index.segments.files.disk(), record)?;
+        let integrity = IntegrityFile::open(writer.index.segments.files.disk(), 0)?;
         writer.tail = UncommittedTail::after(joined_at);
-        Ok(MemberLog { vote_file, writer, is_full: false })
+        Ok(MemberLog { vote_file, integrity, writer, is_full: false })
     }
 
     /// Makes an empty folder that of a member of the database and cluster with these ids, with a
@@ -107,6 +110,14 @@ impl MemberLog {
         recovery::folder::check_member(&*disk)?;
         let lock = disk.lock().map_err(|e| lock_failed(&disk.description(), &e))?;
         let vote_file = VoteFile::open(&*disk)?;
+        if IntegrityFile::open(&*disk, vote_file.record.vote.term)?.state.is_diverged {
+            let detail = format!(
+                "the log in {} contradicts its cluster's history, and may hold events that no other \
+                 member has; move it away for inspection and start with an empty directory",
+                disk.description()
+            );
+            return Err(Error::new(ErrorCode::Corruption, detail));
+        }
         let files = Arc::new(OpenFiles::new(disk));
         let VoteRecord { log_id, joined_at, vote, .. } = vote_file.record;
         // Before its first vote, a member that joins has not been sent anything that it could lose.
@@ -115,9 +126,38 @@ impl MemberLog {
         }
         let member = Some(&vote_file.record);
         let recovered = recovery::recover(&files, &options, &[], member, machine, Some(database))?;
+        // Recovery may have recorded a loss.
+        let mut integrity = IntegrityFile::open(files.disk(), vote.term)?;
+        integrity.reconcile(vote.term, recovered.cursor.next_index - 1)?;
         let reader = LogReader::new(files.clone(), recovered.index.clone());
         let writer = LogWriter::new(files, options, lock, recovered);
-        Ok((MemberLog { vote_file, writer, is_full: false }, reader))
+        Ok((MemberLog { vote_file, integrity, writer, is_full: false }, reader))
+    }
+
+    /// Truncates the log at damage that prevents the member from starting, keeps the rest in
+    /// `set-aside-*` files, and records the loss in [`MemberLog::integrity`]. Returns whether it
+    /// found such damage. STORAGE if the directory is open or not a member's.
+    pub fn truncate_at_damage(disk: Arc<dyn Disk>) -> Result<bool, Error> {
+        recovery::folder::check_member(&*disk)?;
+        let _lock = disk.lock().map_err(|e| lock_failed(&disk.description(), &e))?;
+        let listed = disk.list().map_err(|e| storage("list the data directory", &e))?;
+        recovery::salvage::run_for_member(&disk, &listed, &vote_file::read(&*disk)?)
+    }
+
+    /// Whether the log may have lost entries, or has diverged.
+    pub fn integrity(&self) -> &LogIntegrity {
+        &self.integrity.state
+    }
+
+    /// Replaces [`MemberLog::integrity`], durably. After a failure, the call can be repeated.
+    pub fn save_integrity(&mut self, integrity: LogIntegrity) -> Result<(), Error> {
+        self.integrity.save(integrity)
+    }
+
+    /// Returns the work that makes the record of the log's length survive a power failure, if the
+    /// log has grown. Run it periodically on another thread.
+    pub fn take_watermark_sync(&mut self) -> Option<Box<dyn FnOnce() + Send>> {
+        self.integrity.take_sync()
     }
 
     /// The id of the member whose folder this is, which may be open. STORAGE for any other folder.
@@ -242,6 +282,11 @@ impl MemberLog {
                 writer.allocator.prepare_ahead(&writer.active, layout.bytes());
             }
         }
+        self.integrity.raise(self.last_index());
+        if drafts.iter().any(|draft| draft.kind == EntryKind::Membership) {
+            // A member that forgets such an entry could take itself for the majority.
+            self.integrity.take_sync().into_iter().for_each(|sync| sync());
+        }
         Ok(locations)
     }
 
@@ -297,12 +342,14 @@ impl MemberLog {
             )));
         }
         repair(&mut self.writer)?;
+        self.integrity.lower(index).map_err(|error| self.writer.fail(error))?;
         cut_after(&mut self.writer, index).map_err(|error| self.writer.fail(error))
     }
 
     /// Marks a clean shutdown and releases the folder. If all entries are committed, it writes a
     /// checkpoint of `machine`, which must have applied them.
-    pub fn close(self, machine: Option<&dyn StateMachine>) -> Result<(), Error> {
+    pub fn close(mut self, machine: Option<&dyn StateMachine>) -> Result<(), Error> {
+        self.integrity.take_sync().into_iter().for_each(|sync| sync());
         self.writer.close_with_checkpoint(machine)
     }
 }

@@ -14,6 +14,7 @@ use crate::damage::SegmentDamage;
 use crate::disk::open_files::OpenFiles;
 use crate::disk::read_only::ReadOnlyDisk;
 use crate::disk::{Disk, DiskFile};
+use crate::entries::Entries;
 use crate::errors::{lock_failed, storage};
 use crate::format::file_names;
 use crate::format::footer::{FooterId, MAX_LEVEL};
@@ -21,6 +22,7 @@ use crate::format::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::format::segment_summary::LogCursor;
 use crate::format::vote::VoteRecord;
 use crate::index::state_machine::NoState;
+use crate::integrity::IntegrityFile;
 use crate::options::LogOptions;
 use crate::scan::SegmentScanner;
 use crate::space::fill::{is_blank, zero_fill};
@@ -97,6 +99,43 @@ pub(crate) fn run(
         }
     }
     Ok(report)
+}
+
+/// Truncates a member's log at the damage that prevents it from starting, and records the loss.
+/// Returns whether it found such damage.
+pub(crate) fn run_for_member(
+    disk: &Arc<dyn Disk>,
+    listed: &[String],
+    member: &VoteRecord,
+) -> Result<bool, Error> {
+    let files = Arc::new(OpenFiles::new(Arc::new(ReadOnlyDisk(disk.clone()))));
+    let (options, mut usable) = (LogOptions::DEFAULT, listed.to_vec());
+    let log = loop {
+        let recovery = Recovery::new(&files, &options, &usable, Some(member));
+        let log = recovery.read_to_damage(&mut NoState, true)?;
+        // Raft continues from the checkpoint's last entry, which must therefore be readable.
+        let index = log.last_checkpoint;
+        let entry = Entries::new(&log.index.segments, index..index + 1);
+        let is_readable = entry.is_ok_and(|mut entry| entry.all(|entry| entry.is_ok()));
+        match usable.iter().position(|name| *name == file_names::checkpoint(index)) {
+            Some(at) if !is_readable => usable.remove(at),
+            _ => break log,
+        };
+    };
+    // Other members may never have received the entries that a single node brought along.
+    let Some(damage) = log.early_end.as_ref().filter(|_| log.cursor.next_index > member.joined_at)
+    else {
+        return Ok(false);
+    };
+    let mut integrity = IntegrityFile::open(&**disk, member.vote.term)?;
+    if integrity.state.is_diverged {
+        return Ok(false);
+    }
+    integrity.record_loss(member.vote.term, log.cursor.next_index)?;
+    let set_aside = Recovery::new(&files, &options, listed, Some(member)).files_after(&log)?;
+    let kept_as = Vec::from_iter(set_aside.iter().map(|file| &file.kept_as));
+    tracing::error!(%damage, ?kept_as, "truncating the log to recover it from other members");
+    end_log(&**disk, &log.last, &set_aside).map(|()| true)
 }
 
 impl Recovery<'_> {

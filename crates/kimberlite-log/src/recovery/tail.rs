@@ -19,6 +19,7 @@ use crate::damage::SegmentDamage;
 use crate::disk::DiskFile;
 use crate::errors::{lock_failed, storage};
 use crate::format::segment::{FRAME_MAGIC, LogIdentity};
+use crate::integrity::IntegrityFile;
 use crate::scan::{FileWindow, is_zero};
 use crate::space::repairs::{Repair, Repairs, SegmentRange};
 use crate::space::segment::WritableSegment;
@@ -111,12 +112,13 @@ impl Recovery<'_> {
         self.tolerate(survey.damage(number, position, damage))?;
         if let Some(used) = survey.used {
             let range = used.start.max(position)..used.end;
-            tracing::warn!(
-                segment = number,
-                from = range.start,
-                upto = range.end,
-                "cutting off an unfinished write, which was never acknowledged"
-            );
+            if let Some(member) = self.member {
+                // Corruption of the last acknowledged group looks exactly like a torn write.
+                let term = member.vote.term;
+                IntegrityFile::open(self.files.disk(), term)?.record_loss(term, 0)?;
+            }
+            let (from, upto) = (range.start, range.end);
+            tracing::warn!(segment = number, from, upto, "cutting off an unfinished write");
             let part = SegmentRange { segment: number, file: file.clone(), range };
             repairs.push(Repair::Zero(part));
         }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use kimberlite_log::{
-    Disk, FaultyDisk, FsDisk, LogEntry, LogOptions, LogReader, MemberLog, ReadOnlyLog, Vote,
-    check_folder, segment_file,
+    Disk, FaultyDisk, FsDisk, LogEntry, LogOptions, LogReader, MemberLog, PossibleLoss,
+    ReadOnlyLog, UnsyncedWrites, Vote, check_folder, segment_file,
 };
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -153,4 +153,51 @@ fn damaged_entries_are_not_passed_on() {
         assert_eq!((error.code, error.value), (ErrorCode::Corruption, second.position));
         disk.flip(&segment_file(1), byte, 4);
     }
+}
+
+/// A member that has acknowledged four entries in term 2 and was killed, and the end of its log.
+fn killed_member() -> (FaultyDisk, usize) {
+    let disk = FaultyDisk::new(1);
+    let mut log = create(Arc::new(disk.clone()));
+    log.save_vote(Vote { term: 2, candidate: 9, is_elected: true }).unwrap();
+    let last = [1, 2, 3, 4].map(|index| log.append(&[entry(index, 1)]).unwrap()[0])[3];
+    (disk.restart(), last.position as usize + last.entry_len as usize)
+}
+
+/// Wherever a log is truncated, zeroed or flipped, the member opens and remembers the loss.
+#[test]
+fn lost_entries_are_recorded() {
+    let (intact, end) = killed_member();
+    assert_eq!(open(Arc::new(intact.duplicate())).unwrap().0.integrity().loss, None);
+    let faults: [fn(&mut Vec<u8>, usize); 3] =
+        [Vec::truncate, |bytes, at| bytes[at..].fill(0), |bytes, at| bytes[at] ^= 1];
+    for (at, fault) in (64..end - 8).step_by(8).flat_map(|at| faults.map(|fault| (at, fault))) {
+        let disk = Arc::new(intact.duplicate());
+        let mut bytes = disk.content(&segment_file(1)).unwrap();
+        fault(&mut bytes, at);
+        disk.set_content(&segment_file(1), &bytes);
+        if open(disk.clone()).is_err() {
+            assert!(MemberLog::truncate_at_damage(disk.clone()).unwrap());
+            assert_eq!(disk.content(&format!("set-aside-1-{}", segment_file(1))), Some(bytes));
+            open(disk.clone()).unwrap();
+        }
+        let log = open(Arc::new(disk.power_cycle(UnsyncedWrites::Lose))).unwrap().0;
+        let loss = PossibleLoss { term: 2, proven_index: 4, is_accepted: false };
+        assert_eq!(log.integrity().loss, Some(loss), "byte {at}");
+    }
+}
+
+/// A damaged last entry counts as a possible loss even if the watermark was not synced, and so does
+/// a damaged watermark. Entries that a leader removes do not.
+#[test]
+fn a_loss_needs_no_proof() {
+    let loss = |disk| open(Arc::new(disk)).unwrap().0.integrity().loss.map(|l| l.proven_index);
+    let (intact, end) = killed_member();
+    for (file, at) in [(segment_file(1), end as u64 - 1), ("integrity".into(), 13)] {
+        let disk = intact.duplicate().power_cycle(UnsyncedWrites::Lose);
+        assert!(disk.flip(&file, at, 1));
+        assert_eq!(loss(disk), Some(0), "{file}");
+    }
+    open(Arc::new(intact.clone())).unwrap().0.cut_after(1).unwrap();
+    assert_eq!(loss(intact.power_cycle(UnsyncedWrites::Lose)), None);
 }

@@ -92,6 +92,8 @@ impl Member {
                     assert_eq!(machine.index, log.committed());
                     assert!(log.committed() <= self.committed, "uncommitted entries were applied");
                     assert!(self.votes.contains(&log.vote()), "a vote was lost");
+                    let lost = log.integrity().loss.map_or(0, |loss| loss.proven_index);
+                    assert_eq!(lost, 0, "a crash was taken for proof of a loss");
                     let found = reader.entries(1..log.last_index() + 1).unwrap();
                     let found: Vec<LogEntry> = found.map(|entry| entry.unwrap().0).collect();
                     let more = found.strip_prefix(&self.entries[..]).expect("entries were lost");

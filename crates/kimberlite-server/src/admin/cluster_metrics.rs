@@ -14,6 +14,10 @@ pub(super) fn render(page: &mut MetricsPage, cluster: &Cluster) {
     page.gauge("kimberlite_cluster_is_leader", "1 while this member leads.", u8::from(is_leader));
     let help = "1 while this member's clock is right, its disk works and it knows of no damage.";
     page.gauge("kimberlite_cluster_may_lead", help, u8::from(view.may_lead));
+    let help = "1 while this member may have lost acknowledged entries and restricts its votes.";
+    page.gauge("kimberlite_cluster_recovering", help, u8::from(cluster.member.is_recovering()));
+    let help = "1 if this member knows of a member whose history contradicts the leader's.";
+    page.gauge("kimberlite_cluster_diverged", help, u8::from(cluster.member.has_seen_divergence()));
     page.gauge("kimberlite_cluster_term", "The number of the last election.", status.term);
     let help = "Leaders that this member has had since its start.";
     page.counter("kimberlite_cluster_leaders_total", help, view.leader_changes);

@@ -173,6 +173,7 @@ fn streams_and_tenants(t: &mut Table, f: &Clients<'_>) {
     let (add, alone) = (kimberlite_client::ClusterChange::Add, ["not in a cluster"]);
     refused!(t, f, cluster_status(&NONE), "a single node", InvalidArgument, alone);
     refused!(t, f, change_cluster(add, "db2:5433", &NONE), "a single node", InvalidArgument, alone);
+    refused!(t, f, accept_cluster_loss(&NONE), "a single node", InvalidArgument, alone);
     refused!(t, f, change_cluster(add, "", &NONE), "nobody", InvalidArgument, ["member is empty"]);
 }
 

@@ -65,6 +65,9 @@ fn membership(t: &mut Table) {
     t.refused("member::found", "other files", storage, &["Cargo.toml"], || member::found(&other));
     let options = EngineOptions { storage: Storage::Disk(disk), ..EngineOptions::default() };
     t.refused("member::open", "an empty folder", storage, &["vote"], || member::open(&options));
+    t.refused("member::truncate_at_damage", "an empty folder", storage, &["vote"], || {
+        member::truncate_at_damage(&options)
+    });
     t.refused("member::read_history", "an empty folder", storage, &["vote"], || {
         member::read_history(&options)
     });

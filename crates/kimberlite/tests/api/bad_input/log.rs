@@ -48,7 +48,19 @@ fn log() {
     paths(&mut table);
     copies(&mut table, &reader);
     index(&mut table, &reader);
-    member(&mut table, MemberLog::adopt(writer).expect("adopted"), &reader);
+    let mut adopted = MemberLog::adopt(writer).expect("adopted");
+    let long = kimberlite_log::LogIntegrity { unaudited: vec![0; 4067], ..Default::default() };
+    table.refused(
+        "MemberLog::save_integrity",
+        "too long",
+        ErrorCode::LimitExceeded,
+        &["4066"],
+        || adopted.save_integrity(long),
+    );
+    table.refused("MemberLog::truncate_at_damage", "no log", ErrorCode::Storage, &["vote"], || {
+        MemberLog::truncate_at_damage(Arc::new(MemoryDisk::new()))
+    });
+    member(&mut table, adopted, &reader);
     table.holds("SequencerPosition::admit", "the last numbers", || {
         let last = u64::MAX;
         let mut sequence = SequencerPosition { epoch: last, ordinal: last };
