@@ -331,7 +331,7 @@ impl Session {
     fn dial_failed(&mut self, address: usize, error: Error, now_ms: u64) {
         let pause_ms = u64::from(error.retry_after_ms);
         let is_final = is_final_at_hello(error.code);
-        self.addresses.set_error(address, error.clone());
+        self.addresses.set_error(address, error);
         let rest_ms = if is_final { REFUSED_PAUSE_MS } else { pause_ms };
         self.addresses.rest(address, now_ms.saturating_add(rest_ms));
         if let Some(in_use) = self.in_use() {
@@ -341,14 +341,12 @@ impl Session {
                 return;
             }
             self.addresses.pause(now_ms);
-        } else if is_final && !self.is_cluster() {
-            self.give_up(&error, now_ms);
         } else if self.next_untried().is_none()
             && !self.connections.values().any(Connection::is_dialing)
         {
-            // One member's configuration may differ, so a refusal counts when no other is left.
-            let is_refusal = |error: &Error| self.is_cluster() && is_final_at_hello(error.code);
-            match self.addresses.find_error(is_refusal) {
+            // A rejection does not say whether the server is a member, and another member's
+            // configuration may differ. So it counts only when no other address is left.
+            match self.addresses.find_error(|error| is_final_at_hello(error.code)) {
                 Some(refusal) => self.give_up(&refusal, now_ms),
                 None => self.round_failed(now_ms),
             }
@@ -440,18 +438,29 @@ impl Session {
     /// is dialled as well. The one that is heard first is used, so that a server that is only slow
     /// keeps its clients.
     fn suspect(&mut self, id: ConnectionId, now_ms: u64) {
+        let was_in_use = self.in_use().is_some();
         let Some(conn) = self.connections.get_mut(&id) else {
             return;
         };
         conn.suspect = true;
         self.has_suspects = true;
         let (address, max_silence_ms) = (conn.address, 2 * conn.max_silence_ms());
-        if self.usable.contains(&id) && self.in_use().is_none() {
+        let pinged_ms = conn.ping.map_or(now_ms, |ping| ping.arrived_ms);
+        // An idle connection of the pool that is just as silent must not keep the server in use.
+        for other in self.connections.values_mut() {
+            let is_silent = other.ping.is_some_and(|ping| ping.arrived_ms <= pinged_ms);
+            other.suspect |= is_silent && other.address == address && other.requests.is_empty();
+        }
+        if was_in_use && self.in_use().is_none() {
             self.leader = None;
             self.grow = false;
             self.addresses.lost(address, silent(max_silence_ms), true, now_ms);
         }
         self.drop_suspects(now_ms);
+        if self.connections.contains_key(&id) {
+            // What the others received in the millisecond of the first ping proves nothing.
+            self.ping_all(now_ms);
+        }
     }
 
     /// Handles a silent connection that is heard again.
@@ -494,8 +503,10 @@ impl Session {
             return conn.dial_deadline_ms;
         }
         let keepalive_ms = self.config.options.keepalive_ms;
+        // The requests of a silent connection can only move once the others respond or are replaced.
+        let is_urgent = conn.is_watched() || (self.has_suspects && conn.is_to_member);
         let (since_ms, pause_ms) = match conn.ping {
-            Some(ping) if conn.is_watched() && !conn.suspect => {
+            Some(ping) if is_urgent && !conn.suspect => {
                 (ping.arrived_ms, 2 * conn.max_silence_ms())
             }
             Some(ping) => (ping.arrived_ms, keepalive_ms),

@@ -157,8 +157,8 @@ impl Session {
     }
 
     /// Waits until a server is reached, and ends with its response to Hello. CONNECTION_FAILED once
-    /// every address was tried. If a server refuses the token, the tenant or the version, this
-    /// fails at once.
+    /// every address was tried. If a server rejected the token, the tenant or the version, that
+    /// error is returned instead.
     pub fn connect(&mut self, deadline_ms: u64, now_ms: u64) -> CallId {
         let id = self.next_call_id();
         if self.closed {

@@ -43,7 +43,7 @@ fn nobody_answers() {
     assert_eq!((world.dials, world.now_ms - started_ms), (3, 2_000));
 }
 
-/// Shows that a server's no to token, tenant or version ends connecting at once.
+/// Shows that connecting fails as soon as every address has rejected the token, tenant or version.
 #[test]
 fn refused_at_hello() {
     for code in [
@@ -58,8 +58,8 @@ fn refused_at_hello() {
         let ids = [world.connect(30_000), world.start(append(1, b"x", deadline_ms))];
         world.run();
         assert!(ids.iter().all(|id| error_of(&world, *id).code == code));
-        assert!(world.now_ms < 1100, "at once");
-        assert_eq!(world.dials, 1, "the other address is not dialled");
+        assert!(world.now_ms < 1200, "at once");
+        assert_eq!(world.dials, 2, "each address is dialled once");
     }
 }
 

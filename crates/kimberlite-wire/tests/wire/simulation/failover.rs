@@ -49,6 +49,12 @@ fn all_appended(world: &mut ClusterWorld, seed: u64) -> bool {
     streams.iter().all(|numbers| numbers.is_sorted())
 }
 
+fn subscribe(world: &mut ClusterWorld) -> CallId {
+    let request = Request::Subscribe(SubscribeRequest::default());
+    let (payload, kind) = (Bytes::new(), CallKind::Stream);
+    world.start(Call { request, payload, deadline_ms: u64::MAX, kind })
+}
+
 fn start_read(world: &mut ClusterWorld, timeout_ms: u64) -> CallId {
     world.start(read(0, CallKind::Collect, world.now_ms + timeout_ms))
 }
@@ -220,9 +226,7 @@ fn readers_move_too() {
         world.finish(id).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
 
         let mut world = connected(seed);
-        let request = Request::Subscribe(SubscribeRequest::default());
-        let (payload, kind) = (Bytes::new(), CallKind::Stream);
-        let id = world.start(Call { request, payload, deadline_ms: u64::MAX, kind });
+        let id = subscribe(&mut world);
         world.run_for(5000);
         assert!(!world.ended.contains_key(&id));
         world.set(0, failure);
@@ -323,4 +327,55 @@ fn a_healthy_cluster_is_not_searched() {
     keep_appending(&mut world, 100, 1000);
     assert!(all_appended(&mut world, 0));
     assert_eq!(world.dialled, ["server0:5432"]);
+}
+
+/// A subscription leaves a frozen follower in about 3 s, even if the leader's last response arrives
+/// in the same millisecond in which the follower is pinged.
+#[test]
+fn a_subscription_leaves_a_frozen_follower() {
+    for read_after_ms in 930..990 {
+        let mut world = ClusterWorld::new(1, 3, &["server1:5432"]);
+        let id = subscribe(&mut world);
+        world.run_for(50);
+        world.set(1, Health::Paused);
+        world.run_for(read_after_ms);
+        start_read(&mut world, 1000);
+        world.run_for(3100 - read_after_ms);
+        assert!(world.ended.contains_key(&id), "read after {read_after_ms} ms");
+    }
+}
+
+/// An idle connection in the pool does not keep subscriptions or reads on a frozen member.
+#[test]
+fn an_idle_connection_does_not_delay_failover() {
+    for is_subscription in [true, false] {
+        let mut world = connected(0);
+        for _ in 0..20 {
+            start_read(&mut world, 1000);
+        }
+        world.run_for(100);
+        assert_eq!(world.open_connections(), 2);
+        let subscription = is_subscription.then(|| subscribe(&mut world));
+        world.run_for(100);
+        world.set(0, Health::Paused);
+        let id = subscription.unwrap_or_else(|| start_read(&mut world, 30_000));
+        world.run_for(if is_subscription { 3500 } else { 2000 });
+        assert_eq!(world.ended[&id].result.is_err(), is_subscription);
+    }
+}
+
+/// A new client tries its other addresses after a rejection, and reports the rejection if none of
+/// them responds.
+#[test]
+fn connecting_continues_after_a_rejection() {
+    let rejected = Some(ErrorCode::AuthFailed);
+    for (other, expected) in
+        [(Health::Up, None), (Health::Dead, rejected), (Health::Paused, rejected)]
+    {
+        let mut world = ClusterWorld::new(1, 3, &["server1:5432", "server2:5432"]);
+        world.cluster.refuses_token = Some(1);
+        world.set(2, other);
+        let id = world.session.connect(world.now_ms + 30_000, world.now_ms);
+        assert_eq!(world.finish(id).err().map(|error| error.code), expected, "{other:?}");
+    }
 }
