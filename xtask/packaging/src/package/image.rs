@@ -4,6 +4,7 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use flate2::{Compression, write::GzEncoder};
 use serde_json::{Value, json};
 use xtask::files::{self, named};
@@ -19,6 +20,9 @@ const USER: u64 = 1000;
 /// The volume. As the working directory it holds the database unless an option says otherwise.
 const DATA: &str = "var/lib/kimberlite";
 const PROGRAM_FOLDER: &str = "usr/bin";
+/// One of the paths that the TLS library searches by default.
+const CA_BUNDLE: &str = "etc/ssl/certs/ca-certificates.crt";
+const CA_LICENSE: &str = include_str!("../../../../packaging/server/CA-CERTIFICATES-LICENSE");
 const MEDIA: &str = "application/vnd.oci.image";
 
 /// Makes an image in `folder` for each unpacked archive of the command. The programs must be
@@ -97,6 +101,8 @@ fn layer(tree: &Path, work: &Path, layout: &Path) -> Result<(Value, String), Str
     for name in LICENSES {
         files::copy(&tree.join(name), &top.join("usr/share/licenses").join(NAME).join(name))?;
     }
+    files::write(&top.join(CA_BUNDLE), &ca_bundle())?;
+    files::write(&top.join("usr/share/licenses/ca-certificates/LICENSE"), CA_LICENSE)?;
     let user = format!("kimberlite:x:{USER}:{USER}::/{DATA}:/bin/false");
     files::write(&top.join("etc/passwd"), &format!("root:x:0:0::/:/bin/false\n{user}\n"))?;
     files::write(&top.join("etc/group"), &format!("root:x:0:\nkimberlite:x:{USER}:\n"))?;
@@ -117,6 +123,16 @@ fn layer(tree: &Path, work: &Path, layout: &Path) -> Result<(Value, String), Str
     };
     compress().map_err(named(&packed))?;
     Ok((add_blob(layout, "layer.v1.tar+gzip", &packed)?, digest(&plain)?))
+}
+
+/// Mozilla's root certificates as PEM, for backups to buckets. The build machine's own bundle may
+/// contain private CAs, and would make the image irreproducible.
+fn ca_bundle() -> String {
+    let pem = |der: &[u8]| {
+        let lines: Vec<String> = der.chunks(48).map(|line| BASE64_STANDARD.encode(line)).collect();
+        format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", lines.join("\n"))
+    };
+    webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().map(|certificate| pem(certificate)).collect()
 }
 
 fn config(architecture: &str, layer_digest: &str) -> Value {
@@ -235,6 +251,8 @@ mod tests {
         assert_eq!(digest(&path), digest(&image(other.path(), "-static").unwrap()));
         let opened = opened.path();
         quiet(cmd!("env").arg(unpack(&path, opened).unwrap().join("usr/bin/kimberlite"))).unwrap();
+        let bundle = files::read(&opened.join("root").join(CA_BUNDLE)).unwrap();
+        assert!(bundle.matches("-----BEGIN CERTIFICATE-----\nMII").count() > 50);
         let mut layer = tar::Archive::new(File::open(opened.join("layer.tar")).unwrap());
         let entries = layer.entries().unwrap().map(Result::unwrap);
         let owned = entries.filter(|entry| entry.header().uid().unwrap() == USER);
