@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{IsTerminal, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use kimberlite::{Client, DataClass, StreamId};
+use kimberlite::{Client, DataClass, ErrorCode, Offset, StreamId};
 
 use super::read::{Pages, checked_range};
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
@@ -75,6 +75,7 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
     let info = signals.interruptible(find_stream(client, &args.stream)).await?;
     let range = checked_range(args.from, args.to, info.next_offset, "--from")?;
     let id = StreamId(info.stream_id);
+    let is_open_ended = args.to.is_none_or(|to| to > info.next_offset);
     // As usual, `-` is standard output.
     let output = args.file.as_ref().or(args.output.as_ref()).filter(|path| path.as_os_str() != "-");
     let encoder = &ExportEncoder {
@@ -85,7 +86,15 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
     let Some(path) = output else {
         let mut target = ExportTarget::Stdout(Output::stdout());
         signals
-            .interruptible(copy(encoder, client, id, range.clone(), range.start, &mut target))
+            .interruptible(copy(
+                encoder,
+                client,
+                id,
+                range.clone(),
+                range.start,
+                is_open_ended,
+                &mut target,
+            ))
             .await?;
         return Ok(());
     };
@@ -99,7 +108,7 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
         }
     };
     let mut target = ExportTarget::File(ExportFile::new(file, path));
-    let copied = copy(encoder, client, id, range.clone(), from, &mut target);
+    let copied = copy(encoder, client, id, range.clone(), from, is_open_ended, &mut target);
     let done = signals.interruptible(copied).await;
     let flushed = target.finish();
     if let Err(failure) = done {
@@ -212,6 +221,7 @@ async fn copy(
     stream: StreamId,
     range: std::ops::Range<u64>,
     from: u64,
+    is_open_ended: bool,
     target: &mut ExportTarget,
 ) -> CliResult<()> {
     let bar = progress::events_bar("export", range.end - range.start);
@@ -230,6 +240,10 @@ async fn copy(
         }
         bar.set_position(page.next_offset() - range.start);
     }
+    // An incomplete raw file must not get its end mark.
+    if is_open_ended && let Err(failure) = check_stream_end(client, stream).await {
+        return target.finish().and(Err(failure));
+    }
     if is_raw {
         bytes.clear();
         raw::push_end(&mut bytes, range.end);
@@ -237,4 +251,15 @@ async fn copy(
     }
     progress::end(&bar);
     target.finish()
+}
+
+/// Fails if the stream may have more events than the database shows. A read-only database whose log
+/// ends at damage reports this in response to a read beyond the end of a stream.
+async fn check_stream_end(client: &Client, stream: StreamId) -> CliResult<()> {
+    match client.read(stream, Offset(i64::MAX as u64), 1).await {
+        Err(error) if error.code != ErrorCode::OffsetOutOfRange => {
+            Err(Failure::from(error).during("the export may be incomplete"))
+        }
+        _ => Ok(()),
+    }
 }

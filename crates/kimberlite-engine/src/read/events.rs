@@ -10,6 +10,7 @@ use kimberlite_wire::{
 
 use super::block_cursor::BlockCursor;
 use super::loader::BlockLoader;
+use super::log_entries::LogReads;
 use super::read_path::ReadPath;
 use crate::audit::StreamAccess;
 use crate::caller::Caller;
@@ -30,7 +31,7 @@ struct ReadRange {
 }
 
 pub(crate) async fn read_events(
-    reads: Arc<ReadPath>,
+    (reads, log): (Arc<ReadPath>, Arc<LogReads>),
     caller: Arc<Caller>,
     request: ReadRequest,
     mut deadline: Deadline,
@@ -43,7 +44,12 @@ pub(crate) async fn read_events(
     let stream = reads.stream(&caller, request.stream_id)?;
     // The position first: the blocks are at least as new.
     let position = reads.applied.position();
-    let range = read_range(&stream, &reads.loader, position, &request)?;
+    let range = read_range(&stream, &reads.loader, position, &request);
+    if range.as_ref().is_err_and(|error| error.code == ErrorCode::OffsetOutOfRange) {
+        // If the log ends at damage, the offset may exist after it.
+        log.check_end(position)?;
+    }
+    let range = range?;
     let is_empty = range.end_offset <= request.from_offset;
     if stream.identity.data_class == DataClass::Phi && !is_empty {
         // Whoever gets a block sees all of its events.
