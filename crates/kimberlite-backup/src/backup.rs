@@ -1,7 +1,7 @@
 //! Adds to a backup what its source has beyond it, once or continuously.
 
 use std::convert::Infallible;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kimberlite_log::LogEntry;
 use kimberlite_wire::{Error, ErrorCode};
@@ -15,6 +15,21 @@ use crate::uploader::Uploader;
 
 /// The least pause before a follower tries again after an error, in intervals.
 const RETRY_INTERVALS: u32 = 5;
+/// A continuous backup checks the listing again after this many intervals, and at least hourly.
+const RECHECK_INTERVALS: u32 = 3600;
+const MAX_RECHECK_PERIOD: Duration = Duration::from_secs(3600);
+/// Names that operating systems and file servers create in an otherwise empty directory.
+const SYSTEM_NAMES: [&str; 9] = [
+    "#recycle",
+    "#snapshot",
+    "$RECYCLE.BIN",
+    "@eaDir",
+    "@Recycle",
+    "desktop.ini",
+    "lost+found",
+    "System Volume Information",
+    "Thumbs.db",
+];
 
 /// How a backup is written.
 #[derive(Clone, Copy, Debug)]
@@ -57,8 +72,7 @@ pub async fn back_up(
     options: BackupOptions,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<BackupReport, Error> {
-    let mut run = BackupRun::start(source, store, options).await?;
-    run.catch_up(source, progress).await?;
+    let run = BackupRun::start(source, store, options, progress).await?;
     // This informs the server's metrics, and lets a read-only one say that damage follows.
     match source.wait_for(run.position() + 1, Duration::ZERO).await {
         Err(error) if error.code == ErrorCode::Corruption => return Err(error),
@@ -81,8 +95,10 @@ pub async fn follow(
 ) -> Result<Infallible, Error> {
     loop {
         let mut stored = |report| observe(Ok(report));
-        let Err(error) = follow_until_error(source, store, options, &mut stored).await;
-        if !error.is_retryable() && !may_pass(error.code) {
+        let Err(error) = follow_until_recheck(source, store, options, &mut stored).await else {
+            continue;
+        };
+        if store.take_permanent_failure() || !(error.is_retryable() || may_pass(error.code)) {
             return Err(error);
         }
         observe(Err(&error));
@@ -95,24 +111,28 @@ fn may_pass(code: ErrorCode) -> bool {
     matches!(code, Closed | ConnectionFailed | Storage | Timeout)
 }
 
-async fn follow_until_error(
+async fn follow_until_recheck(
     source: &mut Source,
     store: &Store,
     options: BackupOptions,
     stored: &mut dyn FnMut(BackupReport),
-) -> Result<Infallible, Error> {
-    let mut run = BackupRun::start(source, store, options).await?;
+) -> Result<(), Error> {
+    let mut run = BackupRun::start(source, store, options, &mut |_, _| {}).await?;
+    let checked_at = Instant::now();
+    let period = options.interval.saturating_mul(RECHECK_INTERVALS).min(MAX_RECHECK_PERIOD);
+    stored(run.report());
     loop {
-        run.catch_up(source, &mut |_, _| {}).await?;
-        stored(run.report());
-        let next = run.position() + 1;
-        loop {
-            tokio::time::sleep(options.interval).await;
-            // The wait tells the server that the backup has everything.
-            Catalogue::check_present(store).await?;
-            if source.wait_for(next, options.interval).await? != run.position() {
-                break;
-            }
+        tokio::time::sleep(options.interval).await;
+        // The wait tells the server that the backup has everything.
+        Catalogue::check_present(store).await?;
+        let position = source.wait_for(run.position() + 1, options.interval).await?;
+        if checked_at.elapsed() >= period {
+            // A new run would take a destination that has vanished for an empty one.
+            return Catalogue::check_present(store).await;
+        }
+        if position != run.position() {
+            run.catch_up(source, &mut |_, _| {}).await?;
+            stored(run.report());
         }
     }
 }
@@ -127,12 +147,13 @@ struct BackupRun {
 }
 
 impl BackupRun {
-    /// Checks that the source continues the backup. Reading begins after the large objects, so that
-    /// the next one can have all its entries.
+    /// Checks that the source continues the backup, catches up, and checks the listing. Reading
+    /// begins after the large objects, so that the next one can have all its entries.
     async fn start(
         source: &mut Source,
         store: &Store,
         options: BackupOptions,
+        progress: &mut dyn FnMut(u64, u64),
     ) -> Result<BackupRun, Error> {
         if !(1..=LARGE_BYTES).contains(&options.object_bytes) || options.interval.is_zero() {
             let BackupOptions { object_bytes, interval } = options;
@@ -162,7 +183,11 @@ impl BackupRun {
             };
         }
         let uploader = Uploader::new(&catalogue, last.as_ref(), options.object_bytes);
-        Ok(BackupRun { store: store.clone(), uploader, resumed_at, last })
+        let mut run = BackupRun { store: store.clone(), uploader, resumed_at, last };
+        run.catch_up(source, progress).await?;
+        let expected_bytes = |name: &_| run.uploader.expected_bytes(name);
+        catalogue.check_sizes(options.object_bytes, expected_bytes).await?;
+        Ok(run)
     }
 
     fn position(&self) -> u64 {
@@ -236,8 +261,12 @@ async fn open_or_create(source: &Source, store: &Store) -> Result<Catalogue, Err
         }
         None => {}
     }
-    let is_harmless = |name: &str| name.starts_with('.') || ["lost+found", MARKER].contains(&name);
-    if let Some(name) = store.list("").await?.iter().filter(|name| !is_harmless(name)).min() {
+    let is_harmless = |name: &str| {
+        name.starts_with('.')
+            || name == MARKER
+            || SYSTEM_NAMES.iter().any(|system| system.eq_ignore_ascii_case(name))
+    };
+    if let Some(name) = store.list("").await?.keys().find(|name| !is_harmless(name)) {
         return refused(format!(
             "{location} has no backup, but other files ({name:?}); name a new or empty place"
         ));

@@ -1,10 +1,13 @@
 //! Which objects a backup has, and reading them.
 
+use std::collections::HashMap;
+
+use kimberlite_log::LogEntry;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::blocking::blocking;
-use crate::layout::{LogId, MARKER, ObjectName, Tier, decode_marker};
-use crate::object::{MAX_OBJECT_BYTES, Object, remedies};
+use crate::layout::{LogId, MARKER, ObjectName, Tier, decode_marker, sizes_folder};
+use crate::object::{ALIGNMENT, MAX_OBJECT_BYTES, Object, remedies};
 use crate::store::Store;
 
 const MAX_MARKER_BYTES: u64 = 4096;
@@ -16,6 +19,7 @@ pub(crate) struct Catalogue {
     pub log_id: LogId,
     /// In order. Each ends after the one before it, which it may overlap.
     pub objects: Vec<ObjectName>,
+    listed_bytes: HashMap<ObjectName, u64>,
     /// The last entry of the large objects, and of these and the medium ones.
     pub large_end: u64,
     pub medium_end: u64,
@@ -64,24 +68,33 @@ impl Catalogue {
         let mut end = 0;
         for parent in Tier::parents(&decode_marker(&marker, store.location())?) {
             let names = store.list(&parent).await?;
-            let starts = names.iter().filter(|name| name.len() == 20).flat_map(|name| name.parse());
+            let starts = names.keys().filter(|name| name.len() == 20).flat_map(|name| name.parse());
             end = starts.fold(end, |end, start: u64| end.max(start.saturating_sub(1)));
         }
         Ok(end)
     }
 
     pub(crate) fn empty(store: &Store, log_id: LogId) -> Catalogue {
-        Catalogue { store: store.clone(), log_id, objects: Vec::new(), large_end: 0, medium_end: 0 }
+        Catalogue {
+            store: store.clone(),
+            log_id,
+            objects: Vec::new(),
+            listed_bytes: HashMap::new(),
+            large_end: 0,
+            medium_end: 0,
+        }
     }
 
     async fn add(&mut self, tier: Tier) -> Result<u64, Error> {
         let names = self.store.list(&tier.folder(&self.log_id)).await?;
-        let parse = |name: &String| ObjectName::parse(self.log_id, tier, name);
-        let mut objects: Vec<ObjectName> = names.iter().filter_map(parse).collect();
-        objects.sort_unstable_by_key(|name| (name.first, std::cmp::Reverse(name.last)));
-        for name in objects {
+        let parse =
+            |(name, len): (String, u64)| Some((ObjectName::parse(self.log_id, tier, &name)?, len));
+        let mut objects: Vec<_> = names.into_iter().filter_map(parse).collect();
+        objects.sort_unstable_by_key(|(name, _)| (name.first, std::cmp::Reverse(name.last)));
+        for (name, len) in objects {
             if name.last > self.end() {
                 self.objects.push(name);
+                self.listed_bytes.insert(name, len);
             }
         }
         Ok(self.end())
@@ -95,6 +108,34 @@ impl Catalogue {
     /// CORRUPTION if an object between the first entry and the last is missing.
     pub(crate) fn check_whole(&self) -> Result<(), Error> {
         self.objects.iter().try_fold(1, |next, name| self.check_next(name, next)).map(drop)
+    }
+
+    /// Reads each object whose listed size is unexpected, and fails if it is damaged. Large objects
+    /// hold at least `large_bytes`; `expected_bytes` returns the sizes of the others.
+    pub(crate) async fn check_sizes(
+        &self,
+        large_bytes: u64,
+        expected_bytes: impl Fn(&ObjectName) -> Option<u64>,
+    ) -> Result<(), Error> {
+        let records = self.store.list(&sizes_folder(&self.log_id)).await?;
+        let recorded_bytes = |name: &ObjectName| -> Option<u64> {
+            let prefix = name.size_record_prefix();
+            records.range(prefix.clone()..).next()?.0.strip_prefix(&prefix)?.parse().ok()
+        };
+        for name in &self.objects {
+            let len = self.listed_bytes[name];
+            let is_expected = if name.tier == Tier::Large {
+                // Earlier releases wrote no records.
+                let is_plausible = len > large_bytes && len.is_multiple_of(ALIGNMENT);
+                recorded_bytes(name).map_or(is_plausible, |recorded| recorded == len)
+            } else {
+                expected_bytes(name).is_none_or(|expected| expected == len)
+            };
+            if !is_expected {
+                self.read(*name).await?;
+            }
+        }
+        Ok(())
     }
 
     /// CORRUPTION if the object begins after the entry `next`; returns the entry after it.
@@ -113,6 +154,14 @@ impl Catalogue {
             remedies(next)
         );
         Error::new(ErrorCode::Corruption, detail)
+    }
+
+    /// The entries from `index` to the end of its object; none after the end of the backup.
+    pub(crate) async fn entries_from(&self, index: u64) -> Result<Vec<LogEntry>, Error> {
+        let at = self.objects.partition_point(|name| name.last < index);
+        let Some(name) = self.objects.get(at) else { return Ok(Vec::new()) };
+        self.check_next(name, index)?;
+        Ok(self.read(*name).await?.entries.split_off((index - name.first) as usize))
     }
 
     /// Reads an object and checks its bytes.

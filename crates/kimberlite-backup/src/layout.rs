@@ -5,6 +5,7 @@
 //! LOG_ID/large/FIRST-LAST               about 16 MiB of entries each, from the first on
 //! LOG_ID/medium/START/FIRST-LAST        what follows, up to an index that is a multiple of 256
 //! LOG_ID/small/START/FIRST-LAST         what follows those
+//! LOG_ID/sizes/FIRST-LAST-BYTES         empty; records the size of a large object
 //! ```
 //! A backup that follows the log writes a small object every second, and may delete nothing. It
 //! therefore writes entries again in a larger object as soon as they fill one. START is the first
@@ -24,7 +25,7 @@ pub(crate) const MEDIUM_ENTRIES: u64 = 256;
 pub(crate) type LogId = [u8; 16];
 
 /// A folder of objects.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Tier {
     Large,
     Medium { start: u64 },
@@ -48,7 +49,7 @@ impl Tier {
 }
 
 /// An object with the entries from `first` to `last`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ObjectName {
     pub log_id: LogId,
     pub tier: Tier,
@@ -68,6 +69,16 @@ impl ObjectName {
     pub(crate) fn path(&self) -> String {
         format!("{}/{}", self.tier.folder(&self.log_id), range(self.first, self.last))
     }
+
+    /// The name of the object's size record, up to the size.
+    pub(crate) fn size_record_prefix(&self) -> String {
+        format!("{}-", range(self.first, self.last))
+    }
+}
+
+/// The directory of size records. They let a listing reveal a truncated object.
+pub(crate) fn sizes_folder(log_id: &LogId) -> String {
+    format!("{}/sizes", hex(log_id))
 }
 
 fn range(first: u64, last: u64) -> String {

@@ -4,6 +4,7 @@
 //! A backup holds the log's entries without their frames, in objects that never change, in a
 //! [`Store`]: a folder or a bucket. [`back_up`] and [`follow`] add to it what a [`Source`] has,
 //! [`restore`] writes a new database from it, and [`repair`] takes single segments from any source.
+//! [`verify`] checks a whole backup without writing anything.
 //!
 //! # Guarantees
 //!
@@ -23,12 +24,14 @@ mod layout;
 mod object;
 mod repair;
 mod restore;
+mod server;
 mod source;
 mod store;
 mod uploader;
 
 pub use backup::{BackupOptions, BackupReport, back_up, follow};
 pub use repair::{RepairedSegment, repair};
-pub use restore::{RestorePoint, RestoreReport, restore};
+pub use restore::{RestorePoint, RestoreReport, restore, verify};
+pub use server::MemberAccess;
 pub use source::Source;
-pub use store::{Store, StoreOptions};
+pub use store::{RetryOptions, Store, StoreOptions};

@@ -18,6 +18,8 @@ const MAGIC: [u8; 4] = *b"KMBB";
 /// The part of the header that follows from the object's name.
 const NAMED_BYTES: usize = 40;
 const HASH_BYTES: usize = 32;
+/// The size of every entry and object is a multiple of this.
+pub(crate) const ALIGNMENT: u64 = 8;
 /// The bytes of entries at which a large object ends.
 pub(crate) const LARGE_BYTES: u64 = 16 << 20;
 /// No object is longer: a large one that ends with the longest entry of a log, and some to spare.
@@ -46,6 +48,12 @@ pub(crate) fn entry_bytes(entry: &LogEntry) -> u64 {
     let rows = draft.rows.len() * kimberlite_log::REQUEST_ROW_BYTES;
     (8 + kimberlite_log::ENTRY_HEADER_BYTES + rows + draft.command.len() + draft.blocks.len())
         as u64
+}
+
+/// The size of an object with these entries.
+pub(crate) fn object_bytes(entries: &[LogEntry]) -> u64 {
+    let padded = entries.iter().map(|entry| entry_bytes(entry).next_multiple_of(ALIGNMENT));
+    (NAMED_BYTES + 2 * HASH_BYTES) as u64 + padded.sum::<u64>()
 }
 
 fn encode_entry(entry: &LogEntry, out: &mut Vec<u8>) {
@@ -87,7 +95,7 @@ fn named_header(name: &ObjectName) -> Vec<u8> {
 impl Object {
     pub(crate) fn encode(&self, name: &ObjectName) -> Vec<u8> {
         let mut out = named_header(name);
-        out.reserve(self.entries.iter().map(|e| entry_bytes(e) as usize + 7).sum::<usize>() + 64);
+        out.reserve(object_bytes(&self.entries) as usize - NAMED_BYTES);
         out.extend_from_slice(&self.previous);
         self.entries.iter().for_each(|entry| encode_entry(entry, &mut out));
         let sha256 = content_hash(&out);

@@ -12,6 +12,7 @@ use crate::blocking::blocking;
 use crate::catalogue::Catalogue;
 use crate::layout::{LogId, hex};
 use crate::object::decode_entries;
+use crate::server::{MemberAccess, ServerLog};
 use crate::store::Store;
 
 /// How much one read asks for.
@@ -29,7 +30,7 @@ pub struct Source {
 
 #[derive(Debug)]
 enum SourceKind {
-    Server(Client),
+    Server(ServerLog),
     Folder(Folder),
     Backup(Catalogue),
 }
@@ -47,7 +48,17 @@ impl Source {
     /// A server or a cluster, through a client whose token is an admin's of all tenants.
     pub async fn server(client: Client) -> Result<Source, Error> {
         let log_id = client.read_log(u64::MAX, 1, 0).await?.log_id;
-        Ok(Source { log_id, kind: SourceKind::Server(client) })
+        Ok(Source { log_id, kind: SourceKind::Server(ServerLog { client, members: None }) })
+    }
+
+    /// Lets a cluster source read an entry directly from another member if it is damaged on the
+    /// leader. Otherwise it only waits briefly for a repair or a new leader.
+    #[must_use]
+    pub fn with_members(mut self, access: MemberAccess) -> Source {
+        if let SourceKind::Server(server) = &mut self.kind {
+            server.members = Some(Box::new(access));
+        }
+        self
     }
 
     /// The folder of a database, which another process may have open. Nothing is written to it.
@@ -75,13 +86,16 @@ impl Source {
     /// Reads some megabytes of entries from an index on.
     pub(crate) async fn read(&mut self, from_index: u64) -> Result<Batch, Error> {
         let (log_id, batch) = match &self.kind {
-            SourceKind::Server(client) => {
-                let read = client.read_log(from_index, READ_BYTES, 0).await?;
+            SourceKind::Server(server) => {
+                let read = server.read(from_index, READ_BYTES, 0).await?;
                 let entries = blocking(move || decode_entries(&read.bytes, from_index)).await?;
                 (read.log_id, Batch { position: read.position, entries })
             }
             SourceKind::Folder(folder) => (folder.log.log_id, folder.read(from_index).await?),
-            SourceKind::Backup(backup) => (backup.log_id, read_backup(backup, from_index).await?),
+            SourceKind::Backup(backup) => {
+                let entries = backup.entries_from(from_index).await?;
+                (backup.log_id, Batch { position: backup.end(), entries })
+            }
         };
         if log_id != self.log_id {
             let (before, now) = (hex(&self.log_id), hex(&log_id));
@@ -98,9 +112,9 @@ impl Source {
     /// about `wait` at most. Returns the source's last entry.
     pub(crate) async fn wait_for(&mut self, from_index: u64, wait: Duration) -> Result<u64, Error> {
         match &self.kind {
-            SourceKind::Server(client) => {
+            SourceKind::Server(server) => {
                 let wait_ms = (wait.as_millis() as u64).max(1);
-                return Ok(client.read_log(from_index, 1, wait_ms).await?.position);
+                return Ok(server.read(from_index, 1, wait_ms).await?.position);
             }
             _ if wait.is_zero() => {}
             SourceKind::Folder(folder) => {
@@ -155,15 +169,4 @@ impl Folder {
         let entries = blocking(move || entries.read(from_index..position + 1, READ_BYTES)).await?;
         Ok(Batch { position, entries })
     }
-}
-
-async fn read_backup(backup: &Catalogue, from_index: u64) -> Result<Batch, Error> {
-    let mut entries = Vec::new();
-    let at = backup.objects.partition_point(|name| name.last < from_index);
-    if let Some(name) = backup.objects.get(at) {
-        backup.check_next(name, from_index)?;
-        entries = backup.read(*name).await?.entries;
-        entries.drain(..(from_index - name.first) as usize);
-    }
-    Ok(Batch { position: backup.end(), entries })
 }

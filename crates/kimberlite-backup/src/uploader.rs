@@ -1,5 +1,6 @@
 //! Turns entries into objects of the three sizes, and writes them in order.
 
+use bytes::Bytes;
 use kimberlite_log::LogEntry;
 use kimberlite_wire::Error;
 use kimberlite_wire::sha256::Hash;
@@ -7,8 +8,8 @@ use tokio::task::JoinHandle;
 
 use crate::blocking::{blocking, joined};
 use crate::catalogue::Catalogue;
-use crate::layout::{LogId, MEDIUM_ENTRIES, ObjectName, Tier};
-use crate::object::{Object, entry_bytes, fingerprint};
+use crate::layout::{LogId, MEDIUM_ENTRIES, ObjectName, Tier, sizes_folder};
+use crate::object::{Object, entry_bytes, fingerprint, object_bytes};
 use crate::store::Store;
 
 /// Takes the entries that follow the backup's large objects. After an error it is of no use.
@@ -56,6 +57,12 @@ impl Uploader {
     /// The bytes of the objects that were written.
     pub(crate) fn written_bytes(&self) -> u64 {
         self.written_bytes
+    }
+
+    /// The correct size of a medium or small object; `None` if a large one has replaced it.
+    pub(crate) fn expected_bytes(&self, name: &ObjectName) -> Option<u64> {
+        let start = name.first.checked_sub(self.large_end + 1)? as usize;
+        self.pending.get(start..(name.last - self.large_end) as usize).map(object_bytes)
     }
 
     /// Takes the next entry, and begins to write a large object if that fills one.
@@ -108,7 +115,9 @@ impl Uploader {
         self.writing = Some(tokio::spawn(async move {
             let bytes = encoded.await?;
             let len = bytes.len() as u64;
-            store.create(&name.path(), bytes.into()).await.map(|()| len)
+            let path = name.path();
+            tokio::try_join!(store.create(&path, bytes.into()), record_size(&store, name, len))?;
+            Ok(len)
         }));
         Ok(())
     }
@@ -119,4 +128,13 @@ impl Uploader {
         }
         Ok(())
     }
+}
+
+/// Only large objects need a record: every run reads the entries of the others from its source.
+async fn record_size(store: &Store, name: ObjectName, len: u64) -> Result<(), Error> {
+    if name.tier != Tier::Large {
+        return Ok(());
+    }
+    let path = format!("{}/{}{len}", sizes_folder(&name.log_id), name.size_record_prefix());
+    store.create(&path, Bytes::new()).await
 }

@@ -168,7 +168,7 @@ impl ConnectionOptions {
     }
 
     /// The person to act for, and the purpose, which may be empty.
-    fn actor(&self) -> CliResult<Option<(String, String)>> {
+    pub(crate) fn actor(&self) -> CliResult<Option<(String, String)>> {
         let given = |option: &Option<String>, variable| match option {
             Some(text) => Ok(Some(text.clone())),
             None => env_variable(variable),

@@ -1,10 +1,13 @@
 //! What the commands for backups share: where a backup is, and the database to read the log of.
 
+use std::time::Duration;
+
 use kimberlite::{Client, Error, ErrorCode};
-use kimberlite_backup::{Source, Store, StoreOptions};
+use kimberlite_backup::{MemberAccess, RetryOptions, Source, Store, StoreOptions};
 
 use crate::connect::{ConnectionOptions, DatabaseMode, check_exists};
 use crate::failure::{CliResult, Failure, exit, needs_actor};
+use crate::output::{escape, note};
 use crate::signals::Signals;
 
 /// How to reach a bucket, besides its provider's environment variables.
@@ -13,6 +16,11 @@ pub(crate) struct BucketOptions {
     /// Gets bucket credentials from the instance metadata service if the environment has none
     #[arg(long)]
     instance_credentials: bool,
+
+    /// How long a bucket request is retried after transient errors, in milliseconds
+    #[arg(long, value_name = "MS",
+          default_value_t = RetryOptions::default().timeout.as_millis() as u64)]
+    retry_ms: u64,
 }
 
 impl BucketOptions {
@@ -21,7 +29,11 @@ impl BucketOptions {
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
             .collect();
         let options = StoreOptions { variables, instance_credentials: self.instance_credentials };
-        Store::open(location, &options).map_err(failure)
+        let retry = RetryOptions {
+            timeout: Duration::from_millis(self.retry_ms),
+            on_outage: |error| note(&format!("trying again: {}", escape::text(&error.detail))),
+        };
+        Ok(Store::open(location, &options).map_err(failure)?.with_retry(retry))
     }
 }
 
@@ -50,8 +62,10 @@ pub(crate) async fn with_source<T>(
         let work = async { work(Source::folder(&folder).await?).await };
         return signals.interruptible(work).await;
     }
+    let members = MemberAccess { config, actor: connection.actor()? };
     let work = async |client: Client| {
-        signals.interruptible(async { work(Source::server(client).await?).await }).await
+        let work = async { work(Source::server(client).await?.with_members(members)).await };
+        signals.interruptible(work).await
     };
     connection.with_client(DatabaseMode::MustExist, signals, work).await
 }

@@ -6,9 +6,10 @@ use std::{fs, io};
 use kimberlite_log::{Disk, DiskLock, FsDisk, os};
 use kimberlite_wire::{Error, ErrorCode};
 
-/// `NAME.restoring`, with a lock and the folder `database`. It is removed when this is dropped, or
-/// after a kill by the next restore.
+/// `NAME.restoring`, with a lock and the folder `database`.
 pub(super) struct Staging {
+    /// Whether to keep the directory for the next restore when this is dropped.
+    pub is_resumable: bool,
     target: PathBuf,
     folder: PathBuf,
     lock: Option<Box<dyn DiskLock>>,
@@ -36,10 +37,15 @@ impl Staging {
             }
             _ => failed(&target, &e),
         })?;
-        let staging = Staging { target, folder, lock: Some(lock) };
-        match fs::remove_dir_all(staging.database()) {
-            Err(e) if e.kind() != io::ErrorKind::NotFound => Err(failed(&staging.target, &e)),
-            _ => Ok(staging),
+        Ok(Staging { is_resumable: false, target, folder, lock: Some(lock) })
+    }
+
+    /// Removes what an earlier restore has written.
+    pub(super) fn clear(&mut self) -> Result<(), Error> {
+        self.is_resumable = false;
+        match fs::remove_dir_all(self.database()) {
+            Err(e) if e.kind() != io::ErrorKind::NotFound => Err(failed(&self.target, &e)),
+            _ => Ok(()),
         }
     }
 
@@ -59,8 +65,7 @@ impl Staging {
 
 impl Drop for Staging {
     fn drop(&mut self) {
-        // What stays is removed by the next restore.
-        if fs::remove_dir_all(&self.folder).is_err() {
+        if !self.is_resumable && fs::remove_dir_all(&self.folder).is_err() {
             // Some file systems of Windows keep the lock's name until the file is closed.
             drop(self.lock.take());
             let _ = fs::remove_dir(&self.folder);

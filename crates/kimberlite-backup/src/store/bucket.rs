@@ -1,18 +1,22 @@
 //! Objects in a bucket of S3, Azure or Google.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::Error;
 use object_store::path::Path;
 use object_store::{Error as StoreError, ObjectStore, ObjectStoreExt, PutMode};
 
+use super::errors::{FailureKind, classify};
 use super::providers::{StoreOptions, connect};
+use super::retry::Retrier;
 
 #[derive(Clone)]
 pub(super) struct Bucket {
     store: Arc<dyn ObjectStore>,
     prefix: Path,
+    pub retrier: Retrier,
 }
 
 impl std::fmt::Debug for Bucket {
@@ -36,32 +40,46 @@ impl Bucket {
         }
         let prefix = Path::parse(prefix)
             .map_err(|e| Error::invalid(format!("the path in the bucket is invalid: {e}")))?;
-        Ok(Bucket { store: connect(scheme, name, options)?, prefix })
+        Ok(Bucket { store: connect(scheme, name, options)?, prefix, retrier: Retrier::default() })
     }
 
     fn path(&self, path: &str) -> Path {
         self.prefix.parts().chain(Path::from(path).parts()).collect()
     }
 
-    pub(super) async fn list(&self, path: &str, place: &str) -> Result<Vec<String>, Error> {
-        let listed = self.store.list_with_delimiter(Some(&self.path(path))).await;
-        let listed = listed.map_err(|e| failed("list", place, &e))?;
-        let paths = listed.objects.into_iter().map(|o| o.location).chain(listed.common_prefixes);
-        Ok(paths.filter_map(|path| path.filename().map(str::to_owned)).collect())
+    pub(super) async fn list(
+        &self,
+        path: &str,
+        place: &str,
+    ) -> Result<BTreeMap<String, u64>, Error> {
+        let path = &self.path(path);
+        let request = || self.store.list_with_delimiter(Some(path));
+        let listed = self.retrier.run(&format!("list {place}"), request).await?;
+        let objects = listed.objects.into_iter().map(|object| (object.location, object.size));
+        let children = listed.common_prefixes.into_iter().map(|prefix| (prefix, 0)).chain(objects);
+        // Web consoles represent a directory by an empty object with the directory's own path.
+        let children = children.filter(|(child, _)| child != path);
+        Ok(children.filter_map(|(child, len)| Some((child.filename()?.to_owned(), len))).collect())
     }
 
     pub(super) async fn get(
         &self,
         path: &str,
         place: &str,
-        check_len: impl FnOnce(u64) -> Result<(), Error>,
+        check_len: impl Fn(u64) -> Result<(), Error>,
     ) -> Result<Option<Bytes>, Error> {
-        let response = match self.store.get(&self.path(path)).await {
-            Err(StoreError::NotFound { .. }) => return Ok(None),
-            response => response.map_err(|e| failed("read", place, &e))?,
+        let path = self.path(path);
+        let request = || async {
+            let response = match self.store.get(&path).await {
+                Err(StoreError::NotFound { .. }) => return Ok(None),
+                response => response?,
+            };
+            match check_len(response.meta.size) {
+                Ok(()) => Ok(Some(Ok(response.bytes().await?))),
+                Err(too_long) => Ok(Some(Err(too_long))),
+            }
         };
-        check_len(response.meta.size)?;
-        response.bytes().await.map(Some).map_err(|e| failed("read", place, &e))
+        self.retrier.run(&format!("read {place}"), request).await?.transpose()
     }
 
     /// Returns `false` if the object exists.
@@ -72,35 +90,30 @@ impl Bucket {
         bytes: Bytes,
     ) -> Result<bool, Error> {
         let path = self.path(path);
-        let create = self.store.put_opts(&path, bytes.clone().into(), PutMode::Create.into());
-        let written = match create.await {
-            // Conditional writes are switched off, for a server that lacks them.
-            Err(StoreError::NotImplemented { .. }) => match self.store.head(&path).await {
-                Ok(_) => return Ok(false),
-                Err(StoreError::NotFound { .. }) => self.store.put(&path, bytes.into()).await,
-                Err(error) => Err(error),
-            },
-            written => written,
-        };
-        match written {
+        self.retrier.run(&format!("write {place}"), || self.create_once(&path, bytes.clone())).await
+    }
+
+    async fn create_once(&self, path: &Path, bytes: Bytes) -> object_store::Result<bool> {
+        let is_permanent = |error: &StoreError| classify(error) == FailureKind::Permanent;
+        match self.store.put_opts(path, bytes.clone().into(), PutMode::Create.into()).await {
             Ok(_) => Ok(true),
-            Err(StoreError::AlreadyExists { .. }) => Ok(false),
-            Err(error) => Err(failed("write", place, &error)),
+            // This variant covers every 409, including a conflict with a write still in progress.
+            Err(error @ StoreError::AlreadyExists { .. }) if is_permanent(&error) => Ok(false),
+            // Azure checks the permission to overwrite before it checks the condition.
+            Err(denied @ StoreError::PermissionDenied { .. }) => {
+                match self.store.head(path).await {
+                    Ok(_) => Ok(false),
+                    Err(error) => Err(if is_permanent(&error) { denied } else { error }),
+                }
+            }
+            // Conditional writes are switched off, for a server that lacks them.
+            Err(StoreError::NotImplemented { .. }) => match self.store.head(path).await {
+                Err(StoreError::NotFound { .. }) => {
+                    self.store.put(path, bytes.into()).await.map(|_| true)
+                }
+                found => found.map(|_| false),
+            },
+            Err(error) => Err(error),
         }
     }
-}
-
-fn failed(what: &str, place: &str, error: &StoreError) -> Error {
-    let code = match error {
-        StoreError::PermissionDenied { .. } => ErrorCode::PermissionDenied,
-        StoreError::Unauthenticated { .. } => ErrorCode::AuthFailed,
-        _ => ErrorCode::Storage,
-    };
-    let mut detail = format!("cannot {what} {place}: {error}");
-    // The innermost cause, such as a refused connection, is not part of the text.
-    let causes = std::iter::successors(std::error::Error::source(error), |cause| cause.source());
-    if let Some(cause) = causes.last().map(ToString::to_string).filter(|c| !detail.contains(c)) {
-        detail += &format!(": {cause}");
-    }
-    Error::new(code, detail)
 }

@@ -1,5 +1,6 @@
 //! Objects as files, which only their owner may read.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -15,10 +16,16 @@ fn failed(what: &str, path: &Path, error: &io::Error) -> Error {
     Error::new(ErrorCode::Storage, format!("cannot {what} {}: {error}", path.display()))
 }
 
-pub(super) fn list(path: &Path) -> Result<Vec<String>, Error> {
+pub(super) fn list(path: &Path) -> Result<BTreeMap<String, u64>, Error> {
+    // A file may be gone by now, or belong to the system. If it is an object, size 0 gets it read.
+    let with_len = |name: String| {
+        let len = path.join(&name).metadata().map_or(0, |metadata| metadata.len());
+        (name, len)
+    };
     match FsDisk::new(path).list() {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        listed => listed.map_err(|e| failed("list", path, &e)),
+        Ok(names) => Ok(names.into_iter().map(with_len).collect()),
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(BTreeMap::new()),
+        Err(e) => Err(failed("list", path, &e)),
     }
 }
 
@@ -49,10 +56,12 @@ pub(super) fn create(path: &Path, bytes: &[u8]) -> Result<bool, Error> {
         let mut file = tempfile::Builder::new().prefix(UNFINISHED).tempfile_in(parent)?;
         file.write_all(bytes)?;
         os::sync_data(file.as_file())?;
-        let is_new = match file.persist_noclobber(path) {
-            Ok(_) => true,
-            Err(e) if e.error.kind() == io::ErrorKind::AlreadyExists => false,
-            Err(e) => return Err(e.error),
+        // File systems without an exclusive rename, such as SMB on macOS, fail in various ways.
+        let renamed = file.into_temp_path().persist_noclobber(&path);
+        let is_new = match renamed.or_else(|e| os::rename_new(&e.path, &path)) {
+            Ok(()) => true,
+            Err(e) if e.kind() == io::ErrorKind::AlreadyExists => false,
+            Err(e) => return Err(e),
         };
         folder.sync_names()?;
         Ok(is_new)

@@ -1,9 +1,13 @@
 //! Where a backup is kept: a folder or a bucket, in which objects are created, listed and read.
 
 mod bucket;
+mod errors;
 mod folder;
 mod providers;
+mod retry;
+mod variables;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,6 +15,7 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use self::bucket::Bucket;
 pub use self::providers::StoreOptions;
+pub use self::retry::RetryOptions;
 use crate::blocking::blocking;
 
 /// A folder or a place in a bucket, for the backup of one database. Clones are cheap.
@@ -38,12 +43,27 @@ impl Store {
             && ["s3", "az", "gs", "embedded"].iter().any(|s| s.eq_ignore_ascii_case(scheme))
         {
             return Err(Error::invalid(format!(
-                "the backup's location is {location:?}; write a bucket as s3://BUCKET/PATH, with two \
-                 slashes, or put ./ before a folder of this name"
+                "the backup's location is {location:?}; write a bucket as s3://BUCKET/PATH, with \
+                 two slashes, or put ./ before a folder of this name"
             )));
         }
         let bucket = url.map(|(scheme, rest)| Bucket::open(scheme, rest, options)).transpose()?;
         Ok(Store { location: location.into(), bucket })
+    }
+
+    /// Replaces the default retry options. They have no effect on a directory.
+    #[must_use]
+    pub fn with_retry(mut self, options: RetryOptions) -> Store {
+        if let Some(bucket) = &mut self.bucket {
+            bucket.retrier.options = options;
+        }
+        self
+    }
+
+    /// Whether a request has failed permanently since the previous call. The error code does not
+    /// tell: both an outage and a deleted bucket are STORAGE.
+    pub(crate) fn take_permanent_failure(&self) -> bool {
+        self.bucket.as_ref().is_some_and(|bucket| bucket.retrier.take_permanent_failure())
     }
 
     /// Where it is, as it was given.
@@ -56,8 +76,8 @@ impl Store {
         format!("{}/{path}", self.location.trim_end_matches('/'))
     }
 
-    /// The names in a folder; none if it does not exist.
-    pub(crate) async fn list(&self, path: &str) -> Result<Vec<String>, Error> {
+    /// The names and sizes in a directory; none if it does not exist.
+    pub(crate) async fn list(&self, path: &str) -> Result<BTreeMap<String, u64>, Error> {
         let place = self.place(path);
         match &self.bucket {
             Some(bucket) => bucket.list(path, &place).await,

@@ -13,10 +13,15 @@ use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::{ClientOptions, ObjectStore, RetryConfig};
 
+use super::errors::with_cause;
+use super::variables::validate;
+
 /// How long one request may take: a large object at 55 KB/s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
-/// How often a request is repeated, with growing pauses of some seconds in all.
-const MAX_RETRIES: usize = 6;
+/// Where Azure App Service and Container Apps issue tokens. It lacks the provider's prefix.
+const AZURE_IDENTITY_ENDPOINT: &str = "IDENTITY_ENDPOINT";
+/// The TLS library's message for an empty trust store.
+const NO_CA_CERTIFICATES: &str = "No CA certificates";
 
 /// How to reach a bucket.
 #[derive(Clone, Default)]
@@ -36,11 +41,27 @@ impl std::fmt::Debug for StoreOptions {
 }
 
 impl StoreOptions {
-    /// The provider's settings; an empty variable counts as unset.
-    fn settings<K: FromStr>(&self, prefix: &str) -> Vec<(K, &str)> {
-        let set = self.variables.iter().filter(|(n, v)| n.starts_with(prefix) && !v.is_empty());
-        set.filter_map(|(name, value)| Some((name.to_lowercase().parse().ok()?, &value[..])))
-            .collect()
+    /// The settings whose names have this prefix. Values are trimmed, because secrets that come
+    /// from files often end with a newline. An empty variable counts as unset.
+    fn settings<K: FromStr>(&self, prefix: &str) -> Result<Vec<(K, &str)>, Error> {
+        let mut settings = Vec::new();
+        for (name, value) in self.variables.iter().filter(|(name, _)| name.starts_with(prefix)) {
+            let value = value.trim();
+            if !value.is_empty()
+                && let Ok(key) = name.to_lowercase().parse()
+            {
+                validate(name, value)?;
+                settings.push((key, value));
+            }
+        }
+        Ok(settings)
+    }
+
+    fn has_http_endpoint(&self, prefix: &str) -> bool {
+        self.variables.iter().any(|(name, value)| {
+            let is_endpoint = name.contains("ENDPOINT") || name.ends_with("BASE_URL");
+            name.starts_with(prefix) && is_endpoint && value.starts_with("http://")
+        })
     }
 
     /// Fails unless the settings have one of these sets of keys. `usual` names the common ones.
@@ -83,17 +104,20 @@ pub(super) fn connect(
 
 fn s3(bucket: &str, options: &StoreOptions) -> Result<Arc<dyn ObjectStore>, Error> {
     use AmazonS3ConfigKey::{AccessKeyId, RoleArn, SecretAccessKey, WebIdentityTokenFile};
-    let settings = options.settings("AWS_");
+    let settings = options.settings("AWS_")?;
     options.check_credentials(
         &settings,
         &[&[AccessKeyId, SecretAccessKey], &[WebIdentityTokenFile, RoleArn]],
         "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
     )?;
     // A bucket with object lock refuses objects without a checksum.
-    let builder = AmazonS3Builder::new().with_checksum_algorithm(Checksum::SHA256);
-    let builder = builder.with_client_options(client_options()).with_retry(retries());
-    let builder = settings.into_iter().fold(builder, |b, (key, value)| b.with_config(key, value));
-    built(builder.with_bucket_name(bucket).build())
+    let builder =
+        AmazonS3Builder::new().with_checksum_algorithm(Checksum::SHA256).with_retry(no_retries());
+    build(options.has_http_endpoint("AWS_"), |client| {
+        let builder = builder.clone().with_client_options(client);
+        let builder = settings.iter().fold(builder, |b, (key, value)| b.with_config(*key, *value));
+        builder.with_bucket_name(bucket).build()
+    })
 }
 
 fn azure(container: &str, options: &StoreOptions) -> Result<Arc<dyn ObjectStore>, Error> {
@@ -101,7 +125,11 @@ fn azure(container: &str, options: &StoreOptions) -> Result<Arc<dyn ObjectStore>
         AccessKey, AuthorityId, ClientId, ClientSecret, CredentialType, FederatedTokenFile, SasKey,
         Token,
     };
-    let mut settings = options.settings("AZURE_");
+    let mut settings = Vec::new();
+    if options.instance_credentials {
+        settings = options.settings(AZURE_IDENTITY_ENDPOINT)?;
+    }
+    settings.extend(options.settings("AZURE_")?);
     // This setting could choose the metadata service in spite of other credentials.
     settings.retain(|(key, _)| *key != CredentialType || options.instance_credentials);
     options.check_credentials(
@@ -115,37 +143,51 @@ fn azure(container: &str, options: &StoreOptions) -> Result<Arc<dyn ObjectStore>
         ],
         "AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY",
     )?;
-    let builder = MicrosoftAzureBuilder::new();
-    let builder = builder.with_client_options(client_options()).with_retry(retries());
-    let builder = settings.into_iter().fold(builder, |b, (key, value)| b.with_config(key, value));
-    built(builder.with_container_name(container).build())
+    let builder = MicrosoftAzureBuilder::new().with_retry(no_retries());
+    build(options.has_http_endpoint("AZURE_"), |client| {
+        let builder = builder.clone().with_client_options(client);
+        let builder = settings.iter().fold(builder, |b, (key, value)| b.with_config(*key, *value));
+        builder.with_container_name(container).build()
+    })
 }
 
 fn google(bucket: &str, options: &StoreOptions) -> Result<Arc<dyn ObjectStore>, Error> {
     use GoogleConfigKey::{ApplicationCredentials, ServiceAccount, ServiceAccountKey};
-    let settings = options.settings("GOOGLE_");
+    let settings = options.settings("GOOGLE_")?;
     options.check_credentials(
         &settings,
         &[&[ApplicationCredentials], &[ServiceAccount], &[ServiceAccountKey]],
         "GOOGLE_APPLICATION_CREDENTIALS to a key file",
     )?;
-    let builder = GoogleCloudStorageBuilder::new();
-    let builder = builder.with_client_options(client_options()).with_retry(retries());
-    let builder = settings.into_iter().fold(builder, |b, (key, value)| b.with_config(key, value));
-    built(builder.with_bucket_name(bucket).build())
+    let builder = GoogleCloudStorageBuilder::new().with_retry(no_retries());
+    build(options.has_http_endpoint("GOOGLE_"), |client| {
+        let builder = builder.clone().with_client_options(client);
+        let builder = settings.iter().fold(builder, |b, (key, value)| b.with_config(*key, *value));
+        builder.with_bucket_name(bucket).build()
+    })
 }
 
-fn client_options() -> ClientOptions {
-    ClientOptions::new().with_timeout(REQUEST_TIMEOUT)
+/// The `retry` module retries instead.
+fn no_retries() -> RetryConfig {
+    RetryConfig { max_retries: 0, ..RetryConfig::default() }
 }
 
-fn retries() -> RetryConfig {
-    RetryConfig { max_retries: MAX_RETRIES, ..RetryConfig::default() }
-}
-
-fn built(store: object_store::Result<impl ObjectStore>) -> Result<Arc<dyn ObjectStore>, Error> {
-    match store {
+fn build<S: ObjectStore>(
+    has_http_endpoint: bool,
+    with_client: impl Fn(ClientOptions) -> object_store::Result<S>,
+) -> Result<Arc<dyn ObjectStore>, Error> {
+    let client = ClientOptions::new().with_timeout(REQUEST_TIMEOUT);
+    let mut store = with_client(client.clone());
+    if store.is_err() && has_http_endpoint {
+        // The HTTP client requires CA certificates even if it never uses TLS.
+        store = with_client(client.with_no_system_certificates(true));
+    }
+    match store.map_err(|error| with_cause(&error)) {
         Ok(store) => Ok(Arc::new(store)),
-        Err(error) => Err(Error::invalid(format!("the bucket's settings are invalid: {error}"))),
+        Err(cause) if cause.contains(NO_CA_CERTIFICATES) => Err(Error::invalid(
+            "cannot use TLS for the bucket: no CA certificates were found. Install the \
+             ca-certificates package, or set SSL_CERT_FILE to a PEM bundle",
+        )),
+        Err(cause) => Err(Error::invalid(format!("the bucket's settings are invalid: {cause}"))),
     }
 }

@@ -63,6 +63,10 @@ impl Place {
         block_on(restore(&self.store(), &self.path(folder), point, &mut |_, _| {}))
     }
 
+    pub fn verify(&self) -> Result<RestoreReport, Error> {
+        block_on(verify(&self.store(), &mut |_, _| {}))
+    }
+
     /// The backup's files of one size, in order.
     pub fn objects(&self, tier: &str) -> Vec<PathBuf> {
         let is_of_tier = |path: &PathBuf| path.iter().any(|part| part == tier);

@@ -71,6 +71,10 @@ fn damaged_and_forged_objects_are_refused() {
     for (damage, words) in rows {
         change(object, damage);
         assert_refused(place.restored(Latest), Corruption, words);
+        // Only writing a log checks the order of segments and timestamps.
+        if !["cannot follow segment", "timestamp_ns is 1"].contains(&words) {
+            assert_refused(place.verify(), Corruption, words);
+        }
         std::fs::write(object, &good).unwrap();
     }
     change(object, |bytes| forge(bytes, |bytes| bytes[4] = 2));
@@ -100,6 +104,7 @@ fn losses_that_look_like_success_are_refused() {
         assert_refused(place.restored(point), Corruption, &format!("the entries {first} to"));
     }
     assert_eq!(place.restored(Position(first - 1)).unwrap().len() as u64, first - 1);
+    assert_refused(place.verify(), Corruption, "lacks the object");
     assert_refused(
         Store::open("s3:/bucket/x", &StoreOptions::default()),
         InvalidArgument,
@@ -176,6 +181,9 @@ fn wrong_folders_and_points_are_refused() {
         assert_refused(place.restored(Position(position)), OffsetOutOfRange, "positions 1 to");
     }
     assert_refused(place.restored(Time(1)), OffsetOutOfRange, "before the backup's first");
+    for position in [1, 2] {
+        assert_refused(place.restored(Position(position)), OffsetOutOfRange, "nothing to restore");
+    }
     assert_refused(place.restore("db", Latest), OffsetMismatch, "not empty");
     assert_refused(place.restore("db/lock", Latest), Storage, "cannot restore");
     place.copy("backup", "new.restoring");

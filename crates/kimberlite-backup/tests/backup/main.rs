@@ -3,6 +3,8 @@
 
 mod common;
 mod hostile;
+mod listing;
 mod repair;
+mod resume;
 mod round_trip;
 mod servers;

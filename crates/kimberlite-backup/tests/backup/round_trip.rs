@@ -26,7 +26,7 @@ fn increments_restore_to_any_point() {
     assert_eq!(place.back_up("db").unwrap().written_bytes, 0);
     let (log_id, all) = (database.0.log_id(), entries(&place.path("db")));
     drop(database);
-    for position in [1, 30, 256, 257, all.len()] {
+    for position in [5, 30, 256, 257, all.len()] {
         assert!(place.restored(Position(position as u64)).unwrap() == all[..position]);
     }
     let time = all[70].draft.timestamp_ns;

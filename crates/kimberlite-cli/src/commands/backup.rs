@@ -7,6 +7,7 @@ use kimberlite::Error;
 use kimberlite_backup::{BackupOptions, BackupReport, Source, Store, back_up, follow};
 use tokio::sync::Notify;
 
+use super::restore::verify_backup;
 use crate::connect::ConnectionOptions;
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, note, progress};
@@ -31,6 +32,11 @@ pub(crate) struct Args {
     /// Updates the backup continuously until interrupted
     #[arg(short, long)]
     follow: bool,
+
+    /// Reads and verifies the whole backup after updating it. To verify a backup without its
+    /// database, use `kimberlite restore FROM --verify`
+    #[arg(long, conflicts_with = "follow")]
+    verify: bool,
 
     /// The interval between writes with --follow, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 1000, requires = "follow",
@@ -73,7 +79,8 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
             failure = replaced(&args.connection, log_id, &is_unreachable, signals) => Err(failure),
         }
     };
-    with_source(&args.connection, signals, work).await
+    with_source(&args.connection, signals, work).await?;
+    if args.verify { verify_backup(&store, signals).await } else { Ok(()) }
 }
 
 fn summary(report: &BackupReport) -> String {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use indicatif::HumanBytes;
-use kimberlite_backup::{RestorePoint, RestoreReport, restore};
+use kimberlite_backup::{RestorePoint, RestoreReport, Store, restore, verify};
 
 use crate::failure::CliResult;
 use crate::output::{Output, note, progress};
@@ -15,23 +15,31 @@ use crate::time;
 ///
 /// Preserves offsets, timestamps, hashes, positions and audit trails. The database appears under
 /// its final name only after full verification. Clients, cluster members and backups of the
-/// original treat it as a different database.
+/// original treat it as a different database. To resume an interrupted restore, run the command
+/// again.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite restore /mnt/backups/clinic ./clinic
-  kimberlite restore s3://backups/clinic ./clinic --at-time 2026-03-01T12:00:00Z")]
+  kimberlite restore s3://backups/clinic ./clinic --at-time 2026-03-01T12:00:00Z
+  kimberlite restore s3://backups/clinic --verify")]
 pub(crate) struct Args {
     /// The backup: a directory, s3://BUCKET/PATH, az://CONTAINER/PATH or gs://BUCKET/PATH
     from: String,
 
     /// The data directory, which must be new or empty
-    folder: PathBuf,
+    #[arg(required_unless_present = "verify")]
+    folder: Option<PathBuf>,
+
+    /// Reads and verifies the whole backup without restoring it
+    #[arg(long, conflicts_with_all = ["folder", "at_position", "at_time"])]
+    verify: bool,
 
     /// Restores the state at this position
     #[arg(long, value_name = "POSITION", conflicts_with = "at_time")]
     at_position: Option<u64>,
 
-    /// Restores the state at this time: RFC 3339, a date, or Unix seconds
+    /// Restores the state at this time: RFC 3339, a date, or Unix seconds. A time without a zone is
+    /// in UTC
     #[arg(long, value_name = "TIME", value_parser = time::parse_inclusive)]
     at_time: Option<u64>,
 
@@ -42,6 +50,10 @@ pub(crate) struct Args {
 /// Restores, and says up to where.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let store = args.bucket.open(&args.from)?;
+    let Some(folder) = &args.folder else { return verify_backup(&store, signals).await };
+    if let Some(time) = args.at_time {
+        note(&format!("restoring the state at {} (UTC)", time::rfc3339(time)));
+    }
     let point = args.at_position.map(RestorePoint::Position);
     let point = point.or(args.at_time.map(RestorePoint::Time)).unwrap_or(RestorePoint::Latest);
     let bar = progress::entries_bar("restoring");
@@ -49,15 +61,32 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         bar.set_length(end);
         bar.set_position(position);
     };
-    let work = async { restore(&store, &args.folder, point, &mut show).await.map_err(failure) };
+    let work = async { restore(&store, folder, point, &mut show).await.map_err(failure) };
     let report = signals.interruptible(work).await;
     progress::end(&bar);
     let RestoreReport { position, timestamp_ns, backup_position, bytes } = report?;
     if args.at_time.is_some_and(|time| time > timestamp_ns) && position == backup_position {
         note("the backup ends before --at-time, so it may lack changes up to that time");
     }
-    let (time, size) = (time::short(timestamp_ns), HumanBytes(bytes));
+    let (time, size) = (time::rfc3339(timestamp_ns), HumanBytes(bytes));
     let mut out = Output::stdout();
     out.line(&format!("restored to position {position} ({time}): {size}, verified"))?;
+    out.flush()
+}
+
+/// Verifies a whole backup, and prints its last position.
+pub(super) async fn verify_backup(store: &Store, signals: &Signals) -> CliResult<()> {
+    let bar = progress::entries_bar("verifying");
+    let mut show = |position, end| {
+        bar.set_length(end);
+        bar.set_position(position);
+    };
+    let work = async { verify(store, &mut show).await.map_err(failure) };
+    let report = signals.interruptible(work).await;
+    progress::end(&bar);
+    let RestoreReport { position, timestamp_ns, bytes, .. } = report?;
+    let (time, size) = (time::rfc3339(timestamp_ns), HumanBytes(bytes));
+    let mut out = Output::stdout();
+    out.line(&format!("verified the backup up to position {position} ({time}): {size}"))?;
     out.flush()
 }

@@ -164,21 +164,12 @@ impl PartialFile {
         Ok((PartialFile { path: path.to_path_buf(), temporary }, file))
     }
 
-    /// Gives the file its name without overwriting a file that was created meanwhile: a hard link
-    /// refuses that, unlike a rename. Not every file system has hard links.
+    /// Gives the file its name without overwriting a file that was created meanwhile.
     fn finish(self) -> CliResult<()> {
-        match std::fs::hard_link(&self.temporary, &self.path) {
-            // The temporary name is removed on drop.
-            Ok(()) => return Ok(()),
-            Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {
-                return Err(already_exists(&self.path));
-            }
-            Err(_) if self.path.symlink_metadata().is_ok() => {
-                return Err(already_exists(&self.path));
-            }
-            Err(_) => {}
-        }
-        os::rename(&self.temporary, &self.path).map_err(|e| Failure::file(&self.path, &e))
+        os::rename_new(&self.temporary, &self.path).map_err(|e| match e.kind() {
+            io::ErrorKind::AlreadyExists => already_exists(&self.path),
+            _ => Failure::file(&self.path, &e),
+        })
     }
 }
 

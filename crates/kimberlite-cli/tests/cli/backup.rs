@@ -8,7 +8,7 @@ use kimberlite_server::{ClusterConfig, Server, ServerConfig};
 use kimberlite_testbed::{reserve_address, wait_until, wait_until_free};
 use rustix::process::Signal;
 
-use crate::common::{Home, TOKEN, client, server, signal};
+use crate::common::{Home, TOKEN, client, failed, server, signal};
 
 fn kill_after(mut child: Child, ms: u64) {
     std::thread::sleep(Duration::from_millis(ms));
@@ -92,6 +92,40 @@ fn repairs_and_exit_codes() {
     }
 }
 
+/// A verification finds damage that keeps an object's size, and a restore states its target in UTC.
+#[test]
+fn verification_and_restore_targets() {
+    let home = Home::new();
+    for event in ["first", "second"] {
+        home.ok(&["append", "visits", event, "--create", "non-phi", "--quiet"]);
+        assert!(home.ok(&["backup", "backup", "--verify"]).contains("verified the backup"));
+    }
+    for (folder, time) in [("a", "2400-03-01T12:00"), ("b", "2400-03-01T13:00:00+01:00")] {
+        let ran = home.run(&["restore", "backup", folder, "--at-time", time]);
+        assert!(
+            ran.code == 0 && ran.err.contains("2400-03-01T12:00:00.000000000Z (UTC)"),
+            "{ran:?}"
+        );
+    }
+    let mut oldest = home.path("backup");
+    while let Ok(children) = oldest.read_dir() {
+        oldest = children.map(|child| child.unwrap().path()).min().unwrap();
+    }
+    corrupt(&oldest, "first");
+    failed(&home.run(&["backup", "backup", "--verify"]), 7, &["SHA-256"]);
+    failed(&home.run(&["restore", "backup", "--verify"]), 7, &["SHA-256"]);
+    failed(&home.run(&["restore", "backup", "new", "--verify"]), 2, &["--verify"]);
+    failed(&home.run(&["restore", "backup"]), 2, &["FOLDER"]);
+}
+
+/// Changes one byte of an event in place, because a server may be writing to the file.
+fn corrupt(path: &std::path::Path, event: &str) {
+    let bytes = std::fs::read(path).unwrap();
+    let at = bytes.windows(event.len()).position(|found| found == event.as_bytes()).unwrap();
+    let file = std::fs::File::options().write(true).open(path).unwrap();
+    std::os::unix::fs::FileExt::write_all_at(&file, b"?", at as u64).unwrap();
+}
+
 /// No command succeeds on a copy that ends at damage, although it shows what precedes that.
 #[test]
 fn a_copy_that_ends_early_is_no_success() {
@@ -125,6 +159,13 @@ fn a_copy_that_ends_early_is_no_success() {
     let server = Server::start(config).unwrap();
     let ran = Home::of(&server).run(&["backup", "backup"]);
     assert!(ran.code == 7 && ran.err.contains("can be read only up to position"), "{ran:?}");
+    let remote = Home::of(&server);
+    for format in ["ndjson", "raw"] {
+        let ran = remote.run(&["export", "visits", format, "--format", format]);
+        failed(&ran, 7, &["can be read only up to position"]);
+        assert!(ran.out.is_empty() && remote.file(format).windows(5).any(|data| data == b"first"));
+    }
+    remote.ok(&["export", "visits", "--to", "1"]);
     for ran in [Home::of(&server).run(&["verify"]), home.run(&["verify", "--read-only"])] {
         let line = "BAD  visits: the first 1 events are intact, but the database can be read only";
         assert!(ran.code == 7 && ran.out.contains(line), "{ran:?}");
@@ -179,6 +220,13 @@ fn a_repair_says_what_it_cannot_do() {
 /// is down.
 type Addresses = [[String; 2]; 3];
 
+fn prepare_members(home: &Home) -> Addresses {
+    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_string()]).unwrap();
+    home.write("member.pem", made.cert.pem());
+    home.write("member.key", made.signing_key.serialize_pem());
+    [(); 3].map(|()| [(); 2].map(|()| reserve_address().unwrap()))
+}
+
 /// Starts one of the members, which share a certificate.
 fn member(home: &Home, members: &Addresses, number: usize) -> Server {
     members[number].iter().for_each(|address| wait_until_free(address).unwrap());
@@ -213,10 +261,7 @@ fn start_members(home: &mut Home, members: &Addresses) -> [Server; 3] {
 #[test]
 fn a_cluster_is_backed_up_and_repairs_its_member() {
     let mut home = Home::new();
-    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_string()]).unwrap();
-    home.write("member.pem", made.cert.pem());
-    home.write("member.key", made.signing_key.serialize_pem());
-    let members = [(); 3].map(|()| [(); 2].map(|()| reserve_address().unwrap()));
+    let members = prepare_members(&home);
     let [first, second, third] = start_members(&mut home, &members);
     home.ok(&["append", "visits", "before", "--create", "phi", "--quiet"]);
     assert!(home.ok(&["backup", "backup"]).contains("backed up"));
@@ -249,4 +294,29 @@ fn a_cluster_is_backed_up_and_repairs_its_member() {
     home.ok(&["append", "later", "event", "--create", "non-phi", "--quiet"]);
     drop(founder);
     assert_eq!(visits(&home, &first.local_addr().to_string()), expected);
+}
+
+/// A backup succeeds although each event is intact on only one member. A time before the cluster's
+/// first stream has nothing to restore.
+#[test]
+fn a_backup_combines_the_intact_entries_of_all_members() {
+    let mut home = Home::new();
+    let members = prepare_members(&home);
+    let servers = start_members(&mut home, &members);
+    let events = ["intact on 0", "intact on 1", "intact on 2"];
+    for event in events {
+        home.ok(&["append", "visits", event, "--create", "non-phi", "--quiet"]);
+    }
+    let expected = visits(&home, &home.address);
+    let position = servers.iter().map(|server| server.engine().position()).max().unwrap();
+    for (number, server) in servers.iter().enumerate() {
+        wait_until("the member catches up", || server.engine().position() >= position);
+        let segment = home.path(&format!("member-{number}/segment-00000000000000000001"));
+        (1..3).for_each(|step| corrupt(&segment, events[(number + step) % 3]));
+    }
+    home.ok(&["backup", "backup"]);
+    let early = home.run(&["restore", "backup", "new", "--at-time", "2001-01-01"]);
+    failed(&early, 3, &["nothing to restore"]);
+    home.ok(&["restore", "backup", "new"]);
+    assert_eq!(visits(&home, "embedded:new"), expected);
 }

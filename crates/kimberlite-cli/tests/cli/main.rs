@@ -16,8 +16,12 @@ mod files;
 mod filters;
 mod follow;
 mod guide;
+#[cfg(unix)]
+mod mock_store;
 mod options;
 mod pipes;
+#[cfg(unix)]
+mod providers;
 mod released;
 mod resume;
 mod tables;

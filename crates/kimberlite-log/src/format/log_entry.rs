@@ -39,6 +39,10 @@ impl LogEntry {
                 Error::new(ErrorCode::VersionMismatch, detail)
             }
         })?;
+        Ok((LogEntry::from_view(segment, &view), len))
+    }
+
+    pub(crate) fn from_view(segment: u64, view: &EntryView<'_>) -> LogEntry {
         let header = view.header();
         let draft = Arc::new(EntryDraft {
             kind: header.kind,
@@ -50,6 +54,6 @@ impl LogEntry {
             blocks: view.blocks().to_vec(),
             block_count: header.block_count,
         });
-        Ok((LogEntry { term: header.term, index: header.index, segment, draft }, len))
+        LogEntry { term: header.term, index: header.index, segment, draft }
     }
 }

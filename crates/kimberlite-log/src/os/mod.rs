@@ -48,6 +48,21 @@ pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     system::rename(from, to)
 }
 
+/// Renames a file, or fails with `AlreadyExists` if the new name is taken. On a file system without
+/// hard links, such as SMB on macOS, the check and the rename are two separate steps.
+pub fn rename_new(from: &Path, to: &Path) -> io::Result<()> {
+    if std::fs::hard_link(from, to).is_ok() {
+        // The file is in place, and a leftover second name does no harm.
+        let _ = remove_file(from);
+        return Ok(());
+    }
+    match to.symlink_metadata() {
+        Ok(_) => Err(io::ErrorKind::AlreadyExists.into()),
+        Err(e) if e.kind() == io::ErrorKind::NotFound => rename(from, to),
+        Err(e) => Err(e),
+    }
+}
+
 /// Creates a file for writing that other users cannot read. Fails if the file exists.
 pub fn create_private_file(path: &Path) -> io::Result<File> {
     system::create_private_file(path)

@@ -13,10 +13,11 @@ use crate::errors::{lock_failed, storage};
 use crate::format::entry::{EntryDraft, EntryKind};
 use crate::format::file_names;
 use crate::format::log_entry::LogEntry;
-use crate::format::segment::LogIdentity;
-use crate::format::segment_summary::LogCursor;
+use crate::format::segment::{LogIdentity, SEGMENT_HEADER_BYTES, SegmentHeader};
+use crate::format::segment_summary::{LogCursor, SegmentSummary};
 use crate::index::state_machine::Database;
 use crate::recovery::create::random_identity;
+use crate::scan::SegmentScanner;
 
 /// No log has this many empty segments in a row; an entry that says so would fill the folder.
 const MAX_SEGMENT_STEP: u64 = 1024;
@@ -57,6 +58,37 @@ impl RestoredLog {
         let active = begin_segment(&*disk, identity, 1, LogCursor::START)?;
         let index = database.map(|database| EarlyIndex::new(disk.clone(), identity, database));
         Ok(RestoredLog { disk, identity, active, syncing: None, index, _lock: lock })
+    }
+
+    /// Reopens the log of an interrupted restore, and discards everything after its intact prefix.
+    /// `visit` receives the entries that are kept, and may reject them. STORAGE if there is no log.
+    pub fn resume(
+        disk: Arc<dyn Disk>,
+        database: Option<Arc<dyn Database>>,
+        visit: &mut dyn FnMut(LogEntry) -> Result<(), Error>,
+    ) -> Result<RestoredLog, Error> {
+        let folder = disk.description();
+        let failed = |e| storage(format_args!("resume the restore in {folder}"), &e);
+        let lock = disk.lock().map_err(|e| lock_failed(&folder, &e))?;
+        let identity = open_segment(&*disk, 1).map_err(failed)?.1.identity;
+        let (complete, active) = scan_prefix(&*disk, identity, visit)?;
+        // Footers and checkpoints may describe discarded entries, so they are rebuilt.
+        for name in disk.list().map_err(failed)? {
+            let is_kept = file_names::segment_number(&name).is_some_and(|n| n <= active.number());
+            if !is_kept && name != file_names::LOCK {
+                disk.remove(&name).map_err(failed)?;
+            }
+        }
+        let mut index = database.map(|database| EarlyIndex::new(disk.clone(), identity, database));
+        if let Some(index) = &mut index {
+            complete.into_iter().for_each(|summary| index.add(summary));
+        }
+        Ok(RestoredLog { disk, identity, active, syncing: None, index, _lock: lock })
+    }
+
+    /// The id of the new log.
+    pub fn log_id(&self) -> [u8; 16] {
+        self.identity.log_id
     }
 
     /// Writes the next entries, the more at a time the faster. CORRUPTION if they do not continue
@@ -105,6 +137,43 @@ impl RestoredLog {
         let Some(thread) = self.syncing.take() else { return Ok(()) };
         let synced = thread.join().unwrap_or_else(|_| Err(io::Error::other("a thread panicked")));
         synced.map_err(|e| storage("sync a restored segment", &e))
+    }
+}
+
+fn open_segment(disk: &dyn Disk, number: u64) -> io::Result<(Arc<dyn DiskFile>, SegmentHeader)> {
+    let file = disk.open(&file_names::segment(number))?;
+    let mut bytes = [0; SEGMENT_HEADER_BYTES as usize];
+    file.read_at(0, &mut bytes)?;
+    let header = SegmentHeader::decode(&bytes).map_err(|_| io::ErrorKind::InvalidData)?;
+    Ok((file, header))
+}
+
+/// Returns the complete segments at the start of the log, and the segment to write next.
+fn scan_prefix(
+    disk: &dyn Disk,
+    identity: LogIdentity,
+    visit: &mut dyn FnMut(LogEntry) -> Result<(), Error>,
+) -> Result<(Vec<SegmentSummary>, SegmentFile), Error> {
+    let (mut complete, mut cursor) = (Vec::new(), LogCursor::START);
+    loop {
+        let (segment, first_index) = (complete.len() as u64 + 1, cursor.next_index);
+        let expected = SegmentHeader { identity, segment, first_index };
+        let opened = open_segment(disk, segment).ok().filter(|(_, header)| *header == expected);
+        let Some((file, header)) = opened else {
+            return Ok((complete, begin_segment(disk, identity, segment, cursor)?));
+        };
+        let end = SegmentScanner {
+            identity,
+            cursor: &mut cursor,
+            visit: &mut |view, _| visit(LogEntry::from_view(segment, view)),
+        }
+        .scan(segment, &file, SEGMENT_HEADER_BYTES)?;
+        if !end.sealed {
+            return Ok((complete, SegmentFile::reopen(file, header, cursor, end.end)?));
+        }
+        // The interrupted process may not have synced it.
+        file.sync_data().map_err(|e| storage("sync a restored segment", &e))?;
+        complete.push(cursor.summary(first_index, end.end));
     }
 }
 

@@ -59,6 +59,24 @@ impl SegmentFile {
         Ok(created)
     }
 
+    /// Continues a single node's segment at `end`. Later bytes are zeroed, so that the remains of a
+    /// torn write cannot be mistaken for a frame.
+    pub(super) fn reopen(
+        file: Arc<dyn DiskFile>,
+        header: SegmentHeader,
+        cursor: LogCursor,
+        end: u64,
+    ) -> Result<SegmentFile, Error> {
+        let len = file.len().map_err(|e| storage("get the length of a segment", &e))?;
+        let (framing, buffer) = (Framing::Alone, GroupBuffer::default());
+        let mut reopened = SegmentFile { file, header, framing, cursor, end, buffer };
+        while reopened.end < len {
+            let count = (len - reopened.end).min(ROOM_BYTES as u64) as usize;
+            reopened.write(&[0; ROOM_BYTES][..count])?;
+        }
+        Ok(SegmentFile { end, ..reopened })
+    }
+
     pub(super) fn number(&self) -> u64 {
         self.header.segment
     }

@@ -1,0 +1,98 @@
+//! Verifies that the objects of a backup form a single history, up to a restore point.
+
+use kimberlite_engine::ChainCheck;
+use kimberlite_log::LogEntry;
+use kimberlite_wire::{Error, ErrorCode};
+
+use crate::object::{Object, entry_bytes, fingerprint};
+
+/// The state to restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RestorePoint {
+    /// The newest.
+    Latest,
+    /// The one at this position.
+    Position(u64),
+    /// The newest up to this time, in nanoseconds since the Unix epoch.
+    Time(u64),
+}
+
+impl RestorePoint {
+    pub(super) fn includes(self, entry: &LogEntry) -> bool {
+        match self {
+            RestorePoint::Latest => true,
+            RestorePoint::Position(position) => entry.index <= position,
+            RestorePoint::Time(timestamp_ns) => entry.draft.timestamp_ns <= timestamp_ns,
+        }
+    }
+}
+
+/// What was restored or verified.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RestoreReport {
+    /// The last entry.
+    pub position: u64,
+    /// Its time, in nanoseconds since the Unix epoch.
+    pub timestamp_ns: u64,
+    /// The backup's last entry.
+    pub backup_position: u64,
+    /// The length of the entries.
+    pub bytes: u64,
+}
+
+/// The prefix of the log that has been verified.
+#[derive(Default)]
+pub(super) struct VerifiedHistory {
+    pub last: Option<LogEntry>,
+    /// Whether the next entry is after the restore point.
+    pub is_complete: bool,
+    chains: ChainCheck,
+    bytes: u64,
+}
+
+impl VerifiedHistory {
+    pub(super) fn position(&self) -> u64 {
+        self.last.as_ref().map_or(0, |entry| entry.index)
+    }
+
+    pub(super) fn add_entry(&mut self, entry: &LogEntry) -> Result<(), Error> {
+        self.chains.check_links(entry)?;
+        self.bytes += entry_bytes(entry);
+        self.last = Some(entry.clone());
+        Ok(())
+    }
+
+    /// Adds an object that contains the next entry, and returns its new entries up to `point`.
+    pub(super) fn add_object<'a>(
+        &mut self,
+        object: &'a Object,
+        place: &str,
+        point: RestorePoint,
+    ) -> Result<&'a [LogEntry], Error> {
+        let known = object.entries.partition_point(|entry| entry.index <= self.position());
+        let (known, new) = object.entries.split_at(known);
+        let previous = known.last().map_or(object.previous, fingerprint);
+        if previous != self.last.as_ref().map(fingerprint).unwrap_or_default() {
+            let detail = format!(
+                "{place} belongs to another history of the database than the objects before it; \
+                 --at-position {} restores what comes before it",
+                self.position()
+            );
+            return Err(Error::new(ErrorCode::Corruption, detail));
+        }
+        let count = new.iter().take_while(|entry| point.includes(entry)).count();
+        self.is_complete = count < new.len();
+        new[..count].iter().try_for_each(|entry| self.add_entry(entry))?;
+        Ok(&new[..count])
+    }
+
+    pub(super) fn report(&self, backup_position: u64) -> RestoreReport {
+        let timestamp_ns = self.last.as_ref().map_or(0, |entry| entry.draft.timestamp_ns);
+        RestoreReport {
+            position: self.position(),
+            timestamp_ns,
+            backup_position,
+            bytes: self.bytes,
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! Reads the log from a server, or from whichever member of a cluster has it intact.
+
+use std::time::{Duration, Instant};
+
+use kimberlite::{Client, Config, LogEntries};
+use kimberlite_wire::{Error, ErrorCode};
+
+/// How long to wait for a cluster to repair an entry, or to elect a leader that has it.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(15);
+const REPAIR_PAUSE: Duration = Duration::from_millis(500);
+
+/// How to connect to the individual members of a cluster.
+#[derive(Clone, Debug)]
+pub struct MemberAccess {
+    /// The client configuration; its addresses are replaced by the member's.
+    pub config: Config,
+    /// The user and purpose for [`Client::acting_for`].
+    pub actor: Option<(String, String)>,
+}
+
+#[derive(Debug)]
+pub(crate) struct ServerLog {
+    pub client: Client,
+    pub members: Option<Box<MemberAccess>>,
+}
+
+impl ServerLog {
+    /// Like [`Client::read_log`], but CORRUPTION only if no reachable member has the first entry.
+    pub(crate) async fn read(
+        &self,
+        from_index: u64,
+        max_bytes: u64,
+        wait_ms: u64,
+    ) -> Result<LogEntries, Error> {
+        let mut first_failure = None;
+        loop {
+            let damage = match self.client.read_log(from_index, max_bytes, wait_ms).await {
+                Err(error) if error.code == ErrorCode::Corruption => error,
+                result => return result,
+            };
+            let members = match self.client.cluster_status().await {
+                Ok(status) => status.members,
+                Err(error) if error.is_retryable() => Vec::new(),
+                // A single node has no other copy.
+                Err(_) => return Err(damage),
+            };
+            if first_failure.get_or_insert_with(Instant::now).elapsed() > REPAIR_TIMEOUT {
+                return Err(damage);
+            }
+            if let Some(access) = &self.members {
+                for member in members.iter().filter(|member| member.is_reachable) {
+                    match access.read(&member.client_address, from_index, max_bytes).await {
+                        Ok(read) if read.position >= from_index => return Ok(read),
+                        Ok(_) => {}
+                        Err(error) => tracing::info!(%error, member.address, "skipping a member"),
+                    }
+                }
+            }
+            tokio::time::sleep(REPAIR_PAUSE).await;
+        }
+    }
+}
+
+impl MemberAccess {
+    /// Each read uses a new client, because a client moves to the leader soon after it connects.
+    async fn read(
+        &self,
+        address: &str,
+        from_index: u64,
+        max_bytes: u64,
+    ) -> Result<LogEntries, Error> {
+        let config = Config { addresses: vec![self.safe_address(address)?], ..self.config.clone() };
+        let mut client = Client::connect(config).await?;
+        if let Some((user, purpose)) = &self.actor {
+            client = client.acting_for(user, purpose)?;
+        }
+        let read = client.read_log(from_index, max_bytes, 0).await;
+        client.close().await.and(read)
+    }
+
+    /// Connecting sends the token. A member's address therefore inherits TLS, and is used without
+    /// TLS only if its host is configured.
+    fn safe_address(&self, address: &str) -> Result<String, Error> {
+        let member = AddressParts::of(address);
+        let configured = self.config.addresses.iter().flat_map(|list| list.split(','));
+        let mut configured = configured.map(AddressParts::of);
+        let is_tls = member.is_tls || configured.clone().any(|other| other.is_tls);
+        if address.contains(',') || !(is_tls || configured.any(|other| other.host == member.host)) {
+            return Err(Error::invalid(format!("{address} neither uses TLS nor is configured")));
+        }
+        Ok(format!("{}://{}", if is_tls { "tls" } else { "tcp" }, member.authority))
+    }
+}
+
+struct AddressParts<'a> {
+    is_tls: bool,
+    authority: &'a str,
+    host: &'a str,
+}
+
+impl AddressParts<'_> {
+    fn of(address: &str) -> AddressParts<'_> {
+        let (scheme, authority) = address.trim().split_once("://").unwrap_or(("", address.trim()));
+        let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
+        AddressParts { is_tls: scheme.eq_ignore_ascii_case("tls"), authority, host }
+    }
+}
