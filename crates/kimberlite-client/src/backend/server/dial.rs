@@ -31,7 +31,8 @@ pub(super) async fn dial(
         return Ok(Transport { tcp, tls: None });
     };
     let name = tls.name_for(&address.host)?;
-    let (tcp, connection) = match tls.connector().connect(name, tcp).await {
+    let handshake = tls.connector().await.connect(name, tcp).await;
+    let (tcp, connection) = match handshake.inspect_err(|_| tls.handshake_failed()) {
         Ok(stream) => stream.into_inner(),
         Err(e) if is_disconnect(&e) && is_postgres(address).await => {
             return Err(failed(POSTGRES.to_string()));

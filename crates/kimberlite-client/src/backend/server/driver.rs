@@ -292,6 +292,9 @@ impl SessionDriver {
     async fn let_callers_receive(self: &Arc<SessionDriver>, _connection: &Arc<Connection>) {}
 
     fn disconnected(self: &Arc<SessionDriver>, id: ConnectionId, error: Error) {
+        if let Some(Ok(tls)) = self.tls.get() {
+            tls.connection_lost();
+        }
         tracing::debug!(connection = id.0, %error, "disconnected");
         self.drive_state(|state, now_ms| {
             if let Some(connection) = state.connections.remove(&id) {

@@ -1,18 +1,25 @@
 //! TLS: which servers a client trusts, and its own certificate.
 
-use std::sync::{Arc, OnceLock};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use kimberlite_wire::{ClientOptions, Error, ErrorCode, pem};
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::ServerName;
 use tokio_rustls::TlsConnector;
 
+use crate::sync::lock;
+
 /// The system's certificate authorities. Reading them takes many milliseconds, so it happens once.
 static SYSTEM_ROOTS: OnceLock<Result<Arc<RootCertStore>, Error>> = OnceLock::new();
 
 /// What a client needs to speak TLS.
 pub(super) struct TlsSetup {
-    connector: TlsConnector,
+    connector: Mutex<TlsConnector>,
+    options: ClientOptions,
+    /// Whether the next dial rereads the files.
+    is_stale: AtomicBool,
     /// The name to expect instead of the address's host.
     server_name: Option<ServerName<'static>>,
 }
@@ -21,38 +28,47 @@ impl TlsSetup {
     /// Reads the files that the options name. INVALID_ARGUMENT names the option that is wrong;
     /// CONNECTION_FAILED means that the system has no certificate authorities.
     pub(super) fn new(options: &ClientOptions) -> Result<TlsSetup, Error> {
-        let roots = match options.tls_ca_file.as_str() {
-            "" => SYSTEM_ROOTS.get_or_init(system_roots).clone()?,
-            path => Arc::new(roots_of_file(path)?),
-        };
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let builder = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|e| Error::new(ErrorCode::Internal, format!("TLS cannot be set up: {e}")))?
-            .with_root_certificates(roots);
-        let config = match (&*options.tls_client_cert_file, &*options.tls_client_key_file) {
-            ("", "") => builder.with_no_client_auth(),
-            (cert, key) => {
-                let chain = read("tls_client_cert_file", cert, pem::certificates)?;
-                let key = read("tls_client_key_file", key, pem::private_key)?;
-                builder.with_client_auth_cert(chain, key).map_err(|e| {
-                    let what =
-                        "tls_client_cert_file and tls_client_key_file do not belong together";
-                    Error::invalid(format!("{what}: {e}"))
-                })?
+        let connector = Mutex::new(load(options)?);
+        let mut options = options.clone();
+        // A later change of the working directory must not change whom the client trusts.
+        for path in files(&mut options) {
+            if let Some(absolute) =
+                std::path::absolute(&*path).ok().as_deref().and_then(Path::to_str)
+            {
+                *path = absolute.to_string();
             }
-        };
+        }
         let server_name = match options.tls_server_name.as_str() {
             "" => None,
             name => Some(server_name(name).map_err(|e| {
                 Error::invalid(format!("tls_server_name {name:?} is not a valid server name: {e}"))
             })?),
         };
-        Ok(TlsSetup { connector: TlsConnector::from(Arc::new(config)), server_name })
+        Ok(TlsSetup { connector, options, is_stale: AtomicBool::new(false), server_name })
     }
 
-    pub(super) fn connector(&self) -> &TlsConnector {
-        &self.connector
+    /// The connector for a new connection. If stale files cannot be reloaded, for example because
+    /// they are being replaced, their previous contents stay in use.
+    pub(super) async fn connector(&self) -> TlsConnector {
+        if self.is_stale.swap(false, Ordering::Relaxed) {
+            let options = self.options.clone();
+            if let Ok(Some(connector)) = tokio::task::spawn_blocking(|| reload(options)).await {
+                *lock(&self.connector) = connector;
+            }
+        }
+        lock(&self.connector).clone()
+    }
+
+    pub(super) fn handshake_failed(&self) {
+        self.is_stale.store(true, Ordering::Relaxed);
+    }
+
+    /// In TLS 1.3, a server rejects a client certificate after the client has completed its
+    /// handshake, so the rejection may look like any other lost connection.
+    pub(super) fn connection_lost(&self) {
+        if !self.options.tls_client_cert_file.is_empty() {
+            self.handshake_failed();
+        }
     }
 
     /// The name that the certificate of the server at `host` must carry.
@@ -65,6 +81,46 @@ impl TlsSetup {
             }),
         }
     }
+}
+
+fn load(options: &ClientOptions) -> Result<TlsConnector, Error> {
+    let roots = match options.tls_ca_file.as_str() {
+        "" => SYSTEM_ROOTS.get_or_init(system_roots).clone()?,
+        path => Arc::new(roots_of_file(path)?),
+    };
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let builder = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .map_err(|e| Error::new(ErrorCode::Internal, format!("TLS cannot be set up: {e}")))?
+        .with_root_certificates(roots);
+    let config = match (&*options.tls_client_cert_file, &*options.tls_client_key_file) {
+        ("", "") => builder.with_no_client_auth(),
+        (cert, key) => {
+            let chain = read("tls_client_cert_file", cert, pem::certificates)?;
+            let key = read("tls_client_key_file", key, pem::private_key)?;
+            builder.with_client_auth_cert(chain, key).map_err(|e| {
+                let what = "tls_client_cert_file and tls_client_key_file do not belong together";
+                Error::invalid(format!("{what}: {e}"))
+            })?
+        }
+    };
+    Ok(TlsConnector::from(Arc::new(config)))
+}
+
+fn reload(mut options: ClientOptions) -> Option<TlsConnector> {
+    // Reading a pipe a second time could block forever.
+    if !files(&mut options).all(|path| Path::new(path).is_file()) {
+        return None;
+    }
+    load(&options).inspect_err(|error| tracing::debug!(%error, "cannot reload the TLS files")).ok()
+}
+
+/// The file options that are set.
+fn files(options: &mut ClientOptions) -> impl Iterator<Item = &mut String> {
+    let ClientOptions { tls_ca_file, tls_client_cert_file, tls_client_key_file, .. } = options;
+    [tls_ca_file, tls_client_cert_file, tls_client_key_file]
+        .into_iter()
+        .filter(|path| !path.is_empty())
 }
 
 fn server_name(name: &str) -> Result<ServerName<'static>, rustls_pki_types::InvalidDnsNameError> {
