@@ -11,6 +11,9 @@ mod service;
 #[cfg(windows)]
 mod service_manager;
 mod signals;
+mod startup;
+#[cfg(unix)]
+mod systemd;
 mod token;
 
 use std::io::{ErrorKind, Write};

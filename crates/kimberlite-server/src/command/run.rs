@@ -13,8 +13,12 @@ use tracing::{error, info, warn};
 
 use super::args::Args;
 use super::process_signal::ProcessSignal;
+#[cfg(windows)]
+use super::service_manager::{report_running, report_stopping};
 use super::signals::Signals;
-use super::{line_limit, logging, print};
+#[cfg(unix)]
+use super::systemd::{report_running, report_stopping};
+use super::{line_limit, logging, print, startup};
 
 /// A second signal this soon after the first counts as the same request: a tool that signals a
 /// process and then its group, such as `timeout`, sends two.
@@ -36,26 +40,40 @@ struct DevelopmentToken {
 
 /// Starts the server, prints how to connect, and runs until it stops.
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
-    let development = development(args);
-    let config = configuration(args, development.as_ref(), Purpose::Start)?;
-    let development = development?;
-    logging::start(&config.log)?;
-    allow_more_files();
-    let server = Server::start(config.clone())?;
     let runtime = Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|e| Error::new(ErrorCode::Internal, format!("cannot listen for signals: {e}")))?;
-    // Whoever learns that the server is ready may stop it at once.
-    let signals = runtime.block_on(async { Signals::new() })?;
+    let mut signals = runtime.block_on(async { Signals::new() })?;
+    let start = || {
+        let development = development(args);
+        let config = configuration(args, development.as_ref(), Purpose::Start)?;
+        let development = development?;
+        logging::start(&config.log)?;
+        allow_more_files();
+        let server = Server::start(config.clone())?;
+        if let Some(rate) = args.scrub_mib_per_second {
+            server.engine().scrubber().set_rate(u64::from(rate) << 20);
+        }
+        Ok((server, config, development))
+    };
+    let ((server, config, development), pending) =
+        startup::with_signals(&runtime, &mut signals, start)?;
+    match pending {
+        Some(ProcessSignal::Reload) => reload(&server, args, &development),
+        Some(ProcessSignal::End(name)) => {
+            info!(signal = name, "shutting down");
+            return runtime.block_on(shut_down(signals, server, &config));
+        }
+        None => {}
+    }
     announce(&server, &config, development.as_ref());
     if let Some(file) = &args.port_file {
         // Whoever waits for the file then finds all startup messages in the log.
         logging::finish();
         write_port(file, server.local_addr().port())?;
     }
-    #[cfg(windows)]
-    super::service_manager::report_running();
+    report_running();
     runtime.block_on(serve(signals, server, args, &config, &development))
 }
 
@@ -177,9 +195,7 @@ fn write_port(file: &Path, port: u16) -> Result<(), Error> {
     kimberlite_log::os::rename(partial.as_ref(), file).map_err(failed)
 }
 
-/// Waits for signals. The first one to stop begins an orderly shutdown; a later one exits
-/// immediately, unless it is a repeat of the first. SIGHUP reloads. Returns an error if the server
-/// has failed.
+/// Handles signals until one stops the server. Returns an error if the server has failed.
 async fn serve(
     mut signals: Signals,
     server: Server,
@@ -207,8 +223,17 @@ async fn serve(
             },
         }
     };
-    #[cfg(windows)]
-    super::service_manager::report_stopping();
+    let result = shut_down(signals, server, config).await;
+    failure.map_or(result, Err)
+}
+
+/// Shuts down gracefully. Another stop signal exits immediately, unless it repeats the first.
+async fn shut_down(
+    mut signals: Signals,
+    server: Server,
+    config: &ServerConfig,
+) -> Result<(), Error> {
+    report_stopping();
     let requested_at = Instant::now();
     let grace = Duration::from_millis(config.shutdown_grace_ms);
     let (done, mut finished) = oneshot::channel();
@@ -221,10 +246,9 @@ async fn serve(
             result = &mut finished => {
                 line_limit::report_left_out();
                 info!("shut down");
-                let result = result.unwrap_or_else(|_| {
+                return result.unwrap_or_else(|_| {
                     Err(Error::new(ErrorCode::Internal, "the shutdown panicked"))
                 });
-                return failure.map_or(result, Err);
             }
             signal = signals.next() => if let ProcessSignal::End(name) = signal {
                 if requested_at.elapsed() < REPEAT_WINDOW {

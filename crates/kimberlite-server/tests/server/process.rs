@@ -51,7 +51,7 @@ impl ServerProcess {
         ServerProcess::start_as(shell, "--memory", toml)
     }
 
-    fn start_as(command: Command, storage: &str, toml: &str) -> ServerProcess {
+    pub fn start_as(command: Command, storage: &str, toml: &str) -> ServerProcess {
         ServerProcess::start_logging(command, storage, toml, "warn", None)
     }
 
