@@ -12,7 +12,7 @@ use kimberlite_cluster::{
 };
 use kimberlite_engine::{AdminAct, BoxFuture, Caller, EngineOptions, EngineResponse};
 use kimberlite_wire::block::content_hash;
-use kimberlite_wire::{Error, ErrorCode, Request};
+use kimberlite_wire::{Error, ErrorCode, Request, Response};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -82,16 +82,18 @@ impl Cluster {
     /// Takes the tokens and tenants of a configuration.
     pub(crate) fn configure(&self, config: &ServerConfig) {
         let tenants = config.tenants_from_start();
-        // Without the hashes, whose salts may differ for the same token.
-        // Options at their defaults add nothing, so that members of earlier releases agree.
+        // Earlier releases compare the configuration digest, so its input must not change: options
+        // at their defaults add nothing, and the hashes have a separate digest.
         let describe = |token: &TokenConfig| {
             let actor = if token.require_actor { " require_actor" } else { "" };
             format!("{:?}{actor}", (&token.name, token.role, &token.tenants))
         };
         let tokens: BTreeSet<String> = config.tokens.iter().map(describe).collect();
         let deletions = if self.allows_deletions { "" } else { " no deletions" };
-        let hash = content_hash(format!("{tenants:?} {tokens:?}{deletions}").as_bytes());
-        self.member.set_config_digest(u64::from_le_bytes(std::array::from_fn(|at| hash[at])));
+        let identify = |token: &TokenConfig| (describe(token), token.hash.fingerprint());
+        let hashes: BTreeSet<_> = config.tokens.iter().map(identify).collect();
+        self.member.set_token_digest(digest(&format!("{hashes:?}")));
+        self.member.set_config_digest(digest(&format!("{tenants:?} {tokens:?}{deletions}")));
         self.tenants.send_replace(tenants);
     }
 
@@ -117,6 +119,11 @@ impl Cluster {
                 return engine.handle(caller, request, payload, Some(bound));
             }
             Request::ChangeCluster(change) => AdminAct::ClusterChange(change.clone()),
+            Request::ClusterStatus(_) => {
+                let status = self.member.handle(caller, request, payload, Some(bound));
+                let member = self.member.clone();
+                return Box::pin(async move { Ok(with_token_digests(status.await?, &member)) });
+            }
             _ => return self.member.handle(caller, request, payload, Some(bound)),
         };
         // Recorded first, because a member that removes itself cannot write afterwards.
@@ -201,6 +208,21 @@ impl Cluster {
     pub(crate) fn is_ready(&self) -> bool {
         self.member.is_ready() && self.missing_tenant().is_none()
     }
+}
+
+fn digest(text: &str) -> u64 {
+    let hash = content_hash(text.as_bytes());
+    u64::from_le_bytes(std::array::from_fn(|at| hash[at]))
+}
+
+/// Combines each member's two digests into the one that clients of every release compare.
+fn with_token_digests(mut response: EngineResponse, member: &Member) -> EngineResponse {
+    if let Response::ClusterStatus(status) = &mut response.body {
+        for listed in status.members.iter_mut().filter(|listed| listed.config_digest != 0) {
+            listed.config_digest ^= member.token_digest(listed.member_id);
+        }
+    }
+    response
 }
 
 fn client_address(config: &ServerConfig, clients: SocketAddr) -> Result<String, Error> {

@@ -27,8 +27,8 @@ extern crate self as kimberlite_server;
 //    threads, the other members.
 // 4. `state`: those and the engine, shared by all connections.
 // 5. `handshake`, `connection`: a client before and after its hello.
-// 6. `accept`, `admin`, `config_audit`: the port for clients, the port for operators, and the
-//    records of what operators change.
+// 6. `accept`, `admin`, `config_audit`, `certificate_monitor`: the client port, the admin port,
+//    audit records of configuration changes, and certificate expiry.
 // 7. `server`: starts, reloads and stops it all.
 //
 // The binary, `args` and `command`, uses only what this library exports.
@@ -39,6 +39,7 @@ mod admin;
 mod args;
 mod auth;
 mod budget;
+mod certificate_monitor;
 mod cluster;
 mod config;
 mod config_audit;

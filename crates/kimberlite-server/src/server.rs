@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 use crate::accept::accept;
 use crate::admin::health::HealthChecks;
 use crate::admin::http;
+use crate::certificate_monitor::monitor_certificates;
 use crate::cluster::Cluster;
 use crate::config::{ClusterConfig, Problems, ServerConfig, addresses};
 use crate::config_audit::ConfigAudit;
@@ -78,6 +79,7 @@ impl Server {
         };
         let shared = SharedState::new(&config, engine, cluster, credentials, runtimes.threads());
         runtimes.first().spawn(shared.clone().serve_cluster());
+        runtimes.first().spawn(monitor_certificates(shared.clone()));
         let config_audit = ConfigAudit::start(&shared, &config, runtimes.first());
         let listeners = listen::listen(sockets)?;
         let addresses = listeners.iter().map(|(_, address)| *address).collect();
@@ -127,8 +129,8 @@ impl Server {
         (self.shared.requests.used(), self.shared.buffers.used())
     }
 
-    /// Whether clients should connect: the server is not shutting down and, in a cluster, has a
-    /// leader, votes, and is at most a second behind.
+    /// Whether clients should connect: the server is not shutting down, its certificate is valid
+    /// and, in a cluster, it has a leader, votes, and is at most a second behind.
     pub fn is_ready(&self) -> bool {
         self.shared.readiness().is_ok()
     }
@@ -309,6 +311,7 @@ fn open_alone(config: &ServerConfig) -> Result<Engine, Error> {
             its disk may not be mounted (create = false prevents this)");
     }
     ensure_tenants(&engine, config)?;
+    engine.scrubber().start()?;
     Ok(engine)
 }
 

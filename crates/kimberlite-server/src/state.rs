@@ -16,6 +16,7 @@ use crate::auth::pending::PendingHandshakes;
 use crate::auth::registry::TokenRegistry;
 use crate::budget::{BufferMemory, RequestMemory};
 use crate::cluster::Cluster;
+use crate::config::validity::{CertificateState, CertificateValidity};
 use crate::config::{LimitsConfig, ServerConfig, tls};
 use crate::metrics::Metrics;
 use crate::net::threads::IoThreads;
@@ -89,7 +90,7 @@ pub(crate) struct SharedState {
 pub(crate) struct Credentials {
     tokens: Arc<TokenRegistry>,
     tls: Option<TlsAcceptor>,
-    certificate_valid_until: Option<u64>,
+    certificates: Arc<[CertificateValidity]>,
 }
 
 impl std::fmt::Debug for SharedState {
@@ -102,11 +103,11 @@ impl Credentials {
     /// Reads the files. INVALID_ARGUMENT names the one that is unusable.
     pub(crate) fn load(config: &ServerConfig) -> Result<Credentials, Error> {
         let tls = config.tls.as_ref().map(tls::load).transpose()?;
-        let for_clients = tls.as_ref().and_then(|tls| tls.valid_until);
-        let ends = for_clients.into_iter().chain(config.cluster.note_certificate_validity());
+        let for_clients = tls.iter().flat_map(|tls| tls.validities.clone());
+        let certificates = for_clients.chain(config.cluster.certificate_validities()).collect();
         Ok(Credentials {
             tokens: Arc::new(TokenRegistry::new(config.tokens.clone())),
-            certificate_valid_until: ends.min(),
+            certificates,
             tls: tls.map(|tls| TlsAcceptor::from(tls.rustls)),
         })
     }
@@ -179,10 +180,20 @@ impl SharedState {
         self.credentials.read().unwrap_or_else(PoisonError::into_inner).tls.clone()
     }
 
-    /// When the first of the current certificates expires, in seconds since the Unix epoch.
-    pub(crate) fn certificate_valid_until(&self) -> Option<u64> {
-        let credentials = self.credentials.read().unwrap_or_else(PoisonError::into_inner);
-        credentials.certificate_valid_until
+    /// The validity of every certificate file in use.
+    pub(crate) fn certificates(&self) -> Arc<[CertificateValidity]> {
+        self.credentials.read().unwrap_or_else(PoisonError::into_inner).certificates.clone()
+    }
+
+    /// Why clients reject this server's certificate chain, if they do.
+    pub(crate) fn certificate_problem(&self) -> Option<&'static str> {
+        match self.certificates().iter().find(|file| file.option == tls::CHAIN_OPTION)?.state() {
+            CertificateState::Expired => Some("a certificate in tls.certificate_file has expired"),
+            CertificateState::NotYetValid => {
+                Some("a certificate in tls.certificate_file is not valid yet")
+            }
+            CertificateState::Valid | CertificateState::ExpiresSoon => None,
+        }
     }
 
     /// How long this address has to wait before its token is checked.
@@ -250,6 +261,8 @@ impl SharedState {
     pub(crate) fn readiness(&self) -> Result<(), &'static str> {
         if self.is_shutting_down() {
             Err("the server is shutting down\n")
+        } else if self.certificate_problem().is_some() {
+            Err("a certificate in tls.certificate_file has expired or is not valid yet\n")
         } else if self.cluster.as_ref().is_some_and(|cluster| !cluster.is_ready()) {
             Err("this member has no leader, or is still catching up\n")
         } else {

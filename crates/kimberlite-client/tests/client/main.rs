@@ -4,6 +4,7 @@ mod cluster;
 mod cluster_audit;
 mod cluster_recovery;
 mod common;
+mod credentials;
 mod embedded;
 mod following;
 mod forked;

@@ -33,6 +33,7 @@ pub(super) fn render(
         cluster_metrics::render(&mut page, cluster);
     }
     operation(&mut page, shared, is_healthy, disk);
+    certificates(&mut page, shared);
     process(&mut page, shared);
     page.finish()
 }
@@ -181,6 +182,15 @@ fn operation(page: &mut MetricsPage, shared: &SharedState, is_healthy: bool, dis
     page.counter("kimberlite_corruption_total", help, damage.met());
     let help = "Known damaged places in the log, at most 1000.";
     page.gauge("kimberlite_damaged_places", help, damage.places().len());
+    let help = "The maximum read rate of the background scrub; 0 if it is disabled.";
+    page.gauge("kimberlite_scrub_limit_bytes_per_second", help, shared.engine.scrubber().rate());
+    let scrub = shared.engine.scrubber().stats();
+    let help = "Bytes that the background scrub has validated.";
+    page.counter("kimberlite_scrub_bytes_total", help, scrub.bytes);
+    let help = "Completed passes of the background scrub over the log.";
+    page.counter("kimberlite_scrub_passes_total", help, scrub.passes);
+    let help = "Damaged ranges of the log that this member has rewritten.";
+    page.counter("kimberlite_repairs_total", help, scrub.repairs);
     let help = "Lines of the server's own log output that could not be written.";
     page.counter("kimberlite_log_lines_lost_total", help, lost_lines());
     let known = [
@@ -195,13 +205,20 @@ fn operation(page: &mut MetricsPage, shared: &SharedState, is_healthy: bool, dis
             "Size of the data directory's file system.",
             disk.total_bytes,
         ),
-        (
-            "kimberlite_certificate_expiry_timestamp_seconds",
-            "When the first of the server's certificates expires, in seconds since the Unix epoch.",
-            shared.certificate_valid_until(),
-        ),
     ];
     gauges(page, &known);
+}
+
+fn certificates(page: &mut MetricsPage, shared: &SharedState) {
+    let files = shared.certificates();
+    let Some(earliest) = files.iter().map(|file| file.not_after).min() else { return };
+    let help = "The Unix time at which the first certificate expires, including CAs.";
+    page.gauge("kimberlite_certificate_expiry_timestamp_seconds", help, earliest);
+    let help = "The Unix time at which the first certificate in each file expires.";
+    page.metric("kimberlite_certificate_file_expiry_timestamp_seconds", MetricKind::Gauge, help);
+    for file in files.iter() {
+        page.value(&[("option", file.option)], file.not_after);
+    }
 }
 
 /// Gauges that are left out while their value is unknown.
@@ -216,6 +233,10 @@ fn gauges(page: &mut MetricsPage, known: &[(&'static str, &str, Option<u64>)]) {
 fn process(page: &mut MetricsPage, shared: &SharedState) {
     page.metric("kimberlite_build_info", MetricKind::Gauge, "Always 1, labelled with the version.");
     page.value(&[("version", env!("CARGO_PKG_VERSION"))], 1);
+    let help = "Always 1, labelled with the database's id, which all members of a cluster share.";
+    page.metric("kimberlite_database_info", MetricKind::Gauge, help);
+    let log_id = format!("{:032x}", u128::from_be_bytes(shared.engine.log_id()));
+    page.value(&[("log_id", &log_id)], 1);
     let started = shared.metrics.started_ms as f64 / 1e3;
     let help = "When the server started, in seconds since the Unix epoch.";
     page.gauge("process_start_time_seconds", help, started);

@@ -7,7 +7,8 @@ use kimberlite_wire::{Error, pem};
 use serde::{Deserialize, Serialize};
 
 use super::problems::Problems;
-use super::tls::{note_validity, read};
+use super::tls::read;
+use super::validity::CertificateValidity;
 
 /// The most servers that can form a cluster.
 const MAX_MEMBERS: usize = 15;
@@ -118,10 +119,12 @@ impl ClusterConfig {
         LinkTls::new(chain, key, authority, &self.address).map(Some)
     }
 
-    /// When the certificate for links expires, with a warning if that is soon; `None` without one.
-    pub(crate) fn note_certificate_validity(&self) -> Option<u64> {
-        let (option, file) = Some(self.files()[0]).filter(|_| self.is_on())?;
-        note_validity(&read(option, file, pem::certificates).ok()?, file)
+    /// The validity of the member's chain and of its CAs; empty without a cluster.
+    pub(crate) fn certificate_validities(&self) -> impl Iterator<Item = CertificateValidity> {
+        let [chain, _, authority] = self.files();
+        [chain, authority].into_iter().filter(|_| self.is_on()).filter_map(|(option, file)| {
+            CertificateValidity::of(option, file, &read(option, file, pem::certificates).ok()?)
+        })
     }
 
     /// Whether nothing is missing that [`ClusterConfig::load_tls`] needs.

@@ -62,7 +62,7 @@ impl ServerConfig {
                 problems.add(error.detail);
             }
             config.find_problems(&mut problems);
-            preflight::check(&config, purpose, &mut problems);
+            preflight::check(&mut config, purpose, &mut problems);
             problems.into_result().map_err(|e| in_file(file, e))?;
             return Ok(config);
         }

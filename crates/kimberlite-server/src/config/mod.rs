@@ -15,6 +15,7 @@ mod preflight;
 mod problems;
 mod text;
 pub(crate) mod tls;
+pub(crate) mod validity;
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -22,19 +22,20 @@ pub enum Purpose {
 }
 
 /// Reports addresses, certificates and folders that the configuration names but cannot be used.
-pub(super) fn check(config: &ServerConfig, purpose: Purpose, problems: &mut Problems) {
+pub(super) fn check(config: &mut ServerConfig, purpose: Purpose, problems: &mut Problems) {
     if purpose != Purpose::Reload {
         addresses::resolve(config, problems);
         addresses::resolve_admin(config, problems);
     }
-    if let Some(tls) = &config.tls {
-        problems.note(tls::load(tls));
+    let tls = config.tls.as_ref().and_then(|tls| problems.note(tls::load(tls)));
+    // A running server logs these warnings instead.
+    if purpose == Purpose::Check {
+        let for_clients = tls.into_iter().flat_map(|tls| tls.validities);
+        let files = for_clients.chain(config.cluster.certificate_validities());
+        config.notes.extend(files.filter_map(|file| file.warning()));
     }
     if config.cluster.is_complete() {
         problems.note(config.cluster.load_tls());
-        if purpose == Purpose::Check {
-            config.cluster.note_certificate_validity();
-        }
     }
     // At startup the server opens the database itself, which finds more.
     if purpose == Purpose::Check && !config.memory && !config.data_dir.as_os_str().is_empty() {

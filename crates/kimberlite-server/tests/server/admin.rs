@@ -45,7 +45,8 @@ fn metrics_are_in_the_format() {
         assert!(name.starts_with("kimberlite_") || name.starts_with("process_"), "{name}");
         let labels: Vec<&String> = sample.labels.keys().collect();
         for label in labels {
-            let known = ["state", "error", "bound", "outcome", "operation", "held_by", "version"];
+            let known =
+                ["state", "error", "bound", "outcome", "operation", "held_by", "version", "log_id"];
             assert!(known.contains(&label.as_str()), "{name} has the label {label}");
         }
     }
@@ -98,9 +99,9 @@ fn alerts_name_metrics_that_exist() {
     ));
     let page = server.get("/metrics");
     let rules = include_str!("../../../../packaging/server/alerts.yml");
-    let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == ':';
     let mut named = 0;
-    for line in rules.lines().filter_map(|line| line.trim().strip_prefix("expr: ")) {
+    for line in rules.lines() {
         let words = line.split(|c: char| !is_name(c));
         for word in words.filter(|w| w.starts_with("kimberlite_") || w.starts_with("process_")) {
             let exists = page.lines().any(|l| l.split(['{', ' ']).next() == Some(word));

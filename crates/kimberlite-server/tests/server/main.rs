@@ -5,6 +5,8 @@ mod admin;
 mod audit;
 #[cfg(unix)]
 mod binary;
+#[cfg(unix)]
+mod certificates;
 mod common;
 #[cfg(target_os = "linux")]
 mod hostile;
@@ -16,3 +18,6 @@ mod memory;
 mod operations;
 mod process;
 mod read_only;
+mod scrub;
+#[cfg(unix)]
+mod startup;
