@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. Load this file with `rule_files`, and name the job that scrapes the
-# servers' admin ports kimberlite.
+# servers' admin ports kimberlite. `cargo xtask test alerts` runs the tests in alerts.test.yml.
 groups:
   - name: kimberlite
     rules:
@@ -10,6 +10,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           action: Read the end of its log, then start it again.
+      - alert: KimberliteTargetVanished
+        # Requires stable instance labels: on Kubernetes, use the pod name rather than its address.
+        expr: max by (job, instance) (max_over_time(up{job="kimberlite"}[1d])) unless on (job, instance) up
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is no longer a scrape target"
+          action: Check service discovery. If the server was retired, silence this alert for a day.
+      - alert: KimberliteHasNoTargets
+        expr: absent(up{job="kimberlite"})
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Prometheus scrapes no Kimberlite server"
+          action: Check service discovery, and that the job is named kimberlite.
       - alert: KimberliteUnhealthy
         expr: kimberlite_healthy == 0
         for: 1m
@@ -18,11 +33,18 @@ groups:
           summary: "{{ $labels.instance }} accepts no writes"
           action: /healthz reports the reason. Restart the server; if the disk failed, repair it first.
       - alert: KimberliteDataDamaged
-        expr: kimberlite_corruption_total > 0 or kimberlite_damaged_places > 0
+        # The counter keeps its value after an online repair, so only its increase counts.
+        expr: increase(kimberlite_corruption_total[10m]) > 0 or kimberlite_damaged_places > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} found damaged data"
-          action: The log names the file. Stop the server and run `kimberlite repair FOLDER --from BACKUP_OR_ADDRESS`.
+          action: The log names the file. Members repair themselves; otherwise stop the server and run `kimberlite repair DIRECTORY --from BACKUP_OR_ADDRESS`.
+      - alert: KimberliteDataRepaired
+        expr: increase(kimberlite_repairs_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} repaired damaged data"
+          action: Check its disk, which may be failing.
       - alert: KimberliteDiskAlmostFull
         expr: kimberlite_disk_free_bytes / kimberlite_disk_size_bytes < 0.1
         for: 5m
@@ -41,8 +63,14 @@ groups:
         expr: kimberlite_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: { severity: warning }
         annotations:
-          summary: "The certificate of {{ $labels.instance }} expires within two weeks"
-          action: Replace the files named in [tls], then send SIGHUP to the server.
+          summary: "A certificate or CA of {{ $labels.instance }} expires within two weeks"
+          action: The log names the file. Replace the certificate, then send SIGHUP to the server.
+      - alert: KimberliteCertificateExpiryImminent
+        expr: kimberlite_certificate_file_expiry_timestamp_seconds{option=~".*certificate_file"} - time() < 86400
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.option }} of {{ $labels.instance }} has expired or expires within a day"
+          action: Replace the certificate and send SIGHUP. New connections fail once it has expired.
       - alert: KimberliteReloadFailed
         expr: increase(kimberlite_reloads_total{outcome="failed"}[10m]) > 0
         labels: { severity: warning }
@@ -76,19 +104,30 @@ groups:
           summary: "{{ $labels.instance }} has reached its maximum number of connections"
           action: Raise limits.max_connections, or find the program that opens too many.
       - alert: KimberliteFilesRunOut
-        expr: process_open_fds / process_max_fds > 0.9
+        expr: process_open_fds{job="kimberlite"} / process_max_fds > 0.9
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has almost reached its limit of open files"
           action: Raise the service's limit (LimitNOFILE, ulimit -n).
-      - alert: KimberliteBackupIsOld
+      - record: instance:kimberlite_backup_is_recent
         # The maximum bridges restarts, after which a server knows of no backup until the next one.
-        expr: time() - max by (job) (max_over_time(kimberlite_backup_timestamp_seconds[26h])) > 26 * 3600
+        expr: time() - max_over_time(kimberlite_backup_timestamp_seconds[26h]) <= bool 26 * 3600
+      - alert: KimberliteBackupIsOld
+        # A backup through one member covers all members of that database, even if it is now down.
+        expr: |
+          kimberlite_backup_timestamp_seconds
+          unless on (job, instance) instance:kimberlite_backup_is_recent == 1
+          unless on (job, instance) (
+            kimberlite_database_info and on (log_id) (
+              max_over_time(kimberlite_database_info[26h])
+              and on (job, instance) instance:kimberlite_backup_is_recent == 1
+            )
+          )
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }} has had no backup for more than a day"
+          summary: "The database of {{ $labels.instance }} has had no backup for more than a day"
           action: Check the job that runs `kimberlite backup`. With --follow, lower this limit to minutes.
       - alert: KimberliteHasNoMajority
         expr: kimberlite_cluster_has_leader == 0
@@ -129,5 +168,18 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has a wrong clock, damaged data, or a disk that is full or stalls"
-          action: Its log says which. Set the clock, repair the folder, or free space.
+          summary: "{{ $labels.instance }} has an invalid certificate, a wrong clock, damaged data, or a disk that is full or stalls"
+          action: Run `kimberlite cluster status`, which names the problem.
+      - alert: KimberliteMemberIsRecovering
+        expr: kimberlite_cluster_recovering == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} may have lost acknowledged entries and restricts its votes"
+          action: Start the members that it waits for. `kimberlite cluster status` names them.
+      - alert: KimberliteMemberDiverged
+        expr: kimberlite_cluster_diverged == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} reports a member whose history contradicts the leader's"
+          action: Keep that member's data directory, which may hold the only copy of some events. `kimberlite cluster status` names it.

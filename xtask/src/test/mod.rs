@@ -1,5 +1,6 @@
 //! `cargo xtask test`: selects the parts, runs those whose tools are installed, and summarizes.
 
+mod alerts;
 mod deny;
 mod parts;
 mod schedule;

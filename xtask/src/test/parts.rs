@@ -4,10 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::setup::{
-    ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, GTEST, JSON, OPENSSL, RPM, SANITIZERS,
+    ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, GTEST, JSON, OPENSSL, PROMTOOL, RPM, SANITIZERS,
     SHELLCHECK, VALGRIND, WEBSOCKET,
 };
-use super::{deny, workflows};
+use super::{alerts, deny, workflows};
 use crate::needs::{
     C, CONDA, CPP, DOTNET, GO, JAVA, NODE, Need, PYTHON, RELEASE, Toolchain, WASM, need,
 };
@@ -122,6 +122,7 @@ pub static PARTS: &[Part] = {
         part(Check, "deny", "licenses and sources of dependencies", deny::check),
         part(Check, "workflows", "actionlint and ShellCheck", workflows::check)
             .needing(&[GO, SHELLCHECK]),
+        part(Check, "alerts", "Prometheus alert rules", alerts::check).needing(&[PROMTOOL]),
         part(Long, "release", "a release to mock registries", |root| packaging(root, "release"))
             .needing(&[PYTHON, NODE, RELEASE]),
         part(Long, "source-installs", "pip and CMake builds from the repository", |root| {

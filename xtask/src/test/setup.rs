@@ -50,6 +50,11 @@ pub const RPM: Toolchain = &[need("the tools for .deb and .rpm packages", "dpkg 
     !cfg!(target_os = "linux")
         || ["dpkg-deb", "rpmbuild", "rpm2cpio", "cpio"].into_iter().all(exists)
 })];
+/// `--install` only has to update APT's package lists, which installing any package does.
+pub const PROMTOOL: Toolchain = &[need("promtool, or APT's package lists", "dpkg", || {
+    exists("promtool") || super::alerts::debian_package().is_some()
+})
+.enabled_by("sudo apt-get update    # or https://prometheus.io/download/")];
 pub const SHELLCHECK: Toolchain = &[need("ShellCheck", "shellcheck", || exists("shellcheck"))];
 pub const ARM64: Toolchain = &[
     need("a C++ compiler for Linux on arm64", "g++-aarch64-linux-gnu", || {
