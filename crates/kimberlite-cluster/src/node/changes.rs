@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use kimberlite_wire::{ChangeClusterRequest, ClusterChange, Error};
 use openraft::ChangeMembers;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tracing::info;
 
 use super::handover::{hand_over, transfer};
@@ -141,17 +143,51 @@ pub(super) async fn welcome(node: &Node, from: Announcement) -> Result<bool, Err
     Ok(false)
 }
 
+/// Finds the members that respond now and have caught up, until they suffice. The last survey may
+/// predate a crash, and a logged change without a quorum stops the cluster.
+async fn confirm_members(
+    node: &Node,
+    members: &Membership,
+    suffice: impl Fn(&BTreeSet<u64>) -> bool,
+) -> BTreeSet<u64> {
+    let position = node.engine.position();
+    let confirm = |id| async move {
+        loop {
+            let report: Report = node.link(id).ok()?.call(Request::Describe).await.ok()?;
+            if report.position >= position || node.is_current(&report) {
+                return Some(id);
+            }
+            sleep(node.options.heartbeat() / 4).await;
+        }
+    };
+    let others = members.nodes().map(|(id, _)| *id).filter(|id| *id != node.id);
+    let mut responses: FuturesUnordered<_> = others.map(confirm).collect();
+    let mut confirmed = BTreeSet::from([node.id]);
+    let _ = timeout(node.options.election_timeout, async {
+        while !suffice(&confirmed) {
+            let Some(id) = responses.next().await else { break };
+            confirmed.extend(id);
+        }
+    })
+    .await;
+    confirmed
+}
+
+fn has_quorum(voters: &BTreeSet<u64>, confirmed: &BTreeSet<u64>) -> bool {
+    voters.intersection(confirmed).count() * 2 > voters.len()
+}
+
 async fn remove(node: &Node, members: &Membership, id: u64) -> Result<u64, Error> {
     if !is_voter(members, id) {
         return log_change(node, members, Change::RemoveNodes(BTreeSet::from([id]))).await;
     }
     let left: BTreeSet<u64> = members.voter_ids().filter(|other| *other != id).collect();
-    let answers = |id: &&u64| **id == node.id || node.observed().peers.contains_key(id);
-    let (count, answering) = (left.len(), left.iter().filter(answers).count());
-    if answering * 2 <= count {
+    let confirmed = confirm_members(node, members, |ids| has_quorum(&left, ids)).await;
+    if !has_quorum(&left, &confirmed) {
+        let (count, answering) = (left.len(), left.intersection(&confirmed).count());
         return Err(Error::invalid(format!(
-            "member {id:016x} was not removed: {answering} of the {count} other voters answer, \
-             which is not a majority; add or repair members first"
+            "member {id:016x} was not removed: {answering} of the {count} other voters answer and \
+             are up to date, which is not a majority; add or repair members first"
         )));
     }
     if id == node.id {
@@ -178,14 +214,24 @@ pub(super) async fn promote(node: &Node) -> Result<(), Error> {
         for (id, info) in
             members.nodes().filter(|(id, _)| !is_voter(members, **id) && has_caught_up(id))
         {
-            info!(member = %format!("{id:016x}"), info.address, "a member has caught up and votes");
             voters.retain(|old| !has_address(members, *old, &info.address));
             voters.insert(*id);
         }
     }
-    let answers = |id| id == node.id || node.observed().peers.contains_key(&id);
-    if members.get_joint_config()[..] == [voters.clone()] || !is_majority(members, answers) {
+    if members.get_joint_config()[..] == [voters.clone()] {
         return Ok(());
+    }
+    let promoted: BTreeSet<u64> = members.learner_ids().filter(|id| voters.contains(id)).collect();
+    let suffice = |ids: &BTreeSet<u64>| {
+        promoted.is_subset(ids)
+            && has_quorum(&voters, ids)
+            && is_majority(members, |id| ids.contains(&id))
+    };
+    if !suffice(&confirm_members(node, members, suffice).await) {
+        return Err(unavailable("too few of the old and new voters respond"));
+    }
+    for (id, info) in members.nodes().filter(|(id, _)| promoted.contains(id)) {
+        info!(member = %format!("{id:016x}"), info.address, "a member has caught up and votes");
     }
     log_change(node, members, Change::ReplaceAllVoters(voters)).await.map(drop)
 }
