@@ -210,6 +210,7 @@ fn warnings(status: &ClusterStatusResponse) -> Vec<String> {
         return vec!["the answering server is not a member of this cluster".to_string()];
     };
     let own_name = escape::text(&own.address);
+    let reference = median_clock(status).unwrap_or(own);
     let mut warnings = Vec::new();
     for member in &status.members {
         let name = escape::text(&member.address);
@@ -230,19 +231,44 @@ fn warnings(status: &ClusterStatusResponse) -> Vec<String> {
         if member.config_digest != 0 && member.config_digest != own.config_digest {
             warnings.push(format!("{name} has other tokens or tenants configured than {own_name}"));
         }
-        let offset_ms = member.clock_offset_ms;
+        let offset_ms = member.clock_offset_ms.saturating_sub(reference.clock_offset_ms);
         if offset_ms.unsigned_abs() > MAX_CLOCK_OFFSET_MS {
             let way = if offset_ms > 0 { "ahead of" } else { "behind" };
-            let ms = offset_ms.unsigned_abs();
-            warnings.push(format!("the clock of {name} is {ms} ms {way} that of {own_name}"));
+            let (ms, other) = (offset_ms.unsigned_abs(), escape::text(&reference.address));
+            warnings.push(format!("the clock of {name} is {ms} ms {way} that of {other}"));
         }
     }
     warnings
 }
 
+/// The member whose clock the others are compared with, because the responding member's may be the
+/// wrong one. Of two medians, one without a problem is preferred.
+fn median_clock(status: &ClusterStatusResponse) -> Option<&MemberStatus> {
+    let mut members = Vec::from_iter(status.members.iter().filter(|member| member.is_reachable));
+    members.sort_by_key(|member| member.clock_offset_ms);
+    let medians = members.get(members.len().checked_sub(1)? / 2..=members.len() / 2)?;
+    medians.iter().copied().min_by_key(|member| !member.problem.is_empty())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// If the responding member has the wrong clock, it is named and the others are not.
+    #[test]
+    fn only_the_outlying_clock_is_named() {
+        let member = |(member_id, clock_offset_ms)| MemberStatus {
+            member_id,
+            address: format!("db{member_id}:1"),
+            client_address: format!("db{member_id}:2"),
+            is_reachable: true,
+            clock_offset_ms,
+            ..MemberStatus::default()
+        };
+        let members = [(1, 0), (2, -5000), (3, -5002)].map(member).into();
+        let status = ClusterStatusResponse { member_id: 1, members, ..Default::default() };
+        assert_eq!(warnings(&status), ["the clock of db1:1 is 5000 ms ahead of that of db2:1"]);
+    }
 
     /// Members that are away, unwell, configured differently or have another time are named, and
     /// others are not.

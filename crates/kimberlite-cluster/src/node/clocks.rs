@@ -36,6 +36,18 @@ impl Node {
         }
     }
 
+    /// Why its clock is [`ClockState::Doubted`]. Only a majority can show that it is wrong.
+    pub(super) fn clock_doubt(&self) -> &'static str {
+        let offsets = offsets_ns(&self.observed().peers);
+        if offsets.is_empty() {
+            "it is waiting to hear from another member"
+        } else if is_outvoted(&offsets) {
+            "the other members' clocks do not agree with its own"
+        } else {
+            "it is waiting for a majority to agree on the time"
+        }
+    }
+
     /// Whether writes can be decided on. They wait while another member may still vouch for the
     /// clock; once most clocks have jumped, the engine refuses them and says why.
     pub(super) fn is_clock_settled(&self) -> bool {
@@ -56,7 +68,7 @@ pub(super) fn judge(node: &Node, clock_ns: i64, peers: &BTreeMap<u64, PeerReport
         // The last verdict stands, and ends by itself if the clock jumps.
         return;
     }
-    let offsets: Vec<i64> = peers.values().filter_map(|peer| peer.clock_offset_ns).collect();
+    let offsets = offsets_ns(peers);
     let mut observed = node.observed();
     let (was_wrong, agreed_ns) = (observed.is_clock_wrong, observed.agreed_clock_ns);
     let is_steady = |ns: i64| ns.abs_diff(clock_ns) <= MAX_CLOCK_OFFSET_NS.cast_unsigned();
@@ -65,9 +77,7 @@ pub(super) fn judge(node: &Node, clock_ns: i64, peers: &BTreeMap<u64, PeerReport
     observed.is_clock_wrong = is_wrong;
     observed.agreed_clock_ns = (!is_wrong).then_some(clock_ns);
     if is_wrong && !was_wrong {
-        error!(
-            "this member's clock is over a second off the others'; it will not lead until it is set"
-        );
+        error!("no majority confirms this member's clock to within a second; it will not lead");
     }
 }
 
@@ -83,15 +93,27 @@ pub(super) fn confirm(node: &Node, peers: &BTreeMap<u64, PeerReport>) {
     }
 }
 
+fn offsets_ns(peers: &BTreeMap<u64, PeerReport>) -> Vec<i64> {
+    peers.values().filter_map(|peer| peer.clock_offset_ns).collect()
+}
+
+/// How many other clocks are too far ahead, and how many too far behind.
+fn count_differing(offsets_ns: &[i64]) -> (usize, usize) {
+    let ahead = offsets_ns.iter().filter(|ns| **ns > MAX_CLOCK_OFFSET_NS).count();
+    (ahead, offsets_ns.iter().filter(|ns| **ns < -MAX_CLOCK_OFFSET_NS).count())
+}
+
+fn is_outvoted(offsets_ns: &[i64]) -> bool {
+    let (ahead, behind) = count_differing(offsets_ns);
+    ahead.max(behind) * 2 > offsets_ns.len() + 1
+}
+
 /// A clock is wrong if most of three or more are over a second ahead of it, or behind it, and else
 /// right if another agrees. Otherwise it stays as it was; one that has jumped was not right. Without
 /// a past, the clock that is ahead gives way, because it would bind all later times.
 fn is_clock_right(offsets_ns: &[i64], was_right: Option<bool>) -> bool {
-    let others = offsets_ns.len();
-    let ahead = offsets_ns.iter().filter(|ns| **ns > MAX_CLOCK_OFFSET_NS).count();
-    let behind = offsets_ns.iter().filter(|ns| **ns < -MAX_CLOCK_OFFSET_NS).count();
-    let is_outvoted = ahead.max(behind) * 2 > others + 1;
-    !is_outvoted && (ahead + behind < others || was_right.unwrap_or(behind <= ahead))
+    let (others, (ahead, behind)) = (offsets_ns.len(), count_differing(offsets_ns));
+    !is_outvoted(offsets_ns) && (ahead + behind < others || was_right.unwrap_or(behind <= ahead))
 }
 
 #[cfg(test)]
