@@ -6,10 +6,11 @@ use std::sync::Arc;
 use kimberlite_log::{EntryDraft, EntryKind, FolderKind, LogReader, MemberLog};
 use kimberlite_wire::Error;
 
-pub use crate::commit::member::{DecidedWrites, ForwardedWrite, MemberCommitter};
+pub use crate::commit::member::{DecidedWrites, ForwardedWrite, GroupSize, MemberCommitter};
 use crate::commit::{Decider, forwarding};
 use crate::engine::{self, Engine, EngineDatabase};
 use crate::options::EngineOptions;
+pub use crate::replica::Replica;
 use crate::response::BoxFuture;
 pub use crate::state::ClusterHistory;
 use crate::state::{AppliedState, EngineStateMachine};
@@ -72,6 +73,7 @@ pub fn open(options: &EngineOptions) -> Result<OpenMember, Error> {
     machine.publish(log.committed().min(log.last_index()));
     let decider = Decider::new(machine, options);
     let engine = Engine::around(&decider, options, log.log_id(), false, reader.clone());
+    engine.scrubber().load();
     Ok(OpenMember { engine, committer: MemberCommitter::new(decider), log, reader })
 }
 

@@ -13,6 +13,7 @@
 //! - [`MemberLog`] takes its place on a cluster's member, where entries are committed later.
 //! - [`LogReader`] reads the bytes of entries from any thread; [`LogIndex`] finds blocks.
 //! - [`RestoredLog`] and [`LogRepair`] write a whole log or single segments from a copy.
+//! - [`Scrubber`] finds latent damage in an open log, and [`DamagedRange`] repairs it in place.
 //! - [`Disk`] is what a log needs of a disk: [`FsDisk`], [`MemoryDisk`] and, with the feature
 //!   `test-disk`, a simulated disk that tears writes and fails.
 //!
@@ -36,6 +37,7 @@
 //! - `lock`: locked while the log is open.
 //! - `vote`: a member's id and vote. A single node refuses a folder with this file.
 //! - `integrity`: how far a member's log reached, and whether it may have lost entries.
+//! - `.scrub`: the scrub's progress and the known damage.
 //! - `set-aside-<repair>-<name>`: what a repair has taken out of the log.
 //! - `state-<index>`: the checkpoint at an entry.
 //! - `footer-<level>-<number>`: the index of a segment, or of sixteen footers of the level below.
@@ -51,6 +53,7 @@ mod errors;
 mod format;
 mod index;
 mod integrity;
+mod known_damage;
 mod member;
 mod options;
 pub mod os;
@@ -60,6 +63,7 @@ mod recovery;
 mod released;
 mod rewrite;
 mod scan;
+mod scrub;
 mod space;
 mod uncommitted;
 mod writer;
@@ -103,6 +107,9 @@ pub use recovery::salvage::{SalvageOptions, SalvageReport, SetAsideFile};
 pub use released::*;
 pub use rewrite::repair::{DamagedSegment, LogRepair, RewrittenSegment};
 pub use rewrite::restore::RestoredLog;
+pub use scrub::repair::{DamagedRange, LocateBlock};
+pub use scrub::scrubber::{ScrubStats, ScrubStep, Scrubber};
+pub use space::available::LogSpace;
 pub use writer::LogWriter;
 
 use disk::open_files::OpenFiles;

@@ -1,5 +1,6 @@
 //! What members answer: `0 | fields`, or `1 | error`.
 
+use kimberlite_log::LogSpace;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{Error, ErrorBody};
 use openraft::raft::{AppendEntriesResponse, VoteResponse};
@@ -45,6 +46,10 @@ pub(crate) struct Report {
     pub clock: ClockState,
     /// Why it should not lead; empty if it may.
     pub problem: String,
+    /// A digest of its token hashes; 0 from releases that do not send it.
+    pub token_digest: u64,
+    /// An index of its log, and the space after that entry; `None` from older releases.
+    pub space: Option<(u64, LogSpace)>,
 }
 
 /// What a member thinks of its clock.
@@ -72,6 +77,11 @@ impl Field for Report {
         self.has_room.put(out);
         (self.clock as u8).put(out);
         self.problem.put(out);
+        self.token_digest.put(out);
+        self.space.is_some().put(out);
+        if let Some((index, space)) = self.space {
+            [index, space.bytes, space.bytes_with_reserve].iter().for_each(|n| n.put(out));
+        }
     }
 
     fn take(reader: &mut Reader<'_>) -> Result<Report, DecodeError> {
@@ -93,8 +103,15 @@ impl Field for Report {
                 _ => ClockState::Doubted,
             },
             problem: reader.required("problem")?,
+            token_digest: reader.field("token_digest")?,
+            space: reader.field::<bool>("has_space")?.then(|| take_space(reader)).transpose()?,
         })
     }
+}
+
+fn take_space(reader: &mut Reader<'_>) -> Result<(u64, LogSpace), DecodeError> {
+    let (index, bytes) = (reader.required("index")?, reader.required("bytes")?);
+    Ok((index, LogSpace { bytes, bytes_with_reserve: reader.required("bytes_with_reserve")? }))
 }
 
 pub(crate) struct AppendReply(pub AppendEntriesResponse<RaftTypes>);

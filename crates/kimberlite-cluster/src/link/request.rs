@@ -57,6 +57,8 @@ pub(crate) struct RelayedWrite {
 pub(crate) enum Request {
     /// Answered with a `Report`, also by a server that is not a member yet.
     Describe,
+    /// Returns a `Report` with newly measured space. Older releases decode it as `Describe`.
+    MeasureSpace,
     /// With the highest index that the member has acknowledged to this leader. Older releases send
     /// no mark, and cannot send acknowledged entries again.
     Append(AppendEntriesRequest<RaftTypes>, u64, Option<HistoryMark>),
@@ -100,6 +102,7 @@ impl Request {
         to.member_id.put(out);
         match self {
             Request::Describe => out.push(1),
+            Request::MeasureSpace => true.put(kind(1, out)),
             Request::Append(append, acknowledged, mark) => {
                 put_append(append, kind(2, out));
                 acknowledged.put(out);
@@ -137,7 +140,10 @@ impl Request {
         let (cluster_id, member_id) =
             (reader.required("cluster_id")?, reader.required("member_id")?);
         let request = match (group, reader.required::<u8>("kind")?) {
-            (GROUP, 1) => Request::Describe,
+            (GROUP, 1) => match reader.field("measures_space")? {
+                true => Request::MeasureSpace,
+                false => Request::Describe,
+            },
             (GROUP, 2) => Request::Append(
                 take_append(reader)?,
                 reader.required("acknowledged")?,

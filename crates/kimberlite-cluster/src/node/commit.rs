@@ -13,8 +13,8 @@ use openraft::impls::ProgressResponder;
 use openraft::vote::leader_id_std::CommittedLeaderId;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::admission::Admission;
 use super::gathering::Gathering;
-use super::handover::give_way;
 use super::reads::confirm_term;
 use super::state::{Node, Role};
 use crate::environment::lock;
@@ -22,16 +22,11 @@ use crate::link::request::Request;
 use crate::types::Proposal;
 
 pub(super) async fn run(node: Arc<Node>) -> Error {
-    let mut gathering = Gathering::default();
+    let (mut gathering, mut admission) = (Gathering::default(), Admission::new());
     loop {
         poll_fn(|cx| lock(&node.committer).poll_waiting(cx, 1)).await;
-        let is_full = node.tail.lock().no_room.is_some();
         match node.role() {
-            // Another leader takes the writes that this one would refuse, once the role has followed.
-            Role::Leader { .. } if is_full && give_way(&node).await => {
-                sleep(node.options.heartbeat() / 10).await
-            }
-            Role::Leader { term } => match commit_group(&node, term).await {
+            Role::Leader { term } => match commit_group(&node, term, &mut admission).await {
                 Some((answered, waiting, took)) => {
                     gathering.wait(&node, answered, waiting, took).await
                 }
@@ -54,7 +49,13 @@ pub(super) async fn run(node: Arc<Node>) -> Error {
 
 /// Returns how many writes were answered, how many others wait, and how long it took. `None` if the
 /// writes that wait, if any are left, need another attempt.
-async fn commit_group(node: &Node, term: u64) -> Option<(usize, usize, Duration)> {
+async fn commit_group(
+    node: &Arc<Node>,
+    term: u64,
+    admission: &mut Admission,
+) -> Option<(usize, usize, Duration)> {
+    let group = lock(&node.committer).next_group();
+    let space = admission.space_for(node, term, group).await?;
     let mut epoch_term = node.proposer.lock().await;
     if node.role() != (Role::Leader { term }) || !node.is_clock_settled() {
         return None;
@@ -66,7 +67,7 @@ async fn commit_group(node: &Node, term: u64) -> Option<(usize, usize, Duration)
         node.is_clock_settled().then_some(())?;
     }
     let (started, position) = (Instant::now(), node.engine.position());
-    let (drafts, writes) = lock(&node.committer).decide(node.no_room().as_ref());
+    let (drafts, writes) = lock(&node.committer).decide_within(group, space, &admission.error);
     let count = drafts.len() as u64;
     // Mismatches, refusals and repeats log nothing, but were decided on a state that may be stale.
     let is_done = match count {

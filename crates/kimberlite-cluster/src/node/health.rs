@@ -1,10 +1,10 @@
 //! What is wrong with a member, and what it tells the others about itself.
 
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::Error;
 
 use super::state::Node;
+use crate::environment::unavailable;
 use crate::link::reply::{ClockState, Report};
-use crate::members::is_majority;
 
 impl Node {
     /// Whether the disk has kept a write waiting for so long that others must do without it.
@@ -15,7 +15,7 @@ impl Node {
 
     /// Why clients and members are better served by another leader, if they are.
     pub(crate) fn problem(&self) -> Option<&'static str> {
-        let is_full = self.tail.lock().no_room.is_some();
+        let is_full = self.tail.lock().is_full();
         let client_problem = self.observed().client_problem;
         if client_problem.is_some() {
             client_problem
@@ -28,25 +28,10 @@ impl Node {
         } else {
             match self.clock_state() {
                 ClockState::Right => None,
-                ClockState::Doubted => Some("the other members' clocks do not agree with its own"),
+                ClockState::Doubted => Some(self.clock_doubt()),
                 ClockState::Jumped => Some("its clock has jumped more than an hour ahead"),
             }
         }
-    }
-
-    /// Why only what may use the reserve is logged: this member's disk is full, or too many others.
-    pub(super) fn no_room(&self) -> Option<Error> {
-        let own = self.tail.lock().no_room.clone();
-        let observed = self.observed();
-        let is_full = |id| observed.peers.get(&id).is_some_and(|peer| !peer.report.has_room);
-        if own.is_some() || !observed.peers.keys().any(|id| is_full(*id)) {
-            return own;
-        }
-        let is_usable = |id| id == self.id || (observed.peers.contains_key(&id) && !is_full(id));
-        (!is_majority(self.members().membership(), is_usable)).then(|| {
-            let detail = "the disks of too many members are full; nothing was written: free space";
-            Error::new(ErrorCode::Storage, detail)
-        })
     }
 
     /// Whether the member that has sent this report has caught up.
@@ -54,9 +39,19 @@ impl Node {
         u128::from(report.lag_ms) <= self.options.max_lag().as_millis()
     }
 
+    /// A report whose space was measured after the call began.
+    pub(super) async fn measured_report(&self) -> Result<Report, Error> {
+        if self.is_disk_stalled() || self.tail.measure_space().await.is_err() {
+            return Err(unavailable("the member's disk does not respond"));
+        }
+        Ok(self.report())
+    }
+
     pub(crate) fn report(&self) -> Report {
-        let has_room = self.tail.lock().no_room.is_none();
+        let has_room = !self.tail.lock().is_full();
+        let space = Some(self.tail.lock().space());
         let config_digest = self.observed().config_digest;
+        let token_digest = self.observed().token_digest;
         Report {
             member_id: self.id,
             log_id: self.engine.log_id(),
@@ -68,7 +63,9 @@ impl Node {
             lag_ms: self.lag().map_or(u64::MAX, |lag| lag.as_millis() as u64),
             wall_ns: self.options.engine.clock.wall_ns(),
             config_digest,
+            token_digest,
             has_room,
+            space,
             clock: self.clock_state(),
             problem: self.recovery_problem().or(self.problem().map(Into::into)).unwrap_or_default(),
         }

@@ -4,9 +4,11 @@
 //! of an earlier entry is open; no answer from a state that a majority has not confirmed.
 
 pub(crate) mod accept_loss;
+mod admission;
 pub(crate) mod changes;
 mod clocks;
 mod commit;
+mod copies;
 mod divergence;
 mod gathering;
 pub(crate) mod handover;
@@ -20,3 +22,4 @@ pub(crate) mod serve;
 pub(crate) mod start;
 pub(crate) mod state;
 pub(crate) mod survey;
+pub(crate) mod verify;

@@ -174,6 +174,7 @@ async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8>
     };
     match request {
         Request::Describe => reply::encode(Ok(node.report())),
+        Request::MeasureSpace => reply::encode(node.measured_report().await),
         Request::Append(append, ..) => {
             reply::encode(raft.append_entries(append).await.map(AppendReply).map_err(ended))
         }

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use kimberlite_log::{EntryDraft, EntryKind, EntryLocation, LogEnd, LogEntry, Vote};
+use kimberlite_log::{EntryDraft, EntryKind, EntryLocation, LogEnd, LogEntry, LogSpace, Vote};
 use kimberlite_wire::{Error, ErrorCode};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
 use super::trust::{HistoryMark, Trust};
@@ -15,6 +15,8 @@ use crate::types::{LogId, UNPLACED, entry_bytes, log_id};
 
 /// Applied entries are dropped beyond this. Members that are further behind get theirs from disk.
 const KEPT_BYTES: usize = 32 << 20;
+/// A disk with less space than this for appends is reported as full.
+const FULL_BELOW_BYTES: u64 = 1 << 20;
 
 /// What the tasks of a member share about its log.
 #[derive(Debug)]
@@ -22,6 +24,8 @@ pub(crate) struct Tail {
     state: Mutex<TailState>,
     /// Notified when entries are durable, and when the writer ends.
     written: Notify,
+    /// Wakes the writer for [`TailState::space_waiters`].
+    pub(super) space_wanted: Notify,
 }
 
 #[derive(Debug)]
@@ -40,6 +44,10 @@ pub(crate) struct TailState {
     pub writing_since: Option<Instant>,
     /// Set while the disk is so full that the reserve is in use.
     pub no_room: Option<Error>,
+    /// The last durable index when the space was measured, and the result.
+    pub(super) measured_space: (u64, LogSpace),
+    /// Notified after the next measurement.
+    pub(super) space_waiters: Vec<oneshot::Sender<()>>,
     /// Why nothing more is written.
     pub ended: Option<Error>,
 }
@@ -48,6 +56,8 @@ pub(crate) struct TailState {
 struct TailEntry {
     entry: LogEntry,
     end: LogEnd,
+    /// [`TailState::added_bytes`] once it was added.
+    added_bytes: u64,
     /// Known once it is durable.
     location: Option<EntryLocation>,
     /// The engine's history digest, once it is applied.
@@ -69,10 +79,17 @@ impl Tail {
         vote: Vote,
         segment_bytes: u64,
     ) -> Tail {
-        let zero = TailEntry { entry: entry_zero(), end: LogEnd::START, location: None, digest: 0 };
+        let zero = TailEntry {
+            entry: entry_zero(),
+            end: LogEnd::START,
+            added_bytes: 0,
+            location: None,
+            digest: 0,
+        };
         let stored = stored.into_iter().map(|(entry, location)| TailEntry {
             entry,
             end: LogEnd::of(location),
+            added_bytes: 0,
             location: Some(location),
             digest,
         });
@@ -88,9 +105,11 @@ impl Tail {
             vote,
             writing_since: None,
             no_room: None,
+            measured_space: (applied, LogSpace::UNLIMITED),
+            space_waiters: Vec::new(),
             ended: None,
         };
-        Tail { state: Mutex::new(state), written: Notify::new() }
+        Tail { state: Mutex::new(state), written: Notify::new(), space_wanted: Notify::new() }
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, TailState> {
@@ -107,6 +126,14 @@ impl Tail {
             }
         }
         self.written.notify_waiters();
+    }
+
+    /// Asks the writer to update [`TailState::space`]; the result completes when it has.
+    pub(crate) fn measure_space(&self) -> oneshot::Receiver<()> {
+        let (sender, measured) = oneshot::channel();
+        self.lock().space_waiters.push(sender);
+        self.space_wanted.notify_one();
+        measured
     }
 
     /// Notes that nothing more is written; the first reason stays.
@@ -199,6 +226,22 @@ impl TailState {
         Some(HistoryMark { last, applied, digest: self.digest_at(applied)? })
     }
 
+    /// An index, and the space after that entry as of the last measurement.
+    pub(crate) fn space(&self) -> (u64, LogSpace) {
+        let (index, space) = self.measured_space;
+        (index, if self.no_room.is_some() { LogSpace { bytes: 0, ..space } } else { space })
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.space().1.bytes < FULL_BELOW_BYTES
+    }
+
+    /// The size of the entries that were added after this one, as far as the tail holds them.
+    pub(crate) fn bytes_after(&self, index: u64) -> u64 {
+        let kept = self.entries.get(index.saturating_sub(self.first_index()) as usize);
+        kept.map_or(0, |kept| self.back().added_bytes - kept.added_bytes)
+    }
+
     /// The entries of a range that the tail holds.
     pub(crate) fn range(&self, indexes: Range<u64>) -> impl Iterator<Item = &LogEntry> {
         let place = |index: u64| {
@@ -221,7 +264,9 @@ impl TailState {
         let end = last.end.after(&entry);
         self.bytes += entry_bytes(&entry.draft);
         self.added_bytes += entry_bytes(&entry.draft) as u64;
-        self.entries.push_back(TailEntry { entry: entry.clone(), end, location: None, digest: 0 });
+        let added_bytes = self.added_bytes;
+        let kept = TailEntry { entry: entry.clone(), end, added_bytes, location: None, digest: 0 };
+        self.entries.push_back(kept);
         entry
     }
 

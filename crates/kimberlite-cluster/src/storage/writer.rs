@@ -15,7 +15,7 @@ use super::tail::Tail;
 use crate::environment::{Environment, run_blocking};
 use crate::types::RaftTypes;
 
-/// How often an idle log learns what is committed, and a full one looks for room.
+/// How often an idle log learns what is committed, and any log measures its space.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause between attempts to write to a full disk.
 const FULL_DISK_PAUSE: Duration = Duration::from_millis(100);
@@ -40,6 +40,8 @@ pub(crate) struct LogWriterTask {
     callbacks: Vec<IOFlushed<RaftTypes>>,
     /// Whether nothing was appended since the last maintenance.
     is_idle: bool,
+    /// Whether the disk was last logged as full.
+    was_full: bool,
 }
 
 impl LogWriterTask {
@@ -58,6 +60,7 @@ impl LogWriterTask {
             entries,
             callbacks,
             is_idle: false,
+            was_full: false,
         }
     }
 
@@ -89,6 +92,12 @@ impl LogWriterTask {
                 _ = maintenance.tick() => self.maintain().await?,
                 count = commands.recv_many(&mut taken, MAX_COMMANDS) => if count == 0 {
                     return Err(stopped());
+                },
+                // Any step measures the space, so a write may have done it already.
+                () = self.tail.space_wanted.notified() => {
+                    if !self.tail.lock().space_waiters.is_empty() {
+                        self.insist(|_| Ok(())).await?;
+                    }
                 }
             }
             for command in taken.drain(..) {
@@ -146,6 +155,7 @@ impl LogWriterTask {
         if std::mem::replace(&mut self.is_idle, true) {
             self.attempt(MemberLog::store_committed).await??;
         }
+        drop(self.tail.measure_space());
         let no_room = self.attempt(MemberLog::check_room).await?.err();
         self.tail.lock().writing_since = None;
         self.note_room(no_room);
@@ -190,8 +200,17 @@ impl LogWriterTask {
         step: impl FnOnce(&mut MemberLog) -> Result<T, Error> + Send + 'static,
     ) -> Result<Result<T, Error>, Error> {
         let (mut log, applied) = (self.log.take().ok_or_else(stopped)?, self.tail.lock().applied);
-        let work = move || (log.commit_upto(applied).and_then(|()| step(&mut log)), log);
-        let (result, log) = run_blocking(&*self.environment, work).await?;
+        let waiters = std::mem::take(&mut self.tail.lock().space_waiters);
+        let must_measure = !waiters.is_empty();
+        let work = move || {
+            let result = log.commit_upto(applied).and_then(|()| step(&mut log));
+            (result, must_measure.then(|| log.measure_space()), log)
+        };
+        let (result, space, log) = run_blocking(&*self.environment, work).await?;
+        if let Some(space) = space {
+            self.tail.lock().measured_space = (log.last_index(), space);
+            waiters.into_iter().for_each(|waiter| _ = waiter.send(()));
+        }
         let has_failed = self.log.insert(log).failure().is_some();
         match result {
             Err(error) if has_failed || error.code != ErrorCode::Storage => Err(error),
@@ -199,11 +218,13 @@ impl LogWriterTask {
         }
     }
 
-    fn note_room(&self, no_room: Option<Error>) {
-        let before = std::mem::replace(&mut self.tail.lock().no_room, no_room.clone());
-        match (before, no_room) {
-            (None, Some(error)) => tracing::error!(%error, "this member's disk is full"),
-            (Some(_), None) => tracing::warn!("this member's disk has room again"),
+    fn note_room(&mut self, no_room: Option<Error>) {
+        let error = no_room.as_ref().map(Error::to_string);
+        self.tail.lock().no_room = no_room;
+        let is_full = self.tail.lock().is_full();
+        match (std::mem::replace(&mut self.was_full, is_full), is_full) {
+            (false, true) => tracing::error!(error, "this member's disk is full"),
+            (true, false) => tracing::warn!("this member's disk has room again"),
             _ => {}
         }
     }

@@ -21,8 +21,8 @@ use crate::trace::{count, lock, now};
 
 pub const STREAMS: [(&str, DataClass); 3] =
     [("orders", DataClass::NonPhi), ("charts", DataClass::Phi), ("ledger", DataClass::NonPhi)];
-const ORDERS: usize = 0;
-const CHARTS: usize = 1;
+pub const ORDERS: usize = 0;
+pub const CHARTS: usize = 1;
 /// Appends to it name their offset.
 const LEDGER: usize = 2;
 

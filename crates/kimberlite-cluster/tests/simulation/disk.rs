@@ -134,6 +134,10 @@ impl Disk for SimulatedDisk {
         self.faulty.remove(name)
     }
 
+    fn free_bytes(&self) -> Option<u64> {
+        self.faulty.free_bytes()
+    }
+
     fn sync_names(&self) -> io::Result<()> {
         self.before(Operation::Any);
         self.faulty.sync_names()

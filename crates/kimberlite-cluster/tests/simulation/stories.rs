@@ -12,7 +12,9 @@ use kimberlite_wire::{
 use crate::connection::{Connection, TENANT};
 use crate::machine::{ELECTION_MS, address};
 use crate::network::Cut;
+use crate::operation_stories;
 use crate::recovery_stories;
+use crate::repair_stories;
 use crate::run::{SETTLING_MS, wait_for_append};
 use crate::trace::now;
 use crate::world::World;
@@ -20,7 +22,21 @@ use crate::world::World;
 /// It gets the numbers of the leader and of the two followers.
 type Story = fn(&mut World, [usize; 3]);
 
-pub const ALL: [(&str, Story); 10] = [
+pub const ALL: [(&str, Story); 21] = [
+    ("full disks keep their reserve", operation_stories::full_disks_keep_their_reserve),
+    ("a large append notices a full disk", operation_stories::a_large_append_notices_a_full_disk),
+    ("a spent reserve leaves a leader", operation_stories::a_spent_reserve_leaves_a_leader),
+    ("only an outvoted clock is blamed", operation_stories::only_an_outvoted_clock_is_blamed),
+    ("a removal notices a crash", operation_stories::a_removal_notices_a_crash),
+    ("a promotion notices a crash", operation_stories::a_promotion_notices_a_crash),
+    ("the scrub heals every member", repair_stories::the_scrub_heals_every_member),
+    ("a member joins two damaged ones", repair_stories::a_member_joins_two_damaged_ones),
+    ("a member joins two unrepairable ones", repair_stories::a_member_joins_two_unrepairable_ones),
+    (
+        "damage stays known until a copy returns",
+        repair_stories::damage_stays_known_until_a_copy_returns,
+    ),
+    ("verify covers every member", repair_stories::verify_covers_every_member),
     ("a full leader hands over", a_full_leader_hands_over),
     ("a clock that was set right waits", a_clock_that_was_set_right_waits),
     ("the only copy is awaited", recovery_stories::the_only_copy_is_awaited),
@@ -61,7 +77,7 @@ pub fn leads(world: &World, machine: usize) -> bool {
     member.is_some_and(|member| matches!(*member.role().borrow(), Role::Leader { .. }))
 }
 
-fn set_clock(world: &World, machine: usize, ahead_ms: i64) {
+pub fn set_clock(world: &World, machine: usize, ahead_ms: i64) {
     world.machines[machine].clock.ahead_ms.store(ahead_ms, Ordering::Relaxed);
 }
 
@@ -72,7 +88,7 @@ pub fn problem(world: &World, asked: usize, machine: usize) -> String {
 }
 
 /// Creates a new stream; CLOSED if no answer comes.
-fn write(world: &mut World, machine: usize) -> Result<(), Error> {
+pub fn write(world: &mut World, machine: usize) -> Result<(), Error> {
     let (name, data_class) = (format!("s{}", now()), DataClass::NonPhi.number());
     let connection = Connection::new(world.machines[machine].server().unwrap(), "writer");
     let request = Request::CreateStream(CreateStreamRequest { name, data_class });
@@ -80,7 +96,12 @@ fn write(world: &mut World, machine: usize) -> Result<(), Error> {
 }
 
 /// Waits for the answer, however long it takes.
-fn change(world: &mut World, asked: usize, action: ClusterChange, of: usize) -> Result<(), Error> {
+pub fn change(
+    world: &mut World,
+    asked: usize,
+    action: ClusterChange,
+    of: usize,
+) -> Result<(), Error> {
     let server = world.machines[asked].server().unwrap();
     let caller =
         server.member.engine().caller("operator", TENANT, kimberlite_wire::Role::Admin, true);

@@ -30,6 +30,7 @@ impl CommitGroup<'_> {
             }));
         }
         self.check_stream_count(tenant_id)?;
+        self.check_space()?;
         *self.staged.more_streams.entry(tenant_id).or_default() += 1;
         let stream_id = self.next_stream_id();
         let name = name.to_string();
@@ -115,6 +116,7 @@ impl CommitGroup<'_> {
             let response = CreateTenantResponse { created: false, position };
             return Ok(Response::CreateTenant(response));
         }
+        self.check_space()?;
         let audit_stream_id = self.next_stream_id();
         let position = self.push_command(&Command::CreateTenant { tenant_id, audit_stream_id });
         self.staged.tenants.insert(tenant_id, StagedTenant::Created { audit_stream_id, position });

@@ -86,6 +86,7 @@ impl CommitGroup<'_> {
         appends: &[StreamEvents],
         first_offset: u64,
     ) -> Result<AppendOutcome, Error> {
+        self.check_space()?;
         // Both may add commands, which end the current entry.
         if request.producer_id != 0 {
             self.make_room_for_outcome(request)?;

@@ -6,12 +6,12 @@ use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use kimberlite_log::{EntryDraft, EntryLocation, LogWriter, StateMachine};
+use kimberlite_log::{EntryDraft, EntryLocation, LogSpace, LogWriter, StateMachine};
 use kimberlite_wire::{Error, ErrorCode, Response};
 
 use super::decider::{DecidedJob, Decider, apply_entry};
 use super::failures::CommitFailures;
-use super::sequencer::{CommitGroup, NextEntry};
+use super::sequencer::{CommitGroup, NextEntry, SpaceLimit};
 use crate::errors;
 use crate::queue::{CommitJob, CommitQueue, CommitResult, Wakeup};
 use crate::state::{EngineStateMachine, SINGLE_NODE_TERM};
@@ -161,7 +161,7 @@ impl Committer {
         };
         let now = Instant::now();
         let buffer = std::mem::take(&mut self.spare_buffer);
-        let (drafts, next_entry, decided) = self.decider.decide(waiting, next_entry, buffer);
+        let (drafts, next_entry, decided) = self.decider.decide(waiting, next_entry, buffer, None);
         self.last_group = decided.len();
         let had_failed = self.writer.failure().is_some();
         match self.write(drafts, next_entry, false) {
@@ -205,8 +205,11 @@ impl Committer {
     /// own, and refuses all others. If the write itself failed (`is_unknown`), refused appends may
     /// have happened all the same; otherwise nothing of them was written.
     fn commit_reserved(&mut self, decided: Vec<DecidedJob>, error: &Error, is_unknown: bool) {
-        let (again, refused): (Vec<_>, Vec<_>) =
+        let (again, mut refused): (Vec<_>, Vec<_>) =
             decided.into_iter().partition(|(job, _)| job.may_use_reserve());
+        if !is_unknown {
+            refused = self.reply_without_entries(refused, error);
+        }
         // A read-only log refuses every group, which is no failure.
         if error.code != ErrorCode::PermissionDenied
             && let Some(refused) = self.failures.begin_or_continue(refused.len(), Instant::now())
@@ -239,10 +242,27 @@ impl Committer {
         }
     }
 
-    /// Replies to those whose entries are in the log although their group was refused, because the
-    /// disk became full in the middle of it; returns the others.
+    /// Replies to the jobs of a rejected group that need no entry; returns the others.
+    fn reply_without_entries(&self, decided: Vec<DecidedJob>, error: &Error) -> Vec<DecidedJob> {
+        let Ok(next_entry) = self.next_entry() else { return decided };
+        let mut group = CommitGroup::new(&self.decider.machine, next_entry, Vec::new());
+        let mut limit = SpaceLimit { left: LogSpace { bytes: 0, bytes_with_reserve: 0 }, error };
+        let decide = |(job, _): DecidedJob| {
+            let result = group.add_within(&job, &mut limit);
+            (job, result)
+        };
+        let needs_entry =
+            |job: &DecidedJob| job.1.as_ref().is_err_and(|e| e.detail == error.detail);
+        let (rest, done): (Vec<_>, Vec<_>) = decided.into_iter().map(decide).partition(needs_entry);
+        drop(group);
+        self.decider.reply(done);
+        rest
+    }
+
+    /// Replies to the jobs of a rejected group whose entries are in the log, from an earlier group
+    /// or because the disk became full in the middle of this one; returns the others.
     fn reply_durable(&self, decided: Vec<DecidedJob>) -> Vec<DecidedJob> {
-        let last = self.writer.durable_prefix().last().map_or(0, |location| location.index);
+        let last = self.decider.machine.applied.position();
         let is_durable = |result: &CommitResult| match result {
             Ok(Some(response)) => position_of(response).is_some_and(|position| position <= last),
             _ => false,

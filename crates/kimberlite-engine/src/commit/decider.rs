@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use kimberlite_log::{ENTRY_HEADER_BYTES, EntryDraft, EntryLocation, REQUEST_ROW_BYTES};
 use kimberlite_wire::{Error, ErrorCode};
 
-use super::sequencer::{CommitGroup, NextEntry};
+use super::sequencer::{CommitGroup, NextEntry, SpaceLimit};
 use crate::audit::AuditRecorder;
 use crate::clock::CommitClock;
 use crate::options::EngineOptions;
@@ -69,6 +69,7 @@ impl Decider {
         waiting: &mut VecDeque<CommitJob>,
         next_entry: NextEntry,
         buffer: Vec<u8>,
+        mut limit: Option<SpaceLimit<'_>>,
     ) -> (Vec<EntryDraft>, NextEntry, Vec<DecidedJob>) {
         let now = Instant::now();
         let mut decided = Vec::with_capacity(waiting.len());
@@ -79,7 +80,10 @@ impl Decider {
                 job.reply.send(Err(deadline_passed()));
                 continue;
             }
-            let result = group.add(&job.operation);
+            let result = match &mut limit {
+                Some(limit) => group.add_within(&job, limit),
+                None => group.add(&job.operation),
+            };
             decided.push((job, result));
         }
         let (drafts, next_entry) = group.finish();

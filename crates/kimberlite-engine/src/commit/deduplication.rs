@@ -23,6 +23,7 @@ impl CommitGroup<'_> {
     pub(super) fn open_producer(&mut self, caller: &Caller) -> Result<Response, Error> {
         let tenant_id = caller.tenant_id();
         self.check_tenant(tenant_id)?;
+        self.check_space()?;
         self.make_room_for_producer(tenant_id)?;
         self.staged.last_producer_id += 1;
         let producer_id = self.staged.last_producer_id;

@@ -7,12 +7,12 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use kimberlite_log::{EntryDraft, EntryLocation, LogEntry, MemberLog, StateMachine};
+use kimberlite_log::{EntryDraft, EntryLocation, LogEntry, LogSpace, MemberLog, StateMachine};
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::decider::{DecidedJob, Decider, apply_entry};
 use super::forwarding;
-use super::sequencer::NextEntry;
+use super::sequencer::{GROUP_BYTES, NextEntry, SpaceLimit};
 use crate::caller::Caller;
 use crate::queue::CommitJob;
 use crate::state::ClusterHistory;
@@ -30,6 +30,16 @@ pub struct MemberCommitter {
 /// Writes whose results hold once the entries that were decided with them are applied.
 #[derive(Debug)]
 pub struct DecidedWrites(Vec<DecidedJob>);
+
+/// The log space that a group of waiting writes needs.
+#[derive(Clone, Copy, Debug)]
+pub struct GroupSize {
+    /// The estimated size of its entries.
+    pub bytes: u64,
+    /// Whether all of them may use the reserve.
+    pub may_use_reserve: bool,
+    writes: usize,
+}
 
 /// A write that only the leader can make.
 #[derive(Debug)]
@@ -92,11 +102,53 @@ impl MemberCommitter {
         !self.waiting.is_empty() || self.decider.queue.bytes() > 0
     }
 
+    /// The size of the next group.
+    pub fn next_group(&mut self) -> GroupSize {
+        self.decider.queue.take_more(&mut self.waiting);
+        self.group_upto(GROUP_BYTES as u64)
+    }
+
+    /// The first write is included even if it exceeds `max_bytes`.
+    fn group_upto(&self, max_bytes: u64) -> GroupSize {
+        let mut size = GroupSize { bytes: 0, may_use_reserve: true, writes: 0 };
+        for job in &self.waiting {
+            let bytes = size.bytes + job.bytes() as u64;
+            if size.writes > 0 && bytes > max_bytes {
+                break;
+            }
+            let may_use_reserve = size.may_use_reserve && job.may_use_reserve();
+            size = GroupSize { bytes, may_use_reserve, writes: size.writes + 1 };
+        }
+        size
+    }
+
     /// Decides on as many writes as one group holds. The last applied entry must be the last of the
     /// log, in an epoch that this member has begun. While disks are full, `no_room` is the error of
-    /// the writes that may not use the reserve.
+    /// the writes that need an entry and may not use the reserve.
     pub fn decide(&mut self, no_room: Option<&Error>) -> (Vec<EntryDraft>, DecidedWrites) {
-        self.decider.queue.take_more(&mut self.waiting);
+        let size = self.next_group();
+        self.decide_group(
+            size,
+            no_room.map(|error| SpaceLimit { left: LogSpace::RESERVE_ONLY, error }),
+        )
+    }
+
+    /// Like [`MemberCommitter::decide`], for a group from [`MemberCommitter::next_group`]. Writes
+    /// whose entries exceed `space` get `error`.
+    pub fn decide_within(
+        &mut self,
+        size: GroupSize,
+        space: LogSpace,
+        error: &Error,
+    ) -> (Vec<EntryDraft>, DecidedWrites) {
+        self.decide_group(size, Some(SpaceLimit { left: space, error }))
+    }
+
+    fn decide_group(
+        &mut self,
+        size: GroupSize,
+        limit: Option<SpaceLimit<'_>>,
+    ) -> (Vec<EntryDraft>, DecidedWrites) {
         if !self.turned_away.is_empty() {
             let why = "an earlier append of this connection was turned away; connect again";
             let error = Error::new(ErrorCode::ClusterUnavailable, why);
@@ -105,17 +157,16 @@ impl MemberCommitter {
             self.refuse_if(&error, |job| appender(job).is_some_and(is_late));
             self.turned_away = turned_away;
         }
-        if let Some(error) = no_room {
-            self.refuse_if(error, |job| !job.may_use_reserve());
-        }
         let machine = &self.decider.machine;
         match self.decider.clock.commit_ns(machine.applied.last_timestamp_ns()) {
             Ok(timestamp_ns) => {
                 let (epoch, ordinal) = (Some(machine.sequence.epoch), machine.sequence.ordinal);
                 let index = machine.applied.position() + 1;
                 let next_entry = NextEntry { index, epoch, ordinal, timestamp_ns };
+                let mut later = self.waiting.split_off(self.group_upto(size.bytes).writes);
                 let (drafts, _, decided) =
-                    self.decider.decide(&mut self.waiting, next_entry, vec![]);
+                    self.decider.decide(&mut self.waiting, next_entry, vec![], limit);
+                self.waiting.append(&mut later);
                 (drafts, DecidedWrites(decided))
             }
             Err(error) => {

@@ -46,6 +46,7 @@ impl CommitGroup<'_> {
             }
         };
         self.check_reader_count(caller.tenant_id(), name)?;
+        self.check_space()?;
         let streams = EventFilter { types: Vec::new(), subjects: Vec::new(), ..filter.clone() };
         let principal = caller.principal().to_string();
         let record = ReaderRecord { principal, owner: *owner, place, streams };
@@ -67,6 +68,7 @@ impl CommitGroup<'_> {
         };
         check_position("the place's position", place.position, self.decided_position())?;
         if *release || *place > record.place {
+            self.check_space()?;
             let (owner, place) = (if *release { 0 } else { *owner }, record.place.max(*place));
             self.set_reader(caller, name, Some(ReaderRecord { owner, place, ..record }));
         } else if let Some(tenant) = self.catalogue.tenant(caller.tenant_id()) {

@@ -6,17 +6,17 @@
 
 use std::collections::hash_map::Entry;
 
-use kimberlite_log::{EntryDraft, EntryKind, RequestRow};
+use kimberlite_log::{EntryDraft, EntryKind, LogSpace, RequestRow};
 use kimberlite_wire::block::BlockWriter;
 use kimberlite_wire::{Error, EventBatch};
 
 use super::staged::{BlockSink, StagedChanges, StagedStream, StagedTenant};
-use crate::queue::{AppendEvents, CommitResult, WriteOperation};
+use crate::queue::{AppendEvents, CommitJob, CommitResult, WriteOperation};
 use crate::state::{Catalogue, Command, EngineStateMachine, Producers, tenant_not_found};
 use crate::sync::RwLockReadGuard;
 
 /// A group that has reached this many bytes of blocks takes no more operations.
-const GROUP_BYTES: usize = 8 << 20;
+pub(super) const GROUP_BYTES: usize = 8 << 20;
 /// A group that has reached this many operations takes no more.
 const GROUP_OPERATIONS: usize = 65_536;
 
@@ -30,6 +30,13 @@ pub(super) struct NextEntry {
     pub(super) ordinal: u64,
     /// The time of all entries of the group.
     pub(super) timestamp_ns: u64,
+}
+
+/// The log space that a group may use.
+pub(super) struct SpaceLimit<'a> {
+    pub(super) left: LogSpace,
+    /// The result of operations whose entries do not fit.
+    pub(super) error: &'a Error,
 }
 
 /// A group of operations that one write makes durable.
@@ -47,6 +54,8 @@ pub(super) struct CommitGroup<'a> {
     sink: BlockSink,
     pub(super) bytes: usize,
     operations: usize,
+    /// Set while the current operation must not add an entry.
+    no_space: Option<Error>,
 }
 
 impl<'a> CommitGroup<'a> {
@@ -74,6 +83,7 @@ impl<'a> CommitGroup<'a> {
             sink: BlockSink::new(buffer, next_entry.timestamp_ns),
             bytes: 0,
             operations: 0,
+            no_space: None,
         }
     }
 
@@ -86,6 +96,29 @@ impl<'a> CommitGroup<'a> {
     pub(super) fn finish(mut self) -> (Vec<EntryDraft>, NextEntry) {
         self.finish_append_entry();
         (self.drafts, self.next_entry)
+    }
+
+    /// Like [`CommitGroup::add`], within a limit. A job that needs no entry, such as a retry, gets
+    /// its usual result even if no space is left.
+    pub(super) fn add_within(
+        &mut self,
+        job: &CommitJob,
+        limit: &mut SpaceLimit<'_>,
+    ) -> CommitResult {
+        let bytes = job.bytes() as u64;
+        let fits = limit.left.holds(bytes, job.may_use_reserve());
+        self.no_space = (!fits).then(|| limit.error.clone().without_effect());
+        let result = self.add(&job.operation);
+        self.no_space = None;
+        if fits && result.is_ok() {
+            limit.left = limit.left.after(bytes);
+        }
+        result
+    }
+
+    /// Every operation calls this before it stages its first change.
+    pub(super) fn check_space(&self) -> Result<(), Error> {
+        self.no_space.clone().map_or(Ok(()), Err)
     }
 
     /// Decides on an operation. The result holds once the group's entries are durable.
@@ -109,10 +142,12 @@ impl<'a> CommitGroup<'a> {
                 self.audit(*tenant_id, events).map(|()| None)
             }
             WriteOperation::PassTime { timestamp_ns } => {
+                self.check_space()?;
                 self.pass_time(*timestamp_ns);
                 Ok(None)
             }
             WriteOperation::ExpireProducers => {
+                self.check_space()?;
                 self.expire_idle_producers();
                 Ok(None)
             }
@@ -172,6 +207,7 @@ impl<'a> CommitGroup<'a> {
             Some(StagedTenant::Deleted { .. }) => return Err(tenant_not_found(tenant_id)),
             None => self.catalogue.live(tenant_id)?.audit.identity.stream_id,
         };
+        self.check_space()?;
         self.entry_index();
         if self.stream(stream_id).is_some() {
             self.add_events(

@@ -11,6 +11,7 @@ mod damage;
 mod defects;
 mod exactly_once;
 mod follow_model;
+mod full_disk;
 mod gated_disk;
 mod later_fields;
 mod matrix;

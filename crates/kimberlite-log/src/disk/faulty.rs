@@ -497,6 +497,11 @@ impl Disk for FaultyDisk {
         Ok(())
     }
 
+    fn free_bytes(&self) -> Option<u64> {
+        let state = self.state();
+        state.capacity.map(|capacity| capacity.saturating_sub(state.used()))
+    }
+
     fn preparing(&self) -> Preallocation {
         self.preallocation()
     }

@@ -165,6 +165,12 @@ impl Disk for FsDisk {
         sync_folder(&self.folder)
     }
 
+    fn free_bytes(&self) -> Option<u64> {
+        // A FUSE file system without statistics reports a size of zero.
+        let space = os::disk_space(&self.folder).ok().filter(|space| space.total_bytes > 0)?;
+        Some(space.free_bytes)
+    }
+
     fn preparing(&self) -> Preallocation {
         self.preallocation()
     }

@@ -52,6 +52,11 @@ pub trait Disk: Send + Sync + Debug {
     /// Makes earlier creations, renames and removals durable.
     fn sync_names(&self) -> io::Result<()>;
 
+    /// By how many bytes its files can still grow; `None` if that is unknown or unlimited.
+    fn free_bytes(&self) -> Option<u64> {
+        None
+    }
+
     /// How segments are filled with zeroes before they are written to.
     fn preallocation(&self) -> Preallocation {
         #[allow(deprecated)]

@@ -20,6 +20,7 @@ use crate::integrity::{IntegrityFile, LogIntegrity};
 use crate::options::LogOptions;
 use crate::reader::LogReader;
 use crate::recovery;
+use crate::space::available::LogSpace;
 use crate::space::segment::WritableSegment;
 use crate::uncommitted::UncommittedTail;
 use crate::writer::LogWriter;
@@ -204,6 +205,11 @@ impl MemberLog {
         reserved.map_err(|error| self.writer.refuse(error))
     }
 
+    /// Measures how much it can store after its last entry.
+    pub fn measure_space(&mut self) -> LogSpace {
+        self.writer.allocator.measure(&self.writer.active)
+    }
+
     /// The last vote that was saved.
     pub fn vote(&self) -> Vote {
         self.vote_file.record.vote
@@ -247,7 +253,15 @@ impl MemberLog {
                 vote.candidate, saved.candidate
             )));
         }
-        self.vote_file.save(vote).map_err(|error| self.writer.fail(error))
+        let mut result = self.vote_file.save(vote);
+        // A copy-on-write file system needs free space even to overwrite.
+        if result.is_err()
+            && self.measure_space().bytes == 0
+            && self.writer.allocator.release_reserve()
+        {
+            result = self.vote_file.save(vote);
+        }
+        result.map_err(|error| self.writer.fail(error))
     }
 
     /// Makes entries durable, with one sync for those of one term and segment, and returns their
@@ -323,6 +337,7 @@ impl MemberLog {
                 self.writer.complete_segment(summary);
                 self.writer.allocator.index_segments();
             }
+            self.writer.publish_committed_end();
         }
         Ok(())
     }

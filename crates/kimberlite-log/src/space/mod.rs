@@ -2,6 +2,7 @@
 //! writer asks the [`SegmentAllocator`] before it writes a group, so a full disk is noticed while
 //! nothing is half done. Segments are filled with zeroes in the thread `kimberlite-prepare`.
 
+pub(crate) mod available;
 pub(crate) mod fill;
 pub(crate) mod preparer;
 pub(crate) mod repairs;
@@ -20,6 +21,7 @@ use crate::format::file_names;
 use crate::format::segment_summary::SegmentSummary;
 use crate::index::segment_indexer::SegmentIndexer;
 use crate::options::LogOptions;
+use available::LogSpace;
 use fill::{fill_ahead, is_blank, zero_fill};
 use preparer::{SegmentPreparer, SpareSegment, create_spare};
 use repairs::{Repair, Repairs};
@@ -59,6 +61,8 @@ pub(crate) struct SegmentAllocator {
     next: VecDeque<WritableSegment>,
     last_number: u64,
     last_size: u64,
+    /// Whether the last measurement found too little space to fill a segment in advance.
+    is_low: bool,
     reserve: Option<Arc<dyn DiskFile>>,
     /// Runs before anything else is written.
     pub(crate) repairs: Repairs,
@@ -109,6 +113,7 @@ impl SegmentAllocator {
             next,
             last_number,
             last_size,
+            is_low: false,
             reserve,
             repairs,
         }
@@ -152,7 +157,7 @@ impl SegmentAllocator {
     /// until the active segment is full; one of large groups needs the next segment when it is half
     /// full.
     pub(crate) fn prepare_ahead(&mut self, active: &WritableSegment, group_bytes: u64) {
-        if self.preallocation != Preallocation::Background || !self.next.is_empty() {
+        if self.preallocation != Preallocation::Background || !self.next.is_empty() || self.is_low {
             return;
         }
         let size = next_segment_size(&self.options, active.size);
@@ -170,6 +175,17 @@ impl SegmentAllocator {
             self.requested = target;
             self.preparer.fill_upto(target, size);
         }
+    }
+
+    /// Measures the space of a member's log. While it is low, the next segment is not filled in
+    /// advance, because the active one may need that space first.
+    pub(crate) fn measure(&mut self, active: &WritableSegment) -> LogSpace {
+        let Some(free) = self.files.disk().free_bytes() else { return LogSpace::UNLIMITED };
+        self.is_low = free / 2 < self.options.segment_bytes;
+        let reserve = self.reserve.as_ref().and_then(|file| file.len().ok()).unwrap_or(0);
+        let planned = planned_segment_size(&self.options, active.number);
+        let allocated = active.file.len().unwrap_or(0).min(planned);
+        LogSpace::estimate(free, reserve, allocated.saturating_sub(active.end))
     }
 
     /// Adds a segment of at least this size to the queue. If the disk is full and `may_use_reserve`

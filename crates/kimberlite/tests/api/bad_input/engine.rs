@@ -45,10 +45,12 @@ fn engine() {
         ("member::MemberCommitter::close", own),
         ("member::MemberCommitter::confirm", own),
         ("member::MemberCommitter::decide", own),
+        ("member::MemberCommitter::decide_within", own),
         ("member::MemberCommitter::poll_waiting", "compares every number"),
         ("member::MemberCommitter::refuse", own),
         ("member::MemberCommitter::retract", own),
         ("member::MemberCommitter::take_forwarded", own),
+        ("member::Replica::repair", "rejects what DamagedRange::repair does"),
         ("Engine::caller", "the backend has checked the caller; handle checks the request"),
         ("Engine::tenant_exists", "compares every number"),
         ("Engine::tenant_was_deleted", "compares every number"),
@@ -81,6 +83,21 @@ fn membership(t: &mut Table) {
             block_on(member::commit_forwarded(&opened.engine, bytes))
         });
     }
+    let replica = member::Replica::from(&opened.engine);
+    t.refused(
+        "member::Replica::entries",
+        "entry 0",
+        ErrorCode::InvalidArgument,
+        &["from 1"],
+        || replica.entries(0..u64::MAX),
+    );
+    t.refused(
+        "member::Replica::verify_part",
+        "no stream",
+        ErrorCode::StreamNotFound,
+        &["77"],
+        || replica.verify_part(77, &Default::default()),
+    );
     let (entry, location) =
         opened.reader.entries(1..2).expect("reads").flatten().next().expect("one");
     t.refused(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kimberlite_log::{
     AttributeFilter, BlockLocation, Candidates, CommittedEntries, EntryDraft, EntryKind,
     EntryLocation, FolderKind, FsDisk, LogEnd, LogEntry, LogOptions, LogReader, LogRepair,
-    LogWriter, MemberLog, MemoryDisk, ReadOnlyLog, RestoredLog, SequencerPosition, Vote,
+    LogSpace, LogWriter, MemberLog, MemoryDisk, ReadOnlyLog, RestoredLog, SequencerPosition, Vote,
     check_folder, decode_block_locations, decode_timestamps, open,
 };
 use kimberlite_wire::{Error, ErrorCode};
@@ -88,6 +88,10 @@ fn log() {
         ("os::long_path", "takes every path"),
         ("os::sync_all", "takes every open file"),
         ("os::sync_data", "takes every open file"),
+        ("DamagedRange::repair", "needs damage; the log's test `scrub` gives it wrong copies"),
+        ("LogReader::note_damage", "records every block"),
+        ("ScrubStep::pause", "takes every duration"),
+        ("Scrubber::set_rate", "takes every number"),
         ("segment_file", "takes every number"),
         ("SegmentDamage::as_early_end", "takes every number"),
         ("open_database", "refuses what open does; Engine::open, its caller, has rows too"),
@@ -184,6 +188,8 @@ fn member(t: &mut Table, mut log: MemberLog, reader: &LogReader) {
     t.holds("EntryDraft::of_kind", "any kind", || blank.command.is_empty());
     let far =
         LogEnd::of(EntryLocation { index: last, segment: last, position: last, entry_len: 9 });
+    t.holds("LogSpace::after", "too many bytes", || LogSpace::RESERVE_ONLY.after(last).bytes == 0);
+    t.holds("LogSpace::holds", "too many bytes", || !LogSpace::RESERVE_ONLY.holds(last, false));
     t.holds("LogEnd::of", "the last numbers", || far != LogEnd::START);
     t.holds("LogEnd::segment_for", "the last numbers", || far.segment_for(&blank, 0) == last);
     t.holds("LogEnd::after", "the last numbers", || {
@@ -218,6 +224,10 @@ fn member(t: &mut Table, mut log: MemberLog, reader: &LogReader) {
     t.refused("LogReader::entries", "too many", invalid, &["entry 2"], || {
         reader.entries(1..u64::MAX)?.collect::<Result<Vec<_>, _>>()
     });
+    t.holds("Scrubber::check", "unknown segments", || {
+        let scrubber = kimberlite_log::Scrubber::from(reader);
+        [0, u64::MAX].iter().all(|segment| scrubber.check(*segment).is_ok_and(|r| r.is_empty()))
+    });
     t.refused("LogEntry::decode", "too few bytes", ErrorCode::Corruption, &["truncated"], || {
         LogEntry::decode(1, b"KMBE")
     });
@@ -250,6 +260,9 @@ fn copies(t: &mut Table, reader: &LogReader) {
         LogRepair::open(disk.clone())
     });
     RestoredLog::create(disk.clone(), None).and_then(RestoredLog::finish).expect("an empty log");
+    t.refused("RestoredLog::resume", "no log", storage, &["resume the restore"], || {
+        RestoredLog::resume(Arc::new(MemoryDisk::new()), None, &mut |_| Ok(()))
+    });
     t.refused("RestoredLog::create", "a log", storage, &["has a database"], || {
         RestoredLog::create(disk.clone(), None)
     });
@@ -323,6 +336,7 @@ fn paths(table: &mut Table) {
         table.holds("os::create_private_file", input, || os::create_private_file(path).is_err());
         table.holds("os::disk_space", input, || os::disk_space(path).is_err());
         table.holds("os::rename", input, || os::rename(path, path).is_err());
+        table.holds("os::rename_new", input, || os::rename_new(path, path).is_err());
         table.holds("os::sync_folder", input, || os::sync_folder(path).is_err());
     }
 }
