@@ -21,6 +21,7 @@ use clap::{Parser, Subcommand};
 
 use cluster::failover::FailoverTest;
 use cluster::runs::ClusterTest;
+use cluster::upgrade::UpgradeTest;
 use history::HistoryTest;
 use history_client::HistoryClient;
 use leak_client::LeakClient;
@@ -43,6 +44,8 @@ enum Task {
     History(HistoryTest),
     /// Runs clusters of three servers under load and faults, and checks everything afterwards.
     Cluster(ClusterTest),
+    /// Upgrades a cluster of a released version under load, one member at a time.
+    Upgrade(UpgradeTest),
     /// Measures how long appends wait after the leader is killed.
     Failover(FailoverTest),
     /// Lets client programs make many calls and connects, and checks that their resources do not
@@ -59,6 +62,7 @@ fn run(task: Task) -> Result<String, String> {
         Task::Storm(options) => storm::run(&options),
         Task::History(test) => history::run(&test),
         Task::Cluster(test) => cluster::runs::run(&test),
+        Task::Upgrade(test) => cluster::upgrade::run(&test),
         Task::Failover(test) => cluster::failover::run(&test),
         Task::Leaks(test) => leaks::run(&test),
         Task::Caller(client) => leak_client::run(&client).map(|()| String::new()),

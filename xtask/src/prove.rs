@@ -5,14 +5,17 @@ mod simulation;
 mod threads;
 
 use std::borrow::BorrowMut;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use clap::Subcommand;
 
-use crate::process::{cargo, cmd, exists, run_within, target, words};
+use crate::process::{cargo, cmd, exists, quiet, run_within, target, words};
 use crate::{files, go, native, python, typescript};
+
+/// The release that `prove upgrade` starts from by default.
+const RELEASED_COMMIT: &str = "eb70ed3e";
 
 /// What to prove.
 #[derive(Subcommand)]
@@ -82,8 +85,17 @@ pub enum Proof {
     Threads,
     /// Backups, restores and repairs against MinIO with object lock; needs `minio` and `curl`.
     Backup,
-    /// Clusters of three servers under kills, pauses, cuts, slow and full disks and clock jumps.
+    /// Clusters of three servers under kills, pauses, cuts, disk faults and clock jumps.
     Cluster(ClusterRuns),
+    /// A rolling upgrade of a three-member cluster under load.
+    Upgrade {
+        /// The kimberlite-server to upgrade from; by default the last release, built from Git.
+        #[arg(long, value_name = "PATH")]
+        from: Option<PathBuf>,
+        /// The seed of everything random.
+        #[arg(long, default_value_t = 1)]
+        seed: u64,
+    },
     /// Measures the time from SIGKILL of a cluster's leader to the next acknowledged append.
     Failover {
         /// How many kills.
@@ -116,8 +128,8 @@ pub struct ClusterRuns {
     /// The seed of the first run; the others follow it.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Some of kill,pause,cut,slow-disk,full-disk,clock. By default odd seeds mix all, and even
-    /// ones take each alone in turn.
+    /// Some of kill,pause,cut,slow-disk,full-disk,clock,damage. By default odd seeds mix all, and
+    /// even ones take each alone in turn.
     #[arg(long)]
     faults: Option<String>,
 }
@@ -152,6 +164,13 @@ pub fn run_proof(root: &Path, proof: &Proof) -> Result<(), String> {
             run(with_history(root, "history", &format!("--calls {calls} --seed {seed}"))?)
         }
         Proof::Cluster(runs) => cluster(root, runs),
+        Proof::Upgrade { from, seed } => {
+            let from = match from {
+                Some(path) => path.canonicalize().map_err(files::named(path))?,
+                None => build_released_server(root)?,
+            };
+            run(with_history(root, "upgrade", &format!("--seed {seed}"))?.arg("--from").arg(from))
+        }
         Proof::Failover { kills } => run(harness(root, "failover", &format!("--kills {kills}"))?),
     }
 }
@@ -240,6 +259,18 @@ fn cluster(root: &Path, options: &ClusterRuns) -> Result<(), String> {
     let source = root.join("reliability/faults.c");
     run(cmd!("{cc} -O1 -Wall -Wextra -Werror -shared -fPIC {source} -o {library} -ldl"))?;
     run(harness.arg("--library").arg(library))
+}
+
+/// Uses its own target directory, so that the current server is not overwritten.
+fn build_released_server(root: &Path) -> Result<PathBuf, String> {
+    let release = target(root).join("released").join(RELEASED_COMMIT);
+    let (source, built) = (files::fresh(release.join("source"))?, release.join("target"));
+    quiet(cmd!("git archive --output {release}/source.tar {RELEASED_COMMIT}").current_dir(root))
+        .map_err(|e| format!("{e}Run git fetch --unshallow, or pass --from"))?;
+    quiet(cmd!("tar -xf {release}/source.tar -C {source}"))?;
+    let build = words!("build --locked --package kimberlite-server --target-dir {built}");
+    run(cargo(&source, build))?;
+    Ok(built.join("debug/kimberlite-server"))
 }
 
 /// Go, in the folder of the judge.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use kimberlite_testbed::{Cluster, MEMBERS};
 
+use super::damage::damage_tail;
 use super::links::{Links, source_of};
 use super::machine::{Field, Machine};
 use crate::callers::History;
@@ -29,6 +30,8 @@ pub enum Fault {
     FullDisk,
     /// A member's clock jumps by up to an hour, and back.
     Clock,
+    /// A member is killed and the end of its log is damaged; the same member throughout a run.
+    Damage,
 }
 
 impl Fault {
@@ -47,6 +50,9 @@ pub struct FaultyCluster {
     pub journal: Vec<String>,
     links: Links,
     machines: Vec<Machine>,
+    /// The only member whose log is damaged, because damage on a majority may lose appends.
+    bad_disk: Option<usize>,
+    damaged_logs: u64,
 }
 
 impl FaultyCluster {
@@ -56,7 +62,14 @@ impl FaultyCluster {
         let members = cluster.members.iter_mut().enumerate();
         let machines = members.map(|(at, member)| Machine::attach(member, library, source_of(at)));
         let machines = machines.collect::<Result<_, _>>()?;
-        Ok(FaultyCluster { cluster, journal: Vec::new(), links, machines })
+        Ok(FaultyCluster {
+            cluster,
+            journal: Vec::new(),
+            links,
+            machines,
+            bad_disk: None,
+            damaged_logs: 0,
+        })
     }
 
     /// Injects up to three faults of different kinds, ends them after a while, and leaves the
@@ -139,7 +152,18 @@ impl FaultyCluster {
                 self.machines[victim].set(Field::ClockOffsetMs, offset_ms)?;
                 format!("clock of {victim} jumps by {offset_ms} ms")
             }
+            Fault::Damage => self.damage(victim, random)?,
         })
+    }
+
+    fn damage(&mut self, victim: usize, random: &mut Random) -> Result<String, String> {
+        let victim = *self.bad_disk.get_or_insert(victim);
+        let member = &mut self.cluster.members[victim];
+        member.kill()?;
+        let damage = damage_tail(&member.folder.join("data"), random);
+        let damage = damage.map_err(|e| format!("{}: {e}", member.folder.display()))?;
+        self.damaged_logs += u64::from(damage.is_some());
+        Ok(format!("kill of {victim} with {}", damage.as_deref().unwrap_or("no damage")))
     }
 
     /// Starts the members that are down, unless their disk is full.
@@ -164,9 +188,10 @@ impl FaultyCluster {
     }
 
     /// How often faults have reached the servers, by kind.
-    pub fn effects(&self) -> Result<[(&'static str, u64); 4], String> {
+    pub fn effects(&self) -> Result<[(&'static str, u64); 5], String> {
         let sum = |field| self.machines.iter().map(|m| m.get(field)).sum::<Result<i64, _>>();
         Ok([
+            ("damaged logs", self.damaged_logs),
             ("held transfers", self.links.holds()),
             ("delayed syncs", sum(Field::DelayedSyncs)? as u64),
             ("refused writes", sum(Field::RefusedWrites)? as u64),

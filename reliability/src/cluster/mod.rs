@@ -1,5 +1,6 @@
 //! Breaks clusters of three real servers under load, and checks that they lose nothing.
 
+mod damage;
 pub mod failover;
 mod faults;
 mod links;
@@ -7,4 +8,5 @@ mod load;
 mod machine;
 mod one_run;
 pub mod runs;
+pub mod upgrade;
 mod verdict;

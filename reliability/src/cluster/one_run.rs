@@ -45,12 +45,7 @@ impl Run<'_> {
         let path = self.folder.join("faults.txt");
         std::fs::write(&path, faulty.journal.join("\n") + "\n")
             .map_err(|e| format!("{}: {e}", path.display()))?;
-        for member in &mut faulty.cluster.members {
-            member.check()?;
-            if let Some(line) = member.log().lines().find(|line| line.contains("panicked")) {
-                return Err(member.failure(&format!("has logged {line:?}")));
-            }
-        }
+        verdict::check_processes(&mut faulty.cluster)?;
         counts
     }
 
@@ -60,10 +55,11 @@ impl Run<'_> {
         random: Random,
     ) -> Result<Counts, String> {
         let leader = faulty.cluster.start_all()?;
-        let address = faulty.cluster.members[leader].clients.to_string();
-        let client = connect(&address, TOKEN, 60_000).map_err(|e| e.to_string())?;
+        let addresses = faulty.cluster.members.each_ref().map(|member| member.clients.to_string());
+        let client = connect(&addresses[leader], TOKEN, 60_000).map_err(|e| e.to_string())?;
         let load = Load::new(client).map_err(|e| e.to_string())?;
-        self.run_load(faulty, &load, random)?;
+        let inject = |random: &mut Random| self.inject(faulty, &load, random);
+        run_load(self.programs, &addresses, &load, random, inject)?;
 
         load.history.judge(&self.programs.judge, self.folder, &load.client, load.small)?;
         verdict::check_times(&load.client, load.small)?;
@@ -81,46 +77,6 @@ impl Run<'_> {
         Ok(counts)
     }
 
-    fn run_load(
-        &self,
-        faulty: &mut FaultyCluster,
-        load: &Load,
-        mut random: Random,
-    ) -> Result<(), String> {
-        let addresses = faulty.cluster.members.each_ref().map(|member| member.clients.to_string());
-        let mut callers = Vec::new();
-        for command in &self.programs.clients {
-            // Short deadlines leave outcomes unknown, and long ones outlast the faults.
-            let (address, timeout_ms) = (random.pick(&addresses), *random.pick(&[700, 20_000]));
-            callers.push(Caller::start(command, address, load.small, timeout_ms)?);
-        }
-        let (first_probe, end) = (callers.len(), &OnceLock::new());
-        std::thread::scope(|threads| {
-            let follower = threads.spawn(|| load.follow(|| end.get().copied()));
-            let mut workers = Vec::new();
-            for (number, caller) in callers.into_iter().enumerate() {
-                let (random, next) =
-                    (random.split(), |_, random: &mut Random| load.pace(200, random));
-                workers
-                    .push(threads.spawn(move || caller.run(number, &load.history, random, next)));
-            }
-            for (number, address) in (first_probe..first_probe + MEMBERS).zip(&addresses) {
-                let random = random.split();
-                workers.push(threads.spawn(move || load.probe(number, address, random)));
-            }
-            for random in [random.split(), random.split()] {
-                workers.push(threads.spawn(|| load.append_batches(random)));
-            }
-            let injected = self.inject(faulty, load, &mut random);
-            load.stop.store(true, Ordering::SeqCst);
-            let worked = workers.into_iter().map(join).fold(Ok(()), Result::and);
-            let info = load.client.stream_info(load.batches, &CallOptions::default());
-            end.get_or_init(|| info.as_ref().map_or(0, |info| info.next_offset));
-            injected.and(worked).and(join(follower))?;
-            info.map(drop).map_err(|e| format!("the healed cluster does not serve: {e}"))
-        })
-    }
-
     /// Ends with a cluster that is ready and has carried load for a second.
     fn inject(
         &self,
@@ -136,6 +92,45 @@ impl Run<'_> {
         sleep_ms(1_000);
         Ok(())
     }
+}
+
+/// Runs all clients against the members at `addresses` until `disturb` returns.
+pub fn run_load(
+    programs: &Programs,
+    addresses: &[String],
+    load: &Load,
+    mut random: Random,
+    disturb: impl FnOnce(&mut Random) -> Result<(), String>,
+) -> Result<(), String> {
+    let mut callers = Vec::new();
+    for command in &programs.clients {
+        // Short deadlines leave outcomes unknown, and long ones outlast the faults.
+        let (address, timeout_ms) = (random.pick(addresses), *random.pick(&[700, 20_000]));
+        callers.push(Caller::start(command, address, load.small, timeout_ms)?);
+    }
+    let (first_probe, end) = (callers.len(), &OnceLock::new());
+    std::thread::scope(|threads| {
+        let follower = threads.spawn(|| load.follow(|| end.get().copied()));
+        let mut workers = Vec::new();
+        for (number, caller) in callers.into_iter().enumerate() {
+            let (random, next) = (random.split(), |_, random: &mut Random| load.pace(200, random));
+            workers.push(threads.spawn(move || caller.run(number, &load.history, random, next)));
+        }
+        for (number, address) in (first_probe..first_probe + MEMBERS).zip(addresses) {
+            let random = random.split();
+            workers.push(threads.spawn(move || load.probe(number, address, random)));
+        }
+        for random in [random.split(), random.split()] {
+            workers.push(threads.spawn(|| load.append_batches(random)));
+        }
+        let injected = disturb(&mut random);
+        load.stop.store(true, Ordering::SeqCst);
+        let worked = workers.into_iter().map(join).fold(Ok(()), Result::and);
+        let info = load.client.stream_info(load.batches, &CallOptions::default());
+        end.get_or_init(|| info.as_ref().map_or(0, |info| info.next_offset));
+        injected.and(worked).and(join(follower))?;
+        info.map(drop).map_err(|e| format!("the healed cluster does not serve: {e}"))
+    })
 }
 
 fn join(thread: ScopedJoinHandle<'_, Result<(), String>>) -> Result<(), String> {

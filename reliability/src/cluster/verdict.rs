@@ -21,6 +21,17 @@ struct Chain {
     end: VerifiedHead,
 }
 
+/// No member has exited by itself or panicked.
+pub fn check_processes(cluster: &mut Cluster) -> Result<(), String> {
+    for member in &mut cluster.members {
+        member.check()?;
+        if let Some(line) = member.log().lines().find(|line| line.contains("panicked")) {
+            return Err(member.failure(&format!("has logged {line:?}")));
+        }
+    }
+    Ok(())
+}
+
 /// Each batch is where its answer said, and each member holds the leader's chains.
 pub fn check_streams(cluster: &mut Cluster, load: &Load) -> Result<(), String> {
     let (mut chains, options) = (Vec::new(), CallOptions::default());

@@ -19,7 +19,8 @@ pub struct Cluster {
     pub cluster_options: String,
     /// Further arguments of each.
     pub arguments: Vec<String>,
-    program: PathBuf,
+    /// The server binary.
+    pub program: PathBuf,
     /// After the members, so that they have ended when another cluster gets the ports.
     _ports: Ports,
 }
