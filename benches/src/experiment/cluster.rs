@@ -14,7 +14,7 @@ use crate::table::Table;
 use crate::{Failure, peers, work};
 
 const ONE: &str = "one append at a time";
-const ONE_BUDGET: &str = "≤ 2 × (fdatasync + trip)";
+const FAR_BUDGET: &str = "≤ 2 × (fdatasync + trip)";
 /// The name of the work, calls in flight, and events in each.
 const RATES: [(&str, usize, usize); 2] =
     [("64 appends in flight", 64, 1), ("16 batches of 1,000 in flight", 16, 1000)];
@@ -31,9 +31,11 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
             let (single, three) = (single?, three?);
             table.add(format!("single node: {name}"), single, "events/s", "");
             table.add(format!("cluster: {name}"), three, "events/s", "");
-            table.add(format!("cluster beside single node: {name}"), three / single, "×", "≥ 0.5");
-            let each = rate_of_three_nodes(context, in_flight, events)? / single;
-            table.add(format!("each of three single nodes beside one: {name}"), each, "×", "");
+            table.add(format!("cluster beside single node: {name}"), three / single, "×", "");
+            let each = rate_of_three_nodes(context, in_flight, events)?;
+            table.add(format!("each of three single nodes: {name}"), each, "events/s", "");
+            let row = format!("cluster versus each of three single nodes: {name}");
+            table.add(row, three / each, "×", "≥ 0.9");
         }
         if let Some(program) = &context.arguments.peers {
             peers::measure_clusters(context, &mut table, program)?;
@@ -74,12 +76,11 @@ fn measure_single(
     table.add("device: TCP round trip, p50", trip, "µs", "");
     table.add("device: fdatasync of 4 KiB, p50", sync, "µs", "");
     table.add(format!("three bare copies: {ONE}, p50"), bare.micros(50.0), "µs", "");
-    let bare = bare.micros(50.0) / (sync + trip);
-    table.add("three bare copies: the same p50 beside the device", bare, "×", "");
     table.add(format!("single node: {ONE}, p50"), alone.micros(50.0), "µs", "");
     table.add(format!("cluster: {ONE}, p50"), p50, "µs", "");
     table.add(format!("cluster: {ONE}, p99"), cluster.micros(99.0), "µs", "");
-    table.add("cluster: the same p50 beside the device", p50 / (sync + trip), "×", ONE_BUDGET);
+    let ratio = p50 / bare.micros(50.0);
+    table.add(format!("cluster versus three bare copies: {ONE}, p50"), ratio, "×", "≤ 1.6");
     table.add("cluster: one read at a time, p50", read.micros(50.0), "µs", "");
     Ok(())
 }
@@ -133,7 +134,7 @@ fn measure_far(
         let (sync, p50) = (measured[0].micros(50.0), measured[1].micros(50.0));
         table.add(format!("{place}: {ONE}, p50"), p50, "µs", "");
         let ratio = p50 / (sync + round_trip_ms as f64 * 1e3);
-        table.add(format!("{place}: the same p50 beside the device"), ratio, "×", ONE_BUDGET);
+        table.add(format!("{place}: the same p50 beside the device"), ratio, "×", FAR_BUDGET);
         for (name, in_flight, events) in RATES {
             let rate = rate(context, &client, in_flight, events)?;
             table.add(format!("{place}: {name}"), rate, "events/s", "");
