@@ -11,7 +11,7 @@ use kimberlite_log::FolderKind;
 use kimberlite_wire::constant::ACCEPT_LOSS;
 use kimberlite_wire::{
     ChangeClusterRequest, ChangeClusterResponse, ClusterStatusResponse, Error, ErrorCode, Request,
-    Response,
+    Response, VerifyRequest,
 };
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -27,7 +27,7 @@ use crate::node::relay::WriteRelay;
 use crate::node::serve::{Answerer, accept};
 use crate::node::start::{Tasks, start};
 use crate::node::state::{Node, Role};
-use crate::node::{accept_loss, changes, handover, reads, survey};
+use crate::node::{accept_loss, changes, handover, reads, survey, verify};
 use crate::options::{MemberOptions, check_address};
 use crate::storage::writer::stopped;
 
@@ -158,6 +158,18 @@ impl Member {
         self.node.observed().config_digest = digest;
     }
 
+    /// Sets the digest of its token hashes.
+    pub fn set_token_digest(&self, digest: u64) {
+        self.node.observed().token_digest = digest;
+    }
+
+    /// A member's token digest. One that reports none is assumed to match this member.
+    pub fn token_digest(&self, member_id: u64) -> u64 {
+        let observed = self.node.observed();
+        let reported = observed.peers.get(&member_id).map(|peer| peer.report.token_digest);
+        reported.filter(|digest| *digest != 0).unwrap_or(observed.token_digest)
+    }
+
     /// Sets why clients cannot use its server, such as an expired certificate. While a problem is
     /// set, the member is not ready and transfers leadership to another member.
     pub fn set_client_problem(&self, problem: Option<&'static str>) {
@@ -220,8 +232,18 @@ impl Member {
                     // The other half is for the client to ask another member.
                     let half = timeout.map_or(Duration::MAX, |timeout| timeout / 2);
                     reads::catch_up(&node, half.min(node.options.patience())).await?;
-                    let left = timeout.map(|timeout| timeout.saturating_sub(started.elapsed()));
-                    return node.engine.handle(&caller, request, payload, left).await;
+                    let left = || timeout.map(|timeout| timeout.saturating_sub(started.elapsed()));
+                    let Request::Verify(VerifyRequest { stream_id }) = request else {
+                        return node.engine.handle(&caller, request, payload, left()).await;
+                    };
+                    let body = node.engine.handle(&caller, request, payload, left()).await?.body;
+                    if let Response::Verify(own) = body.clone() {
+                        // Unlike a plain task, the set is cancelled with this future.
+                        let (mut task, bound) = (JoinSet::new(), left().unwrap_or(Duration::MAX));
+                        task.spawn_on(verify::verify_peers(node, stream_id, own, bound), &runtime);
+                        task.join_next().await.and_then(Result::ok).ok_or_else(stopped)??;
+                    }
+                    body
                 }
             };
             Ok(EngineResponse { body, payload: None })

@@ -1,7 +1,8 @@
 //! Prints how many durable appends a second the engine takes: one at a time, 64 in flight, and in
 //! batches of 1,000, in memory and in a folder; and how fast it reads and verifies what is there.
+//! With `--scrub`, it prints only the throughput with the background scrub relative to without it.
 //!
-//! `cargo bench -p kimberlite-engine --bench append_bench [-- /PATH/TO/DIRECTORY]`
+//! `cargo bench -p kimberlite-engine --bench append_bench [-- [--scrub] /PATH/TO/DIRECTORY]`
 #![allow(clippy::unwrap_used, missing_docs)]
 
 use std::collections::VecDeque;
@@ -82,7 +83,8 @@ impl Benchmark {
         self.engine.handle(&self.caller, request, payload, None)
     }
 
-    fn appends(&self, name: &str, in_flight: usize, batch: &EventBatch) -> u64 {
+    /// Returns the stream and the appends per second.
+    fn appends(&self, name: &str, in_flight: usize, batch: &EventBatch) -> (u64, f64) {
         let stream = self.stream(name);
         let mut pending = VecDeque::new();
         let mut times = Vec::new();
@@ -109,7 +111,7 @@ impl Benchmark {
             times[done * 99 / 100],
             done as f64 / (self.engine.position() - before) as f64,
         );
-        stream
+        (stream, per_second)
     }
 
     fn read(&self, name: &str, stream_id: u64) {
@@ -164,10 +166,10 @@ fn run(storage: Storage) {
     println!("    {} MB resident after opening", rss_mb());
     let one = EventBatch::from_events([[7u8; 100]]).unwrap();
     let thousand = EventBatch::from_events(vec![[7u8; 100]; 1000]).unwrap();
-    let single = bench.appends("one at a time", 1, &one);
-    let many = bench.appends("64 in flight", 64, &one);
+    let (single, _) = bench.appends("one at a time", 1, &one);
+    let (many, _) = bench.appends("64 in flight", 64, &one);
     bench.appends("1,000 a batch, 1 in flight", 1, &thousand);
-    let large = bench.appends("1,000 a batch, 16 in flight", 16, &thousand);
+    let (large, _) = bench.appends("1,000 a batch, 16 in flight", 16, &thousand);
     bench.read("read, one event a block", single);
     bench.read("read, shared blocks", many);
     bench.read("read, large blocks", large);
@@ -178,13 +180,38 @@ fn run(storage: Storage) {
     println!("    closed in {:.3?}", started.elapsed());
 }
 
+/// Alternates runs with and without the scrub, so that drift in the machine's speed cancels out.
+fn compare_scrub(storage: Storage) {
+    let bench = Benchmark::open(storage);
+    // The log must be too large for a pass to finish during the measurement.
+    let (filler, mib) = (bench.stream("filler"), vec![[7u8; 1024]; 1024]);
+    let mib = EventBatch::from_events(mib).unwrap();
+    (0..512).for_each(|_| drop(block_on(bench.append(filler, &mib)).unwrap()));
+    let (scrubber, one) = (bench.engine.scrubber(), EventBatch::from_events([[7u8; 100]]).unwrap());
+    scrubber.start().unwrap();
+    for in_flight in [1, 64] {
+        let (mut totals, before) = ([0.0; 2], scrubber.stats().bytes);
+        for (round, is_on) in [true, false, false, true].repeat(4).into_iter().enumerate() {
+            scrubber.set_rate(if is_on { 4 << 20 } else { 0 });
+            let name = format!("run {round}, {in_flight} in flight, {is_on}");
+            totals[usize::from(is_on)] += bench.appends(&name, in_flight, &one).1;
+        }
+        let (ratio, mib) = (totals[1] / totals[0], (scrubber.stats().bytes - before) >> 20);
+        println!("scrub on / off, {in_flight} in flight: {ratio:.3} ({mib} MiB scrubbed)");
+    }
+}
+
 fn main() {
     // `cargo bench` appends `--bench`.
-    let mut arguments = std::env::args().filter(|argument| argument != "--bench").skip(1);
+    let mut arguments = std::env::args().filter(|argument| !argument.starts_with("--")).skip(1);
     let folder = arguments.next();
     let path = folder.unwrap_or_else(|| "/tmp/kimberlite-append-bench".to_string());
-    run(Storage::Memory);
     let _ = std::fs::remove_dir_all(&path);
+    if std::env::args().any(|argument| argument == "--scrub") {
+        compare_scrub(Storage::Folder(path.clone().into()));
+        return std::fs::remove_dir_all(&path).unwrap();
+    }
+    run(Storage::Memory);
     run(Storage::Folder(path.clone().into()));
     let started = Instant::now();
     let reopened = Engine::open(EngineOptions::folder(&path)).unwrap();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_log::{
-    Database, Disk, FsDisk, LogOptions, LogReader, LogWriter, MemoryDisk, StateMachine,
+    Database, Disk, FsDisk, LogOptions, LogReader, LogWriter, MemoryDisk, Scrubber, StateMachine,
 };
 use kimberlite_wire::{Error, ErrorCode, Operation, Origin, Request, Role, SentTwice};
 
@@ -52,6 +52,7 @@ struct EngineInner {
     writes: Arc<WritePath>,
     reads: Arc<ReadPath>,
     log_reads: Arc<LogReads>,
+    scrubber: Arc<Scrubber>,
     queries: Arc<QueryPath>,
     stats: Arc<CommitStats>,
     clock: Arc<CommitClock>,
@@ -68,6 +69,8 @@ impl EngineInner {
     fn close(&self) {
         // Held throughout, so that a second call of `close` also returns when the engine is closed.
         let mut commit_thread = lock(&self.commit_thread);
+        // First, because the commit thread releases the directory.
+        self.scrubber.stop();
         self.writes.queue.close();
         self.reads.applied.close();
         self.reads.pool.close();
@@ -108,6 +111,7 @@ impl Engine {
         let has_disk = !matches!(options.storage, Storage::Memory);
         let writes = Arc::new(WritePath::new(decider, has_disk));
         let pool = QueryPool::new(options.query_threads, options.query_slow_threads);
+        let scrubber = Arc::new(Scrubber::from(&log));
         let log_reads = Arc::new(LogReads::new(log_id, log.clone(), options.clock.clone()));
         let reads = Arc::new(ReadPath { applied, audit, loader: BlockLoader::new(log), pool });
         let queries = Arc::new(QueryPath::new(options, &reads, &writes, &clock));
@@ -120,6 +124,7 @@ impl Engine {
             writes,
             reads,
             log_reads,
+            scrubber,
             queries,
             stats,
             clock,
@@ -130,6 +135,10 @@ impl Engine {
 
     pub(crate) fn writes(&self) -> &WritePath {
         &self.inner.writes
+    }
+
+    pub(crate) fn read_paths(&self) -> (Arc<ReadPath>, Arc<LogReads>) {
+        (self.inner.reads.clone(), self.inner.log_reads.clone())
     }
 
     /// The identity of the database.
@@ -147,7 +156,13 @@ impl Engine {
         &self.inner.stats
     }
 
-    /// The damage that requests have found since the database was opened.
+    /// The background scrub. On a single node, it runs from [`Scrubber::start`] until the engine
+    /// closes.
+    pub fn scrubber(&self) -> &Arc<Scrubber> {
+        &self.inner.scrubber
+    }
+
+    /// The known damage that has not been repaired.
     pub fn damage(&self) -> &Damage {
         self.inner.reads.loader.damage()
     }
@@ -380,14 +395,13 @@ impl Engine {
                 write(checks::delete_tenant(applied, caller, request.tenant_id, *allows_deletions))
             }
             Request::Read(request) => {
-                Box::pin(read::read_events(reads.clone(), caller.clone(), request, deadline))
+                Box::pin(read::read_events(self.read_paths(), caller.clone(), request, deadline))
             }
             Request::Subscribe(request) => {
                 Box::pin(read::subscribe(reads.clone(), caller.clone(), request, deadline))
             }
             Request::Verify(request) => {
-                let paths = (reads.clone(), self.inner.log_reads.clone());
-                Box::pin(read::verify(paths, caller.clone(), request, deadline))
+                Box::pin(read::verify(self.read_paths(), caller.clone(), request, deadline))
             }
             Request::Query(request) => {
                 Box::pin(query::run_query(queries.clone(), caller.clone(), request, deadline))
@@ -396,10 +410,9 @@ impl Engine {
             Request::StreamInfo(request) => ready(read::stream_info(reads, caller, &request)),
             Request::ListTenants(_) => ready(read::list_tenants(reads, caller)),
             Request::ReadLog(request) => {
-                let paths = (reads.clone(), self.inner.log_reads.clone());
                 let wait = Some(Duration::from_millis(request.wait_ms));
                 let wait = Deadline::after(wait, &writes.queue);
-                Box::pin(read::read_log(paths, caller.clone(), request, wait, deadline))
+                Box::pin(read::read_log(self.read_paths(), caller.clone(), request, wait, deadline))
             }
             Request::ClusterStatus(_) | Request::ChangeCluster(_) => {
                 let operation = request.operation();

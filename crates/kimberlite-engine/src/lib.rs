@@ -28,6 +28,7 @@ mod query;
 mod queue;
 mod read;
 mod released;
+mod replica;
 mod response;
 #[cfg(all(test, shuttle))]
 #[path = "../../../reliability/schedules.rs"]

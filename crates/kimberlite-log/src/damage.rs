@@ -6,7 +6,8 @@ use crate::format::file_names;
 
 /// What every error about damaged data advises.
 pub const REPAIR_ADVICE: &str = "close the database, and take this file from a backup or another \
-                                 member with `kimberlite repair FOLDER --from BACKUP_OR_ADDRESS`";
+                                 member with `kimberlite repair FOLDER --from BACKUP_OR_ADDRESS` \
+                                 (a running cluster member first tries to repair it by itself)";
 
 /// Where a segment is damaged, or that it is missing.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,10 +10,11 @@ use crate::format::bytes::padded;
 use crate::format::entry::{ENTRY_HEADER_BYTES, EntryHeader, EntryLocation};
 use crate::format::log_entry::LogEntry;
 use crate::format::segment::{FRAME_BYTES, SEGMENT_HEADER_BYTES, Seal};
-use crate::index::segment_index::SegmentIndex;
+use crate::index::segment_index::{CommittedExtent, SegmentIndex};
 use crate::scan::{FileWindow, is_zero};
 
 /// The entries of a range in order, with their checksums checked. Nothing follows an error.
+/// Damage before the range is skipped.
 #[derive(Debug)]
 pub struct Entries {
     index: Arc<SegmentIndex>,
@@ -22,6 +23,8 @@ pub struct Entries {
     window: FileWindow,
     /// What is left of the current frame; the next frame begins at its end.
     content: Range<u64>,
+    /// The number of repairs when the segment was opened.
+    repairs: u64,
 }
 
 /// Where an entry is, and the end of its frame.
@@ -30,6 +33,8 @@ pub(crate) struct Bookmark {
     pub index: u64,
     segment: u64,
     content: Range<u64>,
+    /// A later repair may have changed the frame.
+    repairs: u64,
 }
 
 impl Entries {
@@ -47,24 +52,46 @@ impl Entries {
         wanted: Range<u64>,
         segment: u64,
     ) -> Result<Entries, Error> {
-        let window = FileWindow::new(segment, index.segment_file(segment)?)?;
+        let window = FileWindow::new(segment, index.segment_file(segment)?)?.tolerant();
+        let repairs = index.known_damage().repairs;
         let content = SEGMENT_HEADER_BYTES..SEGMENT_HEADER_BYTES;
-        Ok(Entries { index, wanted, segment, window, content })
+        Ok(Entries { index, wanted, segment, window, content, repairs })
     }
 
     /// The bookmark of the entry that was just returned.
     pub(crate) fn bookmark(&self, entry: EntryLocation) -> Bookmark {
         let content = entry.position..self.content.end;
-        Bookmark { index: entry.index, segment: entry.segment, content }
+        Bookmark { index: entry.index, segment: entry.segment, content, repairs: self.repairs }
     }
 
     /// Begins the search at an entry that is not after the first wanted one, if that is nearer.
     pub(crate) fn skip_to(&mut self, bookmark: &Bookmark) -> Result<(), Error> {
-        if bookmark.segment >= self.segment {
+        if bookmark.segment >= self.segment && bookmark.repairs == self.repairs {
             *self = Entries::in_segment(self.index.clone(), self.wanted.clone(), bookmark.segment)?;
             self.content = bookmark.content.clone();
         }
         Ok(())
+    }
+
+    /// Finds an entry, even if there is damage before it.
+    fn find_past_damage(&mut self, index: u64) -> Result<(LogEntry, EntryLocation), Error> {
+        loop {
+            let error = match self.find(index) {
+                Err(error) if error.code == ErrorCode::Corruption => error,
+                found => return found,
+            };
+            let segment = self.index.segment_to_search(index);
+            if segment > self.segment {
+                *self = Entries::in_segment(self.index.clone(), self.wanted.clone(), segment)?;
+                continue;
+            }
+            let Some(extent) = self.index.extent(self.segment) else { return Err(error) };
+            let rest = self.content.start..extent.frames_end();
+            match self.window.resynchronize(rest, 1..extent.next_index, self.index.identity)? {
+                Some((position, next)) if next <= index => self.content = position..position,
+                _ => return Err(error),
+            }
+        }
     }
 
     fn find(&mut self, index: u64) -> Result<(LogEntry, EntryLocation), Error> {
@@ -76,7 +103,9 @@ impl Entries {
             let missing = || damaged(&format!("entry {index} is missing"));
             if self.content.is_empty() {
                 let is_unwritten = self.window.bytes(position, FRAME_BYTES)?.is_none_or(is_zero);
-                if is_unwritten && segment > self.index.complete_count() {
+                let is_beyond =
+                    |extent: CommittedExtent| extent.summary.is_none() && position >= extent.end;
+                if is_unwritten && self.index.extent(segment).is_none_or(is_beyond) {
                     return Err(Error::invalid(format!("the log ends before entry {index}")));
                 }
                 let frame =
@@ -117,6 +146,6 @@ impl Iterator for Entries {
 
     fn next(&mut self) -> Option<Self::Item> {
         let index = self.wanted.next()?;
-        Some(self.find(index).inspect_err(|_| self.wanted = 0..0))
+        Some(self.find_past_damage(index).inspect_err(|_| self.wanted = 0..0))
     }
 }

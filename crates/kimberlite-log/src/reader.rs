@@ -10,7 +10,12 @@ use crate::damage::SegmentDamage;
 use crate::disk::open_files::OpenFiles;
 use crate::entries::Entries;
 use crate::errors::{corruption, storage};
+use crate::format::block_location::BlockLocation;
 use crate::index::LogIndex;
+use crate::known_damage::header_crc;
+
+/// A disk with more damage needs no list.
+const MAX_PLACES: usize = 1_000;
 
 /// Reads bytes of segments, from any thread. Clones share their open files. A reader keeps working
 /// after the writer has failed or was closed; the caller must read only what was committed.
@@ -36,11 +41,28 @@ impl LogReader {
         self.early_end.as_deref()
     }
 
-    /// The damage that opening and indexing have found, one place for each segment, in order.
+    /// The first known damage of each segment, in order.
     pub fn damage(&self) -> Vec<SegmentDamage> {
         let mut damage = self.index.segments.damage();
         damage.extend(self.early_end().cloned());
         damage
+    }
+
+    /// All known damage, in order; at most 1,000 places.
+    pub fn damaged_places(&self) -> Vec<SegmentDamage> {
+        let known = self.index.segments.known_damage();
+        known.ranges().chain(self.early_end().cloned()).take(MAX_PLACES).collect()
+    }
+
+    /// Records a damaged block; returns whether the damage is new. Pass its bytes as `rejected` if
+    /// its checksums are valid, because a scrub would otherwise consider it intact.
+    pub fn note_damage(&self, block: &BlockLocation, why: &str, rejected: Option<&[u8]>) -> bool {
+        let (segment, start) = (u64::from(block.segment), u64::from(block.start));
+        let mut known = self.index.segments.known_damage();
+        if let Some(crc) = rejected.and_then(header_crc) {
+            known.segments.entry(segment).or_default().rejected_blocks.insert(start, crc);
+        }
+        known.add(segment, start..start + block.len() as u64, why)
     }
 
     /// The index of blocks in complete segments.

@@ -1,18 +1,40 @@
 //! Reads a segment in order: frames, entries and the seal, up to its end or the first damage. Used
 //! by recovery, and by the index for complete segments.
 
+use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::disk::DiskFile;
 use crate::errors::{corruption, storage};
-use crate::format::entry::{EntryError, EntryLocation, EntryView};
-use crate::format::segment::{FRAME_BYTES, GroupFrame, LogIdentity, SEGMENT_HEADER_BYTES, Seal};
+use crate::format::entry::{ENTRY_HEADER_BYTES, EntryError, EntryHeader, EntryLocation, EntryView};
+use crate::format::segment::{
+    FRAME_BYTES, FRAME_MAGIC, GroupFrame, LogIdentity, SEGMENT_HEADER_BYTES, Seal,
+};
 use crate::format::segment_summary::LogCursor;
 
 /// How much is read at a time, unless a frame is longer.
 const READ_BYTES: usize = 1 << 20;
+/// The unit in which the page cache is bypassed. Linux evicts a large page only as a whole.
+pub(crate) const UNCACHED_BYTES: u64 = 2 << 20;
+/// Smaller than `READ_BYTES`, so that a scrub step reads little beyond its end.
+const UNCACHED_READ_BYTES: usize = 128 << 10;
+/// The unit in which a disk fails to read.
+const PAGE_BYTES: u64 = 4096;
+
+/// How a window treats the page cache and read errors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ReadMode {
+    Strict,
+    /// Unreadable pages read as invalid bytes, unless nothing is readable.
+    Tolerant,
+    /// Reads from the disk itself. Unreadable pages always read as invalid bytes.
+    Uncached {
+        evicted_upto: u64,
+    },
+}
 
 /// Called for every entry in order.
 pub(crate) type Visit<'a> = &'a mut dyn FnMut(&EntryView<'_>, EntryLocation) -> Result<(), Error>;
@@ -29,6 +51,7 @@ pub(crate) struct FileWindow {
     buffer: Vec<u8>,
     /// How much of the buffer is valid.
     filled: usize,
+    mode: ReadMode,
 }
 
 impl FileWindow {
@@ -36,7 +59,19 @@ impl FileWindow {
         let file_len = file
             .len()
             .map_err(|e| storage(format_args!("get the length of segment {segment}"), &e))?;
-        Ok(FileWindow { segment, file, file_len, start: 0, buffer: Vec::new(), filled: 0 })
+        let (buffer, mode) = (Vec::new(), ReadMode::Strict);
+        Ok(FileWindow { segment, file, file_len, start: 0, buffer, filled: 0, mode })
+    }
+
+    /// Keeps a bad sector from hiding the data around it.
+    pub(crate) fn tolerant(self) -> FileWindow {
+        FileWindow { mode: ReadMode::Tolerant, ..self }
+    }
+
+    /// Bypasses the page cache where the system allows it, and reads nothing after `end`.
+    pub(crate) fn uncached(self, end: u64) -> FileWindow {
+        let (file_len, mode) = (self.file_len.min(end), ReadMode::Uncached { evicted_upto: 0 });
+        FileWindow { file_len, mode, ..self }
     }
 
     pub(crate) fn file_len(&self) -> u64 {
@@ -54,6 +89,35 @@ impl FileWindow {
         Ok(bytes.and_then(|bytes| GroupFrame::decode(bytes, position, segment, identity.salt)))
     }
 
+    /// Searches after the damage at the start of `bytes` for a frame that begins with one of these
+    /// entries. Returns its position and that index. Event data cannot imitate a salted frame.
+    pub(crate) fn resynchronize(
+        &mut self,
+        bytes: Range<u64>,
+        indexes: Range<u64>,
+        identity: LogIdentity,
+    ) -> Result<Option<(u64, u64)>, Error> {
+        let (mut position, end) = (bytes.start + 8, bytes.end.min(self.file_len));
+        while position + FRAME_BYTES < end
+            && let Some(page) = self.bytes(position, PAGE_BYTES.min(end - position))?
+        {
+            let Some(word) = page.chunks_exact(8).position(|word| word[..4] == FRAME_MAGIC) else {
+                position += PAGE_BYTES;
+                continue;
+            };
+            position += word as u64 * 8;
+            if self.frame(position, identity)?.is_some()
+                && let Some(head) = self.bytes(position + FRAME_BYTES, ENTRY_HEADER_BYTES as u64)?
+                && let Ok(header) = EntryHeader::decode(head)
+                && indexes.contains(&header.index)
+            {
+                return Ok(Some((position, header.index)));
+            }
+            position += 8;
+        }
+        Ok(None)
+    }
+
     /// Returns a range of the file; `None` if the file ends before.
     pub(crate) fn bytes(&mut self, position: u64, count: u64) -> Result<Option<&[u8]>, Error> {
         let end = position.saturating_add(count);
@@ -61,19 +125,48 @@ impl FileWindow {
             return Ok(None);
         }
         if position < self.start || end > self.start + self.filled as u64 {
-            let wanted = (self.file_len - position).min(count.max(READ_BYTES as u64)) as usize;
+            let is_uncached = matches!(self.mode, ReadMode::Uncached { .. });
+            let least = if is_uncached { UNCACHED_READ_BYTES } else { READ_BYTES };
+            let wanted = (self.file_len - position).min(count.max(least as u64)) as usize;
             if self.buffer.len() < wanted {
                 self.buffer = vec![0; wanted];
             }
             (self.start, self.filled) = (position, 0);
-            let buffer = &mut self.buffer[..wanted];
-            self.filled = self.file.read_at(position, buffer).map_err(|e| {
+            self.filled = self.read(position, wanted).map_err(|e| {
                 storage(format_args!("read segment {} at {position}", self.segment), &e)
             })?;
         }
         let from = (position - self.start) as usize;
         // `None` if the file was truncated after its length was read.
         Ok(self.buffer[..self.filled].get(from..from + count as usize))
+    }
+
+    fn read(&mut self, position: u64, count: usize) -> io::Result<usize> {
+        let (buffer, end) = (&mut self.buffer[..count], position + count as u64);
+        if let ReadMode::Uncached { evicted_upto } = &mut self.mode
+            && end > *evicted_upto
+        {
+            let start = (position - position % UNCACHED_BYTES).max(*evicted_upto);
+            *evicted_upto = end.next_multiple_of(UNCACHED_BYTES).min(self.file_len);
+            // Where this is unsupported, the cached bytes are still worth validating.
+            let _ = self.file.drop_cache(start..*evicted_upto);
+        }
+        let error = match self.file.read_at(position, buffer) {
+            Err(error) if self.mode != ReadMode::Strict => error,
+            result => return result,
+        };
+        let (mut at, mut is_any_readable) = (position, false);
+        while at < end {
+            let next = (at + 1).next_multiple_of(PAGE_BYTES).min(end);
+            let page = &mut buffer[(at - position) as usize..(next - position) as usize];
+            match self.file.read_at(at, page) {
+                Ok(read) if read == page.len() => is_any_readable = true,
+                // A constant could equal the lost bytes, and so hide the error.
+                _ => page.iter_mut().enumerate().for_each(|(n, byte)| *byte = !(n % 251) as u8),
+            }
+            at = next;
+        }
+        if is_any_readable || self.mode != ReadMode::Tolerant { Ok(count) } else { Err(error) }
     }
 }
 

@@ -40,6 +40,10 @@ impl UncommittedTail {
         self.committed
     }
 
+    pub(crate) fn first(&self) -> Option<&UncommittedFrame> {
+        self.frames.front()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.frames.is_empty()
     }

@@ -20,6 +20,7 @@ use crate::format::segment::{
 };
 use crate::format::segment_summary::{LogCursor, SegmentSummary};
 use crate::index::LogIndex;
+use crate::index::segment_index::CommittedEnd;
 use crate::index::segment_indexer::SegmentIndexer;
 use crate::index::state_machine::StateMachine;
 use crate::options::LogOptions;
@@ -80,7 +81,7 @@ impl LogWriter {
             // The log may be opened only for reading. The next commit tries again and reports it.
             tracing::warn!(error = %e, "the log is opened without its reserve");
         }
-        LogWriter {
+        let writer = LogWriter {
             identity,
             cursor,
             active,
@@ -97,7 +98,18 @@ impl LogWriter {
             allocator,
             seen: Instant::now(),
             lock,
-        }
+        };
+        writer.publish_committed_end();
+        writer
+    }
+
+    /// Tells readers which bytes will never be written again.
+    pub(crate) fn publish_committed_end(&self) {
+        let (segment, position, next_index) = match self.tail.first() {
+            Some(frame) => (frame.segment, frame.bytes.start, frame.before.next_index),
+            None => (self.active.number, self.active.end, self.cursor.next_index),
+        };
+        self.index.segments.set_committed_end(CommittedEnd { segment, position, next_index });
     }
 
     /// The log's id, which is random.
@@ -247,6 +259,7 @@ impl LogWriter {
         {
             written = self.write_group(entries, &lens, may_use_reserve);
         }
+        self.publish_committed_end();
         written.map_err(|error| self.refuse(error))
     }
 
@@ -528,6 +541,7 @@ impl LogWriter {
         }
         self.active.end += FRAME_BYTES;
         self.ends_cleanly = true;
+        self.publish_committed_end();
         Ok(())
     }
 

@@ -45,6 +45,11 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with = "data_dir")]
     pub(crate) memory: bool,
 
+    /// The maximum read rate of the background scrub, in MiB per second; 4 by default, and 0
+    /// disables it.
+    #[arg(long, value_name = "NUMBER")]
+    pub(crate) scrub_mib_per_second: Option<u32>,
+
     /// A tenant to create at startup; may be repeated.
     #[arg(long, value_name = "NUMBER")]
     pub(crate) tenant: Vec<u64>,

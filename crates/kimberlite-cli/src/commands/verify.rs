@@ -11,7 +11,8 @@ use crate::signals::Signals;
 
 /// Verifies the hash chains of streams
 ///
-/// The exit code is 0 if every block of every stream matches, and 7 if one does not.
+/// The exit code is 0 if every block of every stream matches, and 7 if one does not. In a cluster,
+/// every reachable member's copy is verified.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite verify
@@ -95,8 +96,8 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
     }
     let message = format!("{bad} of {} streams are damaged", streams.len());
     Err(Failure::new(exit::NOT_VERIFIED, message).hint(
-        "events before the given offsets are intact; `kimberlite repair FOLDER --from \
-               BACKUP_OR_ADDRESS` restores the others",
+        "events before the given offsets are intact; a cluster repairs the others automatically, \
+         and otherwise `kimberlite repair FOLDER --from BACKUP_OR_ADDRESS` restores them",
     ))
 }
 

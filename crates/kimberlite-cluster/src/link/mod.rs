@@ -6,6 +6,7 @@
 pub(crate) mod client;
 pub(crate) mod frame;
 pub(crate) mod log_report;
+pub(crate) mod repair;
 pub(crate) mod reply;
 pub(crate) mod request;
 #[cfg(test)]

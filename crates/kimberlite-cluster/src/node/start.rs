@@ -50,12 +50,14 @@ pub(crate) async fn start(
     let (commands, to_write) = mpsc::unbounded_channel();
     let writer = LogWriterTask::new(log, tail.clone(), engine.clone(), environment.clone());
     let writer = Some(tokio::spawn(writer.run(to_write)));
+    let (unreadable, to_fetch) = mpsc::unbounded_channel();
     let store = LogStore {
         tail: tail.clone(),
         commands: commands.clone(),
         reader: reader.clone(),
         environment: environment.clone(),
         term_ends: term_ends.into(),
+        unreadable,
         cursor: None,
         added: (0, 0),
     };
@@ -93,7 +95,7 @@ pub(crate) async fn start(
     tasks.spawn(reads::run(node.clone(), to_confirm));
     tasks.spawn(survey::watch_members(node.clone()));
     tasks.spawn(survey::supervise(node.clone()));
-    tasks.spawn(repair::run(node.clone()));
+    tasks.spawn(repair::run(node.clone(), to_fetch));
     tasks.spawn(recovery::run(node.clone()));
     tasks.spawn(accept_loss::audit(node.clone()));
     let supervisor = tokio::spawn(fail_with_first(node.clone(), tasks));
@@ -110,6 +112,7 @@ fn nothing_observed(is_new: bool) -> Observed {
         agreed_clock_ns: None,
         is_clock_wrong: false,
         config_digest: 0,
+        token_digest: 0,
         client_problem: None,
         led_term: 0,
         leader_changes: 0,
@@ -155,6 +158,11 @@ impl Tasks {
             None => None,
         };
         let close = move || {
+            let scrubber = node.engine.scrubber();
+            if scrubber.has_unsaved_damage() {
+                scrubber.save();
+            }
+            scrubber.stop();
             let failure = node.failure.get().cloned();
             let closed = log.ok_or_else(stopped).and_then(|log| lock(&node.committer).close(log));
             node.engine.close();

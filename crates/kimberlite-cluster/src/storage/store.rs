@@ -24,7 +24,13 @@ const MESSAGE_BYTES: usize = 1 << 20;
 /// How fast a busy leader sends old entries.
 const BUSY_BYTES_PER_MS: u64 = 40_000;
 /// The pause before entries that could not be read are tried again.
-const UNREADABLE_PAUSE: Duration = Duration::from_secs(5);
+const UNREADABLE_PAUSE: Duration = Duration::from_secs(1);
+
+/// Asks for entries from another member, because this one cannot read them.
+pub(crate) struct UnreadableEntries {
+    pub indexes: Range<u64>,
+    pub reply: oneshot::Sender<Result<Vec<LogEntry>, Error>>,
+}
 
 pub(crate) struct LogStore {
     pub tail: Arc<Tail>,
@@ -33,6 +39,7 @@ pub(crate) struct LogStore {
     pub environment: Arc<dyn Environment>,
     /// The last entry of each term, when the log was opened.
     pub term_ends: Arc<[LogId]>,
+    pub unreadable: mpsc::UnboundedSender<UnreadableEntries>,
     /// Where the last read from the segments has ended, with the entries that it can still give.
     /// Finding an entry anew reads its segment up to it.
     pub cursor: Option<(Range<u64>, Entries)>,
@@ -49,7 +56,7 @@ impl LogStore {
         let in_memory = {
             let tail = self.tail.lock();
             if wanted.start >= tail.first_index() || wanted.is_empty() {
-                return take_bytes(tail.range(wanted).cloned().map(Ok), max_bytes);
+                return Ok(take_bytes(tail.range(wanted).cloned(), max_bytes));
             }
             tail.first_index()
         };
@@ -60,14 +67,33 @@ impl LogStore {
                 Some(cursor) => cursor,
                 None => (wanted.start..in_memory, reader.entries(wanted.start..in_memory)?),
             };
+            let mut failure = None;
             let next = entries.by_ref().take((wanted.end - wanted.start) as usize);
-            let found = take_bytes(next.map(|read| read.map(|(entry, _)| entry)), max_bytes)?;
+            let intact = next.map_while(|read| read.map_err(|error| failure = Some(error)).ok());
+            let found = take_bytes(intact.map(|(entry, _)| entry), max_bytes);
             let left = left.start + found.len() as u64..left.end;
-            Ok::<_, Error>((found, (!left.is_empty()).then_some((left, entries))))
+            match failure {
+                Some(error) if found.is_empty() => Err(error),
+                // This member may have the only intact copy of the entries before the damage.
+                Some(_) => Ok((found, None)),
+                None => Ok((found, (!left.is_empty()).then_some((left, entries)))),
+            }
         };
         let (found, cursor) = run_blocking(&*self.environment, work).await??;
         self.cursor = cursor;
         Ok(found)
+    }
+
+    /// The entries for one message, from another member if they are unreadable here.
+    async fn read_any_copy(&mut self, indexes: Range<u64>) -> Result<Vec<LogEntry>, Error> {
+        let local = match self.read(indexes.clone(), MESSAGE_BYTES).await {
+            Ok(entries) => return Ok(entries),
+            Err(error) => error,
+        };
+        let (reply, fetched) = oneshot::channel();
+        self.unreadable.send(UnreadableEntries { indexes, reply }).map_err(|_| stopped())?;
+        let fetched = fetched.await.map_err(|_| stopped())?;
+        fetched.map_err(|e| Error::new(local.code, format!("{}; {}", local.detail, e.detail)))
     }
 
     /// Pauses before a message of old entries if clients have written since the last one. A member
@@ -99,20 +125,16 @@ impl LogStore {
     }
 }
 
-fn take_bytes(
-    entries: impl Iterator<Item = Result<LogEntry, Error>>,
-    max_bytes: usize,
-) -> Result<Vec<LogEntry>, Error> {
+fn take_bytes(entries: impl Iterator<Item = LogEntry>, max_bytes: usize) -> Vec<LogEntry> {
     let (mut taken, mut bytes) = (Vec::new(), 0);
     for entry in entries {
-        let entry = entry?;
         bytes += entry_bytes(&entry.draft);
         taken.push(entry);
         if bytes >= max_bytes {
             break;
         }
     }
-    Ok(taken)
+    taken
 }
 
 impl RaftLogReader<RaftTypes> for LogStore {
@@ -145,7 +167,7 @@ impl RaftLogReader<RaftTypes> for LogStore {
         end: u64,
     ) -> io::Result<Vec<RaftLogEntry>> {
         self.yield_to_clients(start).await;
-        match self.read(start..end, MESSAGE_BYTES).await {
+        match self.read_any_copy(start..end).await {
             Ok(entries) => Ok(entries.into_iter().map(RaftLogEntry::from).collect()),
             Err(error) => {
                 // An error would stop this member, although only the one that is behind suffers.
@@ -183,6 +205,7 @@ impl RaftLogStorage<RaftTypes> for LogStore {
             reader: self.reader.clone(),
             environment: self.environment.clone(),
             term_ends: self.term_ends.clone(),
+            unreadable: self.unreadable.clone(),
             cursor: None,
             added: (0, 0),
         }

@@ -59,7 +59,7 @@ impl Connection {
         let (member, caller) = (self.server.member.clone(), self.caller.clone());
         let relay = self.relay.clone().filter(|_| WriteRelay::takes(&request));
         let answered = self.server.runtime.spawn(async move {
-            let uses_threads = matches!(request, Request::Query(_));
+            let uses_threads = matches!(request, Request::Query(_) | Request::Verify(_));
             let reply = async {
                 // The engine would measure a timeout in real time.
                 let response = match relay {

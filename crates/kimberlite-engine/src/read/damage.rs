@@ -1,16 +1,10 @@
 //! Damage in the log that opening, indexing and requests have found, for the operator: the caller
 //! of such a request gets CORRUPTION, but cannot restore a file.
 
-use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kimberlite_log::{BlockLocation, LogReader, REPAIR_ADVICE, segment_file};
+use kimberlite_log::{BlockLocation, LogReader, REPAIR_ADVICE, SegmentDamage, segment_file};
 use kimberlite_wire::{Error, ErrorCode};
-
-use crate::sync::{Mutex, lock};
-
-/// How many damaged blocks are remembered. A disk with more needs no list.
-const MAX_PLACES: usize = 1_000;
 
 /// Where a file of the log is damaged.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,19 +15,16 @@ pub struct DamagedPlace {
     pub position: u64,
 }
 
-/// The damage that opening the database has found, and reads, subscriptions, queries and
-/// verifications since then.
+/// The damage that recovery, requests and the scrub have found, until it is repaired.
 #[derive(Debug)]
 pub struct Damage {
     log: LogReader,
     found: AtomicU64,
-    /// Segments and positions.
-    places: Mutex<BTreeSet<(u64, u64)>>,
 }
 
 impl Damage {
     pub(super) fn new(log: LogReader) -> Damage {
-        Damage { log, found: AtomicU64::new(0), places: Mutex::default() }
+        Damage { log, found: AtomicU64::new(0) }
     }
 
     /// How often a request found damaged data. The same block counts each time.
@@ -43,25 +34,30 @@ impl Damage {
 
     /// The damaged places that are known, in the order of the log; 1,000 at most.
     pub fn places(&self) -> Vec<DamagedPlace> {
-        let place = |(segment, position): &(u64, u64)| DamagedPlace {
-            file: segment_file(*segment),
-            position: *position,
+        let place = |damage: &SegmentDamage| DamagedPlace {
+            file: segment_file(damage.segment),
+            position: damage.position,
         };
-        let mut places = lock(&self.places).clone();
-        places.extend(self.log.damage().iter().map(|damage| (damage.segment, damage.position)));
-        places.iter().take(MAX_PLACES).map(place).collect()
+        self.log.damaged_places().iter().map(place).collect()
     }
 
     /// Notes a damaged block, and logs it the first time. Returns the caller's error.
     pub(super) fn note(&self, block: &BlockLocation, stream_id: u64, why: &str) -> Error {
+        self.note_block(block, stream_id, why, None)
+    }
+
+    /// The same, with the bytes of a block that was `rejected` although its checksums are valid.
+    pub(super) fn note_block(
+        &self,
+        block: &BlockLocation,
+        stream_id: u64,
+        why: &str,
+        rejected: Option<&[u8]>,
+    ) -> Error {
         let (segment, position) = (u64::from(block.segment), u64::from(block.start));
         let (file, offset) = (segment_file(segment), block.first_offset);
         self.found.fetch_add(1, Ordering::Relaxed);
-        let is_new = {
-            let mut places = lock(&self.places);
-            places.len() < MAX_PLACES && places.insert((segment, position))
-        };
-        if is_new {
+        if self.log.note_damage(block, why, rejected) {
             tracing::error!(
                 file,
                 position,

@@ -32,7 +32,7 @@ pub struct BackupProgress {
 #[derive(Debug)]
 pub(crate) struct LogReads {
     log_id: [u8; 16],
-    entries: CommittedEntries,
+    pub(crate) entries: CommittedEntries,
     /// The damage before which a read-only log ends.
     early_end: Option<SegmentDamage>,
     clock: Arc<dyn Clock>,

@@ -30,4 +30,4 @@ pub(crate) use self::read_path::ReadPath;
 pub(crate) use self::snapshot::{AsOf, TenantSnapshot};
 pub(crate) use self::subscription::subscribe;
 pub(crate) use self::transactions::with_first_offsets;
-pub(crate) use self::verification::verify;
+pub(crate) use self::verification::{verify, verify_part};

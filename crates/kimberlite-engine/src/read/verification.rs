@@ -23,6 +23,8 @@ use crate::state::Stream;
 
 /// How many bytes are read at a time.
 const CHUNK_BYTES: usize = 256 << 10;
+/// How many chunks another member's request verifies.
+const PART_CHUNKS: usize = 8;
 
 pub(crate) async fn verify(
     (reads, log): (Arc<ReadPath>, Arc<LogReads>),
@@ -81,20 +83,49 @@ fn check_chain(
 ) -> Result<CheckedChain, Error> {
     let chain = ChainVerifier::new(stream.identity.genesis(), 0);
     let mut checked = CheckedChain { chain, first_bad_offset: None };
-    let (mut next, mut cached_page) = (0, None);
-    while next < end {
-        stream.check_alive()?;
+    while !check_part(stream, loader, end, &mut checked)? {
         if work.is_cancelled() {
             return Err(errors::closed());
         }
-        let blocks = loader.find_blocks(stream, &mut cached_page, next..end, CHUNK_BYTES)?;
-        checked.first_bad_offset = check_blocks(stream, loader, &blocks, &mut checked.chain)?;
-        let Some(last) = blocks.last().filter(|_| checked.first_bad_offset.is_none()) else {
-            break;
-        };
-        next = last.end_offset();
     }
     Ok(checked)
+}
+
+/// Continues after the events that `from` has counted. Also returns whether it has finished.
+pub(crate) fn verify_part(
+    stream: &Stream,
+    loader: &BlockLoader,
+    from: &VerifyResponse,
+) -> Result<(VerifyResponse, bool), Error> {
+    let head = if from.count == 0 { stream.identity.genesis() } else { from.head };
+    let chain = ChainVerifier::new(head, from.count);
+    let mut checked = CheckedChain { chain, first_bad_offset: None };
+    let end = stream.end_at(loader.index(), from.position)?;
+    let is_complete = check_part(stream, loader, end, &mut checked)?;
+    Ok((checked.response(from.position), is_complete))
+}
+
+/// Checks the next chunks; returns whether it has reached `end` or a bad block.
+fn check_part(
+    stream: &Stream,
+    loader: &BlockLoader,
+    end: u64,
+    checked: &mut CheckedChain,
+) -> Result<bool, Error> {
+    let mut cached_page = None;
+    for _ in 0..PART_CHUNKS {
+        stream.check_alive()?;
+        let offsets = checked.chain.next_offset()..end;
+        let blocks = loader.find_blocks(stream, &mut cached_page, offsets, CHUNK_BYTES)?;
+        if blocks.is_empty() {
+            return Ok(true);
+        }
+        checked.first_bad_offset = check_blocks(stream, loader, &blocks, &mut checked.chain)?;
+        if checked.first_bad_offset.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Checks these blocks; returns the first offset of the first bad one.
@@ -129,13 +160,11 @@ fn check_blocks(
     for block in blocks {
         let (loaded, after) = rest.split_at(block.len());
         rest = after;
-        let is_valid = matches!(
-            BlockView::parse(loaded),
-            Ok(Some((view, _))) if belongs_to(stream, &view) && chain.check(&view).is_ok()
-        );
-        if !is_valid {
+        let view = BlockView::parse(loaded).ok().flatten().map(|(view, _)| view);
+        if !view.as_ref().is_some_and(|view| belongs_to(stream, view) && chain.check(view).is_ok())
+        {
             let why = "it does not match its checksum or the stream's hash chain";
-            loader.damage().note(block, stream_id, why);
+            loader.damage().note_block(block, stream_id, why, view.map(|_| loaded));
             return Ok(Some(block.first_offset));
         }
     }

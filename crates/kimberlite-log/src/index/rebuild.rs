@@ -52,7 +52,7 @@ impl SegmentIndex {
         Err(Error::new(ErrorCode::Storage, detail))
     }
 
-    pub(super) fn rebuild(&self, footer: FooterId, in_memory: bool) -> Result<(), Error> {
+    pub(crate) fn rebuild(&self, footer: FooterId, in_memory: bool) -> Result<(), Error> {
         if footer.level > 0 {
             tracing::warn!(level = footer.level, number = footer.number, "a footer is damaged");
             // The footers below it serve as well, until the indexer merges them again.

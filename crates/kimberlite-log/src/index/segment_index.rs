@@ -1,6 +1,6 @@
 //! The complete segments of a log, and which footers cover them.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
@@ -14,8 +14,9 @@ use crate::disk::open_files::OpenFiles;
 use crate::errors::storage;
 use crate::format::checkpoint::CheckpointHeader;
 use crate::format::footer::{FooterId, MAX_LEVEL};
-use crate::format::segment::{LogIdentity, SEGMENT_HEADER_BYTES};
+use crate::format::segment::{LogIdentity, SEAL_BYTES, SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::format::segment_summary::SegmentSummary;
+use crate::known_damage::{DamageRecord, KnownDamage};
 
 #[derive(Debug)]
 pub(crate) struct SegmentIndex {
@@ -35,11 +36,37 @@ pub(crate) struct SegmentIndex {
     pub(super) renewed: Mutex<BTreeSet<u64>>,
     /// Segments' footers that could not be written yet.
     pub(super) unwritten: Mutex<HashMap<u64, Arc<Vec<u8>>>>,
-    /// The first damage that was found in each complete segment.
-    damaged: Mutex<BTreeMap<u64, SegmentDamage>>,
+    damage: Mutex<KnownDamage>,
+    committed_end: Mutex<CommittedEnd>,
 }
 
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+/// The frame boundary up to which the log is committed, and therefore immutable.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct CommittedEnd {
+    pub segment: u64,
+    pub position: u64,
+    pub next_index: u64,
+}
+
+/// What the committed part of a segment must contain.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CommittedExtent {
+    pub header: SegmentHeader,
+    pub end: u64,
+    /// The index after its last entry.
+    pub next_index: u64,
+    /// Set if the segment is complete.
+    pub summary: Option<SegmentSummary>,
+}
+
+impl CommittedExtent {
+    /// The end without the seal.
+    pub(crate) fn frames_end(&self) -> u64 {
+        self.end.saturating_sub(self.summary.map_or(0, |_| SEAL_BYTES))
+    }
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // Every change is a single call, so a panic elsewhere leaves the content valid.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -66,7 +93,8 @@ impl SegmentIndex {
             rebuilding: Mutex::default(),
             renewed: Mutex::default(),
             unwritten: Mutex::default(),
-            damaged: Mutex::default(),
+            damage: Mutex::default(),
+            committed_end: Mutex::default(),
         };
         index.rebuild_roots();
         index
@@ -82,23 +110,60 @@ impl SegmentIndex {
         })
     }
 
-    /// Remembers damage in a complete segment, and logs the first. Returns the caller's error.
+    /// Records and logs the first damage that stops a sequential read of a segment. Returns the
+    /// caller's error.
     pub(crate) fn note_damage(&self, damage: SegmentDamage) -> Error {
-        let error = damage.error();
-        lock(&self.damaged).entry(damage.segment).or_insert_with(|| {
+        let (error, mut known) = (damage.error(), self.known_damage());
+        let SegmentDamage { segment, position, .. } = damage;
+        let record = known.segments.entry(segment).or_default();
+        if record.scan_failure.is_none() {
+            record.scan_failure = Some(damage.clone());
+            known.add(segment, position..position.saturating_add(1), &damage.why);
             tracing::error!(%error, "a segment is damaged; the rest of the database stays usable");
-            damage
-        });
+        }
         error
     }
 
-    /// The damage that is known, in the order of the log.
+    pub(crate) fn known_damage(&self) -> MutexGuard<'_, KnownDamage> {
+        lock(&self.damage)
+    }
+
+    pub(crate) fn damage_record(&self, segment: u64) -> DamageRecord {
+        self.known_damage().segments.get(&segment).cloned().unwrap_or_default()
+    }
+
+    /// The first known damage of each segment, in log order.
     pub(crate) fn damage(&self) -> Vec<SegmentDamage> {
-        lock(&self.damaged).values().cloned().collect()
+        let first = |(segment, record): (&u64, &DamageRecord)| {
+            let (start, (_, why)) = record.ranges.first_key_value()?;
+            Some(SegmentDamage::new(*segment, *start, why))
+        };
+        self.known_damage().segments.iter().filter_map(first).collect()
     }
 
     pub(super) fn damage_of(&self, segment: u64) -> Option<SegmentDamage> {
-        lock(&self.damaged).get(&segment).cloned()
+        self.known_damage().segments.get(&segment)?.scan_failure.clone()
+    }
+
+    pub(crate) fn set_committed_end(&self, end: CommittedEnd) {
+        *lock(&self.committed_end) = end;
+    }
+
+    /// `None` if nothing in the segment is known to be committed.
+    pub(crate) fn extent(&self, segment: u64) -> Option<CommittedExtent> {
+        // The writer completes a segment before it moves the end, so the end is read first.
+        let committed = *lock(&self.committed_end);
+        let summary = self.summary(segment);
+        let (end, next_index) = match summary {
+            Some(summary) => (summary.end, summary.last_index + 1),
+            None if committed.segment == segment && committed.position > 0 => {
+                (committed.position, committed.next_index)
+            }
+            None => return None,
+        };
+        let first_index = self.summary(segment - 1).map_or(1, |before| before.last_index + 1);
+        let header = SegmentHeader { identity: self.identity, segment, first_index };
+        Some(CommittedExtent { header, end, next_index, summary })
     }
 
     /// The last segment that is indexed.

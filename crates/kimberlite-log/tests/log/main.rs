@@ -12,4 +12,5 @@ mod log;
 mod member;
 mod member_model;
 mod model;
+mod scrub;
 mod slow_close;
