@@ -88,6 +88,7 @@ pub(crate) struct Observed {
     pub agreed_clock_ns: Option<i64>,
     pub is_clock_wrong: bool,
     pub config_digest: u64,
+    pub token_digest: u64,
     /// Why clients cannot use this member's server.
     pub client_problem: Option<&'static str>,
     /// The last term in which it led or followed, and how many such terms it has seen.

@@ -54,6 +54,7 @@ pub fn simulate() {
     let deadline = now() + SETTLING_MS;
     world.run_until("the clients end", deadline, |_| clients.is_finished());
     bring_all_back(&mut world, deadline);
+    wait_for_repairs(&mut world);
     check_streams(&mut world);
     check_logs(&mut world);
     let last_ns = world.clients.state().history.last_timestamp_ns;
@@ -134,6 +135,21 @@ fn bring_all_back(world: &mut World, deadline: u64) {
         add_removed(world);
         world.run_for(ELECTION_MS / 8);
     }
+}
+
+/// Completes a scrub of the damaged members without its pauses, and waits for their repairs.
+fn wait_for_repairs(world: &mut World) {
+    for machine in world.machines.iter().filter(|machine| machine.disk.state().was_corrupted) {
+        let scrubber = machine.member().unwrap().engine().scrubber();
+        let passes = scrubber.stats().passes;
+        while scrubber.stats().passes < passes + 2 {
+            scrubber.step();
+        }
+    }
+    let is_intact =
+        |m: &Machine| m.member().is_some_and(|m| m.engine().damage().places().is_empty());
+    let deadline = now() + SETTLING_MS;
+    world.run_until("all damage is repaired", deadline, |w| w.machines.iter().all(is_intact));
 }
 
 /// The payload of a request to one member.
