@@ -12,7 +12,7 @@ pub mod runners;
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 
 use check::Names;
 use file::{Backend, Scenario};
@@ -71,7 +71,7 @@ impl Plan {
 
     /// The JSON that runners read; without a server only those for embedded databases.
     pub fn json(&self, server: Option<&ServerPlace>) -> Result<Json, String> {
-        Ok(json!({ "scenarios": self.rendered(server)? }))
+        Ok(Json::from_iter([("scenarios", self.rendered(server)?)]))
     }
 
     fn rendered(&self, server: Option<&ServerPlace>) -> Result<Vec<Json>, String> {

@@ -61,7 +61,10 @@ impl Entry<'_> {
             })?;
             steps.push(rendered);
         }
-        Ok(json!({ "name": self.scenario.name, "backend": self.backend.name(), "steps": steps }))
+        let mut entry = json!({ "name": self.scenario.name, "backend": self.backend.name() });
+        // `json!` would copy the steps, some of which have tens of thousands of events.
+        entry["steps"] = steps.into();
+        Ok(entry)
     }
 }
 
@@ -80,7 +83,7 @@ impl Renderer<'_> {
         } else {
             self.keys(step, &step.keys)?
         };
-        Ok(json!({ step.shape.name: keys }))
+        Ok(Json::from_iter([(step.shape.name, keys)]))
     }
 
     /// A connect to an address that acts on the cluster and then leads to the single server.
