@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::process::{
-    Arguments, DEFAULT_LIMIT, cmd, command, lines, quiet, run, shown, target, words,
+    Arguments, DEFAULT_LIMIT, again, cmd, command, lines, output, quiet, run, shown, target, words,
 };
 use crate::{files, native, targets};
 
@@ -72,60 +72,60 @@ pub fn lint(root: &Path) -> Result<(), String> {
 /// Runs the tests on the installed Go, without cgo.
 pub fn test(root: &Path) -> Result<(), String> {
     native::build_library(root)?;
-    // `lint` runs vet.
-    run_tests(&mut tests(&root.join("sdks/go"), ["-vet=off", "./..."]))
+    run_tests(root, &[], &[])
 }
 
-/// `go test`. Its timeout applies to each package, and names the test that is running.
-fn tests(package: &Path, arguments: impl Arguments) -> Command {
+/// Runs each test in its own process, because Go's timeout applies to the whole process, and prints
+/// the totals. Tests whose names contain one of `omitted` do not run.
+fn run_tests(root: &Path, variables: &[(&str, &str)], omitted: &[&str]) -> Result<(), String> {
     let is_long = std::env::var("KIMBERLITE_LEAKS").is_ok_and(|size| size == "full");
     let timeout = if is_long { "25m" } else { "5m" };
-    let mut tests = plain(package, words!("test -v -count=1 -timeout={timeout}"));
-    tests.args(arguments);
-    tests
-}
-
-/// Runs [`tests`] and prints their totals, which Go does not.
-fn run_tests(tests: &mut Command) -> Result<(), String> {
-    let (mut passed, mut failed, mut skipped) = (0, 0, 0);
-    let succeeded = lines(tests, DEFAULT_LIMIT, |line| {
-        match line.trim_start().split(':').next() {
-            Some("--- PASS") => passed += 1,
-            Some("--- FAIL") => failed += 1,
-            Some("--- SKIP") => skipped += 1,
-            _ if line.starts_with("panic: test timed out") => failed += 1,
-            _ => {}
+    let program = target(root).join(format!("go/tests-{}.exe", std::process::id()));
+    let format = "{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}";
+    let (_, packages) = output(&mut plain(&root.join("sdks/go"), ["list", "-f", format, "./..."]))?;
+    let (mut passed, mut skipped, mut failed) = (0, 0, Vec::new());
+    for package in packages.lines().map(Path::new) {
+        // `lint` runs vet.
+        run(plain(package, words!("test -c -vet=off -o {program}")).envs(variables.to_vec()))?;
+        let mut tests = cmd!("{program} -test.v -test.paniconexit0 -test.timeout={timeout}");
+        tests.current_dir(package).env("CGO_ENABLED", "0").env_remove("KIMBERLITE_LIBRARY");
+        let names = quiet(again(tests.envs(variables.to_vec())).arg("-test.list=^(Test|Example)"))?;
+        for name in names.lines().filter(|name| !omitted.iter().any(|part| name.contains(part))) {
+            let count = |line: &str| {
+                passed += u32::from(line.trim_start().starts_with("--- PASS"));
+                skipped += u32::from(line.trim_start().starts_with("--- SKIP"));
+                if !line.starts_with("=== ") && line != "PASS" {
+                    println!("{line}");
+                }
+            };
+            if !lines(again(&tests).arg(format!("-test.run=^{name}$")), DEFAULT_LIMIT, count)? {
+                failed.push(name.to_string());
+            }
         }
-        if !line.starts_with("=== ") {
-            println!("{line}");
-        }
-    })?;
-    println!("go: {passed} passed, {failed} failed, {skipped} skipped");
-    if succeeded { Ok(()) } else { Err(format!("{} failed", shown(tests))) }
+        std::fs::remove_file(&program).map_err(files::named(&program))?;
+    }
+    println!("go: {passed} passed, {} failed, {skipped} skipped", failed.len());
+    if failed.is_empty() && passed > 0 { Ok(()) } else { Err(format!("failed: {failed:?}")) }
 }
 
 /// Runs the tests with the race detector, then on the oldest and the newest Go.
 pub fn versions(root: &Path) -> Result<(), String> {
     native::build_library(root)?;
-    let package = root.join("sdks/go");
     // The detector needs cgo; the library is called in the same way. It takes memory of its own.
-    let mut race = tests(&package, ["-race", "-skip=Leaks|Examples", "./..."]);
-    run_tests(race.env("CGO_ENABLED", "1"))?;
-    VERSIONS.into_iter().try_for_each(|version| other_version(&package, version))
+    run_tests(root, &[("CGO_ENABLED", "1"), ("GOFLAGS", "-race")], &["Leaks", "Examples"])?;
+    VERSIONS.into_iter().try_for_each(|version| other_version(root, version))
 }
 
 /// Runs the tests with another Go, which the one that is here fetches. Where it cannot be had it is
 /// left out with a word, or, where CI is set, fails.
-fn other_version(package: &Path, version: &str) -> Result<(), String> {
+fn other_version(root: &Path, version: &str) -> Result<(), String> {
     println!("--- {version}");
-    match quiet(plain(package, ["version"]).env("GOTOOLCHAIN", version)) {
+    match quiet(plain(root, ["version"]).env("GOTOOLCHAIN", version)) {
         Err(error) if std::env::var_os("CI").is_none() => {
             println!("left out: {error}");
             Ok(())
         }
         Err(error) => Err(error),
-        Ok(_) => {
-            run_tests(tests(package, ["-skip=Leaks|Examples", "."]).env("GOTOOLCHAIN", version))
-        }
+        Ok(_) => run_tests(root, &[("GOTOOLCHAIN", version)], &["Leaks", "Examples"]),
     }
 }
