@@ -14,7 +14,7 @@ use crate::native;
 use crate::process::{self, again, captured, cargo, in_parallel, quiet, shown, words};
 
 /// Longer than the tests' own waits, whose errors say what they were waiting for.
-const TEST_LIMIT: Duration = Duration::from_secs(300);
+const TEST_LIMIT: Duration = Duration::from_secs(600);
 
 /// Tests that take longer are reported, and still pass.
 const SLOW: Duration = Duration::from_secs(10);

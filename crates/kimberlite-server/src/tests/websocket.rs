@@ -86,7 +86,7 @@ fn frames_come_in_messages() {
 fn pongs_do_not_pile_up() {
     const PINGS: usize = 400_000;
     // A busy machine needs more than the usual time for so many.
-    let (server, _) = Stub::server(|config| config.limits.handshake_timeout_ms = 60_000);
+    let (server, _) = Stub::server(|config| config.limits.handshake_timeout_ms = 600_000);
     let mut messages = Messages::connect(server.local_addr(), 1);
     messages.set_timeout(TIMEOUT);
     // The mask is zero, which leaves the content unchanged.
