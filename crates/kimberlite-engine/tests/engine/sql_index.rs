@@ -339,7 +339,8 @@ fn older_footers_get_their_lists_from_a_search() {
 fn searches_cross_pages_and_windows() {
     const EVENTS: i64 = 24_000;
     let disk = FaultyDisk::new(1);
-    let ours = writer(&open(on(&disk, 4 << 20)));
+    // On a busy machine, waking the commit thread for each append would take minutes.
+    let ours = Client { may_block: true, ..writer(&open(on(&disk, 4 << 20))) };
     let visits = ours.stream("visits");
     for n in 0..EVENTS {
         let event = NewEvent::new(format!("<{n}>")).subject(format!("p/{}", n % 1000));
