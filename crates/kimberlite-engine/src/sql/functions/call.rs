@@ -17,9 +17,12 @@ pub(crate) struct FunctionDefinition {
     pub(super) name: &'static CStr,
     /// The number of its arguments; -1 for any.
     pub(super) arguments: c_int,
-    pub(super) callback:
-        unsafe extern "C" fn(*mut ffi::sqlite3_context, c_int, *mut *mut ffi::sqlite3_value),
+    pub(super) callback: RowCallback,
 }
+
+/// How SQLite passes one row's arguments to a function.
+pub(super) type RowCallback =
+    unsafe extern "C" fn(*mut ffi::sqlite3_context, c_int, *mut *mut ffi::sqlite3_value);
 
 /// Defines a function by its body, a `fn` or a closure that captures nothing.
 pub(crate) const fn function<F>(
@@ -47,25 +50,7 @@ unsafe extern "C" fn callback<F>(
     let body: &F = unsafe { NonNull::dangling().as_ref() };
     // SAFETY: SQLite passes as many values as it says, and never a null pointer to them.
     let values = unsafe { slice::from_raw_parts(values, usize::try_from(count).unwrap_or(0)) };
-    let call = FunctionCall { context, values };
-    let result = catch_unwind(AssertUnwindSafe(|| body(&call)))
-        .unwrap_or_else(|_panic| FunctionResult::refused("a function of SQL panicked"));
-    // SAFETY: the context is that of this call, and its function was registered with the state.
-    unsafe {
-        match result {
-            FunctionResult::Null => ffi::sqlite3_result_null(context),
-            FunctionResult::Integer(value) => ffi::sqlite3_result_int64(context, value),
-            FunctionResult::Set => {}
-            FunctionResult::NoMemory => ffi::sqlite3_result_error_nomem(context),
-            FunctionResult::Failed(error) => {
-                call.state().fail(error);
-                ffi::sqlite3_result_error_code(context, ffi::SQLITE_ERROR);
-            }
-            FunctionResult::Interrupted => {
-                ffi::sqlite3_result_error_code(context, ffi::SQLITE_INTERRUPT);
-            }
-        }
-    }
+    FunctionCall { context, values }.run(body);
 }
 
 /// What a function returns.
@@ -94,6 +79,30 @@ pub(crate) struct FunctionCall<'a> {
 }
 
 impl<'a> FunctionCall<'a> {
+    /// Runs a function's body, and passes its result or its panic to SQLite.
+    #[inline]
+    pub(super) fn run(&self, body: impl FnOnce(&Self) -> FunctionResult) {
+        let context = self.context;
+        let result = catch_unwind(AssertUnwindSafe(|| body(self)))
+            .unwrap_or_else(|_panic| FunctionResult::refused("a function of SQL panicked"));
+        // SAFETY: the context is that of this call, whose function was registered with the state.
+        unsafe {
+            match result {
+                FunctionResult::Null => ffi::sqlite3_result_null(context),
+                FunctionResult::Integer(value) => ffi::sqlite3_result_int64(context, value),
+                FunctionResult::Set => {}
+                FunctionResult::NoMemory => ffi::sqlite3_result_error_nomem(context),
+                FunctionResult::Failed(error) => {
+                    self.state().fail(error);
+                    ffi::sqlite3_result_error_code(context, ffi::SQLITE_ERROR);
+                }
+                FunctionResult::Interrupted => {
+                    ffi::sqlite3_result_error_code(context, ffi::SQLITE_INTERRUPT);
+                }
+            }
+        }
+    }
+
     /// The SQLite type of an argument.
     pub(crate) fn kind(&self, number: usize) -> c_int {
         // SAFETY: SQLite passes valid values.

@@ -1,9 +1,11 @@
-//! The SQL functions that replace SQLite's own: bounded in time, and strict about types.
+//! The SQL functions that replace or extend SQLite's own: bounded in time, and strict about types.
 //!
 //! A connection calls [`register`], and tables call [`return_path_column`]. Invariant: no function
 //! runs for long within one step of SQLite without checking whether the query may continue, none
 //! panics into SQLite, and none takes bytes for SQLite's binary JSON.
 
+#[allow(unsafe_code)]
+mod aggregate;
 #[allow(unsafe_code)]
 mod builtins;
 #[allow(unsafe_code)]
@@ -18,14 +20,24 @@ mod json_patch;
 #[allow(unsafe_code)]
 mod json_result;
 #[allow(unsafe_code)]
+mod math;
+mod number;
+#[allow(unsafe_code)]
+mod percentile;
+mod ranked_values;
+#[allow(unsafe_code)]
 mod registry;
 #[allow(unsafe_code)]
 mod text;
 mod text_search;
+mod time_format;
 #[allow(unsafe_code)]
 mod times;
+#[allow(unsafe_code)]
+mod variance;
 mod wildcards;
 
 pub(crate) use self::json_result::return_path_column;
-pub(crate) use self::registry::register;
+pub(crate) use self::percentile::INVALID_PERCENTILE;
+pub(crate) use self::registry::{may_call_numeric, register, register_numeric};
 pub(crate) use self::times::is_unit_modifier;

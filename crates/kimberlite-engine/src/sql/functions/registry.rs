@@ -5,24 +5,77 @@ use std::ptr;
 
 use rusqlite::ffi;
 
-use super::{compare, json, json_patch, text, times};
+use super::call::FunctionDefinition;
+use super::{compare, json, json_patch, math, percentile, text, times, variance};
 use crate::sql::running::QueryState;
 
-/// Registers all our functions in place of SQLite's.
+const PLAIN: c_int = ffi::SQLITE_UTF8 | ffi::SQLITE_DETERMINISTIC | ffi::SQLITE_INNOCUOUS;
+
+/// Registers the functions that every connection has.
 ///
 /// # Safety
 /// The connection is open, this thread alone uses it, and the state outlives it.
 pub(crate) unsafe fn register(db: *mut ffi::sqlite3, state: &QueryState) -> c_int {
-    let state = ptr::from_ref(state).cast_mut().cast::<c_void>();
-    let plain = ffi::SQLITE_UTF8 | ffi::SQLITE_DETERMINISTIC | ffi::SQLITE_INNOCUOUS;
-    let of_json = plain | ffi::SQLITE_SUBTYPE | ffi::SQLITE_RESULT_SUBTYPE;
+    let of_json = PLAIN | ffi::SQLITE_SUBTYPE | ffi::SQLITE_RESULT_SUBTYPE;
     let plain_functions =
         text::FUNCTIONS.iter().chain(&times::FUNCTIONS).chain(&compare::FUNCTIONS);
     let json_functions = json_patch::FUNCTIONS.iter().chain(&json::FUNCTIONS);
     let all = plain_functions
-        .map(|function| (function, plain))
+        .map(|function| (function, PLAIN))
         .chain(json_functions.map(|function| (function, of_json)));
-    for (function, flags) in all {
+    // SAFETY: see above.
+    unsafe { register_scalars(db, state, all) }
+}
+
+/// Whether any word of a statement is the name of a math or statistics function. Every statement
+/// has its own connection, so registering these for all of them would slow down small queries.
+pub(crate) fn may_call_numeric(sql: &[u8]) -> bool {
+    let aggregates = percentile::FUNCTIONS.iter().chain(variance::FUNCTIONS);
+    let scalars = math::FUNCTIONS.iter().map(|function| function.name);
+    let names = scalars.chain(aggregates.map(|function| function.name));
+    sql.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_')
+        .filter(|word| word.len() > 1 && word[0].is_ascii_alphabetic())
+        .any(|word| names.clone().any(|name| word.eq_ignore_ascii_case(name.to_bytes())))
+}
+
+/// Registers the math and statistics functions.
+///
+/// # Safety
+/// As for [`register`].
+pub(crate) unsafe fn register_numeric(db: *mut ffi::sqlite3, state: &QueryState) -> c_int {
+    for function in percentile::FUNCTIONS.iter().chain(variance::FUNCTIONS) {
+        // SAFETY: see above; the name is a C string, and the callbacks take what SQLite passes.
+        let code = unsafe {
+            ffi::sqlite3_create_window_function(
+                db,
+                function.name.as_ptr(),
+                function.arguments,
+                PLAIN,
+                ptr::from_ref(state).cast_mut().cast(),
+                Some(function.step),
+                Some(function.finalize),
+                Some(function.value),
+                Some(function.inverse),
+                None,
+            )
+        };
+        if code != ffi::SQLITE_OK {
+            return code;
+        }
+    }
+    // SAFETY: see above.
+    unsafe { register_scalars(db, state, math::FUNCTIONS.iter().map(|function| (function, PLAIN))) }
+}
+
+/// # Safety
+/// As for [`register`].
+unsafe fn register_scalars<'a>(
+    db: *mut ffi::sqlite3,
+    state: &QueryState,
+    functions: impl Iterator<Item = (&'a FunctionDefinition, c_int)>,
+) -> c_int {
+    let state = ptr::from_ref(state).cast_mut().cast::<c_void>();
+    for (function, flags) in functions {
         // SAFETY: see above; the name is a C string, and the callback takes what SQLite passes.
         let code = unsafe {
             ffi::sqlite3_create_function_v2(

@@ -9,38 +9,20 @@ use rusqlite::ffi;
 
 use super::builtins::{BuiltinArgument, call_builtin};
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
-use crate::clock::date_of;
-use crate::sql::values::{ParsedTime, SECONDS_PER_DAY, number_of};
+use super::time_format::FormattedTime;
+use crate::sql::values::{ParsedTime, number_of};
 
 /// Numbers from here on are not Julian days.
 const AFTER_JULIAN_DAYS: f64 = 5_373_484.5;
 
-/// The Julian day of the beginning of 1970.
-const EPOCH_JULIAN_DAY: f64 = 2_440_587.5;
+/// The start of 1970 on SQLite's internal scale: milliseconds since Julian day 0.
+const EPOCH_JULIAN_MS: i64 = 210_866_760_000_000;
+
+const MS_PER_DAY: f64 = 86_400_000.0;
 
 /// Numbers from here on are nanoseconds: from a day in 1973 on. In seconds they would be three
 /// billion years.
 const FIRST_NANOS: f64 = 1e17;
-
-/// The result of `date`, `time` or `datetime` for a number without modifiers; `None` for other
-/// functions, and for years that SQLite formats differently.
-fn format_time(name: &str, seconds: f64) -> Option<String> {
-    // These functions drop fractions of a second, after SQLite has rounded to milliseconds.
-    let seconds = ((seconds * 1e3).round() as i128).div_euclid(1_000);
-    let (days, time) = (seconds.div_euclid(SECONDS_PER_DAY), seconds.rem_euclid(SECONDS_PER_DAY));
-    let (year, month, day) = date_of(days);
-    if !(0..=9_999).contains(&year) {
-        return None;
-    }
-    let date = format!("{year:04}-{month:02}-{day:02}");
-    let time = format!("{:02}:{:02}:{:02}", time / 3_600, time / 60 % 60, time % 60);
-    match name {
-        "date" => Some(date),
-        "time" => Some(time),
-        "datetime" => Some(format!("{date} {time}")),
-        _ => None,
-    }
-}
 
 /// SQLite's date functions, and those that rewritten comparisons call.
 pub(super) const FUNCTIONS: [FunctionDefinition; 11] = [
@@ -57,18 +39,76 @@ pub(super) const FUNCTIONS: [FunctionDefinition; 11] = [
     function(c"kimberlite_unit", 3, first_of_unit),
 ];
 
-/// Calls SQLite's own function, with a number that is Unix time as such.
+/// Computes common calls directly and leaves the others to SQLite. Inlining resolves `name` at
+/// compile time.
+#[inline(always)]
 fn date_function(call: &FunctionCall<'_>, name: &str) -> FunctionResult {
-    let mut arguments = own_arguments(call);
     let at = usize::from(name == "strftime");
+    let Some(julian_ms) = unmodified_julian_ms(call, at) else { return delegate(call, name, at) };
+    let unix_ms = julian_ms - EPOCH_JULIAN_MS;
+    let format: Option<&[u8]> = match name {
+        "julianday" => return call.return_real(julian_ms as f64 / MS_PER_DAY),
+        "unixepoch" => return FunctionResult::Integer(unix_ms.div_euclid(1_000)),
+        "date" => Some(b"%Y-%m-%d"),
+        "time" => Some(b"%H:%M:%S"),
+        "datetime" => Some(b"%Y-%m-%d %H:%M:%S"),
+        _ => call.text(0),
+    };
+    match format.and_then(|format| FormattedTime::new(format, unix_ms)) {
+        Some(text) => call.return_text(text.as_bytes()),
+        None => delegate(call, name, at),
+    }
+}
+
+/// The time of a numeric argument in SQLite's range that has no modifier other than `unixepoch`.
+/// It is rounded with the same floating-point operations as in SQLite.
+fn unmodified_julian_ms(call: &FunctionCall<'_>, at: usize) -> Option<i64> {
+    let is_unix = match call.values.len().checked_sub(at)? {
+        1 => false,
+        2 if call.kind(at + 1) == ffi::SQLITE_TEXT
+            && call.text(at + 1)?.eq_ignore_ascii_case(b"unixepoch") =>
+        {
+            true
+        }
+        _ => return None,
+    };
+    if !is_number(call, at) {
+        return None;
+    }
+    let ms = match seconds_of(call, at).or_else(|| is_unix.then(|| call.real(at))) {
+        Some(seconds) => julian_ms_of(seconds),
+        None => call.real(at) * MS_PER_DAY,
+    };
+    (ms >= 0.0 && ms + 0.5 < AFTER_JULIAN_DAYS * MS_PER_DAY).then_some((ms + 0.5) as i64)
+}
+
+fn julian_ms_of(unix_seconds: f64) -> f64 {
+    unix_seconds * 1e3 + EPOCH_JULIAN_MS as f64
+}
+
+fn is_number(call: &FunctionCall<'_>, at: usize) -> bool {
+    matches!(call.kind(at), ffi::SQLITE_INTEGER | ffi::SQLITE_FLOAT)
+}
+
+/// Converts nanoseconds to seconds, rounded down to a millisecond. SQLite would round to the
+/// nearest one, which moves 23:59:59.9999 into the next day.
+fn seconds_from_nanos(call: &FunctionCall<'_>, at: usize) -> f64 {
+    let ms = match call.kind(at) {
+        ffi::SQLITE_INTEGER => call.integer(at).div_euclid(1_000_000) as f64,
+        // A real of this size can be a fraction of a microsecond below the time that it stands for.
+        _ => ((call.real(at) / 1e3).round() / 1e3).floor(),
+    };
+    ms / 1e3
+}
+
+/// Calls SQLite's own function, marking the argument `at` if it is Unix time.
+fn delegate(call: &FunctionCall<'_>, name: &str, at: usize) -> FunctionResult {
+    let mut arguments = own_arguments(call);
     if at >= arguments.len() {
         arguments.push(BuiltinArgument::Seconds(call.state().now_seconds()));
     } else if let Some(seconds) = seconds_of(call, at).filter(|_| !says_unit(call, at)) {
         if has_unit(call, at + 1) {
             arguments.remove(at + 1);
-        }
-        if let Some(text) = format_time(name, seconds).filter(|_| arguments.len() == 1) {
-            return call.return_text(text.as_bytes());
         }
         arguments[at] = BuiltinArgument::Seconds(seconds);
     }
@@ -98,7 +138,7 @@ fn seconds_of(call: &FunctionCall<'_>, at: usize) -> Option<f64> {
             let number = call.real(at);
             match number.abs() {
                 AFTER_JULIAN_DAYS..FIRST_NANOS => Some(number),
-                FIRST_NANOS.. => Some(number / 1e9),
+                FIRST_NANOS.. => Some(seconds_from_nanos(call, at)),
                 _ => None,
             }
         }
@@ -130,15 +170,16 @@ pub(crate) fn is_unit_modifier(modifier: impl AsRef<[u8]>) -> bool {
 
 /// `kimberlite_moment(time, per_second)` returns Unix time as a number that the date functions take
 /// for that time: seconds, or a Julian day where they would take the seconds for one.
+/// `per_second` is 1 or 1e9. Both forms preserve the millisecond; no unit modifier may follow.
 fn moment(call: &FunctionCall<'_>) -> FunctionResult {
-    if !matches!(call.kind(0), ffi::SQLITE_INTEGER | ffi::SQLITE_FLOAT) {
+    if !is_number(call, 0) {
         return call.return_argument(0);
     }
-    let seconds = call.real(0) / call.real(1);
+    let seconds = if call.real(1) == 1e9 { seconds_from_nanos(call, 0) } else { call.real(0) };
     if seconds.abs() >= AFTER_JULIAN_DAYS {
         return call.return_real(seconds);
     }
-    call.return_real(EPOCH_JULIAN_DAY + seconds / SECONDS_PER_DAY as f64)
+    call.return_real(julian_ms_of(seconds).round() / MS_PER_DAY)
 }
 
 /// Converts a value for comparison with a time column. A text becomes a time, a number or NULL.
@@ -163,25 +204,4 @@ fn first_of_unit(call: &FunctionCall<'_>) -> FunctionResult {
     let is_within = call.kind(0) == ffi::SQLITE_INTEGER
         && (call.integer(1)..=call.integer(2)).contains(&call.integer(0));
     call.return_argument(usize::from(is_within))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::format_time;
-    use crate::clock::date_of;
-    use crate::sql::values::days_since_1970;
-
-    /// Every day in SQLite's range is formatted as it is parsed, and so are the seconds around
-    /// midnight.
-    #[test]
-    fn days_are_formatted_as_they_are_parsed() {
-        for days in -719_528..2_932_897 {
-            let (year, month, day) = date_of(days);
-            assert_eq!(days_since_1970(year, month, day), Some(days), "{year}-{month}-{day}");
-        }
-        assert_eq!(format_time("datetime", 951_782_399.9).as_deref(), Some("2000-02-28 23:59:59"));
-        assert_eq!(format_time("date", -1.0).as_deref(), Some("1969-12-31"));
-        assert_eq!(format_time("time", 86_399.0).as_deref(), Some("23:59:59"));
-        assert_eq!(format_time("strftime", 0.0), None);
-    }
 }

@@ -134,6 +134,9 @@ const FUNCTIONS: &[&str] = &[
     "soundex",
     "sqlite_version",
     "sqrt",
+    "stddev",
+    "stddev_pop",
+    "stddev_samp",
     "strftime",
     "string_agg",
     "substr",
@@ -155,6 +158,9 @@ const FUNCTIONS: &[&str] = &[
     "unixepoch",
     "unlikely",
     "upper",
+    "var_pop",
+    "var_samp",
+    "variance",
     "zeroblob",
 ];
 

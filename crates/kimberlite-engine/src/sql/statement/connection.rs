@@ -1,5 +1,6 @@
 //! A SQLite connection for one query at a time: in memory, read-only, with limits.
 
+use std::cell::Cell;
 use std::ffi::{CStr, CString, c_int, c_void};
 use std::ptr::{self, NonNull};
 use std::sync::Arc;
@@ -55,6 +56,7 @@ pub(crate) struct SqliteConnection {
     db: NonNull<ffi::sqlite3>,
     // The connection's callbacks point to the state, so it must live as long.
     state: Arc<QueryState>,
+    has_numeric_functions: Cell<bool>,
 }
 
 // SAFETY: SQLite is compiled thread-safe, and a connection without a mutex of its own may be used
@@ -73,7 +75,7 @@ impl SqliteConnection {
         let Some(db) = NonNull::new(db) else {
             return Err(not_opened(&state, code));
         };
-        let connection = SqliteConnection { db, state };
+        let connection = SqliteConnection { db, state, has_numeric_functions: Cell::new(false) };
         if code != ffi::SQLITE_OK {
             return Err(not_opened(&connection.state, code));
         }
@@ -136,6 +138,13 @@ impl SqliteConnection {
 
     /// Compiles the first statement; also returns where it ends.
     pub(crate) fn compile(&self, sql: &CStr) -> Result<(SqliteStatement, usize), SqliteFailure> {
+        if !self.has_numeric_functions.get() && functions::may_call_numeric(sql.to_bytes()) {
+            // SAFETY: the connection is open, only this thread uses it, and the state outlives it.
+            match unsafe { functions::register_numeric(self.db.as_ptr(), &self.state) } {
+                ffi::SQLITE_OK => self.has_numeric_functions.set(true),
+                code => return Err(self.failure(code)),
+            }
+        }
         let mut statement = ptr::null_mut();
         let mut tail = ptr::null();
         let length = c_int::try_from(sql.count_bytes() + 1).unwrap_or(c_int::MAX);
@@ -206,7 +215,7 @@ struct RemoveProgressHandler<'a>(&'a SqliteConnection);
 
 impl Drop for RemoveProgressHandler<'_> {
     fn drop(&mut self) {
-        let SqliteConnection { db, state } = self.0;
+        let SqliteConnection { db, state, .. } = self.0;
         // SAFETY: the connection is open and used by this thread alone.
         unsafe { ffi::sqlite3_progress_handler(db.as_ptr(), 0, None, ptr::null_mut()) };
         state.cancelled.store(ptr::null_mut(), Ordering::Relaxed);

@@ -10,6 +10,7 @@ use kimberlite_wire::{Error, ErrorCode};
 use rusqlite::ffi;
 
 use super::authorizer::not_allowed;
+use crate::sql::functions::INVALID_PERCENTILE;
 use crate::sql::running::QueryState;
 use crate::sql::tokens::find_name;
 
@@ -28,7 +29,8 @@ const ROW_MESSAGES: [&str; 7] = [
 ];
 
 /// Messages without values that depend on the statement alone.
-const STATEMENT_MESSAGES: [&str; 9] = [
+const STATEMENT_MESSAGES: [&str; 10] = [
+    INVALID_PERCENTILE,
     "JSON path error",
     "bad JSON path",
     "json_object() requires an even number of arguments",
