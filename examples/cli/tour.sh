@@ -77,6 +77,11 @@ kimberlite query 'SELECT id, text FROM visits' --at-position "$position"
 kimberlite query 'SELECT id, timestamp, text FROM visits' --format arrow --output visits.arrow
 # cut-end
 
+# cut-begin audit
+kimberlite audit --subject patient/7
+kimberlite audit --subject patient/7 --since 30d --output accesses.csv
+# cut-end
+
 # cut-begin verify
 kimberlite verify
 kimberlite verify visits --local    # reads every block and verifies the chain in this process

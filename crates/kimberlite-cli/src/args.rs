@@ -5,8 +5,8 @@ use std::ffi::OsString;
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    append, backup, bench, cluster, dev, export, follow, import, pages, query, read, readers,
-    repair, restore, streams, tail, transact, verify,
+    append, audit, backup, bench, cluster, dev, export, follow, import, pages, query, read,
+    readers, repair, restore, streams, tail, transact, verify,
 };
 
 /// Kimberlite, a database of immutable events.
@@ -48,6 +48,7 @@ pub(crate) enum Command {
     Query(query::Args),
     Streams(streams::Args),
     Verify(verify::Args),
+    Audit(audit::Args),
     Import(import::Args),
     Export(export::Args),
     Cluster(cluster::Args),

@@ -28,8 +28,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::args::{Arguments, Command};
 use crate::commands::{
-    append, backup, bench, cluster, dev, export, follow, import, pages, query, read, readers,
-    repair, restore, streams, tail, transact, verify,
+    append, audit, backup, bench, cluster, dev, export, follow, import, pages, query, read,
+    readers, repair, restore, streams, tail, transact, verify,
 };
 use crate::failure::{CliResult, Failure};
 use crate::output::print_error;
@@ -95,6 +95,7 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
         Command::Query(args) => runtime.block_on(query::run(&args, signals)),
         Command::Streams(args) => runtime.block_on(streams::run(&args, signals)),
         Command::Verify(args) => runtime.block_on(verify::run(&args, signals)),
+        Command::Audit(args) => runtime.block_on(audit::run(&args, signals)),
         Command::Import(args) => runtime.block_on(import::run(&args, signals)),
         Command::Export(args) => runtime.block_on(export::run(&args, signals)),
         Command::Cluster(args) => runtime.block_on(cluster::run(&args, signals)),

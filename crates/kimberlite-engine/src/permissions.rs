@@ -74,7 +74,7 @@ pub(crate) fn check_streams(
     catalogue.live(tenant_id)?;
     if role == Role::Auditor {
         let detail = format!(
-            "the role Auditor on tenant {tenant_id} queries _audit and _streams, but no events"
+            "the role Auditor on tenant {tenant_id} queries _audit, _access and _streams, but no events"
         );
         return Err(Error::new(ErrorCode::PermissionDenied, detail));
     }

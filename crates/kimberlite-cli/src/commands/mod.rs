@@ -3,6 +3,7 @@
 
 pub(crate) mod append;
 mod attribute_options;
+pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod bench;
 pub(crate) mod cluster;

@@ -68,13 +68,8 @@ impl Args {
         self.statement.is_none() && io::stdin().is_terminal()
     }
 
-    /// The output format, by option or by the extension of the output file.
     fn format(&self) -> RowFormat {
-        let named = || {
-            let extension = self.output.as_ref()?.extension()?.to_str()?;
-            RowFormat::of_extension(&extension.to_ascii_lowercase())
-        };
-        self.format.or_else(named).unwrap_or(RowFormat::Table)
+        output_format(self.format, self.output.as_deref())
     }
 
     /// The settings from the options.
@@ -91,10 +86,7 @@ impl Args {
 /// Runs the statement of the arguments, or those of standard input.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let format = args.format();
-    if format == RowFormat::Arrow && args.output.is_none() && io::stdout().is_terminal() {
-        return Err(Failure::usage("--format arrow is not for a terminal")
-            .hint("add --output FILE, or pipe it to a program"));
-    }
+    check_destination(format, args.output.as_deref())?;
     let text = match &args.statement {
         Some(text) => text.clone(),
         None => script()?,
@@ -127,6 +119,21 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         out.finish()
     };
     args.connection.with_client(DatabaseMode::MustExist, signals, work).await
+}
+
+/// The output format, by option or by the extension of the output file.
+pub(super) fn output_format(option: Option<RowFormat>, file: Option<&Path>) -> RowFormat {
+    let named = || RowFormat::of_extension(&file?.extension()?.to_str()?.to_ascii_lowercase());
+    option.or_else(named).unwrap_or(RowFormat::Table)
+}
+
+/// Rejects binary output to a terminal.
+pub(super) fn check_destination(format: RowFormat, file: Option<&Path>) -> CliResult<()> {
+    if format == RowFormat::Arrow && file.is_none() && io::stdout().is_terminal() {
+        return Err(Failure::usage("--format arrow is not for a terminal")
+            .hint("add --output FILE, or pipe it to a program"));
+    }
+    Ok(())
 }
 
 /// Whether a spreadsheet expects a workbook under this name, which it then refuses to open.

@@ -4,7 +4,7 @@ use crate::output::escape;
 
 const COMMANDS: [&str; 7] = [".at", ".format", ".help", ".quit", ".schema", ".streams", ".timing"];
 const COLUMNS: [&str; 5] = ["id", "timestamp", "data", "timestamp_ns", "text"];
-const TABLES: [&str; 2] = ["_streams", "_audit"];
+const TABLES: [&str; 3] = ["_streams", "_audit", "_access"];
 const KEYWORDS: [&str; 48] = [
     "ALL",
     "AND",

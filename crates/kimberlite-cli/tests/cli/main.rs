@@ -2,6 +2,7 @@
 
 mod acting;
 mod attributes;
+mod audit;
 #[cfg(unix)]
 mod backup;
 #[cfg(unix)]

@@ -5,12 +5,14 @@
 //! durable.
 
 mod acts;
+mod deliveries;
 mod recorder;
 pub(crate) mod records;
 mod refusals;
 mod windows;
 
 pub use self::acts::{AdminAct, AuditedToken};
+pub(crate) use self::deliveries::Delivery;
 pub(crate) use self::recorder::{AuditRecorder, AuditTicket};
-pub(crate) use self::records::{StatementAccess, StreamAccess};
+pub(crate) use self::records::{RecordedFilter, StatementAccess, StreamAccess};
 pub(crate) use self::refusals::Attempt;

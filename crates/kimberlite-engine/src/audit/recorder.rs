@@ -6,7 +6,8 @@
 //! only those.
 //!
 //! A record without a last offset has a last timestamp instead, `until_ns`. It covers nothing once
-//! the log has passed that time, whatever clocks do.
+//! the log has passed that time, whatever clocks do. Every delivery under it is noted in its window
+//! before it is sent, so the closing record lists them all.
 //!
 //! A read-only database writes the same records to the process's log.
 
@@ -22,7 +23,10 @@ use kimberlite_wire::codec::Field;
 use kimberlite_wire::{Error, ErrorCode, EventBatch};
 use tokio::sync::watch;
 
-use super::records::{self, AccessTotals, AuditedStatement, StatementAccess, StreamAccess};
+use super::deliveries::{Deliveries, Delivery};
+use super::records::{
+    self, AccessTotals, AuditedStatement, StartTerms, StatementAccess, StreamAccess,
+};
 use super::refusals::{Attempt, Refusal, RefusalWindows};
 use super::windows::{
     AuditWindow, AuditWindows, JoinedWindow, StartRecord, WindowKey, WindowSubject,
@@ -59,20 +63,27 @@ pub(crate) struct AuditTicket {
     audit: Arc<AuditRecorder>,
     key: WindowKey,
     window_id: u64,
-    ends: Instant,
+    record_id: u64,
     until_ns: u64,
+    /// The delivery for which it was requested.
+    first: Delivery,
 }
 
 impl AuditTicket {
-    /// Whether the window is still open, and the log has nothing newer than the record covers.
-    /// Otherwise reading on needs another ticket.
-    pub(crate) fn is_valid(&self) -> bool {
-        Instant::now() < self.ends && self.audit.applied.last_timestamp_ns() <= self.until_ns
-    }
-
-    /// The last timestamp of the events that its record covers.
-    pub(crate) fn until_ns(&self) -> u64 {
-        self.until_ns
+    /// Continues an open-ended access with events that are loaded already. False if they need
+    /// another ticket, because the window has ended or the log has passed the record's last time.
+    #[must_use]
+    pub(crate) fn extend(&self, offsets: &Range<u64>) -> bool {
+        if self.audit.applied.last_timestamp_ns() > self.until_ns {
+            return false;
+        }
+        let mut windows = lock(&self.audit.windows);
+        let Some(window) = windows.current(&self.key) else { return false };
+        let is_noted = window.deliver(self.record_id, &self.first.up_to(offsets.end));
+        if is_noted {
+            window.add(offsets.start, offsets.end);
+        }
+        is_noted
     }
 
     /// Adds events that were sent to the window's totals.
@@ -91,12 +102,41 @@ impl AuditTicket {
 struct NewAccess<'a> {
     /// The stream's name; empty for a statement.
     stream: &'a str,
+    /// What is sent first; empty for a statement.
+    delivery: Delivery,
+    extent: Extent,
+}
+
+/// How far a start record reaches.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Extent {
+    /// To the end of its delivery.
+    Delivery,
+    /// To the end of the window, including events that are not appended yet.
+    Window,
+    /// To the newest event that a statement can see.
+    Snapshot { newest_ns: u64 },
+}
+
+impl NewAccess<'_> {
     /// The offsets that the start record allows to be read.
-    offsets: Range<u64>,
-    /// Whether the record covers events that are not appended yet.
-    is_open_ended: bool,
-    /// What the start record says about the first call.
-    started: AccessTotals,
+    fn offsets(&self) -> Range<u64> {
+        let Range { start, end } = self.delivery.requested;
+        start..if self.extent == Extent::Window { u64::MAX } else { end }
+    }
+
+    /// A window that begins with this access.
+    fn open_window(&self, record: StartRecord, ends: Instant) -> AuditWindow {
+        let Range { start, end } = self.delivery.sent;
+        AuditWindow {
+            id: record.id,
+            ends,
+            records: VecDeque::from([record]),
+            stream: self.stream.to_string(),
+            recorded_events: end.saturating_sub(start),
+            totals: AccessTotals { calls: 1, events: 0, first_offset: start, end_offset: end },
+        }
+    }
 }
 
 impl AuditRecorder {
@@ -124,24 +164,12 @@ impl AuditRecorder {
         caller: &Caller,
         access: &StreamAccess<'_>,
     ) -> Result<AuditTicket, Error> {
-        let (id, operation) = (access.stream_id, access.operation);
-        let (subjects, is_partial) = (access.recorded_subjects().to_vec(), access.is_partial());
-        let key =
-            WindowKey::new(caller, WindowSubject::Stream { id, operation, subjects, is_partial });
-        // The record counts the events of a call only if its end is known.
-        let end_offset = access.end_offset.unwrap_or(access.from_offset);
-        let started = AccessTotals {
-            calls: 1,
-            events: end_offset.saturating_sub(access.from_offset),
-            first_offset: access.from_offset,
-            end_offset,
-        };
-        // Without an end, the record allows everything from there on to be read.
-        let offsets = access.from_offset..access.end_offset.unwrap_or(u64::MAX);
-        let is_open_ended = access.end_offset.is_none();
-        let new = NewAccess { stream: access.stream, offsets, is_open_ended, started };
-        let record = |until_ns| records::access_started(caller.origin(), access, until_ns);
-        self.request(key, new, record).await
+        let (id, operation, filter) = (access.stream_id, access.operation, access.filter.cloned());
+        let key = WindowKey::new(caller, WindowSubject::Stream { id, operation, filter });
+        let extent = if access.is_open_ended { Extent::Window } else { Extent::Delivery };
+        let new = NewAccess { stream: access.stream, delivery: access.delivery.clone(), extent };
+        self.request(key, new, |terms| records::access_started(caller.origin(), access, terms))
+            .await
     }
 
     /// Lets a caller run a statement that reads these streams once that is recorded.
@@ -156,33 +184,35 @@ impl AuditRecorder {
             sql_sha256: content_hash(access.sql.as_bytes()),
             params_sha256: content_hash(&encoded_params),
             // A record of a query of the past covers no other position, least of all the present.
-            past: access.past_ns.map(|_| access.position),
+            past: access.is_past.then_some(access.position),
         };
         let key = WindowKey::new(caller, WindowSubject::Statement(statement));
-        let started = AccessTotals { calls: 1, events: 0, first_offset: 0, end_offset: 0 };
-        let is_open_ended = statement.past.is_none();
-        let new = NewAccess { stream: "", offsets: 0..0, is_open_ended, started };
-        let record =
-            |until_ns| records::query_started(caller.origin(), access, &statement, until_ns);
+        let extent = Extent::Snapshot { newest_ns: access.newest_ns };
+        let new = NewAccess { stream: "", delivery: Delivery::default(), extent };
+        let record = |terms: &StartTerms<'_>| {
+            records::query_started(caller.origin(), access, &statement, terms.until_ns)
+        };
         self.request(key, new, record).await
     }
 
-    /// Lets a caller read the log from an entry and its timestamp on once that is recorded for
+    /// Lets a caller read entries of the log, none older than `from_ns`, once that is recorded for
     /// each tenant whose events it gets. Each of these follows the tenant whose trail takes the
     /// record.
     pub(crate) async fn log_access(
         self: &Arc<AuditRecorder>,
         caller: &Caller,
         tenants: &[(u64, u64)],
-        from: (u64, u64),
+        positions: Range<u64>,
+        from_ns: u64,
     ) -> Result<(), Error> {
+        let delivery = Delivery::exactly(positions);
         let record = async |&(trail, tenant_id): &(u64, u64)| {
             let mut key = WindowKey::new(caller, WindowSubject::Log { tenant_id });
             key.tenant_id = trail;
-            let started = AccessTotals { calls: 1, events: 0, first_offset: 0, end_offset: 0 };
-            let new =
-                NewAccess { stream: "", offsets: from.0..u64::MAX, is_open_ended: true, started };
-            let record = |until_ns| records::log_read(caller.origin(), tenant_id, from, until_ns);
+            let new = NewAccess { stream: "", delivery: delivery.clone(), extent: Extent::Window };
+            let record = |terms: &StartTerms<'_>| {
+                records::log_read(caller.origin(), tenant_id, (&delivery, from_ns), terms)
+            };
             self.request(key, new, record).await
         };
         all_recorded(tenants.iter().map(record).collect()).await.map(drop)
@@ -259,24 +289,16 @@ impl AuditRecorder {
         Some(CommitJob::internal(WriteOperation::Audit { tenant_id, events, spares_reserve }))
     }
 
-    /// `record` makes a start record from its `until_ns`.
+    /// `record` makes a start record if the open window has none that covers the access.
     async fn request(
         self: &Arc<AuditRecorder>,
         key: WindowKey,
         new: NewAccess<'_>,
-        record: impl FnOnce(u64) -> Result<EventBatch, Error>,
+        record: impl FnOnce(&StartTerms<'_>) -> Result<EventBatch, Error>,
     ) -> Result<AuditTicket, Error> {
-        let log_ns = self.applied.last_timestamp_ns();
-        // Taken apart from the match, which would hold the lock to its end.
-        let joined = lock(&self.windows).join(&key, &new.offsets, log_ns);
-        let JoinedWindow { id, ends, records } = match joined {
-            Some(joined) => joined,
-            None => {
-                let until_ns = self.until_ns(&new, log_ns);
-                self.start_record(&key, new, record(until_ns)?, (log_ns, until_ns))
-                    .map_err(not_recorded)?
-            }
-        };
+        let JoinedWindow { id, records } =
+            self.join_or_start(&key, &new, record).map_err(not_recorded)?;
+        let record_id = records.first().map_or(0, |record| record.id);
         let until_ns = records.iter().map(|record| record.until_ns).min().unwrap_or(0);
         for StartRecord { id: record_id, mut written, .. } in records {
             let result = match written.wait_for(Option::is_some).await {
@@ -288,63 +310,67 @@ impl AuditRecorder {
                 return Err(not_recorded(error));
             }
         }
-        Ok(AuditTicket { audit: self.clone(), key, window_id: id, ends, until_ns })
+        let (audit, first) = (self.clone(), new.delivery);
+        Ok(AuditTicket { audit, key, window_id: id, record_id, until_ns, first })
     }
 
     /// The last timestamp that a new record covers, if the log ends at `log_ns`.
-    fn until_ns(&self, new: &NewAccess<'_>, log_ns: u64) -> u64 {
+    fn until_ns(&self, extent: Extent, is_repeat: bool, log_ns: u64) -> u64 {
         let window_ns = u64::try_from(self.window.as_nanos()).unwrap_or(u64::MAX);
-        if new.is_open_ended {
-            self.clock.now_ns(log_ns).saturating_add(window_ns)
-        } else {
-            u64::MAX
+        match extent {
+            Extent::Delivery => u64::MAX,
+            // Most statements run once. One that polls a growing stream needs two records a window.
+            Extent::Snapshot { newest_ns } if !is_repeat => newest_ns,
+            Extent::Snapshot { .. } | Extent::Window => {
+                self.clock.now_ns(log_ns).saturating_add(window_ns)
+            }
         }
     }
 
-    /// Queues a start record in the open window, or else in a new one, unless another thread was
-    /// faster.
-    fn start_record(
+    /// Joins the open window if its records cover the access. Otherwise queues a start record in
+    /// that window or a new one.
+    fn join_or_start(
         &self,
         key: &WindowKey,
-        new: NewAccess<'_>,
-        events: EventBatch,
-        (log_ns, until_ns): (u64, u64),
+        new: &NewAccess<'_>,
+        record: impl FnOnce(&StartTerms<'_>) -> Result<EventBatch, Error>,
     ) -> Result<JoinedWindow, Error> {
-        let (sender, written) = watch::channel(None);
+        let (log_ns, position) = (self.applied.last_timestamp_ns(), self.applied.position());
+        let newest_ns = match new.extent {
+            Extent::Snapshot { newest_ns } => newest_ns,
+            Extent::Delivery | Extent::Window => log_ns,
+        };
         let mut windows = lock(&self.windows);
-        if let Some(joined) = windows.join(key, &new.offsets, log_ns) {
+        if let Some(joined) = windows.join(key, &new.offsets(), &new.delivery, newest_ns) {
             return Ok(joined);
         }
-        let record = StartRecord { id: windows.next_id(), offsets: new.offsets, until_ns, written };
-        let mut replaced = None;
-        let (id, ends) = if let Some(window) = windows.current(key) {
+        let until_ns = self.until_ns(new.extent, windows.current(key).is_some(), log_ns);
+        let id = windows.next_id();
+        // The position and the time distinguish it from the ids of other processes.
+        let access_id = (new.extent == Extent::Window && !self.window.is_zero())
+            .then(|| format!("{position:x}-{until_ns:x}-{id:x}"));
+        let events = record(&StartTerms { until_ns, access_id: access_id.as_deref() })?;
+        let delivered = access_id.map(|access_id| (access_id, Deliveries::of(&new.delivery)));
+        let (sender, written) = watch::channel(None);
+        let record = StartRecord { id, offsets: new.offsets(), until_ns, delivered, written };
+        let (id, replaced) = if let Some(window) = windows.current(key) {
             window.totals.calls += 1;
             window.remember(record.clone());
-            (window.id, window.ends)
+            (window.id, None)
         } else {
-            let window = AuditWindow {
-                id: record.id,
-                ends: Instant::now() + self.window,
-                records: VecDeque::from([record.clone()]),
-                stream: new.stream.to_string(),
-                recorded_events: new.started.events,
-                totals: AccessTotals { events: 0, ..new.started },
-            };
-            let opened = (window.id, window.ends);
-            replaced = windows.insert(key, window);
-            opened
+            (id, windows.insert(key, new.open_window(record.clone(), Instant::now() + self.window)))
         };
         drop(windows);
         let end_record = replaced.and_then(|window| self.end_record(key, &window));
         let Some(job) = self.job(key.tenant_id, events, false) else {
             sender.send_replace(Some(Ok(())));
-            return Ok(JoinedWindow { id, ends, records: vec![record] });
+            return Ok(JoinedWindow { id, records: vec![record] });
         };
         let job = CommitJob { reply: ReplyTo::AuditedReaders(sender), ..job };
         for job in end_record.into_iter().chain([job]) {
             self.queue.push(job, false).inspect_err(|_| self.forget_record(key, id, record.id))?;
         }
-        Ok(JoinedWindow { id, ends, records: vec![record] })
+        Ok(JoinedWindow { id, records: vec![record] })
     }
 
     /// The error of callers that waited for a record which was never queued.
@@ -382,22 +408,24 @@ impl AuditRecorder {
 
     /// The record of a window's totals, if they say more than its start record.
     fn end_record(&self, key: &WindowKey, window: &AuditWindow) -> Option<CommitJob> {
-        let totals = &window.totals;
+        let (totals, deliveries) = (&window.totals, window.deliveries());
         let is_known = totals.calls == 1 && totals.events <= window.recorded_events;
-        if is_known || !window.is_recorded() {
+        if (is_known && deliveries.is_none()) || !window.is_recorded() {
             return None;
         }
         let window_ms = self.window.as_millis() as u64;
         let record = match &key.subject {
-            WindowSubject::Stream { id, operation, .. } => {
+            WindowSubject::Stream { id, operation, filter } => {
                 let stream = (*id, &window.stream[..]);
-                records::access_ended(key.origin(), operation, stream, totals, window_ms)
+                let (filter, sent) = (filter.as_ref(), (totals, deliveries));
+                records::access_ended(key.origin(), operation, stream, filter, sent, window_ms)
             }
             WindowSubject::Statement(statement) => {
                 records::query_ended(key.origin(), statement, totals.calls, window_ms)
             }
-            // Its start record covers the log to its end, and backups have many calls.
-            WindowSubject::Log { .. } => return None,
+            WindowSubject::Log { tenant_id } => {
+                records::log_read_ended(key.origin(), *tenant_id, deliveries?)
+            }
         };
         // Without the totals, the start record still says what may have been read.
         self.job(key.tenant_id, record.ok()?, false)
@@ -426,12 +454,13 @@ async fn all_recorded(
     Ok(tickets)
 }
 
-/// Logs a record without its statement and subjects, which may hold health data.
+/// Logs a record without its statement and filter, which may hold health data.
 fn log_record(tenant: u64, events: &EventBatch) {
     for event in events.iter() {
         let mut record: serde_json::Map<_, _> = serde_json::from_slice(event).unwrap_or_default();
         record.remove("sql");
         record.remove("subjects");
+        record.remove("types");
         let record = serde_json::Value::Object(record);
         tracing::warn!(tenant, %record, "an audit record that a read-only database cannot store");
     }

@@ -4,8 +4,10 @@
 //! byte that it covers is sent, so that a crash may only lose the records that end a window.
 
 use kimberlite_wire::block::Hash as Sha256;
-use kimberlite_wire::{DataClass, Error, ErrorCode, EventBatch, Origin};
+use kimberlite_wire::{DataClass, Error, ErrorCode, EventBatch, EventFilter, Origin};
 use serde_json::{Value, json};
+
+use super::deliveries::{Deliveries, Delivery};
 
 pub(super) fn encode_record(by: Origin<'_>, mut fields: Value) -> Result<EventBatch, Error> {
     fields["principal"] = json!(by.written_by);
@@ -46,55 +48,97 @@ pub(crate) fn reader_deleted(by: Origin<'_>, name: &str) -> Result<EventBatch, E
     encode_record(by, json!({ "event": "reader_deleted", "reader": name }))
 }
 
+/// What the recorder decides about a new start record.
+pub(super) struct StartTerms<'a> {
+    /// The record covers no event with a later timestamp.
+    pub(super) until_ns: u64,
+    /// Set if further events may be delivered under it. The closing record lists them by this id.
+    pub(super) access_id: Option<&'a str>,
+}
+
+impl StartTerms<'_> {
+    /// Adds the fields of an access that has no last offset.
+    fn add_open_end(&self, fields: &mut Value, first: &Delivery) {
+        fields["until_ns"] = json!(self.until_ns);
+        fields["delivered"] = Deliveries::of(first).to_json();
+        if let Some(access_id) = self.access_id {
+            fields["access_id"] = json!(access_id);
+        }
+    }
+}
+
 /// A read of the log that returns events of a tenant. It covers later entries, too, up to a time.
 pub(super) fn log_read(
     by: Origin<'_>,
     tenant_id: u64,
-    (from_position, from_ns): (u64, u64),
-    until_ns: u64,
+    (positions, from_ns): (&Delivery, u64),
+    terms: &StartTerms<'_>,
 ) -> Result<EventBatch, Error> {
-    encode_record(
-        by,
-        json!({
-            "event": "log_read",
-            "tenant_id": tenant_id,
-            "from_position": from_position,
-            "from_ns": from_ns,
-            "until_ns": until_ns,
-        }),
-    )
+    let mut fields = json!({
+        "event": "log_read",
+        "tenant_id": tenant_id,
+        "from_position": positions.requested.start,
+        "from_ns": from_ns,
+    });
+    terms.add_open_end(&mut fields, positions);
+    encode_record(by, fields)
+}
+
+/// The end of a window for the log.
+pub(super) fn log_read_ended(
+    by: Origin<'_>,
+    tenant_id: u64,
+    deliveries: Value,
+) -> Result<EventBatch, Error> {
+    let fields =
+        json!({ "event": "log_read_ended", "tenant_id": tenant_id, "deliveries": deliveries });
+    encode_record(by, fields)
 }
 
 /// An access to a stream that is about to begin.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct StreamAccess<'a> {
     pub(crate) operation: &'static str,
     pub(crate) stream_id: u64,
     pub(crate) stream: &'a str,
     pub(crate) data_class: DataClass,
-    pub(crate) from_offset: u64,
-    pub(crate) end_offset: Option<u64>,
-    /// Unless empty, only events about these subjects are sent.
-    pub(crate) subjects: &'a [String],
-    /// Whether only events of some types are sent.
-    pub(crate) has_types: bool,
+    /// The events that are sent once the record is durable.
+    pub(crate) delivery: Delivery,
+    /// Whether later events may follow under the same record.
+    pub(crate) is_open_ended: bool,
+    /// `None` if whole blocks are sent.
+    pub(crate) filter: Option<&'a RecordedFilter>,
 }
 
-/// The subjects that a record names. Without any, the record covers all.
-fn recorded(subjects: &[String]) -> &[String] {
+/// The values of an attribute that a record names. Without any, the record covers all.
+fn recorded(values: &[String]) -> &[String] {
     // Each also takes its quotes and a comma.
-    let bytes: usize = subjects.iter().map(|subject| subject.len() + 3).sum();
-    if bytes <= MAX_SQL_BYTES { subjects } else { &[] }
+    let bytes: usize = values.iter().map(|value| value.len() + 3).sum();
+    if bytes <= MAX_SQL_BYTES { values } else { &[] }
 }
 
-impl StreamAccess<'_> {
-    pub(super) fn recorded_subjects(&self) -> &[String] {
-        recorded(self.subjects)
-    }
+/// As much of a filter as a record holds.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct RecordedFilter {
+    subjects: Vec<String>,
+    /// Empty unless both lists are complete, so that a record with types is exact.
+    types: Vec<String>,
+    /// Whether the filter omits events that the offsets and `subjects` cover.
+    is_partial: bool,
+}
 
-    /// Whether a filter that its record does not show leaves events out.
-    pub(super) fn is_partial(&self) -> bool {
-        self.has_types || self.recorded_subjects().len() < self.subjects.len()
+impl RecordedFilter {
+    pub(crate) fn new(filter: &EventFilter) -> RecordedFilter {
+        let subjects = recorded(&filter.subjects).to_vec();
+        let lacks_subjects = subjects.len() < filter.subjects.len();
+        let types = if lacks_subjects { Vec::new() } else { recorded(&filter.types).to_vec() };
+        RecordedFilter { subjects, types, is_partial: lacks_subjects || !filter.types.is_empty() }
+    }
+}
+
+fn add_list(fields: &mut Value, name: &str, values: &[String]) {
+    if !values.is_empty() {
+        fields[name] = json!(values);
     }
 }
 
@@ -102,25 +146,30 @@ impl StreamAccess<'_> {
 pub(super) fn access_started(
     by: Origin<'_>,
     access: &StreamAccess<'_>,
-    until_ns: u64,
+    terms: &StartTerms<'_>,
 ) -> Result<EventBatch, Error> {
+    let Delivery { requested, sent } = &access.delivery;
     let mut fields = json!({
         "event": "access_started",
         "operation": access.operation,
         "stream_id": access.stream_id,
         "stream": access.stream,
         "data_class": access.data_class.name(),
-        "from_offset": access.from_offset,
+        "from_offset": requested.start,
+        "sent_from": sent.start,
     });
-    match access.end_offset {
-        Some(end_offset) => fields["end_offset"] = json!(end_offset),
-        None => fields["until_ns"] = json!(until_ns),
+    if access.is_open_ended {
+        terms.add_open_end(&mut fields, &access.delivery);
+    } else {
+        fields["end_offset"] = json!(requested.end);
+        fields["sent_end"] = json!(sent.end);
     }
-    if access.is_partial() {
-        fields["partial"] = json!(true);
-    }
-    if let subjects @ [_, ..] = access.recorded_subjects() {
-        fields["subjects"] = json!(subjects);
+    if let Some(filter) = access.filter {
+        add_list(&mut fields, "subjects", &filter.subjects);
+        add_list(&mut fields, "types", &filter.types);
+        if filter.is_partial {
+            fields["partial"] = json!(true);
+        }
     }
     encode_record(by, fields)
 }
@@ -134,8 +183,12 @@ pub(crate) struct StatementAccess<'a> {
     /// Unless empty, it sees only events about these subjects.
     pub(crate) subjects: &'a [String],
     pub(crate) position: u64,
-    /// For a query of the past, the timestamp of the newest event that it can see.
-    pub(crate) past_ns: Option<u64>,
+    /// Whether the query asked for that position.
+    pub(crate) is_past: bool,
+    /// The timestamp of the newest event that it can see.
+    pub(crate) newest_ns: u64,
+    /// Whether it only counts offsets, and reads no event.
+    pub(crate) is_count: bool,
 }
 
 /// A statement with its parameters.
@@ -163,7 +216,7 @@ pub(super) fn query_started(
     statement: &AuditedStatement,
     until_ns: u64,
 ) -> Result<EventBatch, Error> {
-    let StatementAccess { sql, streams, subjects, position, past_ns, .. } = *access;
+    let StatementAccess { sql, streams, subjects, position, .. } = *access;
     let stream =
         |(name, class): &(&str, DataClass)| json!({ "stream": name, "data_class": class.name() });
     let streams: Vec<Value> = streams.iter().map(stream).collect();
@@ -179,10 +232,11 @@ pub(super) fn query_started(
         "streams": streams,
         "position": position,
         "past": statement.past.is_some(),
-        "until_ns": past_ns.unwrap_or(until_ns),
+        "until_ns": until_ns,
     });
-    if let subjects @ [_, ..] = recorded(subjects) {
-        fields["subjects"] = json!(subjects);
+    add_list(&mut fields, "subjects", recorded(subjects));
+    if access.is_count {
+        fields["count_only"] = json!(true);
     }
     if let Some(only) = only {
         fields["stream"] = only;
@@ -207,23 +261,27 @@ pub(super) fn access_ended(
     by: Origin<'_>,
     operation: &str,
     (stream_id, stream): (u64, &str),
-    totals: &AccessTotals,
+    filter: Option<&RecordedFilter>,
+    (totals, deliveries): (&AccessTotals, Option<Value>),
     window_ms: u64,
 ) -> Result<EventBatch, Error> {
-    encode_record(
-        by,
-        json!({
-            "event": "access_ended",
-            "operation": operation,
-            "stream_id": stream_id,
-            "stream": stream,
-            "calls": totals.calls,
-            "events": totals.events,
-            "first_offset": totals.first_offset,
-            "end_offset": totals.end_offset,
-            "window_ms": window_ms,
-        }),
-    )
+    let mut fields = json!({
+        "event": "access_ended",
+        "operation": operation,
+        "stream_id": stream_id,
+        "stream": stream,
+        "calls": totals.calls,
+        "events": totals.events,
+        "first_offset": totals.first_offset,
+        "end_offset": totals.end_offset,
+        "window_ms": window_ms,
+    });
+    if let Some(deliveries) = deliveries {
+        fields["deliveries"] = deliveries;
+        // A search by subject then finds this record together with its start records.
+        add_list(&mut fields, "subjects", filter.map_or(&[], |filter| &filter.subjects));
+    }
+    encode_record(by, fields)
 }
 
 /// The end of a window for a statement.

@@ -7,7 +7,8 @@ use std::time::Instant;
 use kimberlite_wire::{Error, Origin};
 use tokio::sync::watch;
 
-use super::records::{AccessTotals, AuditedStatement};
+use super::deliveries::{Deliveries, Delivery};
+use super::records::{AccessTotals, AuditedStatement, RecordedFilter};
 use crate::caller::Caller;
 
 /// How many start records a window remembers. If one was dropped, a repeat is recorded again.
@@ -47,9 +48,7 @@ pub(super) enum WindowSubject {
     Stream {
         id: u64,
         operation: &'static str,
-        /// Those of a filter; empty for all.
-        subjects: Vec<String>,
-        is_partial: bool,
+        filter: Option<RecordedFilter>,
     },
     Statement(AuditedStatement),
     /// Entries of the log with events of this tenant. Their indexes take the place of offsets.
@@ -66,6 +65,8 @@ pub(super) struct StartRecord {
     pub(super) offsets: Range<u64>,
     /// It covers no event with a later timestamp.
     pub(super) until_ns: u64,
+    /// For an open-ended access, its id and everything that was sent under the record.
+    pub(super) delivered: Option<(String, Deliveries)>,
     /// The result of writing it.
     pub(super) written: watch::Receiver<Option<Result<(), Error>>>,
 }
@@ -74,7 +75,6 @@ pub(super) struct StartRecord {
 #[derive(Debug)]
 pub(super) struct JoinedWindow {
     pub(super) id: u64,
-    pub(super) ends: Instant,
     /// The records that must be durable first.
     pub(super) records: Vec<StartRecord>,
 }
@@ -92,13 +92,13 @@ pub(super) struct AuditWindow {
 }
 
 impl AuditWindow {
-    /// The records that together cover these offsets of a log that ends at `log_ns`, if they do.
-    fn covering(&self, offsets: &Range<u64>, log_ns: u64) -> Option<Vec<StartRecord>> {
+    /// The records that together cover these offsets up to the timestamp `newest_ns`, if they do.
+    fn covering(&self, offsets: &Range<u64>, newest_ns: u64) -> Option<Vec<StartRecord>> {
         let mut found = Vec::new();
         let mut next = offsets.start;
         loop {
             let adjacent =
-                self.records.iter().filter(|r| r.offsets.start <= next && log_ns <= r.until_ns);
+                self.records.iter().filter(|r| r.offsets.start <= next && newest_ns <= r.until_ns);
             let farthest = adjacent.max_by_key(|record| record.offsets.end)?;
             found.push(farthest.clone());
             if farthest.offsets.end >= offsets.end {
@@ -116,6 +116,21 @@ impl AuditWindow {
         if self.records.len() > MAX_RECORDS {
             self.records.pop_front();
         }
+    }
+
+    /// Notes a delivery under a start record. False if the closing record could not list it.
+    #[must_use]
+    pub(super) fn deliver(&mut self, record_id: u64, delivery: &Delivery) -> bool {
+        let record = self.records.iter_mut().rfind(|record| record.id == record_id);
+        record.is_some_and(|r| r.delivered.as_mut().is_none_or(|(_, list)| list.add(delivery)))
+    }
+
+    /// The deliveries of its open-ended accesses by their ids, if it has any.
+    pub(super) fn deliveries(&self) -> Option<serde_json::Value> {
+        let lists = self.records.iter().filter_map(|record| record.delivered.as_ref());
+        let by_id: serde_json::Map<_, _> =
+            lists.map(|(id, list)| (id.clone(), list.to_json())).collect();
+        (!by_id.is_empty()).then(|| by_id.into())
     }
 
     /// Whether any of its start records is durable.
@@ -164,12 +179,15 @@ impl AuditWindows {
         &mut self,
         key: &WindowKey,
         offsets: &Range<u64>,
-        log_ns: u64,
+        delivery: &Delivery,
+        newest_ns: u64,
     ) -> Option<JoinedWindow> {
         let window = self.current(key)?;
-        let records = window.covering(offsets, log_ns)?;
+        let records = window.covering(offsets, newest_ns)?;
+        // An open-ended access is always covered by a single record.
+        window.deliver(records.first()?.id, delivery).then_some(())?;
         window.totals.calls += 1;
-        Some(JoinedWindow { id: window.id, ends: window.ends, records })
+        Some(JoinedWindow { id: window.id, records })
     }
 
     /// Opens a window; returns the one that it replaces, which has ended.

@@ -85,7 +85,7 @@ impl Query {
         if reads_phi(prepared.tables()) {
             // Copies, because a statement may move between threads but not be shared by them.
             let (tables, subjects) = (prepared.tables().to_vec(), prepared.subjects().to_vec());
-            let record = self.record(&tables, &subjects);
+            let record = self.record(&tables, &subjects, prepared.is_count());
             deadline.bound("the audit record of a query", record).await?;
             self.is_recorded = true;
         }
@@ -119,15 +119,27 @@ impl Query {
     }
 
     /// Records a statement that reads health data in the audit.
-    async fn record(&self, tables: &[TableRead], subjects: &[String]) -> Result<(), Error> {
+    async fn record(
+        &self,
+        tables: &[TableRead],
+        subjects: &[String],
+        is_count: bool,
+    ) -> Result<(), Error> {
         let streams: Vec<(&str, DataClass)> =
             tables.iter().map(|table| (table.name.as_str(), table.data_class)).collect();
         let QueryRequest { sql, params, .. } = &self.request;
         let TenantSnapshot { position, as_of, .. } = *self.snapshot;
-        let past_ns =
-            (as_of != AsOf::Now).then(|| self.snapshot.newest_event_ns(tables)).transpose()?;
-        let access =
-            StatementAccess { sql, params, streams: &streams, subjects, position, past_ns };
+        let (is_past, newest_ns) = (as_of != AsOf::Now, self.snapshot.newest_event_ns(tables)?);
+        let access = StatementAccess {
+            sql,
+            params,
+            streams: &streams,
+            subjects,
+            position,
+            is_past,
+            newest_ns,
+            is_count,
+        };
         self.queries.reads.audit.statement(&self.caller, &access).await.map(drop)
     }
 }
@@ -187,7 +199,7 @@ impl RunningQuery {
         let prepared = query.queries.statements.prepare(snapshot, sql, params, &limits)?;
         query.check_tables(&prepared)?;
         if !query.is_recorded && reads_phi(prepared.tables()) {
-            block_on(query.record(prepared.tables(), prepared.subjects()))?;
+            block_on(query.record(prepared.tables(), prepared.subjects(), prepared.is_count()))?;
         }
         if let Some(sender) = sender.take() {
             let _ = sender.send(Ok(prepared.columns().to_vec()));

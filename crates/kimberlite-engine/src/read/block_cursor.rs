@@ -27,10 +27,9 @@ pub(super) struct BlockCursor {
     knows_attributes: bool,
 }
 
-/// Bytes, and the offsets of the blocks to which they belong.
+/// Bytes, and the offset after the blocks to which they belong.
 pub(super) struct BlockChunk {
     pub(super) bytes: Bytes,
-    pub(super) first_offset: u64,
     pub(super) end_offset: u64,
 }
 
@@ -89,7 +88,7 @@ impl BlockCursor {
             end_offset = offset;
         }
         self.next = end_offset;
-        Ok(Some(BlockChunk { bytes, first_offset: first.first_offset, end_offset }))
+        Ok(Some(BlockChunk { bytes, end_offset }))
     }
 
     /// Where in these bytes the first block begins that the receiver cannot read, and its offset.
@@ -131,7 +130,7 @@ impl BlockCursor {
         self.check_part(block, &bytes, is_last)?;
         self.next = if is_last { end_offset } else { first_offset };
         self.returned = if is_last { 0 } else { part_end };
-        Ok(BlockChunk { bytes, first_offset, end_offset })
+        Ok(BlockChunk { bytes, end_offset })
     }
 
     /// Checks a block that is returned in parts, with its last one. The receiver checks it as well,

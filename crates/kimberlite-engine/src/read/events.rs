@@ -11,8 +11,9 @@ use kimberlite_wire::{
 use super::block_cursor::BlockCursor;
 use super::loader::BlockLoader;
 use super::log_entries::LogReads;
+use super::page_end::page_end;
 use super::read_path::ReadPath;
-use crate::audit::StreamAccess;
+use crate::audit::{Delivery, StreamAccess};
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::response::{EngineResponse, OperationResult, PayloadStream};
@@ -28,6 +29,8 @@ struct ReadRange {
     first_offset: u64,
     /// The offset after the last event in the blocks.
     end_offset: u64,
+    /// The size of the blocks' data and attributes.
+    block_bytes: u64,
 }
 
 pub(crate) async fn read_events(
@@ -49,11 +52,12 @@ pub(crate) async fn read_events(
         // If the log ends at damage, the offset may exist after it.
         log.check_end(position)?;
     }
-    let range = range?;
+    let mut range = range?;
     let is_empty = range.end_offset <= request.from_offset;
     if stream.identity.data_class == DataClass::Phi && !is_empty {
-        // Whoever gets a block sees all of its events.
-        let access = stream_access(&stream, "read", range.first_offset, Some(range.end_offset));
+        let delivery = delivery(&stream, &reads.loader, &request, &range)?;
+        range.end_offset = delivery.sent.end;
+        let access = stream_access(&stream, "read", delivery);
         let ticket = reads.audit.access(&caller, &access);
         let ticket = deadline.bound("the audit record of a read", ticket).await?;
         ticket.add(range.first_offset, range.end_offset);
@@ -65,22 +69,41 @@ pub(crate) async fn read_events(
     Ok(EngineResponse::streaming(body, Box::new(payload)))
 }
 
+/// The events that the client passes to the application, and the blocks in which it gets them.
+fn delivery(
+    stream: &Stream,
+    loader: &BlockLoader,
+    request: &ReadRequest,
+    range: &ReadRange,
+) -> Result<Delivery, Error> {
+    let (from, max_bytes) = (request.from_offset, read_bytes(request.max_bytes));
+    let mut end = from.saturating_add(request.max_events).min(range.end_offset);
+    let mut sent = range.first_offset..range.end_offset;
+    if range.block_bytes > max_bytes {
+        end = page_end(stream, loader, from..end, max_bytes).unwrap_or(end);
+        // Repeats share a record by their requested offsets, so those must determine the blocks.
+        stream.walk(loader.index(), &mut None, end - 1, end, |block| {
+            sent.end = block.end_offset();
+            false
+        })?;
+    }
+    Ok(Delivery { requested: from..end, sent })
+}
+
 /// An access to a stream, for its audit record.
 pub(super) fn stream_access<'a>(
     stream: &'a Stream,
     operation: &'static str,
-    from_offset: u64,
-    end_offset: Option<u64>,
+    delivery: Delivery,
 ) -> StreamAccess<'a> {
     StreamAccess {
         operation,
         stream_id: stream.identity.stream_id,
         stream: &stream.identity.name,
         data_class: stream.identity.data_class,
-        from_offset,
-        end_offset,
-        subjects: &[],
-        has_types: false,
+        delivery,
+        is_open_ended: false,
+        filter: None,
     }
 }
 
@@ -119,10 +142,12 @@ fn read_range(
     let from_offset = request.from_offset;
     let last_offset = from_offset.saturating_add(request.max_events);
     let (mut first_offset, mut end_offset, mut bytes) = (from_offset, from_offset, 0u64);
+    let mut block_bytes = 0;
     let walked = stream.walk(loader.index(), &mut None, from_offset, next_offset, |block| {
         // Events before the first requested one do not count; they are taken to be of average size.
         let requested = block.end_offset() - block.first_offset.max(from_offset);
         bytes += block.data_bytes() * requested / u64::from(block.count);
+        block_bytes += block.data_bytes();
         first_offset = first_offset.min(block.first_offset);
         end_offset = block.end_offset();
         end_offset < last_offset && bytes < max_bytes
@@ -132,7 +157,7 @@ fn read_range(
         Err(error) if error.code != ErrorCode::Corruption || end_offset == from_offset => {
             Err(error)
         }
-        _ => Ok(ReadRange { next_offset, first_offset, end_offset }),
+        _ => Ok(ReadRange { next_offset, first_offset, end_offset, block_bytes }),
     }
 }
 

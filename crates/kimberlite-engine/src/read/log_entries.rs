@@ -99,7 +99,8 @@ pub(crate) async fn read_log(
         entries = deadline.bound("reading the log", reads.on_pool(&caller, read)).await?;
         let tenants = audited_tenants(&reads.applied.catalogue(), &caller, &entries)?;
         let from_ns = entries.iter().map(|entry| entry.draft.timestamp_ns).min().unwrap_or(0);
-        let recorded = reads.audit.log_access(&caller, &tenants, (from_index, from_ns));
+        let positions = from_index..entries.last().map_or(from_index, |entry| entry.index + 1);
+        let recorded = reads.audit.log_access(&caller, &tenants, positions, from_ns);
         deadline.bound("the audit records of a read of the log", recorded).await?;
     }
     // Only a backup waits, and only after it has stored what it got: its other reads run ahead of

@@ -13,6 +13,7 @@ mod filtered;
 mod loader;
 pub(crate) mod log_entries;
 mod named_readers;
+mod page_end;
 mod read_path;
 mod snapshot;
 mod subscription;

@@ -13,7 +13,7 @@ use super::read_path::ReadPath;
 use crate::caller::Caller;
 use crate::clock::format_utc;
 use crate::permissions;
-use crate::sql::{EventTable, Snapshot, TableRead};
+use crate::sql::{AuditedStreams, EventTable, Snapshot, TableRead};
 use crate::state::{AppliedState, CachedPage, Stream};
 use crate::sync::{Mutex, lock};
 
@@ -139,6 +139,20 @@ impl Snapshot for TenantSnapshot {
         }
         let audit = self.applied.catalogue().audit(self.tenant_id)?.clone();
         self.table(&audit)
+    }
+
+    fn audited_streams(&self) -> Result<Option<AuditedStreams>, Error> {
+        if !permissions::may_read_audit(self.role) {
+            return Ok(None);
+        }
+        let mut all: Vec<Arc<Stream>> =
+            self.applied.catalogue().live(self.tenant_id)?.streams_after(0).cloned().collect();
+        all.retain(|s| {
+            s.identity.data_class == DataClass::Phi && s.identity.created_at <= self.position
+        });
+        let streams =
+            all.iter().filter_map(|s| self.table(s).transpose()).collect::<Result<_, _>>()?;
+        Ok(Some(AuditedStreams { tenant_id: self.tenant_id, streams }))
     }
 }
 

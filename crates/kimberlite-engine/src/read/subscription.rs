@@ -1,10 +1,8 @@
 //! The operation `subscribe`: every event of a stream from an offset on, then new ones as they are
 //! committed.
 
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use kimberlite_wire::{
@@ -15,10 +13,10 @@ use super::block_cursor::{BlockChunk, BlockCursor};
 use super::events::{check_offset, stream_access};
 use super::loader::BlockLoader;
 use super::read_path::ReadPath;
-use crate::audit::AuditTicket;
+use crate::audit::{AuditTicket, Delivery, StreamAccess};
 use crate::caller::Caller;
 use crate::queue::Deadline;
-use crate::response::{EngineResponse, OperationResult, PayloadStream};
+use crate::response::{BoxFuture, EngineResponse, OperationResult, PayloadStream};
 use crate::state::Stream;
 use crate::waiters::WaiterId;
 
@@ -33,18 +31,29 @@ pub(crate) async fn subscribe(
     let position = reads.applied.position();
     let next_offset = stream.end_at(reads.loader.index(), position)?;
     check_offset(&stream, request.from_offset, next_offset)?;
-    // Blocks are sent whole: the subscriber sees every event of the first one.
-    let from_offset = block_start(&stream, &reads.loader, request.from_offset)?;
-    let mut audit = AuditStatus::NotNeeded;
+    // Blocks are sent whole, so the first one may begin before the requested offset.
+    let (from, sent_from) =
+        (request.from_offset, block_start(&stream, &reads.loader, request.from_offset)?);
+    let unsent = Delivery { requested: from..from, sent: sent_from..sent_from };
+    let mut ticket = None;
     if stream.identity.data_class == DataClass::Phi {
-        let ticket = request_ticket(reads.clone(), caller.clone(), stream.clone(), from_offset);
-        let ticket = deadline.bound("the audit record of a subscription", ticket).await?;
-        audit = AuditStatus::JustRecorded(ticket);
+        let record = request_ticket(reads.clone(), caller.clone(), stream.clone(), unsent.clone());
+        ticket = Some(deadline.bound("the audit record of a subscription", record).await?);
     }
     let body = Response::Subscribe(SubscribeResponse { next_offset, position });
     let cursor = BlockCursor::new(stream, reads.loader.clone(), request.from_offset, &caller);
-    let waiter = WaiterId::default();
-    let payload = Subscription { reads, caller, cursor, from_offset, audit, waiter, ended: false };
+    let (waiter, recording, held) = (WaiterId::default(), None, Bytes::new());
+    let payload = Subscription {
+        reads,
+        caller,
+        cursor,
+        unsent,
+        ticket,
+        recording,
+        held,
+        waiter,
+        ended: false,
+    };
     Ok(EngineResponse::streaming(body, Box::new(payload)))
 }
 
@@ -58,46 +67,37 @@ fn block_start(stream: &Stream, loader: &BlockLoader, offset: u64) -> Result<u64
     Ok(first_offset)
 }
 
-/// Whether the audit has a record of what is sent next.
-enum AuditStatus {
-    /// The stream holds no health data.
-    NotNeeded,
-    /// The record was just written. The next chunk may be sent even if the window has ended
-    /// meanwhile; otherwise a window that is shorter than writing a record takes would let nothing
-    /// through.
-    JustRecorded(AuditTicket),
-    /// Recorded for as long as the ticket is valid.
-    Recorded(AuditTicket),
-    /// The record is being written.
-    Recording(Pin<Box<dyn Future<Output = Result<AuditTicket, Error>> + Send>>),
-}
-
-impl AuditStatus {
-    /// Counts events that were sent.
-    fn count(&mut self, first_offset: u64, end_offset: u64) {
-        if let AuditStatus::JustRecorded(ticket) | AuditStatus::Recorded(ticket) = self {
-            ticket.add(first_offset, end_offset);
-        }
-        *self = match std::mem::replace(self, AuditStatus::NotNeeded) {
-            AuditStatus::JustRecorded(ticket) => AuditStatus::Recorded(ticket),
-            other => other,
-        };
-    }
-}
-
 struct Subscription {
     reads: Arc<ReadPath>,
     caller: Arc<Caller>,
     cursor: BlockCursor,
-    /// The first offset that was not sent yet.
-    from_offset: u64,
-    audit: AuditStatus,
+    /// An empty delivery at the first offset that was not sent yet.
+    unsent: Delivery,
+    /// `None` if the stream holds no health data.
+    ticket: Option<AuditTicket>,
+    /// The audit record that must be durable before `held` is sent.
+    recording: Option<BoxFuture<'static, Result<AuditTicket, Error>>>,
+    held: Bytes,
     waiter: WaiterId,
     ended: bool,
 }
 
 impl Subscription {
-    fn poll_next(
+    fn poll_next(&mut self, cx: &mut Context<'_>, max_bytes: usize) -> Poll<Result<Bytes, Error>> {
+        if self.held.is_empty() {
+            let chunk = ready!(self.poll_load(cx, max_bytes))?;
+            self.record(chunk.end_offset);
+            self.held = chunk.bytes;
+        }
+        if let Some(recording) = &mut self.recording {
+            self.ticket = Some(ready!(recording.as_mut().poll(cx))?);
+            self.recording = None;
+            self.cursor.stream().check_alive()?;
+        }
+        Poll::Ready(Ok(self.held.split_to(self.held.len().min(max_bytes.max(1)))))
+    }
+
+    fn poll_load(
         &mut self,
         cx: &mut Context<'_>,
         max_bytes: usize,
@@ -109,16 +109,7 @@ impl Subscription {
                 return Poll::Pending;
             }
         }
-        let end = loop {
-            if self.poll_audit(cx)?.is_pending() {
-                return Poll::Pending;
-            }
-            let end = self.recorded_end()?;
-            if self.cursor.is_before(end) || matches!(self.audit, AuditStatus::NotNeeded) {
-                break end;
-            }
-            self.record_again();
-        };
+        let end = self.end()?;
         match self.cursor.next(end, max_bytes)? {
             Some(chunk) => Poll::Ready(Ok(chunk)),
             None => {
@@ -141,37 +132,18 @@ impl Subscription {
         self.cursor.stream().end_at(self.reads.loader.index(), position)
     }
 
-    /// The offset after the last visible event that the audit record covers.
-    fn recorded_end(&self) -> Result<u64, Error> {
-        let end = self.end()?;
-        let (AuditStatus::JustRecorded(ticket) | AuditStatus::Recorded(ticket)) = &self.audit
-        else {
-            return Ok(end);
+    /// Notes the events up to `end` under the open window, or else begins a record of them.
+    fn record(&mut self, end: u64) {
+        let delivery = self.unsent.up_to(end);
+        self.unsent = Delivery::exactly(end..end);
+        // A block that takes several chunks is recorded with the first.
+        let Some(ticket) = self.ticket.as_ref().filter(|_| !delivery.sent.is_empty()) else {
+            return;
         };
-        let later_ns = ticket.until_ns().saturating_add(1);
-        self.cursor.stream().first_at_or_after(self.reads.loader.index(), later_ns, end)
-    }
-
-    fn record_again(&mut self) {
-        let (reads, caller) = (self.reads.clone(), self.caller.clone());
-        let ticket = request_ticket(reads, caller, self.cursor.stream().clone(), self.from_offset);
-        self.audit = AuditStatus::Recording(Box::pin(ticket));
-    }
-
-    /// Ready once the audit has a record of what is sent next.
-    fn poll_audit(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
-        loop {
-            match &mut self.audit {
-                AuditStatus::NotNeeded | AuditStatus::JustRecorded(_) => {
-                    return Poll::Ready(Ok(()));
-                }
-                AuditStatus::Recorded(ticket) if ticket.is_valid() => return Poll::Ready(Ok(())),
-                AuditStatus::Recorded(_) => self.record_again(),
-                AuditStatus::Recording(ticket) => match ticket.as_mut().poll(cx) {
-                    Poll::Ready(ticket) => self.audit = AuditStatus::JustRecorded(ticket?),
-                    Poll::Pending => return Poll::Pending,
-                },
-            }
+        if !ticket.extend(&delivery.sent) {
+            let (reads, caller) = (self.reads.clone(), self.caller.clone());
+            let ticket = request_ticket(reads, caller, self.cursor.stream().clone(), delivery);
+            self.recording = Some(Box::pin(ticket));
         }
     }
 }
@@ -180,9 +152,13 @@ async fn request_ticket(
     reads: Arc<ReadPath>,
     caller: Arc<Caller>,
     stream: Arc<Stream>,
-    from_offset: u64,
+    delivery: Delivery,
 ) -> Result<AuditTicket, Error> {
-    reads.audit.access(&caller, &stream_access(&stream, "subscribe", from_offset, None)).await
+    let access =
+        StreamAccess { is_open_ended: true, ..stream_access(&stream, "subscribe", delivery) };
+    let ticket = reads.audit.access(&caller, &access).await?;
+    ticket.add(access.delivery.sent.start, access.delivery.sent.end);
+    Ok(ticket)
 }
 
 impl PayloadStream for Subscription {
@@ -194,19 +170,9 @@ impl PayloadStream for Subscription {
         if self.ended {
             return Poll::Ready(None);
         }
-        self.poll_next(cx, max_bytes).map(|chunk| match chunk {
-            Ok(chunk) => {
-                // A chunk that ends within a block repeats its offsets, which count once.
-                let first = chunk.first_offset.max(self.from_offset);
-                self.audit.count(first, chunk.end_offset);
-                self.from_offset = self.from_offset.max(chunk.end_offset);
-                Some(Ok(chunk.bytes))
-            }
-            Err(error) => {
-                self.ended = true;
-                Some(Err(error))
-            }
-        })
+        let chunk = ready!(self.poll_next(cx, max_bytes));
+        self.ended = chunk.is_err();
+        Poll::Ready(Some(chunk))
     }
 }
 

@@ -14,6 +14,7 @@ use super::events::stream_access;
 use super::loader::BlockLoader;
 use super::log_entries::LogReads;
 use super::read_path::ReadPath;
+use crate::audit::Delivery;
 use crate::caller::Caller;
 use crate::errors;
 use crate::pool::Pipe;
@@ -40,7 +41,7 @@ pub(crate) async fn verify(
     let position = reads.applied.position();
     let end_offset = stream.end_at(reads.loader.index(), position)?;
     if stream.identity.data_class == DataClass::Phi {
-        let access = stream_access(&stream, "verify", 0, Some(end_offset));
+        let access = stream_access(&stream, "verify", Delivery::exactly(0..end_offset));
         let ticket = reads.audit.access(&caller, &access);
         let ticket = deadline.bound("the audit record of a verification", ticket).await?;
         ticket.add(0, end_offset);

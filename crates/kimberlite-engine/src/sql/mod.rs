@@ -26,7 +26,7 @@ pub use resources::limits::QueryLimits;
 pub(crate) use resources::shared_memory::QueryMemory;
 pub use resources::shared_memory::SharedMemory;
 pub use resources::temporary_space::TemporarySpace;
-pub use snapshot::{EventTable, Snapshot, TableRead};
+pub use snapshot::{AuditedStreams, EventTable, Snapshot, TableRead};
 pub(crate) use statement::cache::StatementCache;
 pub use statement::prepared::{PreparedStatement, prepare};
 

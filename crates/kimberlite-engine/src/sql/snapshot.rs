@@ -17,6 +17,18 @@ pub trait Snapshot: Send + Sync {
 
     /// The tenant's audit stream, if the caller may read it.
     fn audit(&self) -> Result<Option<Arc<dyn EventTable>>, Error>;
+
+    /// The streams that `_access` searches, if the caller may read the audit stream. The caller
+    /// need not be allowed to read their events.
+    fn audited_streams(&self) -> Result<Option<AuditedStreams>, Error> {
+        Ok(None)
+    }
+}
+
+/// The streams of a tenant whose reads are audited.
+pub struct AuditedStreams {
+    pub(crate) tenant_id: u64,
+    pub(crate) streams: Vec<Arc<dyn EventTable>>,
 }
 
 /// The events of one stream in a [`Snapshot`].

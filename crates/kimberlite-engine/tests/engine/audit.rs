@@ -41,7 +41,8 @@ fn reads_of_health_data_are_recorded() {
     assert_eq!((&record["stream"], &record["data_class"]), (&"Vitals".into(), &"PHI".into()));
     assert_eq!(record["stream_id"], stream);
     // The first event was not requested, but is in the same block.
-    assert_eq!((&record["from_offset"], &record["end_offset"]), (&0.into(), &3.into()));
+    assert_eq!((&record["from_offset"], &record["end_offset"]), (&1.into(), &3.into()));
+    assert_eq!((&record["sent_from"], &record["sent_end"]), (&0.into(), &3.into()));
 
     client(&engine, "bob", 1, Role::Reader).read_all(stream, 0).unwrap();
     writer.read_all(other, 0).unwrap();
@@ -68,12 +69,12 @@ fn reads_beyond_the_recorded_range_are_recorded() {
         writer.read(request).unwrap();
     };
     let mut expected: Vec<(Json, Json)> = Vec::new();
-    // Offsets 0 to 2 are one block and 3 to 5 another. A read returns whole blocks.
+    // Offsets 0 to 2 are one block and 3 to 5 another. Records name the requested offsets.
     let steps = [
-        ((4, 1), Some((3, 6))),
+        ((4, 1), Some((4, 5))),
         ((4, 1), None),
-        ((3, 9), None),
-        ((1, 1), Some((0, 3))),
+        ((3, 9), Some((3, 6))),
+        ((0, 3), Some((0, 3))),
         ((2, 1), None),
         // Two records together cover this range.
         ((1, 4), None),
@@ -86,13 +87,13 @@ fn reads_beyond_the_recorded_range_are_recorded() {
     }
     writer.append(stream, &[b"seven"]).unwrap();
     read(5, 9);
-    expected.push((3.into(), 7.into()));
+    expected.push((5.into(), 7.into()));
     assert_eq!(ranges(), expected);
     // A subscription has no end, so its record also covers a later one from a higher offset.
     for from in [2, 4] {
         writer.subscribe(stream, from).unwrap();
     }
-    expected.push((0.into(), Json::Null));
+    expected.push((2.into(), Json::Null));
     assert_eq!(ranges(), expected);
     // Other operations on the same events have their own records.
     writer.verify(stream).unwrap();
@@ -126,7 +127,7 @@ fn only_access_to_health_data_is_recorded() {
     let records = admin.audited();
     let operations: Vec<&Json> = records.iter().map(|record| &record["operation"]).collect();
     assert_eq!(operations, ["subscribe", "verify"]);
-    assert_eq!(records[0]["from_offset"], 0);
+    assert_eq!((&records[0]["from_offset"], &records[0]["sent_from"]), (&2.into(), &0.into()));
 }
 
 /// A statement that reads health data is recorded with its text and its streams, without the values

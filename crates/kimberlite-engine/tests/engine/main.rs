@@ -1,5 +1,7 @@
 //! Tests streams, auditing and SQL through the public interface of the engine.
 
+mod access_model;
+mod access_table;
 mod append_read;
 mod audit;
 mod audit_refusals;

@@ -12,7 +12,7 @@ use kimberlite_wire::{Error, ErrorCode, Place};
 
 use super::merge::{BlockMerge, MergedBlock};
 use super::runs::{RunWriter, WrittenRuns};
-use crate::audit::{AuditTicket, StreamAccess};
+use crate::audit::{AuditTicket, Delivery, RecordedFilter, StreamAccess};
 use crate::caller::Caller;
 use crate::read::events::stream_access;
 use crate::read::read_path::ReadPath;
@@ -153,18 +153,14 @@ impl RunsPayload {
         let mut unrecorded = AuditedOffsets::new();
         for (stream, offsets) in audited {
             let stream_id = stream.identity.stream_id;
-            match self.tickets.get(&stream_id).filter(|ticket| ticket.is_valid()) {
-                Some(ticket) => ticket.add(offsets.start, offsets.end),
-                None => {
-                    let end = offsets.end;
-                    unrecorded.entry(stream_id).or_insert((stream, offsets)).1.end = end;
-                }
+            if !self.tickets.get(&stream_id).is_some_and(|ticket| ticket.extend(&offsets)) {
+                let end = offsets.end;
+                unrecorded.entry(stream_id).or_insert((stream, offsets)).1.end = end;
             }
         }
         if !unrecorded.is_empty() {
             let (reads, caller) = (self.reads.clone(), self.caller.clone());
-            let filter =
-                (self.writer.filter.subjects.clone(), !self.writer.filter.types.is_empty());
+            let filter = RecordedFilter::new(&self.writer.filter);
             self.recording =
                 Some(Box::pin(record(reads, caller, unrecorded, filter, self.is_read())));
         }
@@ -175,14 +171,14 @@ async fn record(
     reads: Arc<ReadPath>,
     caller: Arc<Caller>,
     offsets: AuditedOffsets,
-    (subjects, has_types): (Vec<String>, bool),
+    filter: RecordedFilter,
     is_read: bool,
 ) -> Result<Tickets, Error> {
     let operation = if is_read { "read" } else { "follow" };
     let accesses = offsets.values().map(|(stream, offsets)| StreamAccess {
-        subjects: &subjects,
-        has_types,
-        ..stream_access(stream, operation, offsets.start, is_read.then_some(offsets.end))
+        filter: Some(&filter),
+        is_open_ended: !is_read,
+        ..stream_access(stream, operation, Delivery::exactly(offsets.clone()))
     });
     let accesses: Vec<StreamAccess<'_>> = accesses.collect();
     let tickets = reads.audit.accesses(&caller, &accesses).await?;

@@ -15,7 +15,7 @@ use super::sqlite_statement::SqliteStatement;
 use crate::sql::STREAM_LIST;
 use crate::sql::rewrite::{AttributeNames, rewrite};
 use crate::sql::running::QueryState;
-use crate::sql::tables::{AuditTable, StreamListTable, StreamTable};
+use crate::sql::tables::{ACCESS_TABLE, AccessTable, AuditTable, StreamListTable, StreamTable};
 use crate::sql::tokens::{TokenKind, find_name, tokens};
 use crate::state::stream_names::{AUDIT_STREAM, is_audit};
 
@@ -162,6 +162,10 @@ impl<'a> Compiler<'a> {
     fn register_exactly(&mut self, sql: &str, name: &str) -> Result<bool, Error> {
         if name.eq_ignore_ascii_case(STREAM_LIST) {
             self.connection.register(name, StreamListTable::new(Arc::clone(self.state)))?;
+            return Ok(true);
+        }
+        if name.eq_ignore_ascii_case(ACCESS_TABLE) {
+            self.connection.register(name, AccessTable::new(Arc::clone(self.state))?)?;
             return Ok(true);
         }
         let Some(table) = BoundStream::find(&*self.state.snapshot()?, name)? else {

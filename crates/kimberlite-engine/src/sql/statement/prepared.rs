@@ -84,6 +84,11 @@ impl PreparedStatement {
         &self.compiled.subjects
     }
 
+    /// Whether the statement only counts offsets, and reads no event.
+    pub(crate) fn is_count(&self) -> bool {
+        self.count.is_some()
+    }
+
     /// Runs the statement and passes each encoded batch of rows to `sink`. If `sink` returns false,
     /// the run ends without an error. CANCELLED soon after `cancelled` becomes true, TIMEOUT,
     /// LIMIT_EXCEEDED, CORRUPTION, QUERY_EXECUTION.

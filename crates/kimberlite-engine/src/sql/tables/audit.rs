@@ -128,7 +128,7 @@ fn stream_names(record: &Json) -> Vec<&str> {
 fn implied_operation(record: &Json) -> &'static str {
     match record["event"].as_str() {
         Some("query_started" | "query_ended") => Operation::Query.name(),
-        Some("log_read") => Operation::ReadLog.name(),
+        Some("log_read" | "log_read_ended") => Operation::ReadLog.name(),
         _ => "",
     }
 }

@@ -3,6 +3,7 @@
 //! A statement registers a table when it names one. Invariant: a range of `id` or time reads only
 //! the blocks in that range, and no panic reaches SQLite's frames.
 
+mod access;
 mod attribute_scan;
 mod attributes;
 mod audit;
@@ -18,6 +19,7 @@ mod stream_list;
 #[allow(unsafe_code)]
 pub(super) mod virtual_table;
 
+pub(super) use self::access::{ACCESS_TABLE, AccessTable};
 pub(super) use self::attribute_scan::has_row_in_list;
 pub(super) use self::audit::AuditTable;
 pub(super) use self::bounds::{Comparison, KeyBounds, KeyColumn, KeyOperand};

@@ -140,6 +140,15 @@ impl PlanRequest<'_> {
         true
     }
 
+    /// Whether condition `index` compares strings byte by byte.
+    pub(crate) fn is_binary(&mut self, index: usize) -> bool {
+        // SAFETY: this is what SQLite passed to xBestIndex. It returns null or a C string.
+        unsafe {
+            let name = ffi::sqlite3_vtab_collation(self.0, c_int::try_from(index).unwrap_or(-1));
+            !name.is_null() && CStr::from_ptr(name).to_bytes().eq_ignore_ascii_case(b"BINARY")
+        }
+    }
+
     /// Promises rows in the requested order.
     pub(crate) fn consume_order(&mut self) {
         self.0.orderByConsumed = 1;

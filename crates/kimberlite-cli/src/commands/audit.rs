@@ -1,0 +1,69 @@
+//! The command `kimberlite audit`: reports who accessed a subject's events.
+
+use std::path::PathBuf;
+
+use clap::builder::NonEmptyStringValueParser;
+use kimberlite::{At, Client, Value};
+
+use super::query::{check_destination, output_format};
+use crate::connect::{ConnectionOptions, DatabaseMode};
+use crate::failure::CliResult;
+use crate::output::Output;
+use crate::rows::{RowFormat, integer};
+use crate::signals::Signals;
+use crate::statements::{QueryStyle, statement_rows};
+use crate::time;
+
+/// Reports who accessed a subject's events, oldest first
+///
+/// Covers all PHI streams and requires the auditor or admin role. The column seen is certain if the
+/// events were requested and delivered, possible if the audit trail cannot rule that out (as for
+/// SQL), and same_block if they were only sent together with other requested events.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  kimberlite audit --subject patient/7
+  kimberlite audit --subject patient/7 --since 30d --output report.csv")]
+pub(crate) struct Args {
+    /// The exact subject; repeat to report several
+    #[arg(long, required = true, value_parser = NonEmptyStringValueParser::new())]
+    subject: Vec<String>,
+
+    /// Reports accesses recorded since this time: RFC 3339, Unix seconds, or an age such as 30d
+    #[arg(long, value_name = "TIME", value_parser = time::parse_since)]
+    since: Option<u64>,
+
+    /// The output format [default: inferred from the --output extension, otherwise table]
+    #[arg(short, long, value_enum)]
+    format: Option<RowFormat>,
+
+    /// Writes to this file, which must not exist yet and appears only when complete
+    #[arg(short, long, value_name = "FILE")]
+    output: Option<PathBuf>,
+
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+/// Writes the subjects' rows of `_access`.
+pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    let format = output_format(args.format, args.output.as_deref());
+    check_destination(format, args.output.as_deref())?;
+    let sql = format!(
+        "SELECT strftime('%Y-%m-%dT%H:%M:%SZ', timestamp, 'unixepoch') AS recorded, subject, seen, \
+         principal, acting_for, purpose, operation, stream, events, id AS audit_id FROM _access \
+         WHERE subject IN ({}) AND timestamp_ns >= ? ORDER BY id, subject, stream",
+        vec!["?"; args.subject.len()].join(", ")
+    );
+    let subjects = args.subject.iter().cloned().map(Value::String);
+    let params = subjects.chain([integer(args.since.unwrap_or(0))]).collect();
+    let style = QueryStyle { at: At::Now, format, raw: false, params };
+    let work = async |client: Client| {
+        let mut out = match &args.output {
+            None => Output::stdout(),
+            Some(path) => Output::create(path, true)?,
+        };
+        signals.interruptible(statement_rows(&client, &sql, &style, &mut out)).await?;
+        out.finish()
+    };
+    args.connection.with_client(DatabaseMode::MustExist, signals, work).await
+}

@@ -1,0 +1,38 @@
+//! The command `audit`.
+
+use crate::common::{Home, failed, json_lines};
+
+/// Reads and exports are reported across streams, and the rest of an imported block separately.
+#[test]
+fn accesses_are_reported_by_subject() {
+    for (home, _server) in Home::backends() {
+        let run = |command: &str| home.ok(&Vec::from_iter(command.split(' ')));
+        let event = |n| {
+            format!(
+                r#"{{"specversion":"1.0","id":"{n}","source":"/","type":"t","subject":"{n}","data":1}}"#
+            )
+        };
+        home.write("in.json", format!("[{}]", Vec::from_iter((0..20).map(event)).join(",")));
+        run("import visits in.json --format cloudevents --create phi");
+        run("append labs result --subject 7 --create phi");
+        run("read visits --from 7 --limit 1 --acting-for nurse");
+        run("export labs --acting-for clerk");
+        let report = |options: &str| -> Vec<String> {
+            let rows = json_lines(&run(&format!("audit --format ndjson {options}")));
+            assert!(rows.iter().all(|row| row["recorded"].as_str().unwrap().starts_with("20")));
+            let columns = ["subject", "seen", "acting_for", "stream"];
+            rows.iter()
+                .map(|row| columns.map(|name| row[name].as_str().unwrap()).join(" "))
+                .collect()
+        };
+        let expected =
+            ["7 certain nurse visits", "8 same_block nurse visits", "7 certain clerk labs"];
+        assert_eq!(report("--subject 8 --subject 7"), expected);
+        assert_eq!(report("--subject 8 --since 7d"), [expected[1]]);
+        assert_eq!(report("--subject 7 --since 2200-01-01"), [""; 0]);
+        assert_eq!(report("--subject o'brien"), [""; 0]);
+        run("audit --subject 7 --output report.csv");
+        assert_eq!(std::fs::read_to_string(home.path("report.csv")).unwrap().lines().count(), 3);
+        failed(&home.run(&["audit", "--subject", ""]), 2, &["--subject"]);
+    }
+}

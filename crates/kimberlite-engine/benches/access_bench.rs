@@ -1,0 +1,141 @@
+//! Measures `_access` over an audit trail that real reads and queries have written.
+//!
+//! `cargo bench --profile fast -p kimberlite-engine --bench access_bench -- [RECORDS [CALLERS]]`
+
+#[path = "../tests/engine/support/mod.rs"]
+mod support;
+
+use std::future::poll_fn;
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use kimberlite_engine::{Engine, EngineOptions};
+use kimberlite_wire::*;
+use support::{ANY, NO_KEY, block_on, client, open, writer};
+
+const SUBJECTS: u64 = 20_000;
+const STREAMS: u64 = 4;
+const BLOCK_EVENTS: u64 = 20;
+const ROUNDS: usize = 3;
+
+/// Creates a stream with one event per subject.
+fn create_stream(engine: &Engine, number: u64) -> u64 {
+    let writer = writer(engine);
+    let stream = writer.create_stream(&format!("s{number}"), DataClass::Phi).unwrap().stream_id;
+    for first in (0..SUBJECTS).step_by(BLOCK_EVENTS as usize) {
+        let event = |n| NewEvent::new("{}").subject(format!("patient/{n}"));
+        let batch =
+            EventBatch::from_events(Vec::from_iter((first..first + BLOCK_EVENTS).map(event)));
+        writer.append_with(stream, ANY, &batch.unwrap(), NO_KEY).unwrap();
+    }
+    stream
+}
+
+/// Makes one access, which writes one audit record.
+async fn access(engine: &Engine, streams: &[u64], number: u64) {
+    let mixed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 24;
+    let (from_offset, stream) = (mixed % SUBJECTS, mixed / SUBJECTS % STREAMS);
+    let (stream_id, max_events) = (streams[stream as usize], 1);
+    let request = match number % 100 {
+        0 => Request::Query(QueryRequest {
+            sql: format!("SELECT data FROM s{stream} LIMIT 1"),
+            ..Default::default()
+        }),
+        1..20 => {
+            let filter = EventFilter {
+                subjects: vec![format!("patient/{from_offset}")],
+                ..Default::default()
+            };
+            Request::ReadFiltered(ReadFilteredRequest {
+                stream_id,
+                filter,
+                max_events,
+                ..Default::default()
+            })
+        }
+        _ => {
+            Request::Read(ReadRequest { stream_id, from_offset, max_events, ..Default::default() })
+        }
+    };
+    let actor = Actor { user: format!("nurse-{}", number % 500), purpose: "treatment".into() };
+    let caller = engine.caller("portal", 1, Role::Reader, false).acting_for(actor.into()).unwrap();
+    let mut payload =
+        engine.handle(&caller, request, Bytes::new(), None).await.unwrap().payload.unwrap();
+    while let Some(chunk) = poll_fn(|cx| payload.poll_chunk(cx, 1 << 18)).await {
+        chunk.unwrap();
+    }
+}
+
+/// The records of concurrent callers share blocks.
+fn write_trail(engine: &Engine, records: u64, callers: u64) {
+    let streams = Vec::from_iter((0..STREAMS).map(|number| create_stream(engine, number)));
+    for first in (0..records).step_by(callers as usize) {
+        let numbers = first..records.min(first + callers);
+        let mut calls = Vec::from_iter(numbers.map(|n| Box::pin(access(engine, &streams, n))));
+        block_on(poll_fn(|cx| {
+            calls.retain_mut(|call| call.as_mut().poll(cx).is_pending());
+            if calls.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+        }));
+    }
+    engine.close();
+}
+
+/// The CPU time of all threads; zero where it is not measured.
+fn cpu_time() -> Duration {
+    #[cfg(unix)]
+    return rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime).try_into().unwrap();
+    #[cfg(not(unix))]
+    Duration::ZERO
+}
+
+/// The peak memory since the last call, in MB; zero except on Linux.
+fn take_peak_mb() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    kimberlite_engine::release_free_memory();
+    let _ = std::fs::write("/proc/self/clear_refs", "5");
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap_or_default();
+    line.trim().trim_end_matches(" kB").parse::<u64>().unwrap_or(0) / 1_000
+}
+
+fn measure(engine: &Engine, name: &str, source: &str) {
+    let auditor = client(engine, "eve", 1, Role::Auditor);
+    take_peak_mb();
+    let mut rounds = [(); ROUNDS].map(|()| {
+        let (cpu, started) = (cpu_time(), Instant::now());
+        let rows = auditor.count(&format!("SELECT count(acting_for) FROM {source}"));
+        (cpu_time() - cpu, started.elapsed(), rows)
+    });
+    rounds.sort();
+    let ((cpu, elapsed, rows), peak) = (rounds[ROUNDS / 2], take_peak_mb());
+    println!("{name:<20} {cpu:>9.2?} CPU, {elapsed:>9.2?} elapsed, {peak} MB peak, {rows} rows");
+}
+
+fn main() {
+    // `cargo bench` appends `--bench`.
+    let arguments = std::env::args().skip(1).filter(|argument| argument != "--bench");
+    let mut numbers = arguments.map(|argument| argument.parse::<u64>().expect("a number"));
+    let (records, callers) = (numbers.next().unwrap_or(1_000_000), numbers.next().unwrap_or(256));
+    let directory = tempfile::tempdir().unwrap();
+    let options = || EngineOptions {
+        audit_window_ms: 0,
+        query_timeout_ms: 600_000,
+        ..EngineOptions::folder(directory.path())
+    };
+    write_trail(&open(options()), records, callers.max(1));
+    let engine = open(options());
+    let list = |count: u64| {
+        Vec::from_iter((0..count).map(|n| format!("('patient/{}')", n * 197))).join(",")
+    };
+    measure(&engine, "one field of _audit", "_audit");
+    measure(&engine, "one subject", "_access WHERE subject = 'patient/7'");
+    measure(&engine, "IN, 100 subjects", &format!("_access WHERE subject IN ({})", list(100)));
+    // The index of a longer trail exceeds the default memory limit.
+    if records <= 2_000_000 {
+        measure(
+            &engine,
+            "join, 100 subjects",
+            &format!("(VALUES {}) JOIN _access ON subject = column1", list(100)),
+        );
+    }
+}

@@ -1,0 +1,19 @@
+//! The table `_access`: who received, or may have received, the events of a subject.
+//!
+//! A scan finds the subject's events through the attribute index, then compares them with each
+//! audit record. It reads the trail backwards, so that the record which closes a window is known
+//! before the start records that it makes exact.
+//!
+//! Invariants: no access is omitted, and no column contains event data, because auditors may read
+//! this table.
+
+mod coverage;
+mod memory;
+mod prefilter;
+mod record;
+mod scan;
+mod subject_events;
+mod table;
+mod trail_index;
+
+pub(crate) use self::table::{ACCESS_TABLE, AccessTable};

@@ -1,0 +1,123 @@
+//! The fields of an audit record that determine which events it covers, in every released format.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use kimberlite_wire::{Error, ErrorCode, Operation};
+use serde::Deserialize;
+
+#[derive(Clone, Copy, Default, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum RecordKind {
+    AccessStarted,
+    QueryStarted,
+    LogRead,
+    LogReadEnded,
+    #[default]
+    #[serde(other)]
+    Other,
+}
+
+/// Offsets, or positions of the log, that an open-ended access received.
+#[derive(Clone, Copy, Deserialize)]
+pub(super) struct DeliveredRange {
+    pub(super) from: u64,
+    pub(super) end: u64,
+    pub(super) sent_from: u64,
+}
+
+#[derive(Deserialize)]
+struct QueriedStream<'a> {
+    #[serde(borrow)]
+    stream: Cow<'a, str>,
+}
+
+/// docs/guides/audit.md describes the fields. Absent strings and lists are empty.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct AuditRecord<'a> {
+    pub(super) event: RecordKind,
+    #[serde(borrow)]
+    pub(super) principal: Cow<'a, str>,
+    #[serde(borrow)]
+    pub(super) acting_for: Cow<'a, str>,
+    #[serde(borrow)]
+    pub(super) purpose: Cow<'a, str>,
+    #[serde(borrow)]
+    operation: Cow<'a, str>,
+    #[serde(borrow)]
+    pub(super) sql: Cow<'a, str>,
+    #[serde(borrow)]
+    stream: Cow<'a, str>,
+    #[serde(borrow)]
+    streams: Vec<QueriedStream<'a>>,
+    all_streams: bool,
+    tenant_id: u64,
+    count_only: bool,
+    pub(super) subjects: Vec<String>,
+    pub(super) types: Vec<String>,
+    partial: bool,
+    from_offset: u64,
+    pub(super) end_offset: Option<u64>,
+    pub(super) sent_from: Option<u64>,
+    sent_end: Option<u64>,
+    pub(super) from_position: u64,
+    pub(super) until_ns: Option<u64>,
+    pub(super) access_id: Option<String>,
+    pub(super) delivered: Option<Vec<DeliveredRange>>,
+    pub(super) deliveries: BTreeMap<String, Vec<DeliveredRange>>,
+}
+
+impl<'a> AuditRecord<'a> {
+    pub(super) fn parse(id: u64, json: &'a [u8]) -> Result<AuditRecord<'a>, Error> {
+        let parsed = str::from_utf8(json).ok().and_then(|json| serde_json::from_str(json).ok());
+        parsed.ok_or_else(|| {
+            let detail =
+                format!("record {id} of _audit is malformed, so _access would be incomplete");
+            Error::new(ErrorCode::Corruption, detail).with_value(id)
+        })
+    }
+
+    /// Whether it starts an access that can return this tenant's events, or results derived from
+    /// them.
+    pub(super) fn discloses_events(&self, tenant_id: u64) -> bool {
+        match self.event {
+            RecordKind::AccessStarted => self.operation != Operation::Verify.name(),
+            RecordKind::QueryStarted => !self.count_only,
+            RecordKind::LogRead => self.tenant_id == tenant_id,
+            RecordKind::LogReadEnded | RecordKind::Other => false,
+        }
+    }
+
+    pub(super) fn operation(&self) -> &str {
+        match self.event {
+            RecordKind::QueryStarted => Operation::Query.name(),
+            RecordKind::LogRead => Operation::ReadLog.name(),
+            _ => &self.operation,
+        }
+    }
+
+    /// The names of its streams; `None` for all streams.
+    pub(super) fn stream_names(&self) -> Option<impl Iterator<Item = &str>> {
+        let is_of_log = matches!(self.event, RecordKind::LogRead | RecordKind::LogReadEnded);
+        let only = self.streams.is_empty().then_some(&*self.stream);
+        let names = self.streams.iter().map(|queried| &*queried.stream).chain(only);
+        (!is_of_log && !self.all_streams).then_some(names)
+    }
+
+    pub(super) fn requested(&self) -> Range<u64> {
+        self.from_offset..self.end_offset.unwrap_or(u64::MAX)
+    }
+
+    /// No event outside these offsets left the database.
+    pub(super) fn sent(&self) -> Range<u64> {
+        let Range { start, end } = self.requested();
+        self.sent_from.unwrap_or(start)..self.sent_end.unwrap_or(end)
+    }
+
+    /// Whether the access had a filter that the record does not state.
+    pub(super) fn has_unknown_filter(&self) -> bool {
+        self.partial && self.types.is_empty()
+    }
+}

@@ -1,0 +1,154 @@
+//! The locations of some subjects' events in a tenant's audited streams.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use kimberlite_log::{AttributeFilter, BlockLocation};
+use kimberlite_wire::block::BlockView;
+use kimberlite_wire::{Attribute, Error, ErrorCode};
+
+use super::memory::ChargedMemory;
+use crate::sql::EventTable;
+use crate::sql::running::QueryState;
+
+/// The approximate overhead of an entry in a tree, in bytes.
+const ENTRY_BYTES: usize = 128;
+
+/// Every field is nondecreasing within a stream.
+pub(super) struct EventPlace {
+    pub(super) offset: u64,
+    pub(super) position: u64,
+    pub(super) timestamp_ns: u64,
+    /// The offsets of its block.
+    pub(super) block: Range<u64>,
+}
+
+/// The events of the subjects in one stream.
+#[derive(Default)]
+pub(super) struct StreamEvents {
+    pub(super) name: String,
+    /// By subject number and event type, in order.
+    series: BTreeMap<(usize, Box<[u8]>), Vec<EventPlace>>,
+    /// The offset and subject number of each event, in order.
+    by_offset: Vec<(u64, usize)>,
+}
+
+impl StreamEvents {
+    /// Includes the numbers of all subjects with an event at these offsets, possibly repeated.
+    pub(super) fn subjects_within(&self, offsets: Range<u64>) -> Vec<usize> {
+        let rest = &self.by_offset[self.by_offset.partition_point(|e| e.0 < offsets.start)..];
+        let within = &rest[..rest.partition_point(|e| e.0 < offsets.end)];
+        if within.len() < self.series.len() {
+            within.iter().map(|(_, subject)| *subject).collect()
+        } else {
+            self.series.keys().map(|(subject, _)| *subject).collect()
+        }
+    }
+
+    /// Whether there is an event at these offsets.
+    pub(super) fn has_any(&self, offsets: &Range<u64>) -> bool {
+        let first = self.by_offset.partition_point(|e| e.0 < offsets.start);
+        self.by_offset.get(first).is_some_and(|e| e.0 < offsets.end)
+    }
+
+    /// A subject's events for each of its event types.
+    pub(super) fn by_type(&self, subject: usize) -> impl Iterator<Item = (&[u8], &[EventPlace])> {
+        let keys = (subject, Box::default())..(subject + 1, Box::default());
+        self.series.range(keys).map(|((_, event_type), events)| (&event_type[..], &events[..]))
+    }
+}
+
+/// Subjects and streams are numbered by their indexes here.
+pub(super) struct SubjectEvents {
+    /// Sorted.
+    pub(super) subjects: Vec<String>,
+    /// The streams that have such events, sorted by name.
+    pub(super) streams: Vec<StreamEvents>,
+    memory: ChargedMemory,
+}
+
+impl SubjectEvents {
+    /// Searches the streams. `check` fails once the query must stop.
+    pub(super) fn find(
+        mut subjects: Vec<String>,
+        streams: &[Arc<dyn EventTable>],
+        state: &Arc<QueryState>,
+        check: &dyn Fn() -> Result<(), Error>,
+    ) -> Result<SubjectEvents, Error> {
+        // Events without a subject store an empty one.
+        subjects.retain(|subject| !subject.is_empty());
+        subjects.sort_unstable();
+        subjects.dedup();
+        let filter = AttributeFilter::new(&[""; 0], &subjects);
+        let mut found =
+            SubjectEvents { subjects, streams: Vec::new(), memory: ChargedMemory::new(state) };
+        for table in streams.iter().take_while(|_| !filter.allows_all()) {
+            let (mut events, mut rest) = (StreamEvents::default(), 0..table.count());
+            while !rest.is_empty() {
+                check()?;
+                let no_index = || Error::new(ErrorCode::Internal, "_access needs indexed streams");
+                let step = table.candidates(&filter, rest, false)?.ok_or_else(no_index)?;
+                for block in &step.blocks {
+                    check()?;
+                    found.add_block(&**table, block, &mut events)?;
+                }
+                rest = step.rest;
+            }
+            if !events.by_offset.is_empty() {
+                events.name = table.name().to_string();
+                found.memory.push(&mut found.streams, events)?;
+            }
+        }
+        found.streams.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        Ok(found)
+    }
+
+    fn add_block(
+        &mut self,
+        table: &dyn EventTable,
+        location: &BlockLocation,
+        events: &mut StreamEvents,
+    ) -> Result<(), Error> {
+        let BlockLocation { first_offset, timestamp_ns, index: position, .. } = *location;
+        let corrupt = || {
+            let name = table.name();
+            let detail = format!("stream {name:?} has a corrupt block at offset {first_offset}");
+            Error::new(ErrorCode::Corruption, detail).with_value(first_offset)
+        };
+        let (bytes, _) = table.load(first_offset, 1, false)?;
+        let parsed = BlockView::parse(&bytes).ok().flatten();
+        let (view, _) = parsed
+            .filter(|(view, _)| view.header.first_offset == first_offset)
+            .ok_or_else(corrupt)?;
+        let Some(mut subjects) = view.attributes().column(Attribute::Subject) else {
+            return Ok(());
+        };
+        let mut types = view.attributes().column(Attribute::Type);
+        let block = first_offset..location.end_offset();
+        for offset in block.clone() {
+            let event_type = types.as_mut().map_or(Some(&[][..]), Iterator::next);
+            let (subject, event_type) = subjects.next().zip(event_type).ok_or_else(corrupt)?;
+            let Some(subject) = self.subject_number(subject) else { continue };
+            let series = events.series.entry((subject, event_type.into())).or_default();
+            if series.is_empty() {
+                self.memory.grow(ENTRY_BYTES + event_type.len())?;
+            }
+            self.memory.push(
+                series,
+                EventPlace { offset, position, timestamp_ns, block: block.clone() },
+            )?;
+            self.memory.push(&mut events.by_offset, (offset, subject))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn subject_number(&self, subject: &[u8]) -> Option<usize> {
+        self.subjects.binary_search_by(|known| known.as_bytes().cmp(subject)).ok()
+    }
+
+    /// Records name a stream as it was created, so the comparison is exact.
+    pub(super) fn stream_number(&self, name: &[u8]) -> Option<usize> {
+        self.streams.binary_search_by(|known| known.name.as_bytes().cmp(name)).ok()
+    }
+}

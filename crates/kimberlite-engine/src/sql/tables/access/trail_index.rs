@@ -1,0 +1,110 @@
+//! A temporary index of the audit trail, so that a join does not scan it for every subject.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::Range;
+use std::sync::Arc;
+
+use kimberlite_wire::Error;
+
+use super::memory::ChargedMemory;
+use super::record::AuditRecord;
+use super::subject_events::SubjectEvents;
+use crate::sql::running::QueryState;
+use crate::sql::tables::block_reader::BlockReader;
+
+/// A record is listed under its subjects or, if it names none, its streams.
+#[derive(Hash)]
+enum IndexKey<'a> {
+    Subject(&'a str),
+    Stream(&'a str),
+    AllStreams,
+}
+
+struct IndexEntry {
+    /// A collision only adds a record to those that are checked.
+    key_hash: u64,
+    id: u64,
+    offsets: Range<u64>,
+}
+
+pub(super) struct TrailIndex {
+    /// Sorted by key.
+    entries: Vec<IndexEntry>,
+    /// The records before this one did not fit, and must be scanned.
+    pub(super) first_id: u64,
+    _memory: ChargedMemory,
+}
+
+impl TrailIndex {
+    /// Indexes the newest of these records, in at most half of the query's free memory.
+    pub(super) fn build(
+        trail: &mut BlockReader,
+        ids: Range<u64>,
+        tenant_id: u64,
+        state: &Arc<QueryState>,
+        check: &dyn Fn() -> Result<(), Error>,
+    ) -> Result<TrailIndex, Error> {
+        let free_bytes = state.account.limit_bytes().saturating_sub(state.account.used_bytes());
+        // The list's capacity may exceed its length by half.
+        let max_entries = free_bytes / 3 / size_of::<IndexEntry>() as u64;
+        let (mut entries, mut memory, mut id) = (Vec::new(), ChargedMemory::new(state), ids.end);
+        trail.start(ids.end - ids.start, true);
+        while id > ids.start && (entries.len() as u64) < max_entries {
+            id -= 1;
+            check()?;
+            let record = AuditRecord::parse(id, trail.data(id)?)?;
+            // A scan holds a closing record until it reaches the start record, so it must visit both.
+            let offsets = if record.access_id.is_some() || !record.deliveries.is_empty() {
+                0..u64::MAX
+            } else if record.discloses_events(tenant_id) {
+                record.sent()
+            } else {
+                continue;
+            };
+            let mut add = |key: IndexKey<'_>| {
+                memory.push(
+                    &mut entries,
+                    IndexEntry { key_hash: hash(key), id, offsets: offsets.clone() },
+                )
+            };
+            match record.stream_names() {
+                _ if !record.subjects.is_empty() => {
+                    record
+                        .subjects
+                        .iter()
+                        .try_for_each(|subject| add(IndexKey::Subject(subject)))?;
+                }
+                Some(names) => names.map(IndexKey::Stream).try_for_each(add)?,
+                None => add(IndexKey::AllStreams)?,
+            }
+        }
+        entries.sort_unstable_by_key(|entry| entry.key_hash);
+        Ok(TrailIndex { entries, first_id: id, _memory: memory })
+    }
+
+    /// The ids of the indexed records that may concern these events, in ascending order.
+    pub(super) fn candidates(&self, events: &SubjectEvents) -> Vec<u64> {
+        let by_subject = events.subjects.iter().flat_map(|s| self.listed(IndexKey::Subject(s)));
+        let by_stream = events.streams.iter().flat_map(|stream| {
+            let listed = self.listed(IndexKey::Stream(&stream.name));
+            listed.iter().filter(|entry| stream.has_any(&entry.offsets))
+        });
+        let all = by_subject.chain(by_stream).chain(self.listed(IndexKey::AllStreams));
+        let mut ids: Vec<u64> = all.map(|entry| entry.id).collect();
+        ids.sort_unstable();
+        ids.dedup();
+        ids
+    }
+
+    fn listed(&self, key: IndexKey<'_>) -> &[IndexEntry] {
+        let key_hash = hash(key);
+        let rest = &self.entries[self.entries.partition_point(|entry| entry.key_hash < key_hash)..];
+        &rest[..rest.partition_point(|entry| entry.key_hash == key_hash)]
+    }
+}
+
+pub(super) fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}

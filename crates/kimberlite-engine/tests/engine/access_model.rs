@@ -1,0 +1,362 @@
+//! Compares `_access` with what the callers in a random history actually received.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use kimberlite_engine::{Engine, EngineOptions, PayloadStream, Storage};
+use kimberlite_log::{FaultyDisk, LogEntry};
+use kimberlite_wire::block::BlockView;
+use kimberlite_wire::runs::RunView;
+use kimberlite_wire::*;
+use proptest::prelude::Rng;
+use proptest::test_runner::{RngAlgorithm, TestRng};
+
+use crate::support::*;
+
+const STREAMS: [&str; 3] = ["Visits", "labs", "back\\slash"];
+const SUBJECTS: u64 = 24;
+const HOUR_MS: u64 = 3_600_000;
+
+/// A stream's index and an offset.
+type EventKey = (usize, u64);
+
+struct ModelEvent {
+    subject: String,
+    event_type: String,
+    position: u64,
+}
+
+/// What one principal received.
+#[derive(Default)]
+struct Received {
+    requested: BTreeSet<EventKey>,
+    sent: BTreeSet<EventKey>,
+}
+
+struct Subscriber {
+    name: String,
+    payload: Box<dyn PayloadStream>,
+    /// The requested offset if it receives blocks; `None` if it receives runs.
+    from_offset: Option<u64>,
+}
+
+struct History {
+    random: TestRng,
+    engine: Engine,
+    clock: Arc<ManualClock>,
+    stream_ids: [u64; 3],
+    events: [Vec<ModelEvent>; 3],
+    received: BTreeMap<String, Received>,
+    subscribers: Vec<Subscriber>,
+}
+
+/// Some subjects need escape sequences in JSON, and some differ only in case.
+fn subject(number: u64) -> String {
+    format!("{}/{}", ["p", "P", "\"ä\"]"][number as usize % 3], number / 3)
+}
+
+impl History {
+    fn below(&mut self, end: u64) -> u64 {
+        self.random.next_u64() % end
+    }
+
+    /// Few names per operation make repeats share records.
+    fn user(&mut self, kind: &str, names: u64) -> (String, Client) {
+        let name = format!("{kind}-{}", self.below(names));
+        let caller = self.engine.caller(&name, 1, Role::Admin, true);
+        (name, Client { caller, ..root(&self.engine) })
+    }
+
+    fn place(&mut self) -> EventKey {
+        let stream = self.below(3) as usize;
+        (stream, self.below(self.events[stream].len() as u64 + 1))
+    }
+
+    fn filter(&mut self) -> EventFilter {
+        let types = (0..self.below(2)).map(|_| format!("t{}", self.below(3))).collect();
+        let subjects = (0..self.below(2) * 6).map(|_| subject(self.below(SUBJECTS))).collect();
+        EventFilter { types, subjects, ..EventFilter::default() }
+    }
+
+    fn note(&mut self, name: &str, stream_id: u64, offset: u64, is_requested: bool) {
+        let Some(stream) = self.stream_ids.iter().position(|id| *id == stream_id) else { return };
+        let received = self.received.entry(name.to_string()).or_default();
+        received.sent.insert((stream, offset));
+        received.requested.extend(is_requested.then_some((stream, offset)));
+    }
+
+    /// Notes the blocks or runs in `bytes`; see [`Subscriber::from_offset`].
+    fn note_payload(&mut self, name: &str, mut bytes: &[u8], from_offset: Option<u64>) {
+        while !bytes.is_empty() {
+            let (stream_id, offsets, len): (_, Vec<u64>, _) = if from_offset.is_some() {
+                let (block, len) = BlockView::parse(bytes).unwrap().unwrap();
+                (
+                    block.header.stream_id,
+                    (block.header.first_offset..block.end_offset()).collect(),
+                    len,
+                )
+            } else {
+                let (run, len) = RunView::parse(bytes).unwrap().unwrap();
+                (run.place.stream_id, run.offsets().collect(), len)
+            };
+            for offset in offsets {
+                self.note(name, stream_id, offset, Some(offset) >= from_offset);
+            }
+            bytes = &bytes[len..];
+        }
+    }
+
+    fn append(&mut self) {
+        let stream = self.below(3) as usize;
+        let shapes: Vec<_> = (0..=self.below(5))
+            .map(|_| {
+                (
+                    subject(self.below(SUBJECTS)),
+                    format!("t{}", self.below(3)),
+                    "x".repeat(self.below(30).pow(2) as usize),
+                )
+            })
+            .collect();
+        let events = shapes.iter().map(|(subject, event_type, data)| {
+            NewEvent::new(data.as_str()).subject(subject.as_str()).event_type(event_type.as_str())
+        });
+        let batch = EventBatch::from_events(events.collect::<Vec<_>>()).unwrap();
+        let appended =
+            writer(&self.engine).append_with(self.stream_ids[stream], ANY, &batch, NO_KEY);
+        let position = appended.unwrap().position;
+        let event = |(subject, event_type, _)| ModelEvent { subject, event_type, position };
+        self.events[stream].extend(shapes.into_iter().map(event));
+    }
+
+    fn read(&mut self) {
+        let ((name, user), (stream, from_offset)) = (self.user("reader", 4), self.place());
+        let (stream_id, max_events) = (self.stream_ids[stream], 1 + self.below(8));
+        let max_bytes = 1 + self.below(3_000);
+        if self.below(3) == 0 {
+            let filter = self.filter();
+            let request = ReadFilteredRequest {
+                stream_id,
+                from_offset,
+                max_events,
+                max_bytes,
+                filter,
+                ..Default::default()
+            };
+            let payload = user.call(Request::ReadFiltered(request)).unwrap().payload.unwrap();
+            return self.note_payload(&name, &drain(payload, 1 << 18).unwrap(), None);
+        }
+        let request =
+            ReadRequest { stream_id, from_offset, max_events, max_bytes, ..Default::default() };
+        let mut bytes = 0;
+        for event in user.read(request).unwrap().1 {
+            let is_in_range = (from_offset..from_offset + max_events).contains(&event.offset);
+            bytes += if is_in_range { event.data.len() as u64 } else { 0 };
+            let fits = bytes <= max_bytes || event.offset == from_offset;
+            self.note(&name, stream_id, event.offset, is_in_range && fits);
+        }
+    }
+
+    fn subscribe(&mut self) {
+        let ((name, user), (stream, offset)) = (self.user("subscriber", 4), self.place());
+        let (stream_id, filter) = (self.stream_ids[stream], self.filter());
+        let from_position = self.below(self.engine.position());
+        let follow = |stream_id, from| {
+            let request =
+                FollowRequest { stream_id, from, filter: filter.clone(), ..Default::default() };
+            (user.call(Request::Follow(request)).unwrap().payload.unwrap(), None)
+        };
+        let (payload, from_offset) = match self.below(5) {
+            0 => follow(stream_id, Place { position: 0, stream_id, offset }),
+            1 => {
+                let (name, filter) = (name.clone(), filter.clone());
+                let claim = ClaimReaderRequest { name, owner: 1, from_position, filter };
+                match user.call(Request::ClaimReader(claim)).unwrap().body {
+                    Response::ClaimReader(claimed) => follow(0, claimed.place),
+                    other => panic!("{other:?}"),
+                }
+            }
+            _ => (user.subscribe(stream_id, offset).unwrap(), Some(offset)),
+        };
+        self.subscribers.push(Subscriber { name, payload, from_offset });
+    }
+
+    /// Lets a subscriber take one chunk if it has any, and sometimes stop.
+    fn receive(&mut self) {
+        let count = self.subscribers.len() as u64;
+        let Some(at) = (count > 0).then(|| self.below(count) as usize) else { return };
+        let mut subscriber = self.subscribers.swap_remove(at);
+        let max_bytes = if subscriber.from_offset.is_some() { 5_000 } else { 1 << 20 };
+        let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
+        for _ in 0..4 {
+            if let std::task::Poll::Ready(chunk) = subscriber.payload.poll_chunk(&mut cx, max_bytes)
+            {
+                self.note_payload(
+                    &subscriber.name,
+                    &chunk.unwrap().unwrap(),
+                    subscriber.from_offset,
+                );
+                break;
+            }
+            // An audit record that the poll queued is answered before the second of these writes.
+            (0..2).for_each(|_| _ = writer(&self.engine).open_producer().unwrap());
+        }
+        if self.below(4) > 0 {
+            self.subscribers.push(subscriber);
+        }
+    }
+
+    fn back_up(&mut self) {
+        let (name, user) = self.user("backup", 2);
+        let (from_index, max_bytes) =
+            (1 + self.below(self.engine.position()), 1 + self.below(5_000));
+        let response =
+            user.call(Request::ReadLog(ReadLogRequest { from_index, max_bytes, wait_ms: 0 }));
+        let bytes = drain(response.unwrap().payload.unwrap(), 1 << 18).unwrap();
+        let mut rest = &bytes[..];
+        while let Some((segment, after)) = rest.split_first_chunk() {
+            let (entry, len) = LogEntry::decode(u64::from_le_bytes(*segment), after).unwrap();
+            self.note_payload(&name, &entry.draft.blocks, Some(0));
+            rest = &after[len..];
+        }
+    }
+
+    /// An analyst runs one statement once. The poller repeats one.
+    fn query(&mut self) {
+        let (stream, offset) = self.place();
+        let Some(event) = self.events[stream].get(offset as usize) else { return };
+        let ModelEvent { subject, event_type, position } = event;
+        let conditions = [
+            "1".to_string(),
+            format!("subject = '{subject}'"),
+            format!("subject IN ('{subject}', 'p/0') AND '{event_type}' > ''"),
+        ];
+        let moments = [(AtKind::Now, 0), (AtKind::Position, *position)];
+        let ((name, user), condition, (kind, at)) = match self.below(4) {
+            0 => (self.user("poller", 1), &conditions[0], moments[0]),
+            _ => {
+                let condition = &conditions[self.below(conditions.len() as u64) as usize];
+                (self.user("analyst", u64::MAX), condition, moments[self.below(2) as usize])
+            }
+        };
+        let table = STREAMS[stream];
+        user.count(&format!("SELECT count(*) FROM \"{table}\""));
+        user.verify(self.stream_ids[stream]).unwrap();
+        let sql = format!("SELECT id, data FROM \"{table}\" WHERE {condition}");
+        for row in user.query_at(&sql, kind, at).unwrap().rows {
+            self.note(&name, self.stream_ids[stream], number(&row[0]), true);
+        }
+    }
+
+    fn step(&mut self) {
+        let minutes = if self.below(40) == 0 { 61 } else { 0 };
+        self.clock.0.fetch_add((minutes * 60 + 1) * 1_000_000_000, Ordering::SeqCst);
+        match self.below(16) {
+            0..3 => self.append(),
+            3..7 => self.read(),
+            7..9 => self.subscribe(),
+            9..13 => self.receive(),
+            13 => self.back_up(),
+            _ => self.query(),
+        }
+    }
+
+    /// The highest certainty that the model has for each principal, subject and stream.
+    fn expected(&self) -> BTreeMap<[&str; 3], &str> {
+        let mut expected = BTreeMap::new();
+        for (name, Received { requested, sent }) in &self.received {
+            let is_query = name.starts_with("analyst") || name.starts_with("poller");
+            let best = if is_query { "possible" } else { "certain" };
+            for (events, seen) in [(sent, "same_block"), (requested, best)] {
+                for &(stream, offset) in events {
+                    let subject = &self.events[stream][offset as usize].subject;
+                    expected.insert([name, subject, STREAMS[stream]], seen);
+                }
+            }
+        }
+        expected
+    }
+
+    /// Only a repeated statement and an open window may be less exact than the model.
+    fn check(&self, are_windows_closed: bool, seed: u32) {
+        let auditor = client(&self.engine, "eve", 1, Role::Auditor);
+        let list = Vec::from_iter((0..SUBJECTS).map(|n| format!("('{}')", subject(n)))).join(", ");
+        let report = |source: String| {
+            let columns = "principal, subject, stream, seen, first_offset, last_offset, events, id";
+            auditor
+                .query(&format!("SELECT {columns} FROM {source} ORDER BY 4 DESC, 8, 2, 3"))
+                .unwrap()
+        };
+        let rows = report(format!("_access WHERE subject IN ({list})"));
+        assert_eq!(rows, report(format!("(VALUES {list}) JOIN _access ON subject = column1")));
+        let (mut found, expected) = (BTreeMap::new(), self.expected());
+        for row in &rows {
+            let [name, subject, stream, seen] = [0, 1, 2, 3].map(|at| text(&row[at]));
+            found.insert([name, subject, stream], seen);
+            if seen == "certain" {
+                let stream = STREAMS.iter().position(|known| *known == stream).unwrap();
+                let (first, last) = ((stream, number(&row[4])), (stream, number(&row[5])));
+                let requested = self.received[name].requested.range(first..=last);
+                let own = Vec::from_iter(
+                    requested.filter(|e| self.events[stream][e.1 as usize].subject == subject),
+                );
+                assert_eq!((own.first(), own.last()), (Some(&&first), Some(&&last)), "seed {seed}");
+                assert!(number(&row[6]) <= own.len() as u64, "seed {seed}: {row:?}");
+            }
+        }
+        for key in expected.keys().chain(found.keys()) {
+            let is_open_ended = key[0].starts_with("subscriber") || key[0].starts_with("backup");
+            let may_be_wider =
+                key[0].starts_with("poller") || (is_open_ended && !are_windows_closed);
+            match (found.get(key).copied(), expected.get(key).copied()) {
+                (Some("possible"), _) | (Some("same_block"), None) if may_be_wider => {}
+                (found, expected) => assert_eq!(found, expected, "seed {seed}: {key:?}"),
+            }
+        }
+        assert_eq!(BTreeSet::from_iter(found.values()).len(), 3, "seed {seed} is too simple");
+    }
+}
+
+fn text(value: &Value) -> &str {
+    let Value::String(text) = value else { panic!("{value:?}") };
+    text
+}
+
+fn number(value: &Value) -> u64 {
+    let Value::Int64(number) = value else { panic!("{value:?}") };
+    number.unsigned_abs()
+}
+
+/// The report is complete while windows are open, which is also what a crash leaves, and exact once
+/// they have closed.
+#[test]
+fn the_report_matches_what_was_received() {
+    for seed in 0..rounds(6, 600) {
+        let clock = Arc::new(ManualClock(AtomicU64::new(1_740_000_000_000_000_000)));
+        let disk = Arc::new(FaultyDisk::new(seed.into()));
+        let options = || EngineOptions {
+            storage: Storage::Disk(disk.clone()),
+            clock: clock.clone(),
+            segment_bytes: 1 << 16,
+            audit_window_ms: if seed % 3 == 2 { 0 } else { HOUR_MS },
+            ..small()
+        };
+        let engine = open(options());
+        let create = |name| writer(&engine).create_stream(name, DataClass::Phi).unwrap().stream_id;
+        let mut history = History {
+            random: TestRng::from_seed(RngAlgorithm::ChaCha, &seed.to_le_bytes().repeat(8)),
+            stream_ids: STREAMS.map(create),
+            engine,
+            clock: clock.clone(),
+            events: Default::default(),
+            received: BTreeMap::new(),
+            subscribers: Vec::new(),
+        };
+        (0..200).for_each(|_| history.step());
+        history.check(false, seed);
+        history.subscribers.clear();
+        std::mem::replace(&mut history.engine, memory()).close();
+        history.engine = open(options());
+        history.check(true, seed);
+    }
+}
