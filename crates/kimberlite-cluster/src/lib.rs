@@ -17,6 +17,7 @@ mod members;
 mod network;
 mod node;
 mod options;
+mod stalls;
 mod storage;
 mod thread;
 mod tls;

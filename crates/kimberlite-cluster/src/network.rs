@@ -20,11 +20,12 @@ use openraft::raft::{
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use crate::environment::{Environment, lock};
+use crate::environment::{Environment, lock, unavailable};
 use crate::link::client::Link;
 use crate::link::reply::{AppendReply, VoteReply};
 use crate::link::request::{Addressee, Request};
 use crate::members::{MemberInfo, Membership};
+use crate::stalls::Stalls;
 use crate::storage::apply::no_snapshots;
 use crate::storage::tail::Tail;
 use crate::types::{RaftTypes, RaftVote};
@@ -50,6 +51,7 @@ pub(crate) struct Links {
     tail: Arc<Tail>,
     /// The members that have stopped because their history contradicts the leader's.
     diverged: Arc<Mutex<BTreeSet<u64>>>,
+    pub stalls: Arc<Stalls>,
 }
 
 impl Links {
@@ -67,6 +69,7 @@ impl Links {
             acknowledged: Arc::default(),
             tail,
             diverged: Arc::default(),
+            stalls: Arc::default(),
         }
     }
 
@@ -180,8 +183,10 @@ async fn send_entries(
     let mark = peer.links.tail.lock().mark();
     let request = Request::Append(request, if known_term == term { known } else { 0 }, mark);
     let room = window.acquire_many_owned(request.bytes().min(WINDOW_BYTES) as u32).await;
-    let reply = peer.entries.call(request);
+    let is_stalled = peer.links.stalls.includes(term, peer.member_id);
+    let reply = (!is_stalled).then(|| peer.entries.call(request));
     async move {
+        let reply = reply.ok_or_else(|| unreachable(unavailable("its next entry is damaged")))?;
         let reply = reply.await.inspect_err(|error| peer.links.note_error(peer.member_id, error));
         let AppendReply(reply) = reply.map_err(unreachable)?;
         drop(room);

@@ -9,7 +9,7 @@ use kimberlite_wire::{Error, ErrorCode, VerifyResponse};
 use super::request::Request;
 
 pub(crate) enum RepairRequest {
-    /// Returns an `EntriesReply` with the first applied and intact entries of the range.
+    /// Returns an `EntriesReply` with the first intact entries of the range, committed or not.
     Entries(Range<u64>),
     /// Continues a verification, and returns a `VerifyReply`.
     Verify { stream_id: u64, from: VerifyResponse },

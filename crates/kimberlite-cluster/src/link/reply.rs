@@ -50,6 +50,8 @@ pub(crate) struct Report {
     pub token_digest: u64,
     /// An index of its log, and the space after that entry; `None` from older releases.
     pub space: Option<(u64, LogSpace)>,
+    /// Whether `problem` describes an entry that it cannot replicate.
+    pub is_stalled: bool,
 }
 
 /// What a member thinks of its clock.
@@ -82,6 +84,7 @@ impl Field for Report {
         if let Some((index, space)) = self.space {
             [index, space.bytes, space.bytes_with_reserve].iter().for_each(|n| n.put(out));
         }
+        self.is_stalled.put(out);
     }
 
     fn take(reader: &mut Reader<'_>) -> Result<Report, DecodeError> {
@@ -105,6 +108,7 @@ impl Field for Report {
             problem: reader.required("problem")?,
             token_digest: reader.field("token_digest")?,
             space: reader.field::<bool>("has_space")?.then(|| take_space(reader)).transpose()?,
+            is_stalled: reader.field("is_stalled")?,
         })
     }
 }

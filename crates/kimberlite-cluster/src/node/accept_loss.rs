@@ -20,7 +20,7 @@ use crate::members::is_majority;
 
 /// Accepts the possible loss on every reachable member, and waits for a leader.
 pub(crate) async fn accept(node: Arc<Node>, caller: Arc<Caller>) -> Result<u64, Error> {
-    let rejected = |why| Err(Error::invalid(format!("no loss was accepted: {why}")));
+    let rejected = |why: &str| Err(Error::invalid(format!("no loss was accepted: {why}")));
     let (members, mut calls) = (node.members(), Vec::new());
     for id in members.membership().voter_ids().filter(|id| *id != node.id) {
         let reply = node.link(id)?.call::<Report>(Request::Describe);
@@ -28,6 +28,9 @@ pub(crate) async fn accept(node: Arc<Node>, caller: Arc<Caller>) -> Result<u64, 
     }
     let reports = join_all(calls).await.into_iter().flatten().flatten();
     let reachable = Vec::from_iter(reports.map(|report| report.member_id));
+    if let Some(stall) = node.links.stalls.explanation(&node.info.address) {
+        return rejected(&format!("a committed entry cannot be skipped; {stall}"));
+    }
     if node.leader().is_some() {
         return rejected("the cluster has a leader, from which its members recover");
     }

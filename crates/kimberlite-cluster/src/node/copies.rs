@@ -3,13 +3,35 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
+use kimberlite_engine::member::Replica;
 use kimberlite_log::LogEntry;
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::state::Node;
-use crate::environment::lock;
+use crate::environment::{lock, run_blocking};
 use crate::link::client::Link;
 use crate::link::repair::{EntriesReply, RepairRequest};
+use crate::storage::store::{MESSAGE_BYTES, take_bytes};
+
+/// The first intact entries of a range that this member has, whether or not it has applied them: it
+/// may be unable to learn of their commit until the leader has them. The caller checks their terms.
+pub(super) async fn local_entries(
+    node: &Node,
+    indexes: Range<u64>,
+) -> Result<Vec<LogEntry>, Error> {
+    if let Some(entries) = in_memory(node, indexes.clone()) {
+        return Ok(entries);
+    }
+    let replica = Replica::from(&node.engine);
+    run_blocking(&*node.environment, move || replica.entries(indexes)).await?
+}
+
+/// `None` if the range begins before the entries in memory, which include all unapplied ones.
+fn in_memory(node: &Node, indexes: Range<u64>) -> Option<Vec<LogEntry>> {
+    let tail = node.tail.lock();
+    (indexes.start >= tail.first_index().max(1))
+        .then(|| take_bytes(tail.range(indexes).cloned(), MESSAGE_BYTES))
+}
 
 /// The other members' copies of the log.
 pub(super) struct PeerCopies<'a> {
@@ -36,7 +58,7 @@ impl<'a> PeerCopies<'a> {
             let (address, link) = &self.peers[0];
             let why = match link.call(RepairRequest::Entries(indexes.clone()).encode()).await {
                 Ok(EntriesReply(entries)) => match self.matching(entries, indexes.clone()) {
-                    entries if entries.is_empty() => "it has not applied this entry".to_owned(),
+                    entries if entries.is_empty() => "it does not have this entry".to_owned(),
                     entries => return Ok(entries),
                 },
                 Err(error) => error.detail,
@@ -44,11 +66,13 @@ impl<'a> PeerCopies<'a> {
             detail += &format!("; {address}: {why}");
             self.peers.rotate_left(1);
         }
-        Err(Error::new(ErrorCode::Corruption, detail))
+        // This comes last, because the entries may have been loaded from the damaged file.
+        let own = self.matching(in_memory(self.node, indexes.clone()).unwrap_or_default(), indexes);
+        if own.is_empty() { Err(Error::new(ErrorCode::Corruption, detail)) } else { Ok(own) }
     }
 
     /// The first entries that this member has applied itself. Index and term identify an entry, so
-    /// this excludes the entries of a diverged member.
+    /// this excludes those that a later leader has replaced, and those of a diverged member.
     fn matching(&self, entries: Vec<LogEntry>, indexes: Range<u64>) -> Vec<LogEntry> {
         let starts = lock(&self.node.committer).history().term_starts;
         let term_at = |index| {

@@ -52,6 +52,8 @@ impl Node {
         let space = Some(self.tail.lock().space());
         let config_digest = self.observed().config_digest;
         let token_digest = self.observed().token_digest;
+        let stall = self.links.stalls.own_problem();
+        let other_problem = self.recovery_problem().or(self.problem().map(Into::into));
         Report {
             member_id: self.id,
             log_id: self.engine.log_id(),
@@ -67,7 +69,8 @@ impl Node {
             has_room,
             space,
             clock: self.clock_state(),
-            problem: self.recovery_problem().or(self.problem().map(Into::into)).unwrap_or_default(),
+            is_stalled: stall.is_some(),
+            problem: stall.or(other_problem).unwrap_or_default(),
         }
     }
 }

@@ -19,6 +19,7 @@ pub(crate) mod relay;
 pub(crate) mod repair;
 mod role;
 pub(crate) mod serve;
+mod stall;
 pub(crate) mod start;
 pub(crate) mod state;
 pub(crate) mod survey;

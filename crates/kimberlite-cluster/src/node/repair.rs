@@ -11,7 +11,7 @@ use kimberlite_wire::Error;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use super::copies::PeerCopies;
+use super::copies::{PeerCopies, local_entries};
 use super::state::Node;
 use super::verify;
 use crate::environment::run_blocking;
@@ -41,9 +41,7 @@ pub(super) async fn run(
 pub(super) async fn serve(node: &Node, body: Vec<u8>) -> Vec<u8> {
     match RepairRequest::decode(&body) {
         Ok(RepairRequest::Entries(indexes)) => {
-            let replica = Replica::from(&node.engine);
-            let read = run_blocking(&*node.environment, move || replica.entries(indexes)).await;
-            reply::encode(read.and_then(|entries| entries.map(EntriesReply)))
+            reply::encode(local_entries(node, indexes).await.map(EntriesReply))
         }
         Ok(RepairRequest::Verify { stream_id, from }) => {
             reply::encode(verify::serve(node, stream_id, from).await)
@@ -84,8 +82,12 @@ async fn fetch_unreadable(
     mut unreadable: mpsc::UnboundedReceiver<UnreadableEntries>,
 ) -> Result<Infallible, Error> {
     while let Some(UnreadableEntries { indexes, reply }) = unreadable.recv().await {
+        let fetched = PeerCopies::new(node).fetch(indexes.clone()).await;
+        if fetched.is_err() {
+            node.links.stalls.suspect(indexes.start);
+        }
         // Replication to that member may have ended meanwhile.
-        let _ = reply.send(PeerCopies::new(node).fetch(indexes).await);
+        let _ = reply.send(fetched);
     }
     // Raft has stopped, and another task reports why.
     std::future::pending().await

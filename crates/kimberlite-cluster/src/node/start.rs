@@ -13,7 +13,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::state::{Node, Observed, Role};
-use super::{accept_loss, commit, reads, recovery, repair, role, survey};
+use super::{accept_loss, commit, reads, recovery, repair, role, stall, survey};
 use crate::environment::{Environment, lock, run_blocking};
 use crate::members::MemberInfo;
 use crate::network::Links;
@@ -58,6 +58,7 @@ pub(crate) async fn start(
         environment: environment.clone(),
         term_ends: term_ends.into(),
         unreadable,
+        unreadable_pause: options.election_timeout,
         cursor: None,
         added: (0, 0),
     };
@@ -96,6 +97,7 @@ pub(crate) async fn start(
     tasks.spawn(survey::watch_members(node.clone()));
     tasks.spawn(survey::supervise(node.clone()));
     tasks.spawn(repair::run(node.clone(), to_fetch));
+    tasks.spawn(stall::run(node.clone()));
     tasks.spawn(recovery::run(node.clone()));
     tasks.spawn(accept_loss::audit(node.clone()));
     let supervisor = tokio::spawn(fail_with_first(node.clone(), tasks));

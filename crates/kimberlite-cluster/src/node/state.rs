@@ -184,6 +184,11 @@ impl Node {
 
     /// Why this member cannot do what only a leader can.
     pub(crate) fn refusal(&self) -> Error {
+        if self.leader().is_none()
+            && let Some(stall) = self.links.stalls.explanation(&self.info.address)
+        {
+            return unavailable(format!("there is no leader, so nothing was done; {stall}"));
+        }
         let members = self.members();
         let leader = self.leader().filter(|id| *id != self.id);
         unavailable(match leader.and_then(|id| members.membership().get_node(&id)) {

@@ -43,6 +43,10 @@ pub(super) async fn watch_members(node: Arc<Node>) -> Error {
         }
         clocks::judge(&node, clock_ns, &peers);
         clocks::confirm(&node, &peers);
+        let stalled = peers.values().map(|peer| &peer.report).find(|report| report.is_stalled);
+        node.links
+            .stalls
+            .set_reported(stalled.map(|r| (r.info.address.clone(), r.problem.clone())));
         node.observed().peers = peers;
         // As a last resort it stands anyway, to pass on entries that only it has.
         let may_stand = node.has_agreed_clock() || node.role() == Role::Unavailable;

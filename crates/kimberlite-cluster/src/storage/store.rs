@@ -20,11 +20,9 @@ use crate::types::{
 };
 
 /// A message takes no more entries once it has this many bytes.
-const MESSAGE_BYTES: usize = 1 << 20;
+pub(crate) const MESSAGE_BYTES: usize = 1 << 20;
 /// How fast a busy leader sends old entries.
 const BUSY_BYTES_PER_MS: u64 = 40_000;
-/// The pause before entries that could not be read are tried again.
-const UNREADABLE_PAUSE: Duration = Duration::from_secs(1);
 
 /// Asks for entries from another member, because this one cannot read them.
 pub(crate) struct UnreadableEntries {
@@ -40,6 +38,8 @@ pub(crate) struct LogStore {
     /// The last entry of each term, when the log was opened.
     pub term_ends: Arc<[LogId]>,
     pub unreadable: mpsc::UnboundedSender<UnreadableEntries>,
+    /// The pause before entries that could not be read are tried again.
+    pub unreadable_pause: Duration,
     /// Where the last read from the segments has ended, with the entries that it can still give.
     /// Finding an entry anew reads its segment up to it.
     pub cursor: Option<(Range<u64>, Entries)>,
@@ -125,7 +125,10 @@ impl LogStore {
     }
 }
 
-fn take_bytes(entries: impl Iterator<Item = LogEntry>, max_bytes: usize) -> Vec<LogEntry> {
+pub(crate) fn take_bytes(
+    entries: impl Iterator<Item = LogEntry>,
+    max_bytes: usize,
+) -> Vec<LogEntry> {
     let (mut taken, mut bytes) = (Vec::new(), 0);
     for entry in entries {
         bytes += entry_bytes(&entry.draft);
@@ -172,7 +175,7 @@ impl RaftLogReader<RaftTypes> for LogStore {
             Err(error) => {
                 // An error would stop this member, although only the one that is behind suffers.
                 tracing::error!(%error, "cannot read the entries that another member lacks");
-                tokio::time::sleep(UNREADABLE_PAUSE).await;
+                tokio::time::sleep(self.unreadable_pause).await;
                 Ok(Vec::new())
             }
         }
@@ -206,6 +209,7 @@ impl RaftLogStorage<RaftTypes> for LogStore {
             environment: self.environment.clone(),
             term_ends: self.term_ends.clone(),
             unreadable: self.unreadable.clone(),
+            unreadable_pause: self.unreadable_pause,
             cursor: None,
             added: (0, 0),
         }

@@ -20,6 +20,7 @@ mod random;
 mod recovery_stories;
 mod repair_stories;
 mod run;
+mod stall_stories;
 mod stories;
 mod trace;
 mod votes;

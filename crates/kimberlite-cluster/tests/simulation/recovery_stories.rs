@@ -9,7 +9,7 @@ use crate::run::{check_streams, wait_for_append};
 use crate::stories::{leads, problem, wait};
 use crate::world::World;
 
-fn hold_down(world: &mut World, machine: usize) {
+pub fn hold_down(world: &mut World, machine: usize) {
     world.machines[machine].kill();
     world.machines[machine].starts_at = u64::MAX;
 }
@@ -25,7 +25,7 @@ fn assert_waits(world: &mut World, machine: usize, reason: &str) {
     assert!((0..3).all(|machine| !leads(world, machine)));
 }
 
-fn assert_recovers(world: &mut World) {
+pub fn assert_recovers(world: &mut World) {
     world.machines.iter_mut().for_each(|machine| machine.starts_at = 0);
     wait(world, "all members recover", World::is_whole);
     wait_for_append(world);

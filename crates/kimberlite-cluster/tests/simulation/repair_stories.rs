@@ -14,7 +14,7 @@ fn footer_file(segment: u64) -> String {
     format!("footer-0-{segment:020}")
 }
 
-fn engine(world: &World, machine: usize) -> &Engine {
+pub fn engine(world: &World, machine: usize) -> &Engine {
     world.machines[machine].member().unwrap().engine()
 }
 
@@ -22,7 +22,7 @@ fn is_damaged(world: &World, machine: usize) -> bool {
     !engine(world, machine).damage().places().is_empty()
 }
 
-fn wait_for_repair(world: &mut World, machine: usize) {
+pub fn wait_for_repair(world: &mut World, machine: usize) {
     wait(world, "the damage is repaired", |world| {
         engine(world, machine).scrubber().stats().repairs > 0 && !is_damaged(world, machine)
     });
@@ -44,7 +44,7 @@ fn fill_and_stop(world: &mut World) {
     wait(world, "the members stop", |world| world.machines.iter().all(Machine::is_down));
 }
 
-fn start(world: &mut World, machines: &[usize], scrubs: bool) {
+pub fn start(world: &mut World, machines: &[usize], scrubs: bool) {
     for &machine in machines {
         world.machines[machine].starts_at = 0;
         wait(world, "it starts", |world| world.machines[machine].member().is_some());

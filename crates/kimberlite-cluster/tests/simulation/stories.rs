@@ -16,13 +16,18 @@ use crate::operation_stories;
 use crate::recovery_stories;
 use crate::repair_stories;
 use crate::run::{SETTLING_MS, wait_for_append};
+use crate::stall_stories;
 use crate::trace::now;
 use crate::world::World;
 
 /// It gets the numbers of the leader and of the two followers.
 type Story = fn(&mut World, [usize; 3]);
 
-pub const ALL: [(&str, Story); 21] = [
+pub const ALL: [(&str, Story); 25] = [
+    ("an unapplied copy is used", stall_stories::an_unapplied_copy_is_used),
+    ("a copy in memory is used", stall_stories::a_copy_in_memory_is_used),
+    ("a stall is explained", stall_stories::a_stall_is_explained),
+    ("a stalled leader is replaced", stall_stories::a_stalled_leader_is_replaced),
     ("full disks keep their reserve", operation_stories::full_disks_keep_their_reserve),
     ("a large append notices a full disk", operation_stories::a_large_append_notices_a_full_disk),
     ("a spent reserve leaves a leader", operation_stories::a_spent_reserve_leaves_a_leader),
