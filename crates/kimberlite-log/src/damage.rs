@@ -64,6 +64,22 @@ impl SegmentDamage {
         ))
     }
 
+    /// CORRUPTION for a log without any readable segment. A repair needs a checkpoint to identify
+    /// the log, and cannot restore the end of a member's.
+    pub(crate) fn without_segments(&self, is_member: bool, has_checkpoint: bool) -> Error {
+        self.with_advice(match (is_member, has_checkpoint) {
+            (true, _) => {
+                "no readable segment is left, so move this member's data directory away and start \
+                 it with an empty one; it then copies the log from the other members"
+            }
+            (false, true) => REPAIR_ADVICE,
+            (false, false) => {
+                "no readable segment is left, so restore a backup into a new directory with \
+                 `kimberlite restore BACKUP FOLDER`"
+            }
+        })
+    }
+
     fn with_advice(&self, advice: &str) -> Error {
         Error::new(ErrorCode::Corruption, format!("{self}; {advice}")).with_value(self.position)
     }

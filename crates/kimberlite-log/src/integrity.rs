@@ -158,6 +158,13 @@ impl IntegrityFile {
     }
 }
 
+/// Whether the file records a divergence. Nothing is written, and an unreadable file records none.
+pub(crate) fn is_diverged(disk: &dyn Disk) -> bool {
+    let Ok(file) = disk.open(INTEGRITY) else { return false };
+    let state = (1..=2).find_map(|slot| LogIntegrity::decode(&read_slot(&*file, slot).ok()?));
+    state.is_some_and(|state| state.is_diverged)
+}
+
 fn create(disk: &dyn Disk) -> io::Result<Arc<dyn DiskFile>> {
     let (state, mut bytes) = (LogIntegrity::default().encode(), Vec::new());
     for body in [&[0; 8], &state[..], &state[..]] {

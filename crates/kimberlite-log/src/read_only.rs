@@ -12,18 +12,29 @@ use crate::member::vote_file;
 use crate::options::LogOptions;
 use crate::reader::LogReader;
 use crate::recovery;
+use crate::recovery::read_only::ReadPurpose;
 use crate::writer::LogWriter;
 
 /// Opens a log like [`crate::open_database`], but takes no lock and writes nothing: the folder may
 /// be on read-only media, or open in another process. The log stays as it was found, with at least
 /// everything that was acknowledged before this call, and the writer refuses every commit.
 ///
-/// A member's log ends with the last entry that its frames call committed. A log that could not be
-/// opened for writing ends before its damage, which [`LogReader::early_end`] returns.
+/// A member's log ends with the last entry that its frames call committed, and a warning is logged
+/// if more follow. A diverged member's log is shown whole. A log that could not be opened for
+/// writing ends before its damage, which [`LogReader::early_end`] returns.
 pub fn open_read_only(
     disk: Arc<dyn Disk>,
     options: LogOptions,
     machine: &mut dyn StateMachine,
+) -> Result<(LogWriter, LogReader), Error> {
+    open(disk, options, machine, ReadPurpose::Inspect)
+}
+
+fn open(
+    disk: Arc<dyn Disk>,
+    options: LogOptions,
+    machine: &mut dyn StateMachine,
+    purpose: ReadPurpose,
 ) -> Result<(LogWriter, LogReader), Error> {
     options.validate()?;
     let files = Arc::new(OpenFiles::new(Arc::new(ReadOnlyDisk(disk))));
@@ -31,12 +42,12 @@ pub fn open_read_only(
     let is_member = recovery::folder::has_vote(&listed);
     let member = is_member.then(|| vote_file::read_if_intact(files.disk())).transpose()?;
     let (recovered, early_end) =
-        recovery::read_only::recover(&files, &options, &listed, member.as_ref(), machine)?;
+        recovery::read_only::recover(&files, &options, &listed, member.as_ref(), machine, purpose)?;
     let reader = LogReader::new(files.clone(), recovered.index.clone()).ending_early(early_end);
     Ok((LogWriter::new(files, options, Box::new(NoLock), recovered), reader))
 }
 
-/// A log as [`open_read_only`] finds it, for those who want its entries and not its state. Opening
+/// The committed entries of a log, opened like [`open_read_only`] but without its state. Opening
 /// it reads only what follows the newest checkpoint; open it again to see later entries.
 #[derive(Clone, Debug)]
 pub struct ReadOnlyLog {
@@ -54,7 +65,7 @@ impl ReadOnlyLog {
     /// STORAGE if the folder has no log or cannot be read; CORRUPTION if not even the log's
     /// beginning can be.
     pub fn open(disk: Arc<dyn Disk>) -> Result<ReadOnlyLog, Error> {
-        let (writer, reader) = open_read_only(disk, LogOptions::DEFAULT, &mut NoState)?;
+        let (writer, reader) = open(disk, LogOptions::DEFAULT, &mut NoState, ReadPurpose::Copy)?;
         Ok(ReadOnlyLog {
             log_id: writer.log_id(),
             last_index: writer.next_index() - 1,

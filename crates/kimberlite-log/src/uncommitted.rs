@@ -35,6 +35,10 @@ impl UncommittedTail {
         UncommittedTail { committed, frames: VecDeque::new() }
     }
 
+    pub(crate) fn is_member(&self) -> bool {
+        self.committed != UncommittedTail::ALONE.committed
+    }
+
     /// Entries up to this index are committed.
     pub(crate) fn committed(&self) -> u64 {
         self.committed

@@ -320,9 +320,19 @@ impl LogWriter {
         if self.lock.has_file(&name) {
             return Ok(());
         }
+        // A member exits after this error, and the others have its entries.
+        let advice = match self.tail.is_member() {
+            true => {
+                "restart this member, which then recovers from the others; if no segment is left, \
+                 start it with an empty data directory"
+            }
+            false => {
+                "what was stored since then can be read until the process ends, so export it first"
+            }
+        };
         let detail = format!(
-            "{name} is no longer in its folder, which was removed, moved or covered by a mount; \
-             what was stored since then can be read until the process ends, so export it first"
+            "{name} is no longer in its folder: the file or the folder was removed, moved or \
+             covered by a mount; {advice}"
         );
         Err(self.fail(Error::new(ErrorCode::Storage, detail).without_effect()))
     }

@@ -2,7 +2,7 @@
 
 use kimberlite_wire::{Error, ErrorCode};
 
-use super::Recovery;
+use super::{Recovery, checkpoint};
 use crate::damage::SegmentDamage;
 use crate::errors::{corruption, storage};
 use crate::format::segment::{
@@ -20,8 +20,12 @@ impl Recovery<'_> {
                 return Ok(header.identity);
             }
         }
-        let has_first = self.numbers.contains(&1);
-        Err(corruption(1, 0, if has_first { HEADER_DAMAGED } else { "the file is missing" }))
+        let damage = match self.numbers.contains(&1) {
+            true => SegmentDamage::new(1, 0, HEADER_DAMAGED),
+            false => SegmentDamage::missing(1),
+        };
+        let has_checkpoint = !checkpoint::load_all(self.files, self.listed, None).is_empty();
+        Err(damage.without_segments(self.member.is_some(), has_checkpoint))
     }
 
     /// The last segment up to which all from `from` on have a header, and the damage after it.

@@ -30,7 +30,15 @@ impl Recovery<'_> {
             self.refresh_end()?;
         }
         let proven = extents.iter().map(|extent| extent.last_index);
-        Ok(UncommittedTail::after(proven.fold(self.last_committed(identity, from)?, u64::max)))
+        let committed = proven.fold(self.last_committed(identity, from)?, u64::max);
+        if self.includes_unconfirmed {
+            tracing::warn!(
+                "this member's history contradicts its cluster's; all that it stored is shown, and \
+                 appends after position {committed} may or may not have been acknowledged"
+            );
+            return Ok(UncommittedTail::ALONE);
+        }
+        Ok(UncommittedTail::after(committed))
     }
 
     /// Makes the last segments read as the disk has them. After an interrupted cut the system may

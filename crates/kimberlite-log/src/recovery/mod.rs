@@ -79,7 +79,7 @@ pub(crate) fn recover(
         let checkpoints = checkpoint::load_all(files, &listed, None);
         let extents = evidence::collect(files, &listed, None, &checkpoints, member);
         if let Some(damage) = extents.iter().find_map(|extent| extent.missing_segment(0)) {
-            return Err(damage.error());
+            return Err(damage.without_segments(member.is_some(), !checkpoints.is_empty()));
         }
         // Not an error, because a crash while the database was created leaves the same files.
         let traces = [file_names::RESERVE, file_names::LOCK];
@@ -120,6 +120,8 @@ struct Recovery<'a> {
     member: Option<&'a VoteRecord>,
     /// The numbers of the segment files.
     numbers: BTreeSet<u64>,
+    /// Whether a member's entries are applied even if they are not marked as committed.
+    includes_unconfirmed: bool,
 }
 
 /// A log as far as it can be read.
@@ -153,7 +155,7 @@ impl<'a> Recovery<'a> {
     ) -> Recovery<'a> {
         let numbers = listed.iter().filter_map(|name| file_names::segment_number(name));
         let numbers = numbers.filter(|number| *number > 0).collect();
-        Recovery { files, options, listed, member, numbers }
+        Recovery { files, options, listed, member, numbers, includes_unconfirmed: false }
     }
 
     fn run(

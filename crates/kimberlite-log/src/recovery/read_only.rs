@@ -11,9 +11,20 @@ use crate::errors::storage;
 use crate::format::file_names;
 use crate::format::vote::VoteRecord;
 use crate::index::state_machine::StateMachine;
+use crate::integrity;
 use crate::options::LogOptions;
 use crate::scan::SegmentScanner;
 use crate::space::PreparedFiles;
+
+/// Determines what happens to a member's entries that its files do not mark as committed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReadPurpose {
+    /// They are omitted, because a new leader may replace them.
+    Copy,
+    /// They are omitted with a warning. Those of a diverged member are included: it will never learn
+    /// their outcome, and may have the only copy of an acknowledged append.
+    Inspect,
+}
 
 /// Reads a log on a read-only disk. Also returns the damage before which it ends, if it does.
 pub(crate) fn recover(
@@ -22,8 +33,11 @@ pub(crate) fn recover(
     listed: &[String],
     member: Option<&VoteRecord>,
     machine: &mut dyn StateMachine,
+    purpose: ReadPurpose,
 ) -> Result<(Recovered, Option<SegmentDamage>), Error> {
-    let recovery = Recovery::new(files, options, listed, member);
+    let inspects_member = purpose == ReadPurpose::Inspect && member.is_some();
+    let mut recovery = Recovery::new(files, options, listed, member);
+    recovery.includes_unconfirmed = inspects_member && integrity::is_diverged(files.disk());
     let mut log = recovery.read_to_damage(machine, true)?;
     if log.early_end.is_some() && recovery.has_grown(&log)? {
         log.early_end = None;
@@ -37,6 +51,13 @@ pub(crate) fn recover(
     // entries that a power cut would take back.
     let synced = last.file.sync_data();
     synced.map_err(|e| storage(format_args!("wait for segment {}", last.number), &e))?;
+    let (committed, stored) = (tail.committed(), cursor.next_index - 1);
+    if inspects_member && stored > committed {
+        tracing::warn!(
+            "this member's directory is shown up to position {committed}; later entries up to \
+             position {stored} are not marked as committed here, but may include acknowledged appends"
+        );
+    }
     while let Some(uncommitted) = tail.pop_after(tail.committed()) {
         cursor = uncommitted.before;
     }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use kimberlite_log::{
-    Disk, FaultyDisk, FsDisk, LogEntry, LogOptions, LogReader, MemberLog, PossibleLoss,
-    ReadOnlyLog, UnsyncedWrites, Vote, check_folder, segment_file,
+    Disk, FaultyDisk, FsDisk, LogEntry, LogIntegrity, LogOptions, LogReader, LogRepair, MemberLog,
+    PossibleLoss, ReadOnlyLog, UnsyncedWrites, Vote, check_folder, open_read_only, segment_file,
 };
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -200,4 +200,62 @@ fn a_loss_needs_no_proof() {
     }
     open(Arc::new(intact.clone())).unwrap().0.cut_after(1).unwrap();
     assert_eq!(loss(intact.power_cycle(UnsyncedWrites::Lose)), None);
+}
+
+/// A diverged member never learns whether its last entries committed, so an inspection shows them.
+/// A backup still gets only committed ones.
+#[test]
+fn a_diverged_directory_is_shown_whole() {
+    let disk = Arc::new(FaultyDisk::new(1));
+    let mut log = create(disk.clone());
+    log.append(&[entry(1, 1)]).unwrap();
+    log.commit_upto(1).unwrap();
+    log.append(&[entry(2, 1), entry(3, 2)]).unwrap();
+    for (is_diverged, shown) in [(false, 1), (true, 3)] {
+        log.save_integrity(LogIntegrity { is_diverged, ..LogIntegrity::default() }).unwrap();
+        let mut machine = Counting::default();
+        let (writer, _) = open_read_only(disk.clone(), OPTIONS, &mut machine).unwrap();
+        assert_eq!((machine.index, writer.next_index()), (shown, shown + 1));
+        assert_eq!(ReadOnlyLog::open(disk.clone()).unwrap().last_index, 1);
+    }
+}
+
+/// Without a readable segment, errors do not advise a repair that would be rejected.
+#[test]
+fn a_lost_only_segment_gets_usable_advice() {
+    let faults: [fn(&FaultyDisk); 2] = [
+        |disk| disk.set_content(&segment_file(1), &[]),
+        |disk| disk.remove(&segment_file(1)).unwrap(),
+    ];
+    for fault in faults {
+        let disk = Arc::new(killed_member().0);
+        fault(&disk);
+        let truncation = MemberLog::truncate_at_damage(disk.clone()).unwrap_err();
+        for Error { code, detail, .. } in [open(disk).err().unwrap(), truncation] {
+            assert_eq!(code, ErrorCode::Corruption);
+            assert!(detail.contains("with an empty one") && !detail.contains("repair"), "{detail}");
+        }
+    }
+    let alone = Arc::new(FaultyDisk::new(2));
+    open_log(alone.clone(), OPTIONS).unwrap().writer.commit(&[append(1, 9)]).unwrap();
+    faults[0](&alone);
+    assert!(LogRepair::open(alone.clone()).is_err());
+    let detail = open_log(alone, OPTIONS).err().unwrap().detail;
+    assert!(detail.contains("kimberlite restore") && !detail.contains("repair"), "{detail}");
+}
+
+/// A member exits when its active segment is deleted, so only a single node is told to export.
+#[cfg(unix)]
+#[test]
+fn a_deleted_active_segment_gets_usable_advice() {
+    use kimberlite_testbed::wait_for;
+    let folder = tempfile::tempdir().unwrap();
+    let disks = ["a", "b"].map(|name| Arc::new(FsDisk::new(folder.path().join(name))));
+    let mut member = create(disks[0].clone());
+    let mut alone = open_log(disks[1].clone(), LogOptions::DEFAULT).unwrap().writer;
+    disks.iter().for_each(|disk| disk.remove(&segment_file(1)).unwrap());
+    let detail = wait_for("the member's failure", || member.commit_upto(0).err()).detail;
+    assert!(detail.contains("restart this member") && !detail.contains("export"), "{detail}");
+    let detail = wait_for("the node's failure", || alone.commit(&[append(1, 9)]).err()).detail;
+    assert!(detail.contains("export it first"), "{detail}");
 }
