@@ -228,6 +228,15 @@ impl Client {
         block_on(self.inner.verify(stream, options))
     }
 
+    /// See [`crate::Client::verify_members`].
+    pub fn verify_members(
+        &self,
+        stream: StreamId,
+        options: &CallOptions,
+    ) -> Result<(VerifyResponse, Vec<String>), Error> {
+        block_on(self.inner.verify_members(stream, options))
+    }
+
     /// See [`crate::Client::verify_locally`].
     pub fn verify_locally(
         &self,

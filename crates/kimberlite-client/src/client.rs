@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kimberlite_wire::codec::Reader;
 use kimberlite_wire::{
     Actor, AppendKey, AppendRequest, AppendResponse, ChangeClusterRequest, ClusterChange,
     ClusterStatusRequest, ClusterStatusResponse, CreateStreamRequest, CreateTenantRequest,
@@ -362,15 +363,32 @@ impl Client {
         RowCursor::open(&self.backend, query_request(sql, params, at, options), options).await
     }
 
-    /// Lets the database verify a stream's hash chain.
+    /// Lets the database verify a stream's hash chain. Logs a warning for each cluster member that
+    /// was skipped.
     pub async fn verify(
         &self,
         stream: StreamId,
         options: &CallOptions,
     ) -> Result<VerifyResponse, Error> {
+        let (found, skipped) = self.verify_members(stream, options).await?;
+        for member in skipped {
+            tracing::warn!(stream_id = stream.0, member, "a member's copy was not verified");
+        }
+        Ok(found)
+    }
+
+    /// Like [`Client::verify`], but also returns the cluster members whose copies were not verified,
+    /// each as `address: reason`.
+    pub async fn verify_members(
+        &self,
+        stream: StreamId,
+        options: &CallOptions,
+    ) -> Result<(VerifyResponse, Vec<String>), Error> {
         let request = Request::Verify(VerifyRequest { stream_id: stream.0 });
-        match self.request(request, options).await? {
-            Response::Verify(body) => Ok(body),
+        let answer = self.backend.call(request, Bytes::new(), options, None).await?;
+        let skipped = Reader::new(&answer.payload.concat()).field("skipped")?;
+        match answer.body {
+            Response::Verify(body) => Ok((body, skipped)),
             other => Err(unexpected_response(&other)),
         }
     }

@@ -189,7 +189,8 @@ impl Member {
 
     /// [`Engine::handle`] for a cluster. CLUSTER_UNAVAILABLE says that nothing was done, and CLOSED
     /// that a write may or may not take effect. After either for an append, all later appends of
-    /// this caller are refused, so that none overtakes its repetition.
+    /// this caller are refused, so that none overtakes its repetition. The payload of a
+    /// verification is the encoded list of skipped members, if there are any.
     pub fn handle(
         &self,
         caller: &Arc<Caller>,
@@ -241,7 +242,9 @@ impl Member {
                         // Unlike a plain task, the set is cancelled with this future.
                         let (mut task, bound) = (JoinSet::new(), left().unwrap_or(Duration::MAX));
                         task.spawn_on(verify::verify_peers(node, stream_id, own, bound), &runtime);
-                        task.join_next().await.and_then(Result::ok).ok_or_else(stopped)??;
+                        let verified = task.join_next().await.and_then(Result::ok);
+                        let payload = verify::skipped_payload(verified.ok_or_else(stopped)??);
+                        return Ok(EngineResponse { body, payload });
                     }
                     body
                 }

@@ -152,7 +152,7 @@ async fn status(client: &Client, format: RowFormat) -> CliResult<()> {
     warnings(&status).iter().for_each(|warning| note(warning));
     if status.leader_id == 0 {
         return Err(Failure::new(exit::UNAVAILABLE, "the answering member knows no leader").hint(
-            "a majority of the voters must run and reach each other; see any problems above",
+            "resolve any problems above; a majority of the voters must run and reach each other",
         ));
     }
     Ok(())

@@ -1,6 +1,8 @@
 //! The command `kimberlite verify`: checks that stored data is unchanged.
 
-use kimberlite::{Client, ErrorCode, StreamId, StreamInfo};
+use std::collections::BTreeSet;
+
+use kimberlite::{CallOptions, Client, ErrorCode, StreamId, StreamInfo, VerifyResponse};
 
 use super::streams::hex;
 use crate::connect::{AUDIT_STREAM, ConnectionOptions, DatabaseMode, find_stream};
@@ -12,7 +14,7 @@ use crate::signals::Signals;
 /// Verifies the hash chains of streams
 ///
 /// The exit code is 0 if every block of every stream matches, and 7 if one does not. In a cluster,
-/// every reachable member's copy is verified.
+/// every reachable member's copy is verified, and a warning names the others.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite verify
@@ -65,12 +67,12 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
         }
     }
     let mut out = Output::stdout();
-    let mut bad = 0;
+    let (mut bad, mut skipped) = (0, BTreeSet::new());
     for info in &streams {
         let id = StreamId(info.stream_id);
         let found = match args.local && info.name != AUDIT_STREAM {
             true => client.verify_locally(id).await,
-            false => client.verify(id).await,
+            false => verify_members(client, id, &mut skipped).await,
         };
         let name = escape::text(&info.name);
         bad += usize::from(!found.as_ref().is_ok_and(|found| found.valid));
@@ -91,6 +93,9 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
         })?;
         out.flush()?;
     }
+    for member in skipped {
+        note(&format!("warning: did not verify the copy at {}", escape::text(&member)));
+    }
     if bad == 0 {
         return Ok(());
     }
@@ -99,6 +104,16 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
         "events before the given offsets are intact; a cluster repairs the others automatically, \
          and otherwise `kimberlite repair FOLDER --from BACKUP_OR_ADDRESS` restores them",
     ))
+}
+
+async fn verify_members(
+    client: &Client,
+    id: StreamId,
+    skipped: &mut BTreeSet<String>,
+) -> Result<VerifyResponse, kimberlite::Error> {
+    let (found, members) = client.as_core().verify_members(id, &CallOptions::default()).await?;
+    skipped.extend(members);
+    Ok(found)
 }
 
 /// The tenant's audit stream, if the caller may verify it.

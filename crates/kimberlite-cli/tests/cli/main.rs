@@ -9,6 +9,7 @@ mod backup;
 mod bucket;
 #[cfg(unix)]
 mod cluster;
+mod cluster_damage;
 mod codes;
 mod commands;
 mod common;

@@ -2,10 +2,14 @@
 //! request outlasts a link's timeout and the work stops when the client leaves.
 
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::join_all;
+use kimberlite_engine::PayloadStream;
 use kimberlite_engine::member::{Replica, position_reached};
+use kimberlite_wire::codec::Field;
 use kimberlite_wire::{Error, ErrorCode, VerifyResponse};
 use tokio::time::timeout;
 
@@ -14,26 +18,47 @@ use crate::environment::{run_blocking, unavailable};
 use crate::link::repair::{RepairRequest, VerifyReply};
 use crate::link::request::Request;
 
+/// The encoded `skipped` list of a response, which the server appends to the body.
+struct SkippedMembers(Bytes);
+
+impl PayloadStream for SkippedMembers {
+    fn poll_chunk(
+        &mut self,
+        _: &mut Context<'_>,
+        max_bytes: usize,
+    ) -> Poll<Option<Result<Bytes, Error>>> {
+        let chunk = self.0.split_to(max_bytes.max(1).min(self.0.len()));
+        Poll::Ready((!chunk.is_empty()).then_some(Ok(chunk)))
+    }
+}
+
+pub(crate) fn skipped_payload(skipped: Vec<String>) -> Option<Box<dyn PayloadStream>> {
+    let mut bytes = Vec::new();
+    skipped.put(&mut bytes);
+    (!skipped.is_empty()).then(|| Box::new(SkippedMembers(bytes.into())) as _)
+}
+
 /// Fails if this member's copy is valid and another member's is not. Members that are unreachable,
 /// far behind or of an older release are skipped, so that `verify` works with a minority down.
+/// Returns each of them as `address: reason`.
 pub(crate) async fn verify_peers(
     node: Arc<Node>,
     stream_id: u64,
     own: VerifyResponse,
     bound: Duration,
-) -> Result<(), Error> {
+) -> Result<Vec<String>, Error> {
     let members = node.members();
     let others: Vec<_> = members.membership().nodes().filter(|(id, _)| **id != node.id).collect();
     let verifying = others.iter().map(|(id, _)| verify_peer(&node, **id, stream_id, own.position));
     let results = timeout(bound, join_all(verifying)).await;
     if !own.valid {
         // The client gets this member's result. The others have recorded their own damage.
-        return Ok(());
+        return Ok(Vec::new());
     }
     let results = results.map_err(|_| {
         Error::new(ErrorCode::Timeout, "the other members did not finish the verification in time")
     })?;
-    let (mut problems, mut first_bad_offset) = (Vec::new(), own.count);
+    let (mut problems, mut skipped, mut first_bad_offset) = (Vec::new(), Vec::new(), own.count);
     for ((_, info), result) in others.iter().zip(results) {
         let member = &info.address;
         let (offset, problem) = match result {
@@ -47,6 +72,7 @@ pub(crate) async fn verify_peers(
             }
             Err(error) => {
                 tracing::warn!(member, stream_id, %error, "a verification has skipped a member");
+                skipped.push(format!("{member}: {}", error.detail));
                 continue;
             }
         };
@@ -54,7 +80,7 @@ pub(crate) async fn verify_peers(
         problems.push(format!("the member at {member} {problem}"));
     }
     if problems.is_empty() {
-        return Ok(());
+        return Ok(skipped);
     }
     let (address, problems) = (&node.info.address, problems.join("; "));
     let detail = format!("stream {stream_id} is intact at {address}, but {problems}");

@@ -103,7 +103,10 @@ impl Session {
             match view.role {
                 MemberRole::Leader => self.leadership.heard_from_leader(now_ms),
                 MemberRole::Follower => {}
-                MemberRole::Undecided => self.leadership.outage = Some(self.addresses.no_leader()),
+                MemberRole::Undecided => {
+                    // A member's own explanation of the outage is more specific.
+                    self.leadership.outage.get_or_insert_with(|| self.addresses.no_leader());
+                }
             }
         }
         self.follow_leader(view.leader, now_ms);
