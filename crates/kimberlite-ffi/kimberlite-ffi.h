@@ -720,7 +720,7 @@ typedef union {
    */
   const char *str;
   /**
-   * KMB_PARAM_BYTES and KMB_PARAM_TEXT.
+   * KMB_PARAM_BYTES, KMB_PARAM_TEXT and KMB_PARAM_NAME.
    */
   KmbBytes bytes;
   /**
@@ -735,6 +735,9 @@ typedef union {
 
 /**
  * A parameter of a statement, for `?` in order or `?1` by number. The call copies it.
+ *
+ * For named parameters such as `:patient`, precede every value with a KMB_PARAM_NAME entry. The
+ * pairs may be in any order. A missing, unknown or repeated name is INVALID_ARGUMENT.
  */
 typedef struct {
   /**
@@ -1533,6 +1536,12 @@ typedef struct {
  */
 #define KMB_PARAM_TEXT 64
 
+/**
+ * Not a value, but the name of the parameter that follows it, as UTF-8 in value.bytes. It counts
+ * toward param_count.
+ */
+#define KMB_PARAM_NAME 65
+
 #ifdef __cplusplus
 extern "C" {
 #endif // __cplusplus
@@ -1796,12 +1805,13 @@ KmbError kmb_create_tenant(KmbClient *client,
  * Exports the remaining rows of a cursor to Arrow, as a stream with a batch of columns for each
  * batch of rows. Getting the schema or a batch waits as kmb_cursor_next does. Closing the cursor
  * ends the stream with CLOSED (ECANCELED). Releasing the stream closes the cursor; closing it
- * again is harmless.
+ * again is harmless. A cursor can be exported only once.
  *
  * A column has its declared type, else the type of its values in the first batches: the stream
  * reads on until every column has a value, at most 65,536 rows, and then takes null. Later values
  * must fit as kmb_query_result_arrow says; one that does not ends the stream with INVALID_ARGUMENT
- * (EINVAL), which names the row and the column. Pass a schema to be independent of the data.
+ * (EINVAL), which names the row and the column. Use CAST or pass a schema to be independent of the
+ * data.
  *
  * schema: as for kmb_query_result_arrow. stream_out: receives the stream; the caller calls its
  * release.
@@ -1810,6 +1820,16 @@ KmbError kmb_cursor_arrow(KmbCursor *cursor,
                           const ArrowSchema *schema,
                           ArrowArrayStream *stream_out,
                           KmbDetail **detail_out);
+
+/**
+ * Returns the schema that kmb_cursor_arrow would choose, without consuming any rows. It may read
+ * ahead, and then waits as kmb_cursor_next does.
+ *
+ * schema_out: receives the schema; the caller calls its release.
+ */
+KmbError kmb_cursor_arrow_schema(KmbCursor *cursor,
+                                 ArrowSchema *schema_out,
+                                 KmbDetail **detail_out);
 
 /**
  * Closes a cursor and stops its query. A waiting call gets CLOSED; batches stay valid. A second
@@ -2153,7 +2173,7 @@ KmbError kmb_query_cursor(KmbClient *client,
  * it has no values it has its declared type, else null. Mixed values are converted if that is
  * exact: integers among floating-point numbers to these, text among bytes to bytes, and truth
  * values among integers to 0 and 1. INVALID_ARGUMENT names the row and the column of any other
- * mixture.
+ * mixture. A CAST declares its column's type; NUMERIC is float64.
  *
  * schema: NULL, or the types that the caller wants: a struct with a child for each column, in
  * order, whose format is n, b, l, g, u or z; names do not matter. stream_out: receives the stream;
@@ -2433,6 +2453,19 @@ void kmb_read_result_free(KmbReadResult *result);
  * stream_out: receives the stream; the caller calls its release.
  */
 KmbError kmb_reader_arrow(KmbReader *reader, ArrowArrayStream *stream_out, KmbDetail **detail_out);
+
+/**
+ * Like kmb_reader_arrow, with a further column for each selected attribute: type, subject,
+ * event_id (utf8), time (nanoseconds, UTC) and metadata (utf8), in this order. A value is null if
+ * the event lacks the attribute.
+ *
+ * attributes: the selection, each as the bit 1 << KMB_ATTRIBUTE_…. stream_out: receives the
+ * stream; the caller calls its release.
+ */
+KmbError kmb_reader_arrow_with_attributes(KmbReader *reader,
+                                          uint32_t attributes,
+                                          ArrowArrayStream *stream_out,
+                                          KmbDetail **detail_out);
 
 /**
  * Closes a reader. A waiting call gets CLOSED; pages stay valid. A second close is harmless.

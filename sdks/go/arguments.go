@@ -1,6 +1,7 @@
 package kimberlite
 
 import (
+	"database/sql"
 	"database/sql/driver"
 	"fmt"
 	"math"
@@ -20,11 +21,19 @@ type arguments struct {
 	bytes []byte
 }
 
+// Named returns the argument for the parameter :name, @name or $name. It is the same as
+// [sql.Named]. Either all arguments of a statement are named, or none.
+func Named(name string, value any) sql.NamedArg { return sql.Named(name, value) }
+
 func pack(args []any) (*arguments, error) {
-	packed := &arguments{values: make([]native.QueryParam, len(args))}
+	packed := &arguments{values: make([]native.QueryParam, 0, len(args))}
 	for i, arg := range args {
+		if named, ok := arg.(sql.NamedArg); ok {
+			packed.addBytes(packed.next(), native.ParamName, []byte(named.Name))
+			arg = named.Value
+		}
 		value, err := plain(arg)
-		if err == nil && !packed.add(&packed.values[i], value) {
+		if err == nil && !packed.add(packed.next(), value) {
 			err = fmt.Errorf("%s", instead(value))
 		}
 		if err != nil {
@@ -35,6 +44,12 @@ func pack(args []any) (*arguments, error) {
 	}
 	packed.resolve()
 	return packed, nil
+}
+
+// next appends an entry, which is valid until the next call.
+func (a *arguments) next() *native.QueryParam {
+	a.values = append(a.values, native.QueryParam{})
+	return &a.values[len(a.values)-1]
 }
 
 // plain follows pointers and calls valuers until it has an SQL value, and formats a time as text.
@@ -164,7 +179,8 @@ func (a *arguments) addBytes(to *native.QueryParam, kind uint32, data []byte) {
 func (a *arguments) resolve() {
 	start := uint64(uintptr(unsafe.Pointer(unsafe.SliceData(a.bytes))))
 	for i := range a.values {
-		if kind := a.values[i].Type; kind == native.ParamText || kind == native.ParamBytes {
+		switch a.values[i].Type {
+		case native.ParamText, native.ParamBytes, native.ParamName:
 			a.values[i].Value[0] += start
 		}
 	}

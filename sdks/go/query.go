@@ -48,6 +48,8 @@ type QueryOptions struct {
 // For a list, write IN (SELECT value FROM json_each(?)) and pass its JSON. It returns
 // [ErrQuerySyntax], whose [Error.Value] is the byte offset in the statement, or
 // [ErrQueryExecution].
+//
+// For :name, @name and $name, wrap each argument in [Named].
 func (c *Client) Query(ctx context.Context, sql string, args ...any) (*Rows, error) {
 	return c.QueryWith(ctx, QueryOptions{}, sql, args...)
 }
@@ -76,7 +78,8 @@ func (c *Client) QueryWith(
 		submit = native.SubmitQueryCursor
 	}
 	code := submit(c.handle, call.Queue(), unsafe.StringData(sql), uintptr(len(sql)),
-		unsafe.SliceData(packed.values), uintptr(len(args)), options.At.kind, options.At.at,
+		unsafe.SliceData(packed.values), uintptr(len(packed.values)),
+		options.At.kind, options.At.at,
 		&call.Options, call.Tag, &call.Operation, &call.Detail)
 	// The library reads the arguments by address until it returns.
 	runtime.KeepAlive(packed)

@@ -51,6 +51,7 @@ pub use log_subscriber::LogSubscriber;
 pub use query::cursor::RowCursor;
 pub use query::from_row::{ColumnRef, FromCell, FromRow};
 pub use query::packed_cells::PackedCells;
+pub use query::params::{bind_params, param_names};
 pub use query::result::QueryResult;
 pub use query::row::Row;
 pub use read::blocks::Blocks;

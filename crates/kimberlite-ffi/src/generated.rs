@@ -272,6 +272,10 @@ pub const KMB_DETAIL_OUTCOME_UNKNOWN: u32 = 2;
 /// have this type: string cells are KMB_PARAM_STRING.
 pub const KMB_PARAM_TEXT: KmbParamType = 64;
 
+/// Not a value, but the name of the parameter that follows it, as UTF-8 in value.bytes. It counts
+/// toward param_count.
+pub const KMB_PARAM_NAME: KmbParamType = 65;
+
 /// A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the
 /// lower bits are its length.
 pub const KMB_CELL_OFFSET_SHIFT: u32 = 32;

@@ -907,7 +907,7 @@ impl SubscribeResponse {
 pub struct QueryRequest {
     /// One SELECT statement.
     pub sql: String,
-    /// Values of the parameters `?`, `?1`.
+    /// Values of the parameters `?`, `?1`. Named parameters are numbered by first appearance.
     pub params: Vec<Value>,
     /// An AtKind, which selects the snapshot.
     pub at_kind: u8,

@@ -7,7 +7,7 @@ use kimberlite_client::{
     StreamInfo, Transacted, Transaction, VerifyResponse, block_on,
 };
 
-use crate::params::Params;
+use crate::params::{Params, bound};
 use crate::types::{Appended, Offset};
 
 pub use kimberlite_client::blocking::{Pages, RowCursor, Subscription};
@@ -189,7 +189,7 @@ impl Client {
 
     /// See [`crate::Client::query_cursor`]; an iterator of batches.
     pub fn query_cursor(&self, sql: &str, params: impl Params) -> Result<RowCursor, Error> {
-        self.to_core().query_cursor(sql, &params.to_values(), At::Now, &self.options)
+        self.to_core().query_cursor(sql, &bound(sql, &params)?, At::Now, &self.options)
     }
 
     /// See [`crate::Client::verify`].

@@ -8,7 +8,7 @@ use kimberlite_client::{
     Transaction, VerifyResponse,
 };
 
-use crate::params::Params;
+use crate::params::{Params, bound};
 use crate::types::{Appended, Offset};
 
 /// A client of one database and tenant. Clones share everything; any thread may use it, under any
@@ -220,7 +220,7 @@ impl Client {
         params: impl Params,
         at: At,
     ) -> Result<QueryResult, Error> {
-        self.core.query(sql, &params.to_values(), at, &self.options).await
+        self.core.query(sql, &bound(sql, &params)?, at, &self.options).await
     }
 
     /// Runs one statement and converts its rows to tuples or structs.
@@ -235,7 +235,7 @@ impl Client {
     /// Runs one statement and returns its rows in batches, so that large results need little
     /// memory.
     pub async fn query_cursor(&self, sql: &str, params: impl Params) -> Result<RowCursor, Error> {
-        self.core.query_cursor(sql, &params.to_values(), At::Now, &self.options).await
+        self.core.query_cursor(sql, &bound(sql, &params)?, At::Now, &self.options).await
     }
 
     /// Lets the database verify a stream's hash chain.

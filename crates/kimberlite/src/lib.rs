@@ -55,7 +55,7 @@ pub use kimberlite_client::{
     VerifiedHead, VerifyResponse, from_cloud_events, genesis_of, limit, to_cloud_event,
     verify_blocks,
 };
-pub use params::{Param, Params};
+pub use params::{NamedParams, Param, Params};
 pub use types::{Appended, Offset};
 
 /// The full client, which takes options with every call.

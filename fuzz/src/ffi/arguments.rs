@@ -127,10 +127,14 @@ impl Arena {
     }
 
     fn param(&mut self, input: &mut Input<'_>) -> KmbQueryParam {
-        let kind = u32::from(input.u8() % 9);
+        let kind = match input.u8() % 9 {
+            6 => KMB_PARAM_TEXT,
+            7 => KMB_PARAM_NAME,
+            other => u32::from(other),
+        };
         let value = match kind {
             KMB_PARAM_STRING => KmbParamValue { str: self.c_text(input, &["orders"]) },
-            KMB_PARAM_BYTES | KMB_PARAM_TEXT => {
+            KMB_PARAM_BYTES | KMB_PARAM_TEXT | KMB_PARAM_NAME => {
                 let (data, len) = self.data(input);
                 KmbParamValue { bytes: KmbBytes { data, len } }
             }

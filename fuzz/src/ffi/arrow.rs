@@ -52,11 +52,23 @@ const BATCHES: usize = 8;
 impl World {
     /// Exports something, takes some of it, and releases it, before or after what it came from.
     pub(super) fn arrow(&mut self, input: &mut Input<'_>) {
-        let kind = input.below(4);
+        let kind = input.below(6);
+        let attributes = u32::from(input.u8() % 64);
         let cursor = self.handle(&self.cursors, input);
         let reader = self.handle(&self.readers, input);
         let page = self.pages.last().copied().unwrap_or(std::ptr::null_mut());
         let result = self.results.last().copied().unwrap_or(std::ptr::null_mut());
+        if kind == 5 {
+            let mut schema: Schema = unsafe { std::mem::zeroed() };
+            let out = (&raw mut schema).cast();
+            let error =
+                self.called(|detail| unsafe { kmb_cursor_arrow_schema(cursor, out, detail) });
+            assert_eq!(schema.release.is_some(), error == KMB_OK, "the output matches the status");
+            if let Some(release) = schema.release {
+                unsafe { release(&raw mut schema) };
+            }
+            return;
+        }
         let mut stream: Stream = unsafe { std::mem::zeroed() };
         let out = (&raw mut stream).cast();
         let error = self.called(|detail| unsafe {
@@ -65,7 +77,8 @@ impl World {
                 0 => kmb_query_result_arrow(result, schema, out, detail),
                 1 => kmb_cursor_arrow(cursor, schema, out, detail),
                 2 => kmb_page_arrow(page, out, detail),
-                _ => kmb_reader_arrow(reader, out, detail),
+                3 => kmb_reader_arrow(reader, out, detail),
+                _ => kmb_reader_arrow_with_attributes(reader, attributes, out, detail),
             }
         });
         if error != KMB_OK {

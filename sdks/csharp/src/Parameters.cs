@@ -15,13 +15,25 @@ namespace Kimberlite.Client
 
         internal Parameters(IReadOnlyList<object?>? values)
         {
-            all = new KmbQueryParam[values?.Count ?? 0];
+            int count = values?.Count ?? 0;
+            var entries = new List<KmbQueryParam>(count);
             try
             {
-                for (int i = 0; i < all.Length; i++)
+                for (int i = 0; i < count; i++)
                 {
-                    Set(ref all[i], values![i], i);
+                    (object key, object? value) = (i, values![i]);
+                    KmbQueryParam entry = default;
+                    if (value is KeyValuePair<string, object?> named)
+                    {
+                        (key, value) = (named.Key, named.Value);
+                        entry.Type = Abi.ParamName;
+                        entry.Value.Bytes = Pin(Text.Utf8(named.Key, "a parameter's name"));
+                        entries.Add(entry);
+                    }
+                    Set(ref entry, value, key);
+                    entries.Add(entry);
                 }
+                all = entries.ToArray();
             }
             catch
             {
@@ -32,7 +44,7 @@ namespace Kimberlite.Client
 
         internal KmbQueryParam[] All => all;
 
-        private void Set(ref KmbQueryParam param, object? value, int index)
+        private void Set(ref KmbQueryParam param, object? value, object key)
         {
             switch (value)
             {
@@ -41,7 +53,7 @@ namespace Kimberlite.Client
                     break;
                 case Enum choice:
                     // As a number, like the default in JSON.
-                    Set(ref param, Convert.ChangeType(choice, choice.GetTypeCode()), index);
+                    Set(ref param, Convert.ChangeType(choice, choice.GetTypeCode()), key);
                     break;
                 case long _:
                 case int _:
@@ -65,20 +77,20 @@ namespace Kimberlite.Client
                     break;
                 case string text:
                     param.Type = Abi.ParamText;
-                    param.Value.Bytes = Pin(Text.Utf8(text, $"parameters[{index}]"));
+                    param.Value.Bytes = Pin(Text.Utf8(text, $"parameters[{key}]"));
                     break;
                 case byte[] bytes:
                     param.Type = Abi.ParamBytes;
                     param.Value.Bytes = Pin(bytes);
                     break;
                 default:
-                    Set(ref param, Plain(value, index), index);
+                    Set(ref param, Plain(value, key), key);
                     break;
             }
         }
 
         /// <summary>Converts a value of any other type to one that SQL has.</summary>
-        private static object? Plain(object value, int index)
+        private static object? Plain(object value, object key)
         {
             switch (value)
             {
@@ -91,7 +103,7 @@ namespace Kimberlite.Client
                 case DateTime time when time.Kind != DateTimeKind.Unspecified:
                     return Times.Iso(time);
                 case decimal number:
-                    return Number(number, index);
+                    return Number(number, key);
                 case Guid id:
                     return id.ToString();
                 case ReadOnlyMemory<byte> bytes:
@@ -101,7 +113,7 @@ namespace Kimberlite.Client
                     return date.ToString("yyyy-MM-dd", CultureInfo.InvariantCulture);
                 default:
                     throw new InvalidArgumentException(
-                        $"parameters[{index}] is a {value.GetType()}; {Instead(value)}");
+                        $"parameters[{key}] is a {value.GetType()}; {Instead(value)}");
             }
         }
 
@@ -121,7 +133,7 @@ namespace Kimberlite.Client
 
         /// <summary>Converts a decimal to the number that JSON and SQL write with the same
         /// digits.</summary>
-        private static object Number(decimal number, int index)
+        private static object Number(decimal number, object key)
         {
             if (decimal.Truncate(number) == number
                 && number >= long.MinValue && number <= long.MaxValue)
@@ -135,7 +147,7 @@ namespace Kimberlite.Client
                 && back == number
                 ? nearest
                 : throw new InvalidArgumentException(
-                    $"parameters[{index}] is a decimal that no SQL number holds exactly; round it "
+                    $"parameters[{key}] is a decimal that no SQL number holds exactly; round it "
                     + "to 15 digits, or pass it as text if the data holds text");
         }
 

@@ -68,6 +68,9 @@ export const DETAIL_OUTCOME_UNKNOWN = 2;
 /** A string parameter with an explicit length, in value.bytes, which may contain NUL. Cells never have this type: string cells are KMB_PARAM_STRING. */
 export const PARAM_TEXT = 64;
 
+/** Not a value, but the name of the parameter that follows it, as UTF-8 in value.bytes. It counts toward param_count. */
+export const PARAM_NAME = 65;
+
 /** A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the lower bits are its length. */
 export const CELL_OFFSET_SHIFT = 32;
 

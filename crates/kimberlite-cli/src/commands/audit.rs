@@ -56,7 +56,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     );
     let subjects = args.subject.iter().cloned().map(Value::String);
     let params = subjects.chain([integer(args.since.unwrap_or(0))]).collect();
-    let style = QueryStyle { at: At::Now, format, raw: false, params };
+    let style = QueryStyle { at: At::Now, format, raw: false, params, named_params: Vec::new() };
     let work = async |client: Client| {
         let mut out = match &args.output {
             None => Output::stdout(),

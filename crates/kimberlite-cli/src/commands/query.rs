@@ -23,6 +23,7 @@ use crate::transfer::encoding::decode_text;
 #[command(after_help = "Examples:
   kimberlite query \"SELECT id, data ->> '$.reason' AS reason FROM visits\"
   kimberlite query 'SELECT count(*) FROM visits WHERE id > ?' --param 100
+  kimberlite query 'SELECT * FROM visits WHERE subject = :who' --bind who=patient/7
   kimberlite query 'SELECT * FROM visits' --at-time 2026-03-01T00:00:00Z
   kimberlite query 'SELECT id, text FROM visits' --output visits.arrow
   kimberlite query <report.sql")]
@@ -37,6 +38,10 @@ pub(crate) struct Args {
     #[arg(short, long, value_name = "VALUE", value_parser = parameter,
           allow_negative_numbers = true)]
     param: Vec<Value>,
+
+    /// Binds :NAME, @NAME or $NAME in every statement that has it. Values are as for --param
+    #[arg(long, value_name = "NAME=VALUE", value_parser = binding, conflicts_with = "param")]
+    bind: Vec<(String, Value)>,
 
     /// Queries the data as of a position reported by an append or a query
     #[arg(long, value_name = "POSITION", conflicts_with = "at_time")]
@@ -79,7 +84,8 @@ impl Args {
             (None, Some(timestamp_ns)) => At::TimestampNs(timestamp_ns),
             (None, None) => At::Now,
         };
-        QueryStyle { at, format: self.format(), raw: self.raw, params: self.param.clone() }
+        let (params, named_params) = (self.param.clone(), self.bind.clone());
+        QueryStyle { at, format: self.format(), raw: self.raw, params, named_params }
     }
 }
 
@@ -94,6 +100,10 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let statements = statements::split(&text);
     if statements.is_empty() {
         return Err(Failure::usage("no statement was given").hint("see kimberlite query --help"));
+    }
+    let names = kimberlite::core::param_names(&text);
+    if let Some((name, _)) = args.bind.iter().find(|(name, _)| !names.contains(name.as_str())) {
+        return Err(Failure::usage(format!("--bind: no statement has a parameter named {name:?}")));
     }
     if statements.len() > 1 && format == RowFormat::Arrow {
         return Err(Failure::usage(
@@ -159,6 +169,12 @@ fn script() -> CliResult<String> {
         return Err(Failure::usage(format!("standard input is larger than {bound} bytes")));
     }
     Ok(text)
+}
+
+/// Parses `NAME=VALUE`.
+fn binding(text: &str) -> Result<(String, Value), String> {
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE, as in patient=7")?;
+    Ok((name.strip_prefix([':', '@', '$']).unwrap_or(name).to_string(), parameter(value)?))
 }
 
 /// Parses a parameter, by its prefix or its form.

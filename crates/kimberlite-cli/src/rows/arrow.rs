@@ -52,7 +52,8 @@ impl ColumnType {
     fn declared(column: &Column) -> Option<ColumnType> {
         match column.declared_type.as_str() {
             "INTEGER" => Some(ColumnType::Int),
-            "REAL" => Some(ColumnType::Float),
+            // Any row of a NUMERIC column may have a fraction.
+            "REAL" | "NUMERIC" => Some(ColumnType::Float),
             "TEXT" => Some(ColumnType::Text),
             "BLOB" => Some(ColumnType::Bytes),
             _ => None,
@@ -146,10 +147,13 @@ impl ArrowWriter {
         for (index, column_type) in open.types.iter().enumerate() {
             let built = build(*column_type, rows, index).map_err(|(row, value)| {
                 let row = self.rows_done + row as u64;
+                let found = match (column_type, value) {
+                    (ColumnType::Float, ColumnType::Int) => "an integer that REAL would round",
+                    _ => value.name(),
+                };
                 let (name, column_type) = (&self.names[index], column_type.name());
                 Failure::usage(format!(
-                    "column {name:?} is {column_type}, but row {row} (from 0) contains {}",
-                    value.name()
+                    "column {name:?} is {column_type}, but row {row} (from 0) contains {found}"
                 ))
                 .hint(format!("give it one type in SQL, as in CAST({name} AS TEXT)"))
             })?;
@@ -215,7 +219,11 @@ impl ColumnBuilder {
             (ColumnBuilder::Int(cells), ValueRef::Int64(v)) => cells.append_value(v),
             (ColumnBuilder::Int(cells), ValueRef::Bool(v)) => cells.append_value(i64::from(v)),
             (ColumnBuilder::Float(cells), ValueRef::Float64(v)) => cells.append_value(v),
-            (ColumnBuilder::Float(cells), ValueRef::Int64(v)) => cells.append_value(v as f64),
+            (ColumnBuilder::Float(cells), ValueRef::Int64(v))
+                if v as f64 as i128 == i128::from(v) =>
+            {
+                cells.append_value(v as f64);
+            }
             (ColumnBuilder::Text(cells), ValueRef::String(v)) => cells.append_value(v),
             (ColumnBuilder::Bytes(cells), ValueRef::Bytes(v)) => cells.append_value(v),
             (ColumnBuilder::Bytes(cells), ValueRef::String(v)) => cells.append_value(v.as_bytes()),

@@ -4,6 +4,7 @@ mod split;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use kimberlite::core::{bind_params, param_names};
 use kimberlite::{At, CallOptions, Client, ErrorCode, Value};
 
 use crate::failure::{CliResult, Failure};
@@ -19,6 +20,20 @@ pub(crate) struct QueryStyle {
     pub(crate) format: RowFormat,
     pub(crate) raw: bool,
     pub(crate) params: Vec<Value>,
+    /// Shared by all statements, each of which takes those that it names.
+    pub(crate) named_params: Vec<(String, Value)>,
+}
+
+impl QueryStyle {
+    /// The parameter values of one statement, in order.
+    fn values_for(&self, statement: &str) -> CliResult<Vec<Value>> {
+        let wanted = param_names(statement);
+        let named = self.named_params.iter().filter(|(name, _)| wanted.contains(name.as_str()));
+        let (names, mut values): (Vec<String>, Vec<Value>) = named.cloned().unzip();
+        values.extend_from_slice(&self.params);
+        bind_params(statement, &names, values)
+            .map_err(|e| Failure::from(e).hint("use --bind NAME=VALUE for :NAME, or --param for ?"))
+    }
 }
 
 /// Runs one statement and writes its rows as they arrive.
@@ -29,7 +44,8 @@ pub(crate) async fn statement_rows(
     out: &mut Output,
 ) -> CliResult<()> {
     let (core, options) = (client.as_core(), CallOptions::default());
-    let cursor = core.query_cursor(statement, &style.params, style.at, &options).await;
+    let params = style.values_for(statement)?;
+    let cursor = core.query_cursor(statement, &params, style.at, &options).await;
     let explained = |e| explain(e, statement, style.at);
     let mut cursor = cursor.map_err(explained)?;
     let mut writer = rows::writer(style.format, style.raw, cursor.columns());

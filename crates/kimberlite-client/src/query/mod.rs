@@ -6,6 +6,7 @@
 pub(crate) mod cursor;
 pub(crate) mod from_row;
 pub(crate) mod packed_cells;
+pub(crate) mod params;
 pub(crate) mod result;
 pub(crate) mod row;
 mod row_batches;

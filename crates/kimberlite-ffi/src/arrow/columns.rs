@@ -53,11 +53,12 @@ impl ArrowType {
         types.into_iter().find(|arrow_type| arrow_type.format().to_bytes() == format.as_bytes())
     }
 
-    /// The type of a column that comes straight from a table.
+    /// The type of a column that comes from a table or a CAST.
     pub(crate) fn declared(declared_type: &str) -> Option<ArrowType> {
         match declared_type {
             "INTEGER" => Some(ArrowType::Int64),
-            "REAL" => Some(ArrowType::Float64),
+            // Any row of a NUMERIC column may have a fraction.
+            "REAL" | "NUMERIC" => Some(ArrowType::Float64),
             "TEXT" => Some(ArrowType::Utf8),
             "BLOB" => Some(ArrowType::Binary),
             _ => None,

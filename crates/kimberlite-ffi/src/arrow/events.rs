@@ -1,16 +1,17 @@
-//! Events as batches of the columns offset, timestamp and data.
+//! Events as batches of the columns offset, timestamp and data, and optionally their attributes.
 
 use std::sync::Arc;
 
-use kimberlite_wire::Error;
+use kimberlite_client::Page;
+use kimberlite_wire::{Attribute, Error};
 
 use super::c_interface::ArrowField;
-use super::columns::{ArrowBuffer, ArrowColumn, ArrowType, BATCH_DATA_BYTES};
+use super::columns::{ArrowBuffer, ArrowColumn, ArrowType, BATCH_DATA_BYTES, ColumnBuilder};
 use super::export::{ArrowBatch, BatchSource};
 use crate::boundary::arguments::slice;
 use crate::calls::wait;
 use crate::objects::reader::{self, KmbReader, ReaderState};
-use crate::results::KmbPage;
+use crate::results::{CellRef, KmbPage};
 
 fn fields() -> Vec<ArrowField> {
     let field =
@@ -20,6 +21,35 @@ fn fields() -> Vec<ArrowField> {
         field("timestamp", ArrowType::Timestamp),
         field("data", ArrowType::Binary),
     ]
+}
+
+fn attribute_field(attribute: &Attribute) -> ArrowField {
+    let arrow_type =
+        if *attribute == Attribute::Time { ArrowType::Timestamp } else { ArrowType::Utf8 };
+    ArrowField { name: attribute.column().into(), arrow_type, nullable: true }
+}
+
+fn attribute_columns(page: &Page, selected: &[Attribute]) -> Vec<ArrowColumn> {
+    fn text(value: Option<&str>) -> CellRef<'_> {
+        value.map_or(CellRef::Null, |text| CellRef::Text(text.as_bytes()))
+    }
+    if selected.is_empty() {
+        return Vec::new();
+    }
+    let builder = |attribute| ColumnBuilder::new(attribute_field(attribute).arrow_type);
+    let mut builders: Vec<ColumnBuilder> = selected.iter().map(builder).collect();
+    for (_, values) in page.events_with_attributes() {
+        for (builder, attribute) in builders.iter_mut().zip(selected) {
+            builder.push(match attribute {
+                Attribute::Type => text(values.event_type),
+                Attribute::Subject => text(values.subject),
+                Attribute::EventId => text(values.event_id),
+                Attribute::Time => values.time_ns.map_or(CellRef::Null, CellRef::Int64),
+                Attribute::Metadata => text(values.metadata),
+            });
+        }
+    }
+    builders.into_iter().map(ColumnBuilder::finish).collect()
 }
 
 fn batch(
@@ -99,11 +129,16 @@ pub(crate) struct ReaderBatches {
     reader: Arc<ReaderState>,
     /// The reader's handle, as the number that it is: a pointer could not go to another thread.
     handle: usize,
+    attributes: Vec<Attribute>,
 }
 
 impl ReaderBatches {
-    pub(crate) fn new(handle: *const KmbReader, reader: Arc<ReaderState>) -> ReaderBatches {
-        ReaderBatches { reader, handle: handle.addr() }
+    pub(crate) fn new(
+        handle: *const KmbReader,
+        reader: Arc<ReaderState>,
+        attributes: Vec<Attribute>,
+    ) -> ReaderBatches {
+        ReaderBatches { reader, handle: handle.addr(), attributes }
     }
 }
 
@@ -116,7 +151,7 @@ impl Drop for ReaderBatches {
 
 impl BatchSource for ReaderBatches {
     fn fields(&mut self) -> Result<Vec<ArrowField>, Error> {
-        Ok(fields())
+        Ok(fields().into_iter().chain(self.attributes.iter().map(attribute_field)).collect())
     }
 
     fn next(&mut self) -> Result<Option<ArrowBatch>, Error> {
@@ -127,13 +162,16 @@ impl BatchSource for ReaderBatches {
             ends.extend(page.ends().iter().map(|end| *end as i32));
             // Those of a filter have gaps.
             let offsets = page.events().map(|event| event.offset).collect();
+            let attributes = attribute_columns(&page, &self.attributes);
             let page = Arc::new(page);
-            batch(
+            let mut batch = batch(
                 offsets,
                 ends,
                 ArrowBuffer::PageTimestamps(Arc::clone(&page)),
                 ArrowBuffer::PageData(page),
-            )
+            );
+            batch.columns.extend(attributes);
+            batch
         }))
     }
 }

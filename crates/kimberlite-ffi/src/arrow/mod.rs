@@ -8,8 +8,9 @@ mod events;
 mod export;
 mod rows;
 
-use c_interface::wanted_types;
+use c_interface::{schema_of, wanted_types};
 use export::export;
+use kimberlite_wire::Attribute;
 
 use crate::boundary::arguments::{OutParam, null};
 use crate::boundary::boundary;
@@ -40,7 +41,7 @@ pub struct ArrowArrayStream {
 /// it has no values it has its declared type, else null. Mixed values are converted if that is
 /// exact: integers among floating-point numbers to these, text among bytes to bytes, and truth
 /// values among integers to 0 and 1. INVALID_ARGUMENT names the row and the column of any other
-/// mixture.
+/// mixture. A CAST declares its column's type; NUMERIC is float64.
 ///
 /// schema: NULL, or the types that the caller wants: a struct with a child for each column, in
 /// order, whose format is n, b, l, g, u or z; names do not matter. stream_out: receives the stream;
@@ -64,12 +65,13 @@ pub unsafe extern "C" fn kmb_query_result_arrow(
 /// Exports the remaining rows of a cursor to Arrow, as a stream with a batch of columns for each
 /// batch of rows. Getting the schema or a batch waits as kmb_cursor_next does. Closing the cursor
 /// ends the stream with CLOSED (ECANCELED). Releasing the stream closes the cursor; closing it
-/// again is harmless.
+/// again is harmless. A cursor can be exported only once.
 ///
 /// A column has its declared type, else the type of its values in the first batches: the stream
 /// reads on until every column has a value, at most 65,536 rows, and then takes null. Later values
 /// must fit as kmb_query_result_arrow says; one that does not ends the stream with INVALID_ARGUMENT
-/// (EINVAL), which names the row and the column. Pass a schema to be independent of the data.
+/// (EINVAL), which names the row and the column. Use CAST or pass a schema to be independent of the
+/// data.
 ///
 /// schema: as for kmb_query_result_arrow. stream_out: receives the stream; the caller calls its
 /// release.
@@ -84,7 +86,26 @@ pub unsafe extern "C" fn kmb_cursor_arrow(
         let state = cursor::get(cursor)?;
         let stream_out = OutParam::new("stream_out", stream_out.cast())?;
         let wanted = wanted_types(schema.cast(), state.columns().len())?;
+        state.begin_export()?;
         stream_out.write(export(rows::CursorBatches::new(cursor, state, wanted)));
+        Ok(())
+    })
+}
+
+/// Returns the schema that kmb_cursor_arrow would choose, without consuming any rows. It may read
+/// ahead, and then waits as kmb_cursor_next does.
+///
+/// schema_out: receives the schema; the caller calls its release.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_cursor_arrow_schema(
+    cursor: *mut KmbCursor,
+    schema_out: *mut ArrowSchema,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let state = cursor::get(cursor)?;
+        let schema_out = OutParam::new("schema_out", schema_out.cast())?;
+        schema_out.write(schema_of(&rows::cursor_fields(&state)?));
         Ok(())
     })
 }
@@ -129,7 +150,29 @@ pub unsafe extern "C" fn kmb_reader_arrow(
     boundary!(detail_out, {
         let state = reader::get(reader)?;
         let stream_out = OutParam::new("stream_out", stream_out.cast())?;
-        stream_out.write(export(events::ReaderBatches::new(reader, state)));
+        stream_out.write(export(events::ReaderBatches::new(reader, state, Vec::new())));
+        Ok(())
+    })
+}
+
+/// Like kmb_reader_arrow, with a further column for each selected attribute: type, subject,
+/// event_id (utf8), time (nanoseconds, UTC) and metadata (utf8), in this order. A value is null if
+/// the event lacks the attribute.
+///
+/// attributes: the selection, each as the bit 1 << KMB_ATTRIBUTE_…. stream_out: receives the
+/// stream; the caller calls its release.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_reader_arrow_with_attributes(
+    reader: *mut KmbReader,
+    attributes: u32,
+    stream_out: *mut ArrowArrayStream,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let state = reader::get(reader)?;
+        let stream_out = OutParam::new("stream_out", stream_out.cast())?;
+        let attributes = Attribute::of_set(attributes)?.collect();
+        stream_out.write(export(events::ReaderBatches::new(reader, state, attributes)));
         Ok(())
     })
 }

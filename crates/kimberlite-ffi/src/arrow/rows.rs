@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use kimberlite_client::{QueryResult, RowBatch, ValueRef};
+use kimberlite_client::{RowBatch, ValueRef};
 use kimberlite_wire::Error;
 
 use super::c_interface::ArrowField;
@@ -134,6 +134,9 @@ impl ResultBatches {
                     let declared = ArrowType::declared(&column.declared_type.to_string_lossy());
                     Ok(match found {
                         ArrowType::Null => declared.unwrap_or(ArrowType::Null),
+                        ArrowType::Int64 if declared == Some(ArrowType::Float64) => {
+                            ArrowType::Float64
+                        }
                         found => found,
                     })
                 })
@@ -161,11 +164,8 @@ pub(crate) struct CursorBatches {
     cursor: Arc<CursorState>,
     /// The cursor's handle, as the number that it is: a pointer could not go to another thread.
     handle: usize,
-    wanted: Option<Vec<ArrowType>>,
     /// Set once the types are known.
     fields: Option<Vec<ArrowField>>,
-    /// Results that were read to learn the types.
-    waiting: VecDeque<QueryResult>,
     ready: VecDeque<ArrowBatch>,
     rows: usize,
 }
@@ -176,43 +176,34 @@ impl CursorBatches {
         cursor: Arc<CursorState>,
         wanted: Option<Vec<ArrowType>>,
     ) -> CursorBatches {
-        let (waiting, ready) = (VecDeque::new(), VecDeque::new());
-        CursorBatches {
-            cursor,
-            handle: handle.addr(),
-            wanted,
-            fields: None,
-            waiting,
-            ready,
-            rows: 0,
-        }
+        let fields = wanted.map(|types| fields_of(column_names(&cursor), types));
+        CursorBatches { cursor, handle: handle.addr(), fields, ready: VecDeque::new(), rows: 0 }
     }
+}
 
-    /// Reads on until every column has a type.
-    fn learn_fields(&mut self) -> Result<Vec<ArrowField>, Error> {
-        let columns = self.cursor.columns().to_vec();
-        let names = columns.iter().map(|column| column.name.clone()).collect();
-        if let Some(types) = self.wanted.take() {
-            return Ok(fields_of(names, types));
-        }
-        let declared: Vec<Option<ArrowType>> =
-            columns.iter().map(|column| ArrowType::declared(&column.declared_type)).collect();
-        let mut types: Vec<ArrowType> =
-            declared.iter().map(|declared| declared.unwrap_or(ArrowType::Null)).collect();
-        let mut rows = 0;
-        while types.contains(&ArrowType::Null) && rows < BATCH_ROWS {
-            let Some(next) = wait(self.cursor.next())? else { break };
-            for batch in next.batches() {
-                for index in (0..types.len()).filter(|index| declared[*index].is_none()) {
-                    let name = &columns[index].name;
-                    types[index] = joined(batch, index, name, rows, types[index])?;
-                }
-                rows += batch.row_count();
+fn column_names(cursor: &CursorState) -> Vec<String> {
+    cursor.columns().iter().map(|column| column.name.clone()).collect()
+}
+
+/// Reads ahead until every column has a type, without consuming rows.
+pub(crate) fn cursor_fields(cursor: &CursorState) -> Result<Vec<ArrowField>, Error> {
+    let columns = cursor.columns();
+    let declared: Vec<Option<ArrowType>> =
+        columns.iter().map(|column| ArrowType::declared(&column.declared_type)).collect();
+    let mut types: Vec<ArrowType> =
+        declared.iter().map(|declared| declared.unwrap_or(ArrowType::Null)).collect();
+    let (mut rows, mut peeked) = (0, 0);
+    while types.contains(&ArrowType::Null) && rows < BATCH_ROWS {
+        let Some(next) = wait(cursor.peek(peeked))? else { break };
+        for batch in next.batches() {
+            for index in (0..types.len()).filter(|index| declared[*index].is_none()) {
+                types[index] = joined(batch, index, &columns[index].name, rows, types[index])?;
             }
-            self.waiting.push_back(next);
+            rows += batch.row_count();
         }
-        Ok(fields_of(names, types))
+        peeked += 1;
     }
+    Ok(fields_of(column_names(cursor), types))
 }
 
 impl Drop for CursorBatches {
@@ -225,7 +216,7 @@ impl Drop for CursorBatches {
 impl BatchSource for CursorBatches {
     fn fields(&mut self) -> Result<Vec<ArrowField>, Error> {
         if self.fields.is_none() {
-            self.fields = Some(self.learn_fields()?);
+            self.fields = Some(cursor_fields(&self.cursor)?);
         }
         Ok(self.fields.clone().unwrap_or_default())
     }
@@ -233,11 +224,7 @@ impl BatchSource for CursorBatches {
     fn next(&mut self) -> Result<Option<ArrowBatch>, Error> {
         let fields = self.fields()?;
         while self.ready.is_empty() {
-            let next = match self.waiting.pop_front() {
-                Some(batch) => Some(batch),
-                None => wait(self.cursor.next())?,
-            };
-            let Some(next) = next else { return Ok(None) };
+            let Some(next) = wait(self.cursor.next())? else { return Ok(None) };
             for batch in next.batches() {
                 build_batches(batch, &fields, self.rows, &mut self.ready)?;
                 self.rows += batch.row_count();

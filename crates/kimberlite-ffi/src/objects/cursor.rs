@@ -1,6 +1,8 @@
 //! A cursor behind its handle: calls take turns at its rows.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use kimberlite_client::{Column, QueryResult, RowCursor};
 use kimberlite_wire::Error;
@@ -23,14 +25,53 @@ pub(crate) static CURSORS: HandleTable<CursorState> = HandleTable::new(5, "KmbCu
 pub(crate) struct CursorState {
     pub(crate) client: Arc<ClientState>,
     pub(crate) schema: QueryResult,
-    pub(crate) rows: Closable<RowCursor>,
+    rows: Closable<RemainingRows>,
+    is_exported: AtomicBool,
+}
+
+type NextBatch = Result<Option<QueryResult>, Error>;
+
+struct RemainingRows {
+    /// What was read ahead, including the end or an error.
+    peeked: VecDeque<NextBatch>,
+    cursor: RowCursor,
 }
 
 impl CursorState {
+    pub(crate) fn new(client: Arc<ClientState>, cursor: RowCursor) -> CursorState {
+        let schema = cursor.schema();
+        let rows = Closable::new("cursor", RemainingRows { peeked: VecDeque::new(), cursor });
+        CursorState { client, schema, rows, is_exported: AtomicBool::new(false) }
+    }
+
     /// The next batch; `None` after the last.
-    pub(crate) async fn next(&self) -> Result<Option<QueryResult>, Error> {
+    pub(crate) async fn next(&self) -> NextBatch {
         let mut rows = self.rows.lock().await?;
-        self.rows.until_closed(rows.next_batch()).await
+        match rows.peeked.pop_front() {
+            Some(next) => next,
+            None => self.rows.until_closed(rows.cursor.next_batch()).await,
+        }
+    }
+
+    /// What `next` will return after `index` other calls.
+    pub(crate) async fn peek(&self, index: usize) -> NextBatch {
+        let mut rows = self.rows.lock().await?;
+        while rows.peeked.len() <= index {
+            let next = self.rows.until_closed(rows.cursor.next_batch()).await;
+            rows.peeked.push_back(next);
+        }
+        rows.peeked[index].clone()
+    }
+
+    /// Reserves the rows for one Arrow stream. Two streams would each get only some of them.
+    pub(crate) fn begin_export(&self) -> Result<(), Error> {
+        if self.is_exported.swap(true, Ordering::Relaxed) {
+            return Err(Error::invalid(
+                "the cursor is already being read as Arrow, and can be read only once. To scan \
+                 the rows again, use a whole query result",
+            ));
+        }
+        Ok(())
     }
 
     /// The columns in order.
@@ -42,7 +83,8 @@ impl CursorState {
     fn close(&self) {
         self.rows.close();
         if let Some(mut rows) = self.rows.try_lock() {
-            rows.close();
+            rows.cursor.close();
+            rows.peeked.clear();
         }
     }
 }

@@ -12,7 +12,6 @@ use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::objects::client::{self, KmbClient};
-use crate::objects::closable::Closable;
 use crate::objects::cursor::{CURSORS, CursorState, KmbCursor, close, get};
 use crate::owned::ResultPointer;
 use crate::queue::KmbQueue;
@@ -26,8 +25,7 @@ fn query_cursor(
     call.run(client::get(client)?, async move |client, options| {
         let Statement { sql, params, at } = statement;
         let rows = client.query_cursor(&sql, &params, at, &options).await?;
-        let (schema, rows) = (rows.schema(), Closable::new("cursor", rows));
-        Ok(ResultPointer(CURSORS.insert(Arc::new(CursorState { client, schema, rows }))?))
+        Ok(ResultPointer(CURSORS.insert(Arc::new(CursorState::new(client, rows)))?))
     })
 }
 

@@ -5,7 +5,7 @@ mod cursor;
 
 use std::ffi::c_char;
 
-use kimberlite_client::At;
+use kimberlite_client::{At, bind_params};
 use kimberlite_wire::{CompletionKind, Error, Value, limit};
 
 pub use cursor::*;
@@ -16,7 +16,8 @@ use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
 use crate::detail::KmbDetail;
 use crate::generated::{
     KMB_AT_NOW, KMB_AT_POSITION, KMB_AT_TIMESTAMP, KMB_PARAM_BOOL, KMB_PARAM_BYTES,
-    KMB_PARAM_FLOAT64, KMB_PARAM_INT64, KMB_PARAM_NULL, KMB_PARAM_STRING, KMB_PARAM_TEXT,
+    KMB_PARAM_FLOAT64, KMB_PARAM_INT64, KMB_PARAM_NAME, KMB_PARAM_NULL, KMB_PARAM_STRING,
+    KMB_PARAM_TEXT,
 };
 use crate::numbers::{KmbError, KmbParamType};
 use crate::objects::client::{self, KmbClient};
@@ -42,7 +43,7 @@ pub union KmbParamValue {
     pub i64: i64,
     /// KMB_PARAM_STRING: UTF-8 with a NUL behind it.
     pub str: *const c_char,
-    /// KMB_PARAM_BYTES and KMB_PARAM_TEXT.
+    /// KMB_PARAM_BYTES, KMB_PARAM_TEXT and KMB_PARAM_NAME.
     pub bytes: KmbBytes,
     /// KMB_PARAM_BOOL: 0 is false, anything else true.
     pub boolean: bool,
@@ -51,6 +52,9 @@ pub union KmbParamValue {
 }
 
 /// A parameter of a statement, for `?` in order or `?1` by number. The call copies it.
+///
+/// For named parameters such as `:patient`, precede every value with a KMB_PARAM_NAME entry. The
+/// pairs may be in any order. A missing, unknown or repeated name is INVALID_ARGUMENT.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct KmbQueryParam {
@@ -95,20 +99,39 @@ unsafe fn value(index: usize, param: &KmbQueryParam) -> Result<Value, Error> {
     }
 }
 
-/// Copies the values of `count` parameters.
+/// Copies the values of `count` entries, in the order of the statement's placeholders.
 ///
 /// # Safety
 /// As [`value`], for each of them.
-unsafe fn values(params: *const KmbQueryParam, count: usize) -> Result<Vec<Value>, Error> {
-    bounded("the number of parameters", count, limit::QUERY_PARAMS)?;
+unsafe fn values(
+    sql: &str,
+    params: *const KmbQueryParam,
+    count: usize,
+) -> Result<Vec<Value>, Error> {
+    // SAFETY: the caller's promise.
+    let is_named = count as u64 <= 2 * limit::QUERY_PARAMS
+        && unsafe { slice("params", params, count.min(1)) }
+            .is_ok_and(|first| first.iter().any(|param| param.r#type == KMB_PARAM_NAME));
+    let value_count = if is_named { count / 2 } else { count };
+    bounded("the number of parameters", value_count, limit::QUERY_PARAMS)?;
     // SAFETY: the caller's promise.
     let params = unsafe { slice("params", params, count)? };
-    params
-        .iter()
-        .enumerate()
+    let (mut names, mut values) = (Vec::new(), Vec::with_capacity(value_count));
+    for (index, param) in params.iter().enumerate() {
+        if param.r#type != KMB_PARAM_NAME {
+            // SAFETY: the caller's promise.
+            values.push(unsafe { value(index, param)? });
+            continue;
+        }
+        let entry = format!("params[{index}]");
+        if params.get(index + 1).is_none_or(|next| next.r#type == KMB_PARAM_NAME) {
+            return Err(Error::invalid(format!("{entry} is a name, but no value follows it")));
+        }
         // SAFETY: the caller's promise.
-        .map(|(index, param)| unsafe { value(index, param) })
-        .collect()
+        let name = unsafe { text(&entry, param.value.bytes.data.cast(), param.value.bytes.len)? };
+        names.push(name.to_string());
+    }
+    bind_params(sql, &names, values)
 }
 
 /// The state that a statement sees.
@@ -138,8 +161,9 @@ impl Statement {
     ) -> Result<Statement, Error> {
         bounded("the length of sql in bytes", sql_len, limit::SQL_BYTES)?;
         // SAFETY: the caller's promise.
-        let (sql, params) =
-            unsafe { (text("sql", sql, sql_len)?.to_string(), values(params, param_count)?) };
+        let sql = unsafe { text("sql", sql, sql_len)? }.to_string();
+        // SAFETY: the caller's promise.
+        let params = unsafe { values(&sql, params, param_count)? };
         Ok(Statement { sql, params, at })
     }
 }

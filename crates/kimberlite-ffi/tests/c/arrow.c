@@ -235,6 +235,52 @@ static void check_filtered(KmbClient *client) {
   end(&stream);
 }
 
+/* Asking for a cursor's schema consumes no rows, and only one stream can have them. */
+static void check_cursor_schema(KmbClient *client) {
+  const char *sql = "SELECT id + 0 FROM arrow_test";
+  KmbCursor *cursor = NULL;
+  ArrowSchema schema;
+  ArrowArrayStream stream, second;
+  OK(kmb_query_cursor(client, sql, strlen(sql), NULL, 0, KMB_AT_NOW, 0, NULL, &cursor, DETAIL));
+  NULLED("cursor", kmb_cursor_arrow_schema(NULL, &schema, DETAIL));
+  NULLED("schema_out", kmb_cursor_arrow_schema(cursor, NULL, DETAIL));
+  OK(kmb_cursor_arrow_schema(cursor, &schema, DETAIL));
+  CHECK(schema.n_children == 1 && strcmp(schema.children[0]->format, "l") == 0);
+  schema.release(&schema);
+  OK(kmb_cursor_arrow(cursor, NULL, &stream, DETAIL));
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "only once", kmb_cursor_arrow(cursor, NULL, &second, DETAIL));
+  int64_t rows = 0;
+  for (Array batch = next(&stream); batch.release != NULL; batch = next(&stream)) {
+    rows += batch.length;
+    batch.release(&batch);
+  }
+  CHECK(rows == 10000);
+  end(&stream);
+  NAMES(KMB_ERR_CLOSED, "cursor", kmb_cursor_arrow_schema(cursor, &schema, DETAIL));
+}
+
+/* Each selected attribute has a column, even if no event has a value. */
+static void check_attribute_columns(KmbClient *client) {
+  uint64_t stream_id = stream_for(client, "arrow_attributes");
+  const uint32_t selected = 1u << KMB_ATTRIBUTE_TYPE | 1u << KMB_ATTRIBUTE_TIME;
+  KmbReader *reader = NULL;
+  ArrowArrayStream stream;
+  char found[64];
+  append_typed(client, stream_id, "ab");
+  OK(kmb_reader_new(client, stream_id, 0, 10, NULL, &reader, DETAIL));
+  NULLED("reader", kmb_reader_arrow_with_attributes(NULL, selected, &stream, DETAIL));
+  NULLED("stream_out", kmb_reader_arrow_with_attributes(reader, selected, NULL, DETAIL));
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "attributes",
+        kmb_reader_arrow_with_attributes(reader, 1u << 31, &stream, DETAIL));
+  OK(kmb_reader_arrow_with_attributes(reader, selected, &stream, DETAIL));
+  formats(&stream, found);
+  CHECK(strcmp(found, "L tsn:UTC z u tsn:UTC ") == 0);
+  Array batch = next(&stream);
+  CHECK(holds(batch.children[3], 1, "b") && batch.children[4]->null_count == 2);
+  batch.release(&batch);
+  end(&stream);
+}
+
 /* Results, cursors, pages and readers give columns of one type each, whose memory is the consumer's
  * until it releases it. */
 void test_arrow(const Backend *backend) {
@@ -246,5 +292,7 @@ void test_arrow(const Backend *backend) {
   check_cursor(client);
   check_events(client, stream_id);
   check_filtered(client);
+  check_cursor_schema(client);
+  check_attribute_columns(client);
   OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }

@@ -116,6 +116,14 @@ class Param {
     }
   }
 
+  /// The value for `:name`, `@name` or `$name`. Either all parameters are named, or none.
+  static Param named(std::string_view name, Param value) {
+    value.name_ = std::make_shared<const std::string>(name);
+    return value;
+  }
+
+  /// The parameter's name; null if it is positional.
+  const std::string *name() const noexcept { return name_.get(); }
   /// The parameter in the library's format.
   const KmbQueryParam &raw() const noexcept { return param_; }
   /// Whether SQL can represent the value.
@@ -140,10 +148,12 @@ class Param {
 
   KmbQueryParam param_{KMB_PARAM_NULL, {}};
   std::shared_ptr<const std::string> kept_;
+  std::shared_ptr<const std::string> name_;
   const char *problem_ = nullptr;
 };
 
-/// The parameters of a statement, in order: `{7, "check-up"}`.
+/// The parameters of a statement, in order, `{7, "check-up"}`, or by name:
+/// `{Param::named("patient", 7)}`.
 using Params = std::vector<Param>;
 
 namespace internal {
@@ -153,9 +163,13 @@ inline Result<std::vector<KmbQueryParam>> raw_params(const Params &params) {
   std::vector<KmbQueryParam> raw;
   raw.reserve(params.size());
   for (const Param &param : params) {
+    const std::string *name = param.name();
     if (!param.fits()) {
-      return Error(ErrorCode::InvalidArgument,
-                   "parameter " + std::to_string(raw.size() + 1) + " " + param.problem());
+      const std::string label = name != nullptr ? *name : std::to_string(raw.size() + 1);
+      return Error(ErrorCode::InvalidArgument, "parameter " + label + " " + param.problem());
+    }
+    if (name != nullptr) {
+      raw.push_back({KMB_PARAM_NAME, Param(*name).raw().value});
     }
     raw.push_back(param.raw());
   }

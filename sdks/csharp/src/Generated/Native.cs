@@ -48,6 +48,10 @@ namespace Kimberlite.Client
         /// NUL. Cells never have this type: string cells are KMB_PARAM_STRING.</summary>
         internal const uint ParamText = 64;
 
+        /// <summary>Not a value, but the name of the parameter that follows it, as UTF-8 in
+        /// value.bytes. It counts toward param_count.</summary>
+        internal const uint ParamName = 65;
+
         /// <summary>A string or bytes cell of KmbCells starts at heap offset value &gt;&gt;
         /// KMB_CELL_OFFSET_SHIFT; the lower bits are its length.</summary>
         internal const uint CellOffsetShift = 32;

@@ -33,6 +33,8 @@ const (
 	DetailOutcomeUnknown = 0x2
 	// A string parameter with an explicit length, in value.bytes, which may contain NUL. Cells never have this type: string cells are KMB_PARAM_STRING.
 	ParamText = 0x40
+	// Not a value, but the name of the parameter that follows it, as UTF-8 in value.bytes. It counts toward param_count.
+	ParamName = 0x41
 	// A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the lower bits are its length.
 	CellOffsetShift = 0x20
 	// An integer cell read as a time is in seconds, unless its column name ends in _ns, _us or _ms. SDKs reject seconds at or above this value (the year 5138), which may be milliseconds.

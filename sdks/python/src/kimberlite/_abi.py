@@ -30,6 +30,8 @@ DETAIL_OUTCOME_UNKNOWN: Final = 2
 """KmbDetail flag: the append was sent and may have committed. Retry with kmb_append_with_key, passing the detail's key and the same events."""
 PARAM_TEXT: Final = 64
 """A string parameter with an explicit length, in value.bytes, which may contain NUL. Cells never have this type: string cells are KMB_PARAM_STRING."""
+PARAM_NAME: Final = 65
+"""Not a value, but the name of the parameter that follows it, as UTF-8 in value.bytes. It counts toward param_count."""
 CELL_OFFSET_SHIFT: Final = 32
 """A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the lower bits are its length."""
 TIME_SECONDS_BELOW: Final = 100000000000
@@ -223,6 +225,7 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ),
     ("kmb_create_tenant", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p, c_void_p)),
     ("kmb_cursor_arrow", c_uint32, (c_void_p, c_void_p, c_void_p, c_void_p)),
+    ("kmb_cursor_arrow_schema", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_cursor_close", c_uint32, (c_void_p, c_void_p)),
     ("kmb_cursor_next", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_cursor_schema", c_uint32, (c_void_p, c_void_p, c_void_p)),
@@ -348,6 +351,7 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ),
     ("kmb_read_result_free", None, (c_void_p,)),
     ("kmb_reader_arrow", c_uint32, (c_void_p, c_void_p, c_void_p)),
+    ("kmb_reader_arrow_with_attributes", c_uint32, (c_void_p, c_uint32, c_void_p, c_void_p)),
     ("kmb_reader_close", c_uint32, (c_void_p, c_void_p)),
     ("kmb_reader_list_free", None, (c_void_p,)),
     (

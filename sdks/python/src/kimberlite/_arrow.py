@@ -14,15 +14,16 @@ from functools import partial
 from typing import Any, Callable, Final
 
 from kimberlite._abi import PAGE
+from kimberlite._generated import Attribute
 from kimberlite._native import check, quick, waiting
 from kimberlite._steps import in_thread
 
 _STREAM_NAME: Final = b"arrow_array_stream"
 _SCHEMA_NAME: Final = b"arrow_schema"
 _POINTER: Final = ctypes.sizeof(ctypes.c_void_p)
-_STREAM_BYTES: Final = 5 * _POINTER
-# The position of the pointer to the stream's release function, after its three other functions.
-_RELEASE_AT: Final = 3 * _POINTER
+# The size of each struct. Both end with the pointers release and private_data.
+_STRUCT_BYTES: Final = {_STREAM_NAME: 5 * _POINTER, _SCHEMA_NAME: 7 * _POINTER + 16}
+_ALL_ATTRIBUTES: Final = sum(1 << attribute for attribute in Attribute)
 
 _Release: Any = ctypes.CFUNCTYPE(None, ctypes.c_void_p)
 _new_capsule: Any = ctypes.PYFUNCTYPE(
@@ -34,7 +35,7 @@ _pointer: Any = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.py_object, ctypes.c_ch
 
 _Made = tuple[object, Any]
 
-# Each capsule with its stream's memory, by the address of that memory. The capsules have no
+# Each capsule with its struct's memory, by the address of that memory. The capsules have no
 # destructor, because it could not be written in Python: it may run while an exception propagates.
 _streams: Final[dict[int, _Made]] = {}
 
@@ -48,26 +49,31 @@ _ONLY_US: Final = _holders((object(), None))
 
 
 def _sweep() -> None:
-    """Frees streams whose capsules are no longer referenced, and releases unused ones."""
+    """Frees structs whose capsules are no longer referenced, and releases unused ones."""
     for address in list(_streams):
         made = _streams.get(address)
         if made is None or _holders(made) > _ONLY_US or _streams.pop(address, None) is None:
             continue
-        release = ctypes.c_void_p.from_address(address + _RELEASE_AT).value
+        release = ctypes.c_void_p.from_address(address + len(made[1]) - 2 * _POINTER).value
         if release:
             _Release(release)(address)
 
 
-def capsule(export: Callable[[int, Any], int]) -> object:
-    """Returns a PyCapsule with the stream that ``export`` writes to the address it is passed."""
+def capsule(export: Callable[[int, Any], int], name: bytes = _STREAM_NAME) -> object:
+    """Returns a PyCapsule with the struct that ``export`` writes to the address it is passed."""
     _sweep()
-    memory = ctypes.create_string_buffer(_STREAM_BYTES)
+    memory = ctypes.create_string_buffer(_STRUCT_BYTES[name])
     address = ctypes.addressof(memory)
     detail = ctypes.c_void_p()
     check(export(address, ctypes.byref(detail)), detail)
-    made: object = _new_capsule(address, _STREAM_NAME, None)
+    made: object = _new_capsule(address, name, None)
     _streams[address] = (made, memory)
     return made
+
+
+def schema_capsule(cursor: int) -> object:
+    """Returns a PyCapsule with a cursor's schema, for which it may wait."""
+    return capsule(partial(waiting.kmb_cursor_arrow_schema, cursor), _SCHEMA_NAME)
 
 
 def schema_address(requested_schema: object | None) -> int | None:
@@ -237,15 +243,16 @@ class EventTable(ArrowSource):
             ...
     """
 
-    __slots__ = ("_open",)
+    __slots__ = ("_attributes", "_open")
 
-    def __init__(self, open_reader: Callable[[], Any]) -> None:
+    def __init__(self, open_reader: Callable[[], Any], attributes: bool = False) -> None:
         """Created by ``Client.event_table``."""
         self._open = open_reader
+        self._attributes = attributes
 
     def __arrow_c_stream__(self, requested_schema: object | None = None) -> object:
         """Returns the events as a PyCapsule of Arrow's C stream interface, with a fixed schema."""
-        return _reader_stream(self._open())[0]
+        return _reader_stream(self._open(), self._attributes)[0]
 
 
 class AsyncEventTable(AsyncArrowSource):
@@ -258,25 +265,27 @@ class AsyncEventTable(AsyncArrowSource):
     Arrow consumers can read it directly too, but then they block the calling thread.
     """
 
-    __slots__ = ("_open",)
+    __slots__ = ("_attributes", "_open")
 
-    def __init__(self, open_reader: Callable[[], Any]) -> None:
+    def __init__(self, open_reader: Callable[[], Any], attributes: bool = False) -> None:
         """Created by ``AsyncClient.event_table``."""
         self._open = open_reader
+        self._attributes = attributes
 
     def __arrow_c_stream__(self, requested_schema: object | None = None) -> object:
         """Returns the events as a PyCapsule of Arrow's C stream interface, with a fixed schema."""
-        return _reader_stream(self._open())[0]
+        return _reader_stream(self._open(), self._attributes)[0]
 
     def _stoppable(self) -> tuple[object, Callable[[], object]]:
-        stream, handle = _reader_stream(self._open())
+        stream, handle = _reader_stream(self._open(), self._attributes)
         return stream, lambda: quick.kmb_reader_close(handle, None)
 
 
-def _reader_stream(reader: Any) -> tuple[object, int]:
+def _reader_stream(reader: Any, attributes: bool) -> tuple[object, int]:
     """Returns a reader's remaining pages as a stream, which closes the reader, and its handle."""
     handle: int = reader.handle
-    stream = capsule(lambda address, detail: quick.kmb_reader_arrow(handle, address, detail))
+    selected = _ALL_ATTRIBUTES if attributes else 0
+    stream = capsule(partial(quick.kmb_reader_arrow_with_attributes, handle, selected))
     reader.release()
     return stream, handle
 
@@ -290,5 +299,6 @@ __all__ = [
     "imported",
     "page_capsule",
     "schema_address",
+    "schema_capsule",
     "with_offsets",
 ]

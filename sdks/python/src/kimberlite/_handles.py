@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, NoReturn
 from weakref import WeakSet
 
 from kimberlite._abi import CLOSE_TIMEOUT_MS
+from kimberlite._arrow import schema_capsule
 from kimberlite._completions import discard_client
 from kimberlite._feeds import EventFeed, Feed, RowFeed
 from kimberlite._following import place_of
@@ -193,6 +194,13 @@ class AnyCursor(AnySubscription):
         """The position that the rows reflect."""
         self._feed: RowFeed
         super().__init__(client, handle, RowFeed())
+
+    def __arrow_c_schema__(self) -> object:
+        """Returns the Arrow schema as a PyCapsule. It may block to read ahead, but consumes no row.
+
+        Without this method, DuckDB would open and release the stream to learn its schema.
+        """
+        return schema_capsule(self._handle)
 
     def _export(self, requested_schema: object | None) -> object:
         """Returns the remaining rows as a PyCapsule, which then owns them."""

@@ -236,6 +236,13 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_cursor_arrow_schema(
+        self,
+        cursor: Any,
+        schema_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_cursor_close(
         self,
         cursor: Any,
@@ -709,6 +716,14 @@ class Functions:
     def kmb_reader_arrow(
         self,
         reader: Any,
+        stream_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_reader_arrow_with_attributes(
+        self,
+        reader: Any,
+        attributes: int,
         stream_out: Any,
         detail_out: Any,
         /,

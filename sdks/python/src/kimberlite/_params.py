@@ -9,11 +9,12 @@ import math
 import numbers
 import os
 import uuid
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Final, Union, cast
 
 from kimberlite._abi import (
+    PARAM_NAME,
     PARAM_TEXT,
     QUERY_PARAM_BOOLEAN,
     QUERY_PARAM_BYTES,
@@ -22,7 +23,7 @@ from kimberlite._abi import (
 )
 from kimberlite._generated import InvalidArgumentError, ValueType
 from kimberlite._native import utf8
-from kimberlite.types import Param
+from kimberlite.types import Param, Params
 
 _I64_END: Final = 2**63
 _NO_ZONE: Final = "has no time zone; use datetime.now(timezone.utc), or astimezone() for local time"
@@ -31,33 +32,43 @@ _Plain = Union[None, bool, int, float, str, bytes, bytearray, memoryview]
 _PLAIN: Final = (int, str, float, type(None), bool, bytes, bytearray, memoryview)
 
 
-def packed_params(params: Sequence[Param]) -> tuple[bytes, list[bytes]]:
+def packed_params(params: Params) -> tuple[bytes, list[bytes]]:
     """Returns parameters in the library's memory layout, and the bytes that they point to."""
-    if isinstance(params, (str, bytes, bytearray, memoryview)) or not isinstance(params, Sequence):
-        raise TypeError(f"params must be a list, not {type(params).__name__}")
     out = bytearray()
     kept: list[bytes] = []
-    for index, param in enumerate(params):
-        name = f"params[{index}]"
-        value = cast("_Plain", param) if type(param) in _PLAIN else _plain(param, name)
-        if value is None:
-            out += QUERY_PARAM_I64.pack(ValueType.NULL, 0)
-        elif isinstance(value, bool):
-            out += QUERY_PARAM_BOOLEAN.pack(ValueType.BOOL, value)
-        elif isinstance(value, int):
-            if not -_I64_END <= value < _I64_END:
-                raise InvalidArgumentError(f"{name} does not fit into 64 bits; pass it as a str")
-            out += QUERY_PARAM_I64.pack(ValueType.INT64, value)
-        elif isinstance(value, float):
-            out += QUERY_PARAM_F64.pack(ValueType.FLOAT64, value)
-        else:
-            is_text = isinstance(value, str)
-            data = utf8(value, name) if isinstance(value, str) else bytes(value)
-            kept.append(data)
-            address = ctypes.cast(ctypes.c_char_p(data), ctypes.c_void_p).value or 0
-            kind = PARAM_TEXT if is_text else ValueType.BYTES
-            out += QUERY_PARAM_BYTES.pack(kind, address, len(data))
+    if isinstance(params, Sequence) and not isinstance(params, (str, bytes, bytearray, memoryview)):
+        for index, param in enumerate(params):
+            out += _packed(param, f"params[{index}]", kept)
+    elif isinstance(params, Mapping):
+        for name, param in params.items():
+            out += _packed_bytes(PARAM_NAME, utf8(name, "a key of params"), kept)
+            out += _packed(param, f"params[{name!r}]", kept)
+    else:
+        raise TypeError(f"params must be a list or a mapping, not {type(params).__name__}")
     return bytes(out), kept
+
+
+def _packed(param: Param, name: str, kept: list[bytes]) -> bytes:
+    value = cast("_Plain", param) if type(param) in _PLAIN else _plain(param, name)
+    if value is None:
+        return QUERY_PARAM_I64.pack(ValueType.NULL, 0)
+    if isinstance(value, bool):
+        return QUERY_PARAM_BOOLEAN.pack(ValueType.BOOL, value)
+    if isinstance(value, int):
+        if not -_I64_END <= value < _I64_END:
+            raise InvalidArgumentError(f"{name} does not fit into 64 bits; pass it as a str")
+        return QUERY_PARAM_I64.pack(ValueType.INT64, value)
+    if isinstance(value, float):
+        return QUERY_PARAM_F64.pack(ValueType.FLOAT64, value)
+    if isinstance(value, str):
+        return _packed_bytes(PARAM_TEXT, utf8(value, name), kept)
+    return _packed_bytes(ValueType.BYTES, bytes(value), kept)
+
+
+def _packed_bytes(kind: int, data: bytes, kept: list[bytes]) -> bytes:
+    kept.append(data)
+    address = ctypes.cast(ctypes.c_char_p(data), ctypes.c_void_p).value or 0
+    return QUERY_PARAM_BYTES.pack(kind, address, len(data))
 
 
 def _plain(value: Any, name: str) -> _Plain:  # noqa: PLR0911 -- one line for each type.

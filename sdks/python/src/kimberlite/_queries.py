@@ -7,7 +7,6 @@ import datetime
 import struct
 from array import array
 from collections import deque
-from collections.abc import Sequence
 from functools import partial
 from typing import Any, Callable, Final, TypeVar
 
@@ -23,7 +22,7 @@ from kimberlite._generated import AtKind, InvalidArgumentError, ValueType
 from kimberlite._native import U64_MAX, check, quick, string_at, u64, utf8, waiting
 from kimberlite._operations import call_options, next_item
 from kimberlite._params import packed_params
-from kimberlite.types import Column, Param, Position, Value
+from kimberlite.types import Column, Params, Position, Value
 
 T = TypeVar("T")
 
@@ -158,7 +157,7 @@ def _head(result: int) -> tuple[tuple[Column, ...], Position]:
 def query(
     client: int,
     sql: str,
-    params: Sequence[Param],
+    params: Params,
     timeout_ms: int | None,
     min_position: int = 0,
     stale: bool = False,
@@ -172,7 +171,7 @@ def query(
 def query_cursor(
     client: int,
     sql: str,
-    params: Sequence[Param],
+    params: Params,
     timeout_ms: int | None,
     adopt: Callable[[int], T],
 ) -> Operation[T]:
@@ -182,7 +181,7 @@ def query_cursor(
 
 
 def _statement(
-    sql: str, params: Sequence[Param], at: tuple[int, int], call: bytes | None
+    sql: str, params: Params, at: tuple[int, int], call: bytes | None
 ) -> tuple[tuple[object, ...], object]:
     """Returns the arguments of a query, and the parameters' bytes, which it reads by address."""
     text = utf8(sql, "sql")

@@ -29,7 +29,7 @@ from kimberlite.types import (
     Event,
     Offset,
     Page,
-    Param,
+    Params,
     Place,
     QueryResult,
     ReaderInfo,
@@ -388,18 +388,20 @@ class AsyncClient(AnyClient):
         *,
         types: Texts = None,
         subjects: Texts = None,
+        attributes: bool = False,
         page_events: int = PAGE_EVENTS,
         timeout_ms: int | None = None,
     ) -> AsyncEventTable:
         """Returns the events from an offset to the end of the stream as columns.
 
-        The columns are ``offset``, ``timestamp`` and ``data``; for attributes, select them in a
-        query. The data is copied only once, into one batch per page::
+        The columns are ``offset``, ``timestamp`` and ``data``. ``attributes=True`` adds ``type``,
+        ``subject``, ``event_id``, ``time`` and ``metadata``, which are null where an event lacks
+        them. The data is copied only once, into one batch per page::
 
             frame = await client.event_table(visits).to_polars()
         """
         arguments = stream_id, from_offset, page_events, timeout_ms, packed_filter(types, subjects)
-        return AsyncEventTable(lambda: operations.Reader(self._handle, *arguments))
+        return AsyncEventTable(lambda: operations.Reader(self._handle, *arguments), attributes)
 
     async def export_events(
         self,
@@ -528,7 +530,7 @@ class AsyncClient(AnyClient):
     async def query(
         self,
         sql: str,
-        params: Sequence[Param] = (),
+        params: Params = (),
         *,
         row_type: None = None,
         min_position: int = 0,
@@ -539,7 +541,7 @@ class AsyncClient(AnyClient):
     async def query(
         self,
         sql: str,
-        params: Sequence[Param] = (),
+        params: Params = (),
         *,
         row_type: type[RowT],
         min_position: int = 0,
@@ -549,7 +551,7 @@ class AsyncClient(AnyClient):
     async def query(
         self,
         sql: str,
-        params: Sequence[Param] = (),
+        params: Params = (),
         *,
         row_type: type[Any] | None = None,
         min_position: int = 0,
@@ -559,7 +561,8 @@ class AsyncClient(AnyClient):
         """Runs one SELECT statement; each stream is a table with columns id, timestamp and data.
 
         ``id`` is the event's offset, ``timestamp`` its commit time in Unix seconds, and ``data``
-        its bytes, which SQLite's JSON functions can read. Parameters fill in ``?`` and ``?1``::
+        its bytes, which SQLite's JSON functions can read. A list of parameters fills in ``?`` and
+        ``?1``, and a mapping ``:name``, ``@name`` and ``$name``::
 
             rows = await client.query(
                 "SELECT id, data ->> '$.reason' AS why FROM visits WHERE data ->> '$.patient' = ?",
@@ -580,7 +583,7 @@ class AsyncClient(AnyClient):
     async def query_at(
         self,
         sql: str,
-        params: Sequence[Param] = (),
+        params: Params = (),
         *,
         position: int | None = None,
         timestamp: datetime.datetime | None = None,
@@ -592,7 +595,7 @@ class AsyncClient(AnyClient):
     async def query_at(
         self,
         sql: str,
-        params: Sequence[Param] = (),
+        params: Params = (),
         *,
         position: int | None = None,
         timestamp: datetime.datetime | None = None,
@@ -603,7 +606,7 @@ class AsyncClient(AnyClient):
     async def query_at(
         self,
         sql: str,
-        params: Sequence[Param] = (),
+        params: Params = (),
         *,
         position: int | None = None,
         timestamp: datetime.datetime | None = None,
@@ -622,7 +625,7 @@ class AsyncClient(AnyClient):
         return rows_as(await self._queue.run(query), row_type)
 
     async def query_cursor(
-        self, sql: str, params: Sequence[Param] = (), *, timeout_ms: int | None = None
+        self, sql: str, params: Params = (), *, timeout_ms: int | None = None
     ) -> AsyncCursor:
         """Runs one SELECT statement and returns its rows in batches, for results of any size.
 
@@ -710,7 +713,7 @@ class AsyncCursor(AnyCursor, AsyncArrowSource):
         """Returns the remaining rows as a PyCapsule of Arrow's C stream, which then owns them.
 
         A column has its declared type, or otherwise the type of its first values. To fix the types,
-        request a schema: ``pyarrow.RecordBatchReader.from_stream(cursor, schema)``. Consuming the
+        use CAST or ``pyarrow.RecordBatchReader.from_stream(cursor, schema)``. Consuming the
         capsule blocks the thread; to let other tasks run, ``await`` the cursor's ``to_arrow()``,
         ``to_pandas()`` or ``to_polars()`` instead. Cancelling one of these stops the query.
         """

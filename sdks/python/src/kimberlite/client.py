@@ -30,7 +30,7 @@ from kimberlite.types import (
     EventTable,
     Offset,
     Page,
-    Param,
+    Params,
     Place,
     QueryResult,
     ReaderInfo,
@@ -379,18 +379,20 @@ class Client(AnyClient):
         *,
         types: Texts = None,
         subjects: Texts = None,
+        attributes: bool = False,
         page_events: int = PAGE_EVENTS,
         timeout_ms: int | None = None,
     ) -> EventTable:
         """Returns the events from an offset to the end of the stream as columns.
 
-        The columns are ``offset``, ``timestamp`` and ``data``; for attributes, select them in a
-        query. The data is copied only once, into one batch per page::
+        The columns are ``offset``, ``timestamp`` and ``data``. ``attributes=True`` adds ``type``,
+        ``subject``, ``event_id``, ``time`` and ``metadata``, which are null where an event lacks
+        them. The data is copied only once, into one batch per page::
 
             frame = client.event_table(visits).to_polars()
         """
         arguments = stream_id, from_offset, page_events, timeout_ms, packed_filter(types, subjects)
-        return EventTable(lambda: operations.Reader(self._handle, *arguments))
+        return EventTable(lambda: operations.Reader(self._handle, *arguments), attributes)
 
     def export_events(
         self,
@@ -515,7 +517,7 @@ class Client(AnyClient):
     def query(
         self,
         sql: str,
-        params: Sequence[Param] = (),
+        params: Params = (),
         *,
         row_type: None = None,
         min_position: int = 0,
@@ -526,7 +528,7 @@ class Client(AnyClient):
     def query(
         self,
         sql: str,
-        params: Sequence[Param] = (),
+        params: Params = (),
         *,
         row_type: type[RowT],
         min_position: int = 0,
@@ -536,7 +538,7 @@ class Client(AnyClient):
     def query(
         self,
         sql: str,
-        params: Sequence[Param] = (),
+        params: Params = (),
         *,
         row_type: type[Any] | None = None,
         min_position: int = 0,
@@ -546,7 +548,8 @@ class Client(AnyClient):
         """Runs one SELECT statement; each stream is a table with columns id, timestamp and data.
 
         ``id`` is the event's offset, ``timestamp`` its commit time in Unix seconds, and ``data``
-        its bytes, which SQLite's JSON functions can read. Parameters fill in ``?`` and ``?1``::
+        its bytes, which SQLite's JSON functions can read. A list of parameters fills in ``?`` and
+        ``?1``, and a mapping ``:name``, ``@name`` and ``$name``::
 
             rows = client.query(
                 "SELECT id, data ->> '$.reason' AS why FROM visits WHERE data ->> '$.patient' = ?",
@@ -567,7 +570,7 @@ class Client(AnyClient):
     def query_at(
         self,
         sql: str,
-        params: Sequence[Param] = (),
+        params: Params = (),
         *,
         position: int | None = None,
         timestamp: datetime.datetime | None = None,
@@ -579,7 +582,7 @@ class Client(AnyClient):
     def query_at(
         self,
         sql: str,
-        params: Sequence[Param] = (),
+        params: Params = (),
         *,
         position: int | None = None,
         timestamp: datetime.datetime | None = None,
@@ -590,7 +593,7 @@ class Client(AnyClient):
     def query_at(
         self,
         sql: str,
-        params: Sequence[Param] = (),
+        params: Params = (),
         *,
         position: int | None = None,
         timestamp: datetime.datetime | None = None,
@@ -609,7 +612,7 @@ class Client(AnyClient):
         return rows_as(run(query), row_type)
 
     def query_cursor(
-        self, sql: str, params: Sequence[Param] = (), *, timeout_ms: int | None = None
+        self, sql: str, params: Params = (), *, timeout_ms: int | None = None
     ) -> Cursor:
         """Runs one SELECT statement and returns its rows in batches, for results of any size.
 
@@ -681,7 +684,7 @@ class Cursor(AnyCursor, ArrowSource):
         """Returns the remaining rows as a PyCapsule of Arrow's C stream, which then owns them.
 
         A column has its declared type, or otherwise the type of its first values. To fix the types,
-        request a schema: ``pyarrow.RecordBatchReader.from_stream(cursor, schema)``. While the
+        use CAST or ``pyarrow.RecordBatchReader.from_stream(cursor, schema)``. While the
         consumer waits for a batch, Ctrl-C has no effect.
         """
         return self._export(requested_schema)

@@ -76,6 +76,9 @@ Param = Union[
 ]
 """A parameter of a statement; the package's README lists what each type becomes in SQL."""
 
+Params = Union[Sequence[Param], Mapping[str, Param]]
+"""All parameters of a statement: a sequence for ``?``, or a mapping for ``:name``."""
+
 RowT = TypeVar("RowT")
 
 
@@ -759,6 +762,7 @@ __all__ = [
     "Offset",
     "Page",
     "Param",
+    "Params",
     "Place",
     "Position",
     "QueryResult",

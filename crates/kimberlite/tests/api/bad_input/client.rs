@@ -344,6 +344,13 @@ fn queries(t: &mut Table, f: &Clients<'_>) {
             refused!(t, f, query_cursor($sql, $params, $at, $options), $input, $code, $words);
         };
     }
+    t.refused("bind_params", "a name only", ErrorCode::InvalidArgument, &["0 values"], || {
+        kimberlite_client::bind_params("SELECT :a", &["a".to_string()], Vec::new())
+    });
+    t.holds("param_names", "unfinished tokens", || {
+        let texts = ["", ":", "$é(", "':a", "/*/:a", "[:a", "--:a", "é::"];
+        texts.map(|sql| kimberlite_client::param_names(sql).len()) == [0, 0, 1, 0, 0, 0, 0, 0]
+    });
     both!("", &[], At::Now, &NONE, "no statement", QuerySyntax, ["statement is empty"]);
     both!("SELEC 1", &[], At::Now, &NONE, "no SQL", QuerySyntax, ["SELEC"]);
     both!("SELECT 1; SELECT 2", &[], At::Now, &NONE, "two statements", QuerySyntax, ["one"]);

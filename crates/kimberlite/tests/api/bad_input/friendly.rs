@@ -127,6 +127,13 @@ fn calls(t: &mut Table, f: &Clients<'_>, stream: StreamId) {
 }
 
 fn queries(t: &mut Table, f: &Clients<'_>) {
+    t.refused(
+        "NamedParams::with",
+        "an unknown name",
+        ErrorCode::InvalidArgument,
+        &["nope"],
+        || f.blocking.query("SELECT 1", kimberlite::NamedParams::new().with("nope", 1)),
+    );
     refused!(t, f, query("SELEC 1", ()), "no SQL", QuerySyntax, ["SELEC"]);
     refused!(
         t,

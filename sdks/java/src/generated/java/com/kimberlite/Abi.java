@@ -68,6 +68,12 @@ final class Abi {
     static final int PARAM_TEXT = 64;
 
     /**
+     * Not a value, but the name of the parameter that follows it, as UTF-8 in value.bytes. It
+     * counts toward param_count.
+     */
+    static final int PARAM_NAME = 65;
+
+    /**
      * A string or bytes cell of KmbCells starts at heap offset value &gt;&gt;
      * KMB_CELL_OFFSET_SHIFT; the lower bits are its length.
      */

@@ -3,6 +3,7 @@ package com.kimberlite;
 import java.util.Arrays;
 import java.util.Collection;
 import java.util.List;
+import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Flow;
@@ -481,6 +482,17 @@ public final class AsyncKimberliteClient {
     }
 
     /**
+     * Like {@link #query(String, List)}, for parameters such as {@code :name}.
+     *
+     * @param sql the statement
+     * @param params the values by name
+     * @return the rows
+     */
+    public CompletableFuture<QueryResult<Row>> query(String sql, Map<String, ?> params) {
+        return query(sql, Params.named(params));
+    }
+
+    /**
      * Like {@link KimberliteClient#query(String, List, Class)}.
      *
      * @param <R> the record
@@ -492,6 +504,20 @@ public final class AsyncKimberliteClient {
     public <R extends Record> CompletableFuture<QueryResult<R>> query(
             String sql, List<?> params, Class<R> rowType) {
         return start(operations.query(sql, params, rowType, At.NOW));
+    }
+
+    /**
+     * Like {@link #query(String, List, Class)}, for parameters such as {@code :name}.
+     *
+     * @param <R> the record
+     * @param sql the statement
+     * @param params the values by name
+     * @param rowType the record class
+     * @return the rows
+     */
+    public <R extends Record> CompletableFuture<QueryResult<R>> query(
+            String sql, Map<String, ?> params, Class<R> rowType) {
+        return query(sql, Params.named(params), rowType);
     }
 
     /**
@@ -507,6 +533,18 @@ public final class AsyncKimberliteClient {
     }
 
     /**
+     * Like {@link #queryAt(At, String, List)}, for parameters such as {@code :name}.
+     *
+     * @param at the moment
+     * @param sql the statement
+     * @param params the values by name
+     * @return the rows
+     */
+    public CompletableFuture<QueryResult<Row>> queryAt(At at, String sql, Map<String, ?> params) {
+        return queryAt(at, sql, Params.named(params));
+    }
+
+    /**
      * Like {@link KimberliteClient#queryAt(At, String, List, Class)}.
      *
      * @param <R> the record
@@ -519,6 +557,21 @@ public final class AsyncKimberliteClient {
     public <R extends Record> CompletableFuture<QueryResult<R>> queryAt(
             At at, String sql, List<?> params, Class<R> rowType) {
         return start(operations.query(sql, params, rowType, at));
+    }
+
+    /**
+     * Like {@link #queryAt(At, String, List, Class)}, for parameters such as {@code :name}.
+     *
+     * @param <R> the record
+     * @param at the moment
+     * @param sql the statement
+     * @param params the values by name
+     * @param rowType the record class
+     * @return the rows
+     */
+    public <R extends Record> CompletableFuture<QueryResult<R>> queryAt(
+            At at, String sql, Map<String, ?> params, Class<R> rowType) {
+        return queryAt(at, sql, Params.named(params), rowType);
     }
 
     /**

@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.util.Arrays;
 import java.util.Collection;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.function.Consumer;
@@ -668,6 +669,17 @@ public final class KimberliteClient implements AutoCloseable {
     }
 
     /**
+     * Like {@link #query(String, List)}, for parameters such as {@code :name}.
+     *
+     * @param sql the statement
+     * @param params the values by name
+     * @return the rows
+     */
+    public QueryResult<Row> query(String sql, Map<String, ?> params) {
+        return query(sql, Params.named(params));
+    }
+
+    /**
      * Runs one SELECT statement and converts its rows to records.
      *
      * @param <R> the record
@@ -682,6 +694,20 @@ public final class KimberliteClient implements AutoCloseable {
     }
 
     /**
+     * Like {@link #query(String, List, Class)}, for parameters such as {@code :name}.
+     *
+     * @param <R> the record
+     * @param sql the statement
+     * @param params the values by name
+     * @param rowType the record class
+     * @return the rows
+     */
+    public <R extends Record> QueryResult<R> query(
+            String sql, Map<String, ?> params, Class<R> rowType) {
+        return query(sql, Params.named(params), rowType);
+    }
+
+    /**
      * Runs one SELECT statement over the streams as they were at a moment in the past, all at the
      * same one.
      *
@@ -692,6 +718,18 @@ public final class KimberliteClient implements AutoCloseable {
      */
     public QueryResult<Row> queryAt(At at, String sql, List<?> params) {
         return Waiting.run(operations.query(sql, params, at));
+    }
+
+    /**
+     * Like {@link #queryAt(At, String, List)}, for parameters such as {@code :name}.
+     *
+     * @param at the moment
+     * @param sql the statement
+     * @param params the values by name
+     * @return the rows
+     */
+    public QueryResult<Row> queryAt(At at, String sql, Map<String, ?> params) {
+        return queryAt(at, sql, Params.named(params));
     }
 
     /**
@@ -711,6 +749,21 @@ public final class KimberliteClient implements AutoCloseable {
     }
 
     /**
+     * Like {@link #queryAt(At, String, List, Class)}, for parameters such as {@code :name}.
+     *
+     * @param <R> the record
+     * @param at the moment
+     * @param sql the statement
+     * @param params the values by name
+     * @param rowType the record class
+     * @return the rows
+     */
+    public <R extends Record> QueryResult<R> queryAt(
+            At at, String sql, Map<String, ?> params, Class<R> rowType) {
+        return queryAt(at, sql, Params.named(params), rowType);
+    }
+
+    /**
      * Runs one SELECT statement and returns its rows in batches, for results of any size.
      *
      * @param sql the statement
@@ -719,6 +772,17 @@ public final class KimberliteClient implements AutoCloseable {
      */
     public RowCursor<Row> queryCursor(String sql, List<?> params) {
         return Waiting.run(operations.queryCursor(sql, params, At.NOW, QueryResult::rows));
+    }
+
+    /**
+     * Like {@link #queryCursor(String, List)}, for parameters such as {@code :name}.
+     *
+     * @param sql the statement
+     * @param params the values by name
+     * @return the rows, which must be closed
+     */
+    public RowCursor<Row> queryCursor(String sql, Map<String, ?> params) {
+        return queryCursor(sql, Params.named(params));
     }
 
     /**
@@ -735,6 +799,20 @@ public final class KimberliteClient implements AutoCloseable {
         return Waiting.run(
                 operations.queryCursor(
                         sql, params, At.NOW, cells -> QueryResult.records(cells, rowType)));
+    }
+
+    /**
+     * Like {@link #queryCursor(String, List, Class)}, for parameters such as {@code :name}.
+     *
+     * @param <R> the record
+     * @param sql the statement
+     * @param params the values by name
+     * @param rowType the record class
+     * @return the rows, which must be closed
+     */
+    public <R extends Record> RowCursor<R> queryCursor(
+            String sql, Map<String, ?> params, Class<R> rowType) {
+        return queryCursor(sql, Params.named(params), rowType);
     }
 
     // Verification.

@@ -13,8 +13,10 @@ import java.time.LocalDateTime;
 import java.time.OffsetDateTime;
 import java.time.ZoneOffset;
 import java.time.ZonedDateTime;
+import java.util.ArrayList;
 import java.util.Date;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 
@@ -37,6 +39,11 @@ final class Params {
     /** Text and bytes. */
     private final ByteArrayOutputStream heap = new ByteArrayOutputStream(0);
 
+    /** The name of the value that is being packed; null if the values are positional. */
+    private String name;
+
+    private record Name(String text) {}
+
     private Params(int count) {
         types = new byte[count];
         values = new long[count];
@@ -49,6 +56,21 @@ final class Params {
             packed.set(i++, param);
         }
         return packed;
+    }
+
+    /** Returns the list for {@link #of} in which each value follows its name. */
+    static List<Object> named(Map<String, ?> params) {
+        List<Object> entries = new ArrayList<>();
+        for (Map.Entry<String, ?> entry : params.entrySet()) {
+            entries.add(new Name(entry.getKey()));
+            entries.add(entry.getValue());
+        }
+        return entries;
+    }
+
+    /** How errors refer to the value that is being packed. */
+    private String label(int i) {
+        return name == null ? "params[" + i + "]" : "params[" + name + "]";
     }
 
     byte[] heap() {
@@ -66,7 +88,7 @@ final class Params {
             values[i] = ((Number) param).longValue();
         } else if (param instanceof String text) {
             types[i] = Abi.PARAM_TEXT;
-            values[i] = add(Text.utf8(text, "params[" + i + "]"));
+            values[i] = add(Text.utf8(text, label(i)));
         } else if (param instanceof Double || param instanceof Float) {
             types[i] = Abi.PARAM_FLOAT64;
             values[i] = Double.doubleToRawLongBits(((Number) param).doubleValue());
@@ -76,8 +98,12 @@ final class Params {
         } else if (param instanceof byte[] bytes) {
             types[i] = Abi.PARAM_BYTES;
             values[i] = add(bytes);
+        } else if (param instanceof Name next) {
+            name = next.text();
+            types[i] = Abi.PARAM_NAME;
+            values[i] = add(Text.utf8(name, "a key of params"));
         } else {
-            set(i, plain(i, param));
+            set(i, plain(label(i), param));
         }
     }
 
@@ -88,19 +114,19 @@ final class Params {
     }
 
     /** Converts a value of any other type to one that SQL has. */
-    private static Object plain(int i, Object param) {
+    private static Object plain(String label, Object param) {
         if (param instanceof Instant time) {
-            return iso(i, time);
+            return iso(label, time);
         } else if (param instanceof OffsetDateTime time) {
-            return iso(i, time.toInstant());
+            return iso(label, time.toInstant());
         } else if (param instanceof ZonedDateTime time) {
-            return iso(i, time.toInstant());
+            return iso(label, time.toInstant());
         } else if (param instanceof LocalDate date) {
             return date.toString();
         } else if (param instanceof Date date) {
-            return old(i, date);
+            return old(label, date);
         } else if (param instanceof BigDecimal number) {
-            return number(i, number);
+            return number(label, number);
         } else if (param instanceof BigInteger number) {
             // SQL has no such integer; a query finds it in JSON by its text.
             return number.bitLength() < Long.SIZE ? (Object) number.longValue() : number.toString();
@@ -119,17 +145,17 @@ final class Params {
         }
         throw new InvalidArgumentException(
                 String.format(
-                        "params[%d] is a %s; %s", i, param.getClass().getTypeName(), other(param)));
+                        "%s is a %s; %s", label, param.getClass().getTypeName(), other(param)));
     }
 
     /** Supports java.util.Date, which many programs still use. */
     @SuppressWarnings("JavaUtilDate")
-    private static String old(int i, Date date) {
+    private static String old(String label, Date date) {
         // java.sql.Date is a date, which its text contains; checking the name avoids a dependency
         // on its module.
         return date.getClass().getName().equals("java.sql.Date")
                 ? date.toString()
-                : iso(i, Instant.ofEpochMilli(date.getTime()));
+                : iso(label, Instant.ofEpochMilli(date.getTime()));
     }
 
     /** Says what to use instead of a value that SQL has no type for. */
@@ -144,7 +170,7 @@ final class Params {
                 + " byte[], an Instant, a LocalDate, a UUID or an enum";
     }
 
-    private static String iso(int i, Instant time) {
+    private static String iso(String label, Instant time) {
         try {
             int year = time.atOffset(ZoneOffset.UTC).getYear();
             if (year >= 0 && year <= LAST_YEAR) {
@@ -154,11 +180,11 @@ final class Params {
             // This is refused like any other time that is out of range.
         }
         throw new InvalidArgumentException(
-                String.format("params[%d] is a time outside the years 0 to %d", i, LAST_YEAR));
+                String.format("%s is a time outside the years 0 to %d", label, LAST_YEAR));
     }
 
     /** Converts a decimal to the number that JSON and SQL write with the same digits. */
-    private static Object number(int i, BigDecimal number) {
+    private static Object number(String label, BigDecimal number) {
         BigDecimal plain = number.stripTrailingZeros();
         if (plain.scale() <= 0 && plain.precision() - plain.scale() < DIGITS) {
             BigInteger whole = plain.toBigIntegerExact();
@@ -175,8 +201,8 @@ final class Params {
         }
         throw new InvalidArgumentException(
                 String.format(
-                        "params[%d] is a decimal that no SQL number holds exactly; round it to 15"
+                        "%s is a decimal that no SQL number holds exactly; round it to 15"
                                 + " digits, or pass its text if the data holds text",
-                        i));
+                        label));
     }
 }

@@ -1,0 +1,147 @@
+//! Named parameters. The protocol carries only a list of values, so the client orders them as
+//! SQLite numbers the placeholders: by first appearance.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kimberlite_wire::{Error, Value, limit};
+
+const PREFIXES: [char; 4] = [':', '@', '$', '#'];
+
+/// Returns a statement's parameter values in the order that [`Client::query`](crate::Client::query)
+/// takes.
+///
+/// `names` has a name for each value, or is empty if the values are positional. The name `a` binds
+/// `:a`, `@a` and `$a`, and may itself have one of these prefixes. Names are case-sensitive.
+///
+/// INVALID_ARGUMENT if a name is missing, unknown or repeated, or if named and positional
+/// parameters are mixed.
+pub fn bind_params(sql: &str, names: &[String], values: Vec<Value>) -> Result<Vec<Value>, Error> {
+    if values.len() as u64 > limit::QUERY_PARAMS {
+        return Err(Error::limit("the number of params", values.len() as u64, limit::QUERY_PARAMS));
+    }
+    if names.is_empty() {
+        // SQLite would bind the first value to `$2` in `SELECT $2, $1`.
+        if !values.is_empty()
+            && let Some(placeholder) = placeholders(sql).find(|found| *found != "?")
+        {
+            return Err(Error::invalid(format!(
+                "the statement has the named parameter {}, but the values are positional. Name \
+                 every parameter and value, or use only ? or ?1, ?2 and so on",
+                quoted(placeholder)
+            )));
+        }
+        return Ok(values);
+    }
+    let indexes = index_by_name(names, values.len())?;
+    // SQLite numbers each prefix of a name separately.
+    let mut prefixes_seen: Vec<Vec<u8>> = vec![Vec::new(); values.len()];
+    let mut ordered = Vec::with_capacity(values.len());
+    for placeholder in placeholders(sql) {
+        if placeholder == "?" {
+            return Err(Error::invalid(
+                "the statement has a positional parameter, but the values are named. Replace \
+                 each ? with :name",
+            ));
+        }
+        let name = without_prefix(placeholder);
+        let index = *indexes.get(name).ok_or_else(|| missing(placeholder))?;
+        let prefix = placeholder.as_bytes()[0];
+        if !prefixes_seen[index].contains(&prefix) {
+            prefixes_seen[index].push(prefix);
+            ordered.push(values[index].clone());
+        }
+    }
+    match prefixes_seen.iter().position(Vec::is_empty).map(|index| &names[index]) {
+        Some(name) => {
+            Err(Error::invalid(format!("the statement has no parameter named {}", quoted(name))))
+        }
+        None => Ok(ordered),
+    }
+}
+
+/// The names of a statement's named parameters, without their prefixes.
+pub fn param_names(sql: &str) -> BTreeSet<&str> {
+    placeholders(sql).filter(|found| *found != "?").map(without_prefix).collect()
+}
+
+fn index_by_name(names: &[String], value_count: usize) -> Result<BTreeMap<&str, usize>, Error> {
+    if names.len() != value_count {
+        return Err(Error::invalid(format!(
+            "params has {value_count} values and names for {}. Name all values or none",
+            names.len()
+        )));
+    }
+    let mut by_name = BTreeMap::new();
+    for (index, name) in names.iter().enumerate() {
+        if by_name.insert(without_prefix(name), index).is_some() {
+            return Err(Error::invalid(format!("the parameter {} is given twice", quoted(name))));
+        }
+    }
+    Ok(by_name)
+}
+
+fn missing(placeholder: &str) -> Error {
+    let hint =
+        if placeholder.contains("::") { ". For a cast, write CAST(… AS type)" } else { "" };
+    Error::invalid(format!("the parameter {} has no value{hint}", quoted(placeholder)))
+}
+
+fn without_prefix(name: &str) -> &str {
+    name.strip_prefix(PREFIXES).unwrap_or(name)
+}
+
+/// A name for an error message, escaped and truncated.
+fn quoted(name: &str) -> String {
+    format!("{:?}", name.chars().take(100).collect::<String>())
+}
+
+/// The placeholders in order: `?` for each positional one, and named ones with their prefix.
+fn placeholders(mut sql: &str) -> impl Iterator<Item = &str> {
+    let tokens = std::iter::from_fn(move || {
+        let (token, rest) = sql.split_at_checked(token_length(sql)?)?;
+        sql = rest;
+        Some(token)
+    });
+    tokens.filter(|token| {
+        *token == "?" || token.strip_prefix(PREFIXES).is_some_and(|name| name.bytes().any(in_name))
+    })
+}
+
+/// The length of the first token, as far as it matters for finding placeholders. An escaped quote
+/// reads as two adjacent strings.
+fn token_length(sql: &str) -> Option<usize> {
+    let through = |start: usize, end: &str| {
+        let mut windows = sql.as_bytes()[start..].windows(end.len());
+        windows
+            .position(|bytes| bytes == end.as_bytes())
+            .map_or(sql.len(), |at| start + at + end.len())
+    };
+    Some(match sql.as_bytes() {
+        [] => return None,
+        [b'\'' | b'"' | b'`', ..] => through(1, &sql[..1]),
+        [b'[', ..] => through(1, "]"),
+        [b'-', b'-', ..] => through(2, "\n"),
+        [b'/', b'*', ..] => through(2, "*/"),
+        // A byte order mark between tokens is white space.
+        [0xef, 0xbb, 0xbf, ..] => 3,
+        // PostgreSQL's cast is left to the database, which reports the syntax error.
+        [b':', b':', next, ..] if *next != b':' => 2,
+        [b':' | b'@' | b'$' | b'#', ..] => {
+            let mut end = 1;
+            loop {
+                match &sql.as_bytes()[end..] {
+                    [byte, ..] if in_name(*byte) => end += 1,
+                    // SQLite accepts Tcl's variables, such as `$a::b(c)`.
+                    [b':', b':', ..] => end += 2,
+                    [b'(', ..] => break through(end, ")"),
+                    _ => break end,
+                }
+            }
+        }
+        bytes => bytes.iter().take_while(|byte| in_name(**byte)).count().max(1),
+    })
+}
+
+fn in_name(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$' | 0x80..)
+}
