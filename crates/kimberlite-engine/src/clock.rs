@@ -2,8 +2,9 @@
 
 use std::fmt::Debug;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use chrono::{DateTime, SecondsFormat};
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::sync::{Mutex, lock};
@@ -117,30 +118,8 @@ impl CommitClock {
 
 /// A time in UTC, such as `2026-12-21T09:30:00Z`, with as many digits of the second as it needs.
 pub(crate) fn format_utc(timestamp_ns: u64) -> String {
-    let (seconds, nanos) = (timestamp_ns / 1_000_000_000, timestamp_ns % 1_000_000_000);
-    let (year, month, day) = date_of(i128::from(seconds / 86_400));
-    let (hour, minute, second) = (seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
-    let fraction = match nanos {
-        0 => String::new(),
-        _ if nanos % 1_000_000 == 0 => format!(".{:03}", nanos / 1_000_000),
-        _ if nanos % 1_000 == 0 => format!(".{:06}", nanos / 1_000),
-        _ => format!(".{nanos:09}"),
-    };
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{fraction}Z")
-}
-
-/// Year, month and day of the Gregorian calendar from a number of days since 1970.
-pub(crate) fn date_of(days_since_1970: i128) -> (i128, i128, i128) {
-    // Counted from the first of March of the year 0, every leap day ends a year, and in turn every
-    // 4th, 100th and 400th.
-    let days = days_since_1970 + 719_468;
-    let (cycle, in_cycle) = (days.div_euclid(146_097), days.rem_euclid(146_097));
-    let year = (in_cycle - in_cycle / 1_460 + in_cycle / 36_524 - in_cycle / 146_096) / 365;
-    let in_year = in_cycle - (year * 365 + year / 4 - year / 100);
-    let month = (in_year * 5 + 2) / 153;
-    let day = in_year - (month * 153 + 2) / 5 + 1;
-    let (month, next) = if month < 10 { (month + 3, 0) } else { (month - 9, 1) };
-    (cycle * 400 + year + next, month, day)
+    let time = DateTime::UNIX_EPOCH + Duration::from_nanos(timestamp_ns);
+    time.to_rfc3339_opts(SecondsFormat::AutoSi, true)
 }
 
 #[cfg(test)]
