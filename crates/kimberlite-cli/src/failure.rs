@@ -191,6 +191,7 @@ fn hint_of(error: &Error) -> Option<&'static str> {
         ErrorCode::StreamNotFound => {
             "`kimberlite streams list` shows all streams, `kimberlite streams create` creates one"
         }
+        ErrorCode::Timeout if error.detail.contains("query.timeout_ms") => return None,
         ErrorCode::Timeout => "allow more time with --timeout-ms",
         ErrorCode::ClusterUnavailable | ErrorCode::Overloaded => "try again in a moment",
         ErrorCode::StreamExists => "use another name, or the existing data class",

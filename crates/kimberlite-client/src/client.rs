@@ -352,7 +352,8 @@ impl Client {
     /// Runs one read-only SQL statement and returns its rows in batches as they arrive; the server
     /// waits while the reader does. The deadline in `options` bounds the wait for the first
     /// response and for each batch. The database's limit for queries bounds the whole query,
-    /// including the reader's pauses. Embedded databases and servers behave the same.
+    /// including the reader's pauses: `query.timeout_ms` on a server, and the longer of the
+    /// deadline and 30 s in an embedded database.
     pub async fn query_cursor(
         &self,
         sql: &str,

@@ -181,6 +181,7 @@ impl RunningQuery {
     fn run(self, sender: ColumnSender) {
         let mut sender = Some(sender);
         let result = guarded(|| self.send_columns_and_rows(&mut sender));
+        let result = result.map_err(|error| self.name_time_limit(error));
         match (sender, result) {
             // It failed before the columns were known.
             (Some(sender), Err(error)) => drop(sender.send(Err(error))),
@@ -262,6 +263,18 @@ impl RunningQuery {
         if !streams.iter().any(|stream| reads.loader.find_damage(stream, error.value)) {
             reads.loader.damage().note_error(error);
         }
+    }
+
+    /// If the database's limit stopped the query, a longer timeout in the call would not help.
+    fn name_time_limit(&self, mut error: Error) -> Error {
+        if error.code == ErrorCode::Timeout && self.timeout == self.query.queries.timeout() {
+            error.detail = format!(
+                "the query took longer than the database's limit of {} ms; narrow its range of id \
+                 or timestamp, or raise query.timeout_ms in the server's configuration",
+                self.timeout.as_millis()
+            );
+        }
+        error
     }
 
     fn timed_out(&self) -> Error {

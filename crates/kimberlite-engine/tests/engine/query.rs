@@ -255,6 +255,26 @@ fn slow_queries_end() {
     assert_eq!(writer.query("SELECT 1").unwrap(), [[Value::Int64(1)]]);
 }
 
+/// The database's limit caps a longer timeout, and only then does the error name the setting.
+#[test]
+fn the_time_limit_that_applied_is_named() {
+    let sql =
+        "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n";
+    for (query_timeout_ms, call_ms, is_named) in
+        [(20, Some(3_600_000), true), (20, None, true), (3_600_000, Some(20), false)]
+    {
+        let engine = open(EngineOptions { query_timeout_ms, ..small() });
+        let request = Request::Query(QueryRequest { sql: sql.to_string(), ..Default::default() });
+        let timeout = call_ms.map(Duration::from_millis);
+        let done = engine.handle(&writer(&engine).caller, request, Bytes::new(), timeout);
+        let outcome = block_on(done).and_then(|response| drain(response.payload.unwrap(), 1000));
+        let error = outcome.unwrap_err();
+        assert_eq!(error.code, ErrorCode::Timeout);
+        assert_eq!(error.detail.contains("query.timeout_ms"), is_named, "{error}");
+        assert_eq!(error.detail.contains("limit of 20 ms"), is_named, "{error}");
+    }
+}
+
 /// A malformed or forbidden statement is refused with the reason.
 #[test]
 fn bad_statements_are_refused() {

@@ -33,6 +33,8 @@ use crate::wait::timer::sleep;
 const CHUNK_BYTES: usize = 256 << 10;
 /// The shortest pause before a request is repeated that the engine had no room for.
 const RETRY_MS: u64 = 10;
+/// A cursor may run at least as long as on a server with the default configuration.
+const MIN_CURSOR_TIME: Duration = Duration::from_secs(30);
 
 /// One client of a database in this process.
 pub(crate) struct EmbeddedBackend {
@@ -168,7 +170,7 @@ impl EmbeddedBackend {
     }
 
     /// Sends a request and returns its payload as it arrives. The timeout bounds the wait for the
-    /// body; after that only the database's own limit bounds a query, as on a server.
+    /// body, and [`stream_timeout`] the whole response.
     pub(crate) async fn stream(
         &self,
         actor: Option<Arc<Actor>>,
@@ -178,7 +180,7 @@ impl EmbeddedBackend {
         let deadline = CallDeadline::new(request.operation().name(), timeout, None);
         let caller = &self.caller_for(actor)?;
         loop {
-            let timeout = (!matches!(request, Request::Query(_))).then(|| deadline.left());
+            let timeout = Some(stream_timeout(&request, deadline.left()));
             match self.begin(caller, request.clone(), Bytes::new(), timeout, &deadline).await {
                 Err(e) if e.is_retryable() => self.pause(e, &deadline).await?,
                 result => {
@@ -222,6 +224,12 @@ impl Drop for EmbeddedBackend {
     }
 }
 
+/// The engine's timeout for a streamed response. A cursor's timeout applies to each batch, so a
+/// short one must not end the whole query, but an abandoned cursor must still release its thread.
+fn stream_timeout(request: &Request, left: Duration) -> Duration {
+    if matches!(request, Request::Query(_)) { left.max(MIN_CURSOR_TIME) } else { left }
+}
+
 /// To create a tenant with the id of a deleted one is an invalid argument. To a client that
 /// connects, that tenant does not exist, as a server says too. (Id 0 was refused before.)
 fn as_missing_tenant(tenant_id: u64, error: Error) -> Error {
@@ -259,6 +267,39 @@ impl EmbeddedResponseStream {
         match &mut self.payload {
             Some(payload) => payload.poll_chunk(context, CHUNK_BYTES),
             None => Poll::Ready(None),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use super::*;
+
+    /// No kind of embedded database caps queries below the longest timeout that a call can have.
+    #[test]
+    fn embedded_queries_may_run_for_a_day() {
+        let directory = tempfile::tempdir().unwrap();
+        for address in [
+            EmbeddedAddress::PrivateMemory,
+            EmbeddedAddress::SharedMemory("long-queries".to_string()),
+            EmbeddedAddress::Folder(directory.path().join("db")),
+            EmbeddedAddress::ReadOnlyFolder(directory.path().join("db")),
+        ] {
+            let lease = Lease::acquire(address, Instant::now()).unwrap();
+            // Only the debug output shows the limit without waiting for it.
+            let engine = format!("{:?}", lease.engine());
+            assert!(engine.contains("QueryLimits { timeout_ms: 86400000,"), "{engine}");
+        }
+    }
+
+    /// A long timeout extends a cursor's run time, and a short one does not reduce it.
+    #[test]
+    fn embedded_cursors_get_the_longer_timeout() {
+        let query = Request::Query(Default::default());
+        for (call_s, engine_s) in [(1, 30), (35, 35), (86_400, 86_400)] {
+            assert_eq!(stream_timeout(&query, Duration::from_secs(call_s)).as_secs(), engine_s);
         }
     }
 }

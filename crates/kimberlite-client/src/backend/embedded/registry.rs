@@ -7,6 +7,7 @@ use std::sync::{Condvar, LazyLock, Mutex, PoisonError};
 use std::time::Instant;
 
 use kimberlite_engine::{Engine, EngineOptions, make_folder};
+use kimberlite_wire::constant::MAX_TIMEOUT_MS;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::address::EmbeddedAddress;
@@ -50,13 +51,13 @@ impl Lease {
     pub(super) fn acquire(address: EmbeddedAddress, deadline: Instant) -> Result<Lease, Error> {
         let (key, options) = match address {
             EmbeddedAddress::PrivateMemory => {
-                return Ok(Lease { engine: Engine::open(EngineOptions::default())?, key: None });
+                return Ok(Lease { engine: open_engine(EngineOptions::default())?, key: None });
             }
             // It is not shared, so that each client sees the folder as it was when it connected.
             EmbeddedAddress::ReadOnlyFolder(folder) => {
                 let folder = std::path::absolute(&folder).unwrap_or(folder);
                 let options = EngineOptions { read_only: true, ..EngineOptions::folder(folder) };
-                return Ok(Lease { engine: Engine::open(options)?, key: None });
+                return Ok(Lease { engine: open_engine(options)?, key: None });
             }
             EmbeddedAddress::SharedMemory(name) => {
                 (DatabaseKey::Memory(name), EngineOptions::default())
@@ -70,7 +71,7 @@ impl Lease {
             return Ok(lease);
         }
         let mut busy = BusyDatabase { key: &key, opened: None };
-        let engine = Engine::open(options)?;
+        let engine = open_engine(options)?;
         busy.opened = Some(engine.clone());
         drop(busy);
         Ok(Lease { engine, key: Some(key) })
@@ -97,6 +98,11 @@ impl Drop for Lease {
         self.engine.close();
         drop(busy);
     }
+}
+
+/// An embedded database has no operator to cap queries, so each call's own timeout applies.
+fn open_engine(options: EngineOptions) -> Result<Engine, Error> {
+    Engine::open(EngineOptions { query_timeout_ms: MAX_TIMEOUT_MS, ..options })
 }
 
 /// Shares an open database. `None` if it is not open: it is marked as busy then, and the caller
