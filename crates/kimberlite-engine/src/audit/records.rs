@@ -180,6 +180,8 @@ pub(crate) struct StatementAccess<'a> {
     pub(crate) sql: &'a str,
     pub(crate) params: &'a [kimberlite_wire::Value],
     pub(crate) streams: &'a [(&'a str, DataClass)],
+    /// Whether it reads `_events`, and so can see every stream.
+    pub(crate) all_streams: bool,
     /// Unless empty, it sees only events about these subjects.
     pub(crate) subjects: &'a [String],
     pub(crate) position: u64,
@@ -221,7 +223,7 @@ pub(super) fn query_started(
         |(name, class): &(&str, DataClass)| json!({ "stream": name, "data_class": class.name() });
     let streams: Vec<Value> = streams.iter().map(stream).collect();
     let only = match &streams[..] {
-        [only] => Some(only["stream"].clone()),
+        [only] if !access.all_streams => Some(only["stream"].clone()),
         _ => None,
     };
     let mut fields = json!({
@@ -229,11 +231,14 @@ pub(super) fn query_started(
         "sql": truncated_sql(sql),
         "sql_sha256": hex(&statement.sql_sha256),
         "params_sha256": hex(&statement.params_sha256),
-        "streams": streams,
         "position": position,
         "past": statement.past.is_some(),
         "until_ns": until_ns,
     });
+    match access.all_streams {
+        true => fields["all_streams"] = json!(true),
+        false => fields["streams"] = json!(streams),
+    }
     add_list(&mut fields, "subjects", recorded(subjects));
     if access.is_count {
         fields["count_only"] = json!(true);

@@ -82,10 +82,8 @@ impl Query {
         let prepared = self.queries.statements.prepare_short(&snapshot, sql, params, &limits);
         let Some(prepared) = prepared else { return Ok(None) };
         self.check_tables(&prepared)?;
-        if reads_phi(prepared.tables()) {
-            // Copies, because a statement may move between threads but not be shared by them.
-            let (tables, subjects) = (prepared.tables().to_vec(), prepared.subjects().to_vec());
-            let record = self.record(&tables, &subjects, prepared.is_count());
+        if let Some(reads) = self.audited_reads(&prepared)? {
+            let record = self.record(&reads);
             deadline.bound("the audit record of a query", record).await?;
             self.is_recorded = true;
         }
@@ -115,25 +113,42 @@ impl Query {
 
     fn check_tables(&self, prepared: &PreparedStatement) -> Result<(), Error> {
         let catalogue = self.queries.reads.applied.catalogue();
+        if prepared.reads_all_streams() {
+            permissions::check_streams(&catalogue, self.caller.tenant_id(), self.caller.role())?;
+        }
         permissions::check_tables(&catalogue, &self.caller, prepared.tables())
     }
 
+    /// What a statement reads, if that can include health data.
+    fn audited_reads(&self, prepared: &PreparedStatement) -> Result<Option<AuditedReads>, Error> {
+        let (tables, all_streams) = (prepared.tables(), prepared.reads_all_streams());
+        let reads_phi = tables.iter().any(|table| table.data_class == DataClass::Phi)
+            || (all_streams && self.snapshot.has_phi()?);
+        Ok(reads_phi.then(|| AuditedReads {
+            tables: tables.to_vec(),
+            all_streams,
+            subjects: prepared.subjects().to_vec(),
+            is_count: prepared.is_count(),
+        }))
+    }
+
     /// Records a statement that reads health data in the audit.
-    async fn record(
-        &self,
-        tables: &[TableRead],
-        subjects: &[String],
-        is_count: bool,
-    ) -> Result<(), Error> {
+    async fn record(&self, reads: &AuditedReads) -> Result<(), Error> {
+        let AuditedReads { ref tables, all_streams, ref subjects, is_count } = *reads;
         let streams: Vec<(&str, DataClass)> =
             tables.iter().map(|table| (table.name.as_str(), table.data_class)).collect();
         let QueryRequest { sql, params, .. } = &self.request;
         let TenantSnapshot { position, as_of, .. } = *self.snapshot;
-        let (is_past, newest_ns) = (as_of != AsOf::Now, self.snapshot.newest_event_ns(tables)?);
+        let is_past = as_of != AsOf::Now;
+        let newest_ns = match all_streams {
+            true => self.snapshot.newest_of_all_ns()?,
+            false => self.snapshot.newest_event_ns(tables)?,
+        };
         let access = StatementAccess {
             sql,
             params,
             streams: &streams,
+            all_streams,
             subjects,
             position,
             is_past,
@@ -144,8 +159,12 @@ impl Query {
     }
 }
 
-fn reads_phi(tables: &[TableRead]) -> bool {
-    tables.iter().any(|table| table.data_class == DataClass::Phi)
+/// A copy of what a statement reads, because a statement cannot be shared between threads.
+struct AuditedReads {
+    tables: Vec<TableRead>,
+    all_streams: bool,
+    subjects: Vec<String>,
+    is_count: bool,
 }
 
 /// The rows of a statement that has ended.
@@ -199,8 +218,10 @@ impl RunningQuery {
         let limits = query.queries.limits(query.caller.tenant_id(), left);
         let prepared = query.queries.statements.prepare(snapshot, sql, params, &limits)?;
         query.check_tables(&prepared)?;
-        if !query.is_recorded && reads_phi(prepared.tables()) {
-            block_on(query.record(prepared.tables(), prepared.subjects(), prepared.is_count()))?;
+        if !query.is_recorded
+            && let Some(reads) = query.audited_reads(&prepared)?
+        {
+            block_on(query.record(&reads))?;
         }
         if let Some(sender) = sender.take() {
             let _ = sender.send(Ok(prepared.columns().to_vec()));

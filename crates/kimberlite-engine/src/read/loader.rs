@@ -10,6 +10,7 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use super::buffers::BufferPool;
 use super::damage::Damage;
+use crate::sql::PartialReads;
 use crate::state::{CachedPage, Stream};
 
 /// Blocks with a smaller gap between them are read by one call: moving the bytes together is
@@ -24,11 +25,14 @@ pub(crate) struct BlockLoader {
     log: LogReader,
     buffers: Arc<BufferPool>,
     damage: Arc<Damage>,
+    pub(super) partial_reads: Arc<PartialReads>,
 }
 
 impl BlockLoader {
     pub(crate) fn new(log: LogReader) -> BlockLoader {
-        BlockLoader { damage: Arc::new(Damage::new(log.clone())), log, buffers: Arc::default() }
+        let damage = Arc::new(Damage::new(log.clone()));
+        let partial_reads = Arc::new(PartialReads::new(log.clone()));
+        BlockLoader { damage, partial_reads, log, buffers: Arc::default() }
     }
 
     /// The damage that was found so far.

@@ -13,7 +13,10 @@ use super::read_path::ReadPath;
 use crate::caller::Caller;
 use crate::clock::format_utc;
 use crate::permissions;
-use crate::sql::{AuditedStreams, EventTable, Snapshot, TableRead};
+use crate::sql::{
+    AuditedStreams, EventTable, NameRange, PartialReads, PositionedTable, Snapshot,
+    StreamDirectory, TableRead,
+};
 use crate::state::{AppliedState, CachedPage, Stream};
 use crate::sync::{Mutex, lock};
 
@@ -27,6 +30,7 @@ pub(crate) enum AsOf {
 }
 
 /// A tenant's streams at a position.
+#[derive(Clone)]
 pub(crate) struct TenantSnapshot {
     applied: Arc<AppliedState>,
     loader: BlockLoader,
@@ -60,10 +64,26 @@ impl TenantSnapshot {
         if stream.identity.created_at > self.position {
             return self.not_created_yet(stream).map_or(Ok(None), Err);
         }
+        Ok(Some(self.events_of(stream)?))
+    }
+
+    fn events_of(&self, stream: &Arc<Stream>) -> Result<Arc<StreamSnapshot>, Error> {
         let count = stream.end_at(self.loader.index(), self.position)?;
         let (stream, loader) = (stream.clone(), self.loader.clone());
         let (applied, cached_page) = (self.applied.clone(), Mutex::new(None));
-        Ok(Some(Arc::new(StreamSnapshot { stream, applied, loader, count, cached_page })))
+        Ok(Arc::new(StreamSnapshot { stream, applied, loader, count, cached_page }))
+    }
+
+    /// Whether any of its streams holds health data.
+    pub(crate) fn has_phi(&self) -> Result<bool, Error> {
+        let first_phi_at = self.applied.catalogue().live(self.tenant_id)?.first_phi_at;
+        Ok(first_phi_at.is_some_and(|at| at <= self.position))
+    }
+
+    /// An upper bound on the timestamps of its events in all streams.
+    pub(crate) fn newest_of_all_ns(&self) -> Result<u64, Error> {
+        let last_append = self.applied.catalogue().live(self.tenant_id)?.changes.last_position();
+        self.applied.timestamp_at(self.loader.index(), self.position.min(last_append))
     }
 
     /// The timestamp of the newest event that these tables have.
@@ -154,6 +174,56 @@ impl Snapshot for TenantSnapshot {
             all.iter().filter_map(|s| self.table(s).transpose()).collect::<Result<_, _>>()?;
         Ok(Some(AuditedStreams { tenant_id: self.tenant_id, streams }))
     }
+
+    fn directory(&self) -> Result<Option<Arc<dyn StreamDirectory>>, Error> {
+        permissions::check_streams(&self.applied.catalogue(), self.tenant_id, self.role)?;
+        Ok(Some(Arc::new(self.clone())))
+    }
+}
+
+impl StreamDirectory for TenantSnapshot {
+    fn stream_ids(&self) -> Result<Vec<u64>, Error> {
+        Ok(self.applied.catalogue().live(self.tenant_id)?.stream_ids())
+    }
+
+    fn visit_names(
+        &self,
+        names: &NameRange,
+        visit: &mut dyn FnMut(&str, u64),
+    ) -> Result<(), Error> {
+        let catalogue = self.applied.catalogue();
+        let streams = catalogue.live(self.tenant_id)?.names_from(&names.start);
+        for (_, stream) in streams.take_while(|(folded, _)| folded.as_bytes() < &names.end[..]) {
+            visit(&stream.identity.name, stream.identity.stream_id);
+        }
+        Ok(())
+    }
+
+    fn candidates(
+        &self,
+        stream_ids: &[u64],
+        filter: &AttributeFilter,
+        may_continue: &dyn Fn() -> bool,
+    ) -> Option<Vec<u64>> {
+        self.loader.index().candidate_streams(stream_ids, filter, self.position, may_continue)
+    }
+
+    fn estimate_events(&self, stream_ids: &[u64]) -> u64 {
+        let catalogue = self.applied.catalogue();
+        stream_ids.iter().filter_map(|id| catalogue.stream(*id)).map(|stream| stream.head().0).sum()
+    }
+
+    fn open(&self, stream_id: u64) -> Result<Option<Arc<dyn PositionedTable>>, Error> {
+        let stream = {
+            let catalogue = self.applied.catalogue();
+            catalogue.live(self.tenant_id)?;
+            catalogue.client_stream(self.tenant_id, stream_id)?.clone()
+        };
+        if stream.identity.created_at > self.position {
+            return Ok(None);
+        }
+        Ok(Some(self.events_of(&stream)?))
+    }
 }
 
 /// The first `count` events of a stream.
@@ -198,6 +268,10 @@ impl EventTable for StreamSnapshot {
         Ok((self.loader.load(&locations)?, locations.len()))
     }
 
+    fn partial_reads(&self) -> Option<Arc<PartialReads>> {
+        Some(self.loader.partial_reads.clone())
+    }
+
     fn principal(&self, number: u32) -> Option<Arc<str>> {
         self.applied.catalogue().principals.name(number).cloned()
     }
@@ -214,5 +288,18 @@ impl EventTable for StreamSnapshot {
             false => self.stream.candidates(index, filter, ids).map(Some),
             true => self.stream.candidates_back(index, filter, ids).map(Some),
         }
+    }
+}
+
+impl PositionedTable for StreamSnapshot {
+    fn count_at(&self, position: u64) -> Result<u64, Error> {
+        Ok(self.stream.end_at(self.loader.index(), position)?.min(self.count))
+    }
+
+    fn block_of(&self, id: u64) -> Result<BlockLocation, Error> {
+        let mut cached_page = lock(&self.cached_page);
+        let blocks = self.loader.find_blocks(&self.stream, &mut cached_page, id..self.count, 1)?;
+        let missing = || Error::new(ErrorCode::Internal, format!("event {id} has no block"));
+        blocks.first().copied().ok_or_else(missing)
     }
 }

@@ -9,6 +9,7 @@
 
 mod functions;
 mod json;
+mod partial_reads;
 mod released;
 mod resources;
 mod rewrite;
@@ -21,12 +22,14 @@ mod values;
 
 use rusqlite::ffi;
 
+pub(crate) use partial_reads::PartialReads;
 pub use released::*;
 pub use resources::limits::QueryLimits;
 pub(crate) use resources::shared_memory::QueryMemory;
 pub use resources::shared_memory::SharedMemory;
 pub use resources::temporary_space::TemporarySpace;
 pub use snapshot::{AuditedStreams, EventTable, Snapshot, TableRead};
+pub(crate) use snapshot::{NameRange, PositionedTable, StreamDirectory};
 pub(crate) use statement::cache::StatementCache;
 pub use statement::prepared::{PreparedStatement, prepare};
 
@@ -34,3 +37,5 @@ pub use statement::prepared::{PreparedStatement, prepare};
 const UTF8: u8 = ffi::SQLITE_UTF8 as u8;
 /// SQLite's name of the table with a tenant's streams.
 const STREAM_LIST: &str = "_streams";
+/// SQLite's name of the table with all of a tenant's events.
+const ALL_EVENTS: &str = "_events";

@@ -4,8 +4,10 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kimberlite_log::{AttributeFilter, Candidates};
+use kimberlite_log::{AttributeFilter, BlockLocation, Candidates};
 use kimberlite_wire::{DataClass, Error, StreamInfo};
+
+use super::partial_reads::PartialReads;
 
 /// One consistent view of a tenant's streams, which never changes.
 pub trait Snapshot: Send + Sync {
@@ -17,6 +19,12 @@ pub trait Snapshot: Send + Sync {
 
     /// The tenant's audit stream, if the caller may read it.
     fn audit(&self) -> Result<Option<Arc<dyn EventTable>>, Error>;
+
+    /// The source of the table `_events`, which only the engine's snapshots have.
+    #[doc(hidden)]
+    fn directory(&self) -> Result<Option<Arc<dyn StreamDirectory>>, Error> {
+        Ok(None)
+    }
 
     /// The streams that `_access` searches, if the caller may read the audit stream. The caller
     /// need not be allowed to read their events.
@@ -50,6 +58,12 @@ pub trait EventTable: Send + Sync {
     /// Returns the bytes, in ascending order in either case, and the number of blocks.
     fn load(&self, id: u64, max_bytes: usize, backwards: bool) -> Result<(Bytes, usize), Error>;
 
+    /// Reads parts of the blocks that a search returns.
+    #[doc(hidden)]
+    fn partial_reads(&self) -> Option<Arc<PartialReads>> {
+        None
+    }
+
     /// The principal that blocks without attributes name by this number, if there is one.
     fn principal(&self, _number: u32) -> Option<Arc<str>> {
         None
@@ -65,6 +79,46 @@ pub trait EventTable: Send + Sync {
     ) -> Result<Option<Candidates>, Error> {
         Ok(None)
     }
+}
+
+/// All of a tenant's streams except `_audit`. Lists can include streams that are newer than the
+/// snapshot.
+pub trait StreamDirectory: Send + Sync {
+    /// The ids of all streams, in order.
+    fn stream_ids(&self) -> Result<Vec<u64>, Error>;
+
+    /// Passes the name and id of each stream in a range to `visit`, which must not block.
+    fn visit_names(&self, names: &NameRange, visit: &mut dyn FnMut(&str, u64))
+    -> Result<(), Error>;
+
+    /// Those of the ascending ids whose events may pass a filter; `None` if that is unknown.
+    fn candidates(
+        &self,
+        stream_ids: &[u64],
+        filter: &AttributeFilter,
+        may_continue: &dyn Fn() -> bool,
+    ) -> Option<Vec<u64>>;
+
+    /// An upper bound on the number of events in these streams.
+    fn estimate_events(&self, stream_ids: &[u64]) -> u64;
+
+    /// The events of a stream; `None` if it is newer than the snapshot.
+    fn open(&self, stream_id: u64) -> Result<Option<Arc<dyn PositionedTable>>, Error>;
+}
+
+/// A half-open range of stream names whose ASCII letters are in lower case.
+pub struct NameRange {
+    pub(crate) start: String,
+    pub(crate) end: Vec<u8>,
+}
+
+/// A stream that also knows the log positions of its events.
+pub trait PositionedTable: EventTable {
+    /// How many of its events have at most this position.
+    fn count_at(&self, position: u64) -> Result<u64, Error>;
+
+    /// The block that contains an event.
+    fn block_of(&self, id: u64) -> Result<BlockLocation, Error>;
 }
 
 /// A stream that a statement reads.

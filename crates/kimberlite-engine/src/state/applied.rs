@@ -81,6 +81,19 @@ impl AppliedState {
         Ok(applied.min(position))
     }
 
+    /// The timestamp of the entry at an applied position.
+    pub(crate) fn timestamp_at(&self, index: &LogIndex, position: u64) -> Result<u64, Error> {
+        let (mut low, mut high) = (0, self.last_timestamp_ns());
+        while low < high {
+            let middle = low.midpoint(high);
+            match self.position_at(index, middle)? < position {
+                true => low = middle + 1,
+                false => high = middle,
+            }
+        }
+        Ok(low)
+    }
+
     /// The timestamp of the newest applied entry.
     pub(crate) fn last_timestamp_ns(&self) -> u64 {
         self.times().last_ns()

@@ -39,7 +39,9 @@ pub(crate) struct Tenant {
     pub(crate) created_at: u64,
     /// Where reads and administrative commands are recorded. It is not among the streams below.
     pub(crate) audit: Arc<Stream>,
-    by_name: HashMap<String, Arc<Stream>>,
+    /// The position at which its first PHI stream was created.
+    pub(crate) first_phi_at: Option<u64>,
+    by_name: BTreeMap<String, Arc<Stream>>,
     by_id: BTreeMap<u64, Arc<Stream>>,
     pub(crate) changes: Arc<StreamChanges>,
     pub(crate) readers: BTreeMap<String, NamedReader>,
@@ -49,6 +51,16 @@ impl Tenant {
     /// The stream with this name, whatever the case of its ASCII letters.
     pub(crate) fn by_name(&self, name: &str) -> Option<&Arc<Stream>> {
         self.by_name.get(&stream_names::fold(name))
+    }
+
+    /// Its streams with their folded names, in that order, starting at a folded name.
+    pub(crate) fn names_from(&self, from: &str) -> impl Iterator<Item = (&String, &Arc<Stream>)> {
+        self.by_name.range::<str, _>((std::ops::Bound::Included(from), std::ops::Bound::Unbounded))
+    }
+
+    /// The ids of its streams, in order.
+    pub(crate) fn stream_ids(&self) -> Vec<u64> {
+        self.by_id.keys().copied().collect()
     }
 
     /// How many streams it has, without its audit stream.
@@ -164,7 +176,8 @@ impl Catalogue {
         let tenant = Tenant {
             created_at: position,
             audit: audit.clone(),
-            by_name: HashMap::new(),
+            first_phi_at: None,
+            by_name: BTreeMap::new(),
             by_id: BTreeMap::new(),
             changes: Arc::default(),
             readers: BTreeMap::new(),
@@ -209,6 +222,10 @@ impl Catalogue {
         };
         tenant.by_name.insert(stream_names::fold(&stream.identity.name), stream.clone());
         tenant.by_id.insert(stream_id, stream.clone());
+        if stream.identity.data_class == DataClass::Phi {
+            let at = stream.identity.created_at;
+            tenant.first_phi_at = Some(tenant.first_phi_at.map_or(at, |first| first.min(at)));
+        }
         if let last_index @ 1.. = stream.last_index() {
             tenant.changes.note(stream, 0, last_index);
         }

@@ -66,15 +66,15 @@ const OTHERS: [&str; 5] = [
     "SELECT data ->> '$.n' AS n, count(*) FROM visits WHERE subject = $s @scan GROUP BY n",
 ];
 
-struct Random(u64);
+pub struct Random(pub u64);
 
 impl Random {
-    fn below(&mut self, end: usize) -> usize {
+    pub fn below(&mut self, end: usize) -> usize {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         (self.0 >> 33) as usize % end
     }
 
-    fn of<'a>(&mut self, values: &[&'a str]) -> &'a str {
+    pub fn of<'a>(&mut self, values: &[&'a str]) -> &'a str {
         values[self.below(values.len())]
     }
 
@@ -100,11 +100,11 @@ impl Random {
     }
 }
 
-fn on(disk: &FaultyDisk, segment_bytes: u64) -> EngineOptions {
+pub fn on(disk: &FaultyDisk, segment_bytes: u64) -> EngineOptions {
     EngineOptions { storage: Storage::Disk(Arc::new(disk.clone())), segment_bytes, ..small() }
 }
 
-fn append(ours: &Client, stream: u64, events: &[NewEvent]) {
+pub fn append(ours: &Client, stream: u64, events: &[NewEvent]) {
     ours.append_with(stream, ANY, &EventBatch::from_events(events).unwrap(), NO_KEY).unwrap();
 }
 
@@ -114,7 +114,7 @@ fn ids(ours: &Client, condition: &str) -> Result<Vec<i64>, Error> {
     Ok(rows.iter().map(id).collect())
 }
 
-fn footers(disk: &FaultyDisk) -> Vec<String> {
+pub fn footers(disk: &FaultyDisk) -> Vec<String> {
     let mut names = disk.list().unwrap();
     names.retain(|name| name.starts_with("footer-"));
     names.sort();
@@ -131,7 +131,7 @@ fn replace(disk: &FaultyDisk, name: &str, bytes: &[u8]) {
 }
 
 /// Makes a footer of at most 64 streams one whose writer knew no attribute lists.
-fn remove_list(disk: &FaultyDisk, name: &str) {
+pub fn remove_list(disk: &FaultyDisk, name: &str) {
     let mut bytes = disk.content(name).unwrap();
     let number = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().unwrap()) as usize;
     let (root_len, streams) = (number(12), number(112)..number(112) + 80 * number(104));
@@ -147,7 +147,7 @@ fn remove_list(disk: &FaultyDisk, name: &str) {
 }
 
 /// Damages the event with this data.
-fn damage(disk: &FaultyDisk, data: &str) {
+pub fn damage(disk: &FaultyDisk, data: &str) {
     let is_damaged = disk.list().unwrap().iter().any(|name| {
         let content = disk.content(name).unwrap();
         let at = content.windows(data.len()).position(|window| window == data.as_bytes());

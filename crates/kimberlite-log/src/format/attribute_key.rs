@@ -45,6 +45,11 @@ fn as_number(value: &[u8]) -> Option<f64> {
 /// if its attributes cannot be read.
 pub(crate) fn keys_of_block(bytes: &[u8], mut take: impl FnMut(u32)) -> Option<()> {
     let (block, _) = BlockView::parse(bytes).ok()??;
+    hashes_of_block(&block, |hash| take(key_in(block.header.stream_id, hash)))
+}
+
+/// Like [`keys_of_block`], for the hashes, which are the same in every stream.
+pub(crate) fn hashes_of_block(block: &BlockView<'_>, mut take: impl FnMut(u32)) -> Option<()> {
     for attribute in [Attribute::Type, Attribute::Subject] {
         let Some(mut values) = block.attributes().column(attribute) else { continue };
         // A repeated type is the same bytes of the block, so its address spares hashing it again.
@@ -52,7 +57,7 @@ pub(crate) fn keys_of_block(bytes: &[u8], mut take: impl FnMut(u32)) -> Option<(
         for value in values.by_ref().filter(|value| !value.is_empty()) {
             let address = value.as_ptr().addr();
             if std::mem::replace(&mut seen[address % 32], address) != address {
-                take(key_in(block.header.stream_id, hash_value(attribute, value)));
+                take(hash_value(attribute, value));
             }
         }
         values.is_complete().then_some(())?;

@@ -165,13 +165,29 @@ pub(crate) fn decode_directory(bytes: &[u8], mut at: u64) -> Option<Vec<PostingP
     Some(pages)
 }
 
+/// Takes the two varints of a posting. The length of the first is unpredictable, so the common
+/// case of up to four bytes, followed by a single one, does not branch on it.
+#[inline(always)]
+fn take_steps(bytes: &mut &[u8]) -> Option<(u32, u32)> {
+    if let Some(word) = bytes.first_chunk().map(|word| u64::from_le_bytes(*word))
+        && let bits @ ..=32 = (!word & 0x8080_8080).trailing_zeros() + 1
+        && let step @ ..0x80 = (word >> bits) as u8
+    {
+        let first = (word & ((1 << bits) - 1)) as u32;
+        let group = |number: u32| (first >> number) & (0x7f << (7 * number));
+        *bytes = &bytes[bits as usize / 8 + 1..];
+        return Some((group(0) | group(1) | group(2) | group(3), u32::from(step)));
+    }
+    let key_step = u32::try_from(take_varint(bytes)?).ok()?;
+    Some((key_step, u32::try_from(take_varint(bytes)?).ok()?))
+}
+
 /// Decodes a page; `None` if the bytes are not one.
 pub(crate) fn decode_postings(mut bytes: &[u8]) -> Option<Vec<Posting>> {
     let mut postings = Vec::with_capacity(POSTINGS_PER_PAGE.min(bytes.len() / 2));
     let (mut key, mut number) = (0u32, 0u32);
     while !bytes.is_empty() {
-        let key_step = u32::try_from(take_varint(&mut bytes)?).ok()?;
-        let step = u32::try_from(take_varint(&mut bytes)?).ok()?;
+        let (key_step, step) = take_steps(&mut bytes)?;
         key = key.checked_add(key_step)?;
         number = if key_step == 0 { number.checked_add(step)? } else { step };
         postings.push(posting(key, number));
@@ -186,7 +202,7 @@ mod tests {
     /// Postings survive a round trip through several pages, without their repetitions.
     #[test]
     fn postings_survive_a_round_trip() {
-        let keys = [0, 1, 70_000, u32::MAX];
+        let keys = [0, 1, 300, 70_000, 200_000_000, u32::MAX];
         let numbers = || (0..POSTINGS_PER_PAGE as u32 - 2).map(|n| n * 3).chain([u32::MAX]);
         let all: Vec<Posting> =
             keys.iter().flat_map(|key| numbers().map(|number| posting(*key, number))).collect();
@@ -201,7 +217,7 @@ mod tests {
             assert_eq!(postings.as_ref().map(|postings| postings[0]), Some(page.first));
             decoded.extend(postings.unwrap_or_default());
         }
-        assert_eq!((pages.len(), decoded), (4, all));
+        assert_eq!((pages.len(), decoded), (6, all));
         assert_eq!(ListWriter::new(&mut bytes).finish(), None);
     }
 }

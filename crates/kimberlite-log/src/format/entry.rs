@@ -306,6 +306,14 @@ impl<'a> EntryView<'a> {
     /// Parses the entry at the start of `bytes`; also returns its length with padding. Every byte
     /// is covered by a checksum or must be zero.
     pub(crate) fn parse(bytes: &'a [u8]) -> Result<(EntryView<'a>, usize), EntryError> {
+        EntryView::parse_visiting(bytes, |_| {})
+    }
+
+    /// Like [`EntryView::parse`], and passes each validated block to `visit`.
+    pub(crate) fn parse_visiting(
+        bytes: &'a [u8],
+        visit: impl FnMut(&BlockView<'_>),
+    ) -> Result<(EntryView<'a>, usize), EntryError> {
         let header = EntryHeader::decode(bytes)?;
         if u32_at(bytes, 68) != 0 {
             return Err(EntryError::Unsupported(
@@ -336,16 +344,23 @@ impl<'a> EntryView<'a> {
         if padding.iter().any(|byte| *byte != 0) {
             return Err(EntryError::Damaged("the padding after an entry is not zero"));
         }
-        check_blocks(blocks, header.block_count)?;
+        check_blocks(blocks, header.block_count, visit)?;
         Ok((EntryView { header, bytes: entry }, padded_len))
     }
 }
 
 /// Checks that `blocks` consists of exactly `count` complete blocks.
-fn check_blocks(mut blocks: &[u8], count: u32) -> Result<(), EntryError> {
+fn check_blocks(
+    mut blocks: &[u8],
+    count: u32,
+    mut visit: impl FnMut(&BlockView<'_>),
+) -> Result<(), EntryError> {
     for _ in 0..count {
         match BlockView::parse(blocks) {
-            Ok(Some((_, block_len))) => blocks = &blocks[block_len..],
+            Ok(Some((block, block_len))) => {
+                visit(&block);
+                blocks = &blocks[block_len..];
+            }
             Ok(None) => return Err(EntryError::Damaged("a block is longer than its entry")),
             Err(e) if is_intact_block(blocks) => {
                 return Err(EntryError::Unsupported(e.to_string()));

@@ -31,6 +31,17 @@ impl AttributeFilter {
         self.types.is_empty() && self.subjects.is_empty()
     }
 
+    /// The hash under which a subject is indexed. Values that SQL can consider equal, under any
+    /// collation or affinity, have the same hash.
+    pub fn hash_subject(subject: &[u8]) -> u32 {
+        hash_value(Attribute::Subject, subject)
+    }
+
+    /// The hashes of the more selective attribute. Every matching event has one of them.
+    pub(super) fn selective_hashes(&self) -> &[u32] {
+        if self.subjects.is_empty() { &self.types } else { &self.subjects }
+    }
+
     /// Those of `numbers` that are listed for a wanted subject and for a wanted type, in order.
     /// `listed` adds the numbers that a key has within a range.
     pub(super) fn select<E>(

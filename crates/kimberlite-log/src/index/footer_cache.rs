@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use super::stream_lists::{ListCoverage, TailList};
 use super::window_list::WindowList;
 use crate::format::attribute_list::{ListRef, Posting, PostingPageRef};
 use crate::format::block_location::BlockLocation;
@@ -30,6 +31,10 @@ pub(super) enum FooterPart {
     Postings(u64, u32),
     /// The list of a window in a segment without a footer, by the position of its first block.
     Window(u32),
+    /// Which streams the attribute list covers.
+    Coverage,
+    /// The list of all streams in part of a segment without a footer, by its first position.
+    Tail(u64),
 }
 
 /// A decoded part.
@@ -43,6 +48,8 @@ pub(super) enum CachedPart {
     PostingPages(Arc<Vec<PostingPageRef>>),
     Postings(Arc<Vec<Posting>>),
     Window(Arc<WindowList>),
+    Coverage(Arc<ListCoverage>),
+    Tail(Arc<TailList>),
 }
 
 impl CachedPart {
@@ -62,6 +69,8 @@ impl CachedPart {
                 CachedPart::PostingPages(pages) => pages.len() * size_of::<PostingPageRef>(),
                 CachedPart::Postings(postings) => postings.capacity() * size_of::<Posting>(),
                 CachedPart::Window(list) => list.bytes(),
+                CachedPart::Coverage(coverage) => coverage.unlisted.capacity() * size_of::<u64>(),
+                CachedPart::Tail(list) => list.postings.capacity() * size_of::<Posting>(),
             }
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::footer_cache::{CachedPart, FooterPart};
 use super::footer_reader::{DamagedFooter, FooterReader};
 use super::segment_index::{SegmentIndex, lock};
+use super::stream_lists::ListCoverage;
 use crate::format::attribute_list::{ListRef, Posting, PostingPageRef};
 use crate::format::block_location::BlockLocation;
 use crate::format::footer::{FooterId, FooterRoot, PageRef, StreamSummary};
@@ -108,6 +109,12 @@ impl SegmentIndex {
     ) -> FooterResult<Arc<Vec<BlockLocation>>> {
         let part = FooterPart::Blocks(page.at);
         cached!(self, footer, part, Blocks, |reader| reader.blocks(footer.number, page))
+    }
+
+    pub(super) fn coverage(&self, footer: FooterId) -> FooterResult<Arc<ListCoverage>> {
+        let root = self.root(footer)?;
+        let part = FooterPart::Coverage;
+        cached!(self, footer, part, Coverage, |reader| ListCoverage::read(reader, &root))
     }
 
     pub(super) fn posting_pages(

@@ -19,6 +19,8 @@ mod rebuild;
 pub(crate) mod segment_index;
 pub(crate) mod segment_indexer;
 pub(crate) mod state_machine;
+mod stream_lists;
+mod stream_search;
 pub(crate) mod window_list;
 mod window_search;
 
@@ -130,6 +132,20 @@ impl LogIndex {
             return Ok(None);
         }
         AttributeSearch { index: &self.segments, stream_id, filter, offsets, backwards }.run()
+    }
+
+    /// Those of `stream_ids`, which ascend, that may have an event which passes a filter, in any
+    /// segment up to a committed position. `None` if each stream has to be searched instead, for
+    /// example because of corruption. The search ends early once `may_continue` returns false.
+    pub fn candidate_streams(
+        &self,
+        stream_ids: &[u64],
+        filter: &AttributeFilter,
+        position: u64,
+        may_continue: &dyn Fn() -> bool,
+    ) -> Option<Vec<u64>> {
+        let hashes = filter.selective_hashes();
+        stream_search::search_streams(&self.segments, stream_ids, hashes, position, may_continue)
     }
 
     /// The candidates in a [window](BlockLocation::window) of a segment without a footer, as far as

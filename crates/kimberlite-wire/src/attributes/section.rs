@@ -5,6 +5,7 @@
 //! - `2 × n + 1`: the same as value n of the column, of the first 64 that were written out.
 
 use std::fmt;
+use std::ops::Range;
 
 use super::origin::Origin;
 use super::value::check_value;
@@ -123,6 +124,16 @@ impl<'a> AttributeSection<'a> {
         })
     }
 
+    /// The byte range of each column. A column on its own is also a valid section.
+    pub fn column_ranges(&self) -> impl Iterator<Item = (Attribute, Range<usize>)> + use<'a> {
+        let mut end = 0;
+        self.fields().filter_map(move |(number, field)| {
+            let start = end;
+            end += FIELD_HEADER_BYTES + field.len();
+            Some((Attribute::from_number(number)?, start..end))
+        })
+    }
+
     /// One column; `None` if no event has this attribute.
     pub fn column(&self, attribute: Attribute) -> Option<AttributeValues<'a>> {
         self.columns().find(|(found, _)| *found == attribute).map(|(_, values)| values)
@@ -201,7 +212,7 @@ impl AttributeValues<'_> {
 impl<'a> Iterator for AttributeValues<'a> {
     type Item = &'a [u8];
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<&'a [u8]> {
         let left = self.left.checked_sub(1)?;
         let low = |byte: &u8| usize::from(byte & 0x7f);

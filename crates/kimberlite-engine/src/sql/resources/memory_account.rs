@@ -124,6 +124,19 @@ impl MemoryAccount {
         fits
     }
 
+    /// Adds bytes that the query can do without, if it then uses at most a third of its limit. A
+    /// rejection does not fail the query.
+    pub(crate) fn charge_optional(&self, bytes: usize) -> bool {
+        let wanted = self.used_bytes().saturating_add(bytes as u64);
+        let refused_by = self.refused_by();
+        let fits = wanted <= self.limit_bytes() / 3 && self.take_shared(wanted.cast_signed());
+        match fits {
+            true => self.change(bytes as i64),
+            false => self.source().refused_by = refused_by,
+        }
+        fits
+    }
+
     /// Subtracts bytes that were charged.
     pub(crate) fn release(&self, bytes: usize) {
         self.change(-i64::try_from(bytes).unwrap_or(i64::MAX));

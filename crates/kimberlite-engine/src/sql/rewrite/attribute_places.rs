@@ -68,11 +68,11 @@ pub(super) fn find_places(sql: &str) -> Vec<Place> {
     let statement = StatementTokens::new(sql, &[]);
     let is_natural = (0..statement.tokens.len()).any(|at| statement.is_word(at, "NATURAL"));
     let (mut scope, mut outer) = (Scope::default(), Vec::new());
-    let mut is_contested = [false; ATTRIBUTE_NAMES.len()];
+    let mut is_contested = [statement.lists_events; ATTRIBUTE_NAMES.len()];
     // Comparisons are rewritten by name, so a time needs another one than a subquery's own column.
     let is_time = |name: &str| name == Attribute::Time.column() || name.ends_with("_ns");
-    let mut can_be_renamed =
-        ATTRIBUTE_NAMES.map(|name| statement.reads_tables_only || !is_time(name));
+    let mut can_be_renamed = ATTRIBUTE_NAMES
+        .map(|name| !statement.lists_events && (statement.reads_tables_only || !is_time(name)));
     let (mut found, mut selects) = (Vec::new(), Selects::default());
     for at in 0..statement.tokens.len() {
         selects.note(&statement, at, scope.position(), scope.begins_table(&statement, at));

@@ -82,7 +82,8 @@ impl Selects {
         if is_table {
             let is_json = TABLES.contains(&name.as_str());
             let is_other = self.defined.contains(&name)
-                || [STREAM_LIST, "_access", "select", "values", "with"].contains(&name.as_str());
+                || [STREAM_LIST, "_access", "_events", "select", "values", "with"]
+                    .contains(&name.as_str());
             select.reads_json |= is_json;
             select.reads_other |= is_other;
             select.reads_audit |= is_audit(&name);

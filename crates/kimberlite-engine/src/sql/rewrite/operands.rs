@@ -171,6 +171,8 @@ pub(crate) struct StatementTokens<'a> {
     pub(crate) reads_tables_only: bool,
     /// Whether it names the list of streams.
     lists_streams: bool,
+    /// Whether it reads `_events`, whose attributes have no prefix.
+    pub(super) lists_events: bool,
 }
 
 const NONE: usize = usize::MAX;
@@ -192,6 +194,7 @@ impl<'a> StatementTokens<'a> {
             selects: 0,
             reads_tables_only: true,
             lists_streams: false,
+            lists_events: false,
         };
         statement.find_tables();
         statement.pair();
@@ -245,6 +248,7 @@ impl<'a> StatementTokens<'a> {
             }
             self.reads_tables_only &= !self.is_word(at, "WITH");
             self.lists_streams |= self.is_name(at, &[STREAM_LIST]);
+            self.lists_events |= self.is_name(at, &[crate::sql::ALL_EVENTS]);
         }
     }
 
@@ -626,6 +630,10 @@ impl<'a> StatementTokens<'a> {
         let is_it = |renamed: &&(Cow<'_, str>, OperandKind)| renamed.0.eq_ignore_ascii_case(&name);
         match self.renamed.iter().rfind(is_it) {
             Some((_, side)) => *side,
+            None if self.lists_events && column(&name) == OperandKind::Name => {
+                let is_position = name.eq_ignore_ascii_case("position");
+                column(&if is_position { "id".into() } else { format!("{ATTRIBUTE_PREFIX}{name}") })
+            }
             None => column(&name),
         }
     }

@@ -6,30 +6,49 @@ use std::sync::{Mutex, PoisonError};
 /// The event that a query reads at the moment, if any.
 #[derive(Default)]
 pub(crate) struct CurrentEvent {
-    /// The names of the streams that the statement reads.
-    streams: Mutex<Vec<String>>,
+    /// The streams that the query reads.
+    streams: Mutex<Vec<NumberedStream>>,
     /// The number of the stream, from 1; 0 while no event is read.
     stream: AtomicUsize,
     id: AtomicU64,
     has_read: AtomicBool,
 }
 
+struct NumberedStream {
+    name: String,
+    /// Whether several readers may use the number.
+    is_shared: bool,
+}
+
 impl CurrentEvent {
     /// Forgets what the last query read.
     pub(super) fn reset(&self) {
         self.clear();
+        self.streams.lock().unwrap_or_else(PoisonError::into_inner).clear();
         self.has_read.store(false, Ordering::Relaxed);
     }
 
     /// The number of a stream, for [`CurrentEvent::set`].
     pub(crate) fn stream_number(&self, name: &str) -> usize {
         let mut streams = self.streams.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = streams.iter().position(|known| known == name);
+        let known = streams.iter().position(|known| known.is_shared && known.name == name);
         let at = known.unwrap_or_else(|| {
-            streams.push(name.to_string());
+            streams.push(NumberedStream { name: name.to_string(), is_shared: true });
             streams.len() - 1
         });
         at + 1
+    }
+
+    /// The number for a reader that moves on from `stream`. Such a reader reuses one number, so
+    /// that the list does not grow with the number of streams.
+    pub(crate) fn next_stream_number(&self, stream: usize, name: &str) -> usize {
+        let mut streams = self.streams.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(own) = streams.get_mut(stream - 1).filter(|known| !known.is_shared) {
+            name.clone_into(&mut own.name);
+            return stream;
+        }
+        streams.push(NumberedStream { name: name.to_string(), is_shared: false });
+        streams.len()
     }
 
     /// Notes which event is read now.
@@ -55,6 +74,6 @@ impl CurrentEvent {
         let at = self.stream.load(Ordering::Relaxed).checked_sub(1)?;
         let streams = self.streams.lock().unwrap_or_else(PoisonError::into_inner);
         let id = self.id.load(Ordering::Relaxed);
-        Some(format!("the event at offset {id} of the stream {:?}", streams.get(at)?))
+        Some(format!("the event at offset {id} of the stream {:?}", streams.get(at)?.name))
     }
 }

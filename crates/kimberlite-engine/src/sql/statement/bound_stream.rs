@@ -7,7 +7,7 @@ use bytes::Bytes;
 use kimberlite_log::{AttributeFilter, Candidates};
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
-use crate::sql::{EventTable, Snapshot, TableRead};
+use crate::sql::{EventTable, PartialReads, Snapshot, TableRead};
 use crate::state::stream_names::is_audit;
 
 /// A plan remains good while a stream has grown or shrunk by at most this power of two.
@@ -95,6 +95,10 @@ impl EventTable for BoundStream {
 
     fn load(&self, id: u64, max_bytes: usize, backwards: bool) -> Result<(Bytes, usize), Error> {
         self.table()?.load(id, max_bytes, backwards)
+    }
+
+    fn partial_reads(&self) -> Option<Arc<PartialReads>> {
+        self.table().ok()?.partial_reads()
     }
 
     fn principal(&self, number: u32) -> Option<Arc<str>> {

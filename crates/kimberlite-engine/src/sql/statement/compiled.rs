@@ -14,9 +14,9 @@ use super::count::recognize_count;
 use super::sqlite_statement::SqliteStatement;
 use crate::sql::rewrite::{AttributeNames, confining_subjects, time_form};
 use crate::sql::running::{QueryScope, QueryState};
-use crate::sql::tables::{ATTRIBUTE_PREFIX, KeyBounds, has_row_in_list};
+use crate::sql::tables::{KeyBounds, has_row_in_list};
 use crate::sql::values::TimeForm;
-use crate::sql::{EventTable, QueryLimits, Snapshot, TableRead};
+use crate::sql::{ALL_EVENTS, EventTable, QueryLimits, Snapshot, TableRead};
 
 /// A statement is not cached if its connection holds more than this after a query.
 const MAX_IDLE_BYTES: u64 = 512 << 10;
@@ -39,6 +39,8 @@ pub(super) struct CompiledStatement {
     pub(super) columns: Vec<Column>,
     /// Every stream that it reads, each once.
     pub(super) tables: Vec<TableRead>,
+    /// Whether it reads `_events`.
+    pub(super) reads_all_streams: bool,
     /// Unless empty, it sees only events about these subjects.
     pub(super) subjects: Vec<String>,
     streams: Vec<Arc<BoundStream>>,
@@ -74,13 +76,16 @@ impl CompiledStatement {
             .find_attributes(&mut names)
             .and_then(|()| {
                 let text = names.text();
-                state.set_may_search(text.contains(ATTRIBUTE_PREFIX) && !has_row_in_list(&text));
+                state.set_may_search(!has_row_in_list(&text));
                 compiler.compile_statement(&text, params)
             })
             .map_err(|error| names.original_error(error))?;
         columns.iter_mut().for_each(|column| names.restore(&mut column.name));
         let streams = compiler.streams;
-        let is_audited = matches!(&streams[..], [only] if only.data_class() == DataClass::Phi);
+        let reads_all_streams =
+            compiler.registered.iter().any(|name| name.eq_ignore_ascii_case(ALL_EVENTS));
+        let is_audited = !reads_all_streams
+            && matches!(&streams[..], [only] if only.data_class() == DataClass::Phi);
         let subjects = is_audited.then(|| confining_subjects(&names.text(), params));
         let is_count = streams.len() == 1
             && compiler.registered.len() == 1
@@ -92,6 +97,7 @@ impl CompiledStatement {
             has_text_param: params.iter().any(|value| matches!(value, Value::String(_))),
             columns,
             tables: tables_of(&streams),
+            reads_all_streams,
             subjects: subjects.unwrap_or_default(),
             streams,
             is_count,
@@ -146,7 +152,7 @@ impl CompiledStatement {
         let scope = QueryScope::enter(&self.state);
         let steps = self.statement.reset();
         drop(scope);
-        self.is_short = steps < SHORT_STEPS / 2 && elapsed < SHORT_TIME;
+        self.is_short = !self.reads_all_streams && steps < SHORT_STEPS / 2 && elapsed < SHORT_TIME;
         self.streams.iter().for_each(|stream| stream.release());
         self.state.end();
         self.state.account.used_bytes() <= MAX_IDLE_BYTES

@@ -12,11 +12,13 @@ use super::bound_stream::BoundStream;
 use super::connection::{COMPILE_STEPS, SqliteConnection, SqliteFailure};
 use super::errors;
 use super::sqlite_statement::SqliteStatement;
-use crate::sql::STREAM_LIST;
 use crate::sql::rewrite::{AttributeNames, rewrite};
 use crate::sql::running::QueryState;
-use crate::sql::tables::{ACCESS_TABLE, AccessTable, AuditTable, StreamListTable, StreamTable};
+use crate::sql::tables::{
+    ACCESS_TABLE, AccessTable, AllEventsTable, AuditTable, StreamListTable, StreamTable,
+};
 use crate::sql::tokens::{TokenKind, find_name, tokens};
+use crate::sql::{ALL_EVENTS, STREAM_LIST};
 use crate::state::stream_names::{AUDIT_STREAM, is_audit};
 
 /// How many tables one statement may name.
@@ -166,6 +168,10 @@ impl<'a> Compiler<'a> {
         }
         if name.eq_ignore_ascii_case(ACCESS_TABLE) {
             self.connection.register(name, AccessTable::new(Arc::clone(self.state))?)?;
+            return Ok(true);
+        }
+        if name.eq_ignore_ascii_case(ALL_EVENTS) && self.state.snapshot()?.directory()?.is_some() {
+            self.connection.register(name, AllEventsTable::new(Arc::clone(self.state)))?;
             return Ok(true);
         }
         let Some(table) = BoundStream::find(&*self.state.snapshot()?, name)? else {

@@ -79,6 +79,12 @@ impl PreparedStatement {
         &self.compiled.tables
     }
 
+    /// Whether the statement reads `_events`, and so can see streams that
+    /// [`PreparedStatement::tables`] does not list.
+    pub fn reads_all_streams(&self) -> bool {
+        self.compiled.reads_all_streams
+    }
+
     /// Unless empty, the statement sees only health data about these subjects.
     pub(crate) fn subjects(&self) -> &[String] {
         &self.compiled.subjects

@@ -5,13 +5,15 @@
 
 use std::iter::Peekable;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kimberlite_log::{AttributeFilter, BlockLocation};
+use kimberlite_log::BlockLocation;
 use kimberlite_wire::{Error, ErrorCode};
 
-use crate::sql::EventTable;
-use crate::sql::running::QueryState;
+use super::block_reader::{BlockReader, READ_COST};
+use super::wanted::EventMatcher;
+use crate::sql::PartialReads;
 use crate::sql::tokens::{TokenKind, tokens};
 
 /// With a smaller gap between two candidates, reading its blocks is cheaper than another read.
@@ -19,62 +21,78 @@ const MAX_GAP_BYTES: u64 = 2 << 10;
 /// How long a short run may search for its next rows.
 const SHORT_SEARCH: Duration = Duration::from_millis(1);
 
-/// Consecutive events to scan.
-pub(super) struct IdRun {
-    pub(super) ids: Range<u64>,
-    /// About the length of their blocks.
-    pub(super) bytes: usize,
-}
-
 /// A search that is under way.
 pub(super) struct AttributeScan {
-    filter: AttributeFilter,
+    matcher: Arc<EventMatcher>,
     backwards: bool,
     /// The ids that the index was asked about last, and the blocks that are left of its answer.
     asked: Range<u64>,
     blocks: Peekable<std::vec::IntoIter<BlockLocation>>,
     rest: Range<u64>,
+    /// Events of candidate blocks whose subjects have not been compared yet.
+    candidates: Range<u64>,
 }
 
 impl AttributeScan {
-    pub(super) fn new(filter: AttributeFilter, ids: Range<u64>, backwards: bool) -> AttributeScan {
+    pub(super) fn new(
+        matcher: Arc<EventMatcher>,
+        ids: Range<u64>,
+        backwards: bool,
+    ) -> AttributeScan {
         let blocks = Vec::new().into_iter().peekable();
-        AttributeScan { filter, backwards, asked: 0..0, blocks, rest: ids }
+        // A long list costs more to look up in each of many short streams than they cost to read.
+        let is_short = matcher.values > 16 * (ids.end - ids.start);
+        let (rest, candidates) = if is_short { (0..0, ids) } else { (ids, 0..0) };
+        AttributeScan { matcher, backwards, asked: 0..0, blocks, rest, candidates }
     }
 
-    /// The next events in the direction of the scan; `None` at its end.
+    /// The next consecutive events in the direction of the scan; `None` at its end.
     pub(super) fn next_run(
         &mut self,
-        table: &dyn EventTable,
-        state: &QueryState,
+        reader: &mut BlockReader,
         may_continue: &dyn Fn() -> bool,
-    ) -> Result<Option<IdRun>, Error> {
-        let short_until = state.is_short().then(|| Instant::now() + SHORT_SEARCH);
+    ) -> Result<Option<Range<u64>>, Error> {
+        let short_until = reader.state().is_short().then(|| Instant::now() + SHORT_SEARCH);
         loop {
-            if let Some(first) = self.blocks.next() {
-                return Ok(Some(self.run_from(first)));
-            }
-            if self.rest.is_empty() {
+            if !self.candidates.is_empty() {
+                let run = match &self.matcher.subjects {
+                    Some(wanted) => reader.take_matches(&mut self.candidates, wanted)?,
+                    None => std::mem::take(&mut self.candidates),
+                };
+                if !run.is_empty() {
+                    return Ok(Some(run));
+                }
+            } else if let Some(first) = self.blocks.next() {
+                self.take_blocks(first, reader)?;
+                continue;
+            } else if self.rest.is_empty() {
                 return Ok(None);
+            } else {
+                self.ask_index(reader)?;
             }
             // SQLite counts no steps meanwhile, so it would never check.
-            if !may_continue() || short_until.is_some_and(|until| Instant::now() > until) {
-                return Err(Error::new(ErrorCode::Cancelled, "the query was cancelled"));
-            }
-            self.asked = std::mem::take(&mut self.rest);
-            match table.candidates(&self.filter, self.asked.clone(), self.backwards)? {
-                Some(found) => {
-                    (self.blocks, self.rest) = (found.blocks.into_iter().peekable(), found.rest)
-                }
-                None => return Ok(Some(IdRun { ids: self.asked.clone(), bytes: usize::MAX })),
-            }
+            check(may_continue() && short_until.is_none_or(|until| Instant::now() <= until))?;
         }
     }
 
-    /// The events of a block and of the candidates close behind it.
-    fn run_from(&mut self, first: BlockLocation) -> IdRun {
+    fn ask_index(&mut self, reader: &mut BlockReader) -> Result<(), Error> {
+        self.asked = std::mem::take(&mut self.rest);
+        reader.effort.cost += READ_COST;
+        match reader.table().candidates(&self.matcher.filter, self.asked.clone(), self.backwards)? {
+            Some(found) => {
+                (self.blocks, self.rest) = (found.blocks.into_iter().peekable(), found.rest);
+            }
+            None => self.candidates = self.asked.clone(),
+        }
+        Ok(())
+    }
+
+    /// Continues with a block and, unless it is read in part, the candidates close to it.
+    fn take_blocks(&mut self, first: BlockLocation, reader: &mut BlockReader) -> Result<(), Error> {
         let (mut low, mut high) = (first, first);
-        if self.backwards {
+        if self.matcher.subjects.is_some() && PartialReads::suits(&first) {
+            reader.open_in_part(&first)?;
+        } else if self.backwards {
             while let Some(block) = self.blocks.next_if(|block| are_close(block, &low)) {
                 low = block;
             }
@@ -83,8 +101,18 @@ impl AttributeScan {
                 high = block;
             }
         }
-        let ids = low.first_offset.max(self.asked.start)..high.end_offset().min(self.asked.end);
-        IdRun { ids, bytes: (high.start - low.start) as usize + high.len() }
+        self.candidates =
+            low.first_offset.max(self.asked.start)..high.end_offset().min(self.asked.end);
+        reader.expect_bytes((high.start - low.start) as usize + high.len());
+        Ok(())
+    }
+}
+
+/// Stops a query that may not continue. A timeout that was noted before takes precedence.
+pub(super) fn check(may_continue: bool) -> Result<(), Error> {
+    match may_continue {
+        true => Ok(()),
+        false => Err(Error::new(ErrorCode::Cancelled, "the query was cancelled")),
     }
 }
 

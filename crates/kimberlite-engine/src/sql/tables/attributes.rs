@@ -5,9 +5,11 @@ use std::ops::Range;
 use kimberlite_wire::Attribute;
 use kimberlite_wire::attributes::AttributeSection;
 
-/// Where the value of each event is among the bytes of its block's attributes.
+use super::wanted::SubjectMatcher;
+
+/// Where the value of each event of a block is in the reader's buffer.
+#[derive(Default)]
 pub(super) struct DecodedColumn {
-    pub(super) attribute: Attribute,
     /// The first id of the block that was decoded last.
     pub(super) block: Option<u64>,
     /// Empty if no event of the block has the attribute.
@@ -15,22 +17,27 @@ pub(super) struct DecodedColumn {
 }
 
 impl DecodedColumn {
-    pub(super) fn new(attribute: Attribute) -> DecodedColumn {
-        DecodedColumn { attribute, block: None, values: Vec::new() }
-    }
-
-    /// Decodes the column from the attributes of the events `ids`; `None` if it is malformed.
-    pub(super) fn decode(&mut self, section: &[u8], ids: Range<u64>) -> Option<()> {
+    /// Decodes the column from the attributes of the events `ids`, which are at `section` in the
+    /// buffer; `None` if it is malformed.
+    pub(super) fn decode(
+        &mut self,
+        attribute: Attribute,
+        buffer: &[u8],
+        section: Range<usize>,
+        ids: Range<u64>,
+    ) -> Option<()> {
         self.block = None;
         self.values.clear();
         let count = u32::try_from(ids.end - ids.start).ok()?;
-        let parsed = AttributeSection::parse(section, count).ok()?;
-        if let Some(mut values) = parsed.column(self.attribute) {
+        u32::try_from(section.end).ok()?;
+        let parsed = AttributeSection::parse(buffer.get(section)?, count).ok()?;
+        if let Some(mut values) = parsed.column(attribute) {
             self.values.reserve_exact(count as usize);
-            for value in values.by_ref() {
-                let start = value.as_ptr().addr().checked_sub(section.as_ptr().addr())?;
-                let end = u32::try_from(start + value.len()).ok()?;
-                self.values.push(u32::try_from(start).ok()?..end);
+            self.values.resize(count as usize, 0..0);
+            for place in &mut self.values {
+                let value = values.next()?;
+                let start = value.as_ptr().addr() - buffer.as_ptr().addr();
+                *place = start as u32..(start + value.len()) as u32;
             }
             values.is_complete().then_some(())?;
         }
@@ -39,11 +46,27 @@ impl DecodedColumn {
     }
 
     /// The value of the block's event with this index; empty if it has none.
-    pub(super) fn value<'a>(&self, section: &'a [u8], index: usize) -> Option<&'a [u8]> {
-        match self.values.get(index) {
-            Some(value) => section.get(value.start as usize..value.end as usize),
-            None => self.values.is_empty().then_some(&[]),
+    #[inline(always)]
+    pub(super) fn value<'a>(&self, buffer: &'a [u8], index: usize) -> &'a [u8] {
+        self.values.get(index).map_or(&[], |at| &buffer[at.start as usize..at.end as usize])
+    }
+
+    /// How many of these events come before the first for which the match equals `is_match`.
+    pub(super) fn count_until(
+        &self,
+        buffer: &[u8],
+        indexes: impl Iterator<Item = usize>,
+        wanted: &SubjectMatcher,
+        is_match: bool,
+    ) -> usize {
+        let mut count = 0;
+        for index in indexes {
+            if wanted.may_match(self.value(buffer, index)) == is_match {
+                break;
+            }
+            count += 1;
         }
+        count
     }
 
     /// The memory that it holds.

@@ -1,21 +1,57 @@
 //! Reads the events of a stream, and no more blocks than necessary.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kimberlite_log::BlockLocation;
 use kimberlite_wire::attributes::AttributeSection;
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockView};
 use kimberlite_wire::{Attribute, Error, ErrorCode, Origin};
 
 use super::attributes::DecodedColumn;
+use super::wanted::SubjectMatcher;
 use crate::sql::EventTable;
-use crate::sql::json::{is_strict_block, note_strict_block};
+use crate::sql::json::{FoundValue, PathColumn, is_strict_block, note_strict_block};
+use crate::sql::partial_reads::{BlockOutline, PartialBlock, attribute_slot};
 use crate::sql::running::QueryState;
 
 /// A scan begins with a small read and doubles it each time, so that a LIMIT reads little and a
 /// long scan takes few reads.
 const FIRST_LOAD_BYTES: usize = 32 << 10;
 const LARGEST_LOAD_BYTES: usize = 256 << 10;
+
+/// The cost of a system call or an index step. The unit is the cost of reading one byte.
+pub(super) const READ_COST: u64 = 4 << 10;
+/// The cost of decoding and comparing one subject.
+const COMPARISON_COST: u64 = 16;
+
+/// The work that a reader has done. It is counted rather than timed, so plans are deterministic.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct ReadEffort {
+    pub(super) cost: u64,
+    /// The total size of the blocks that were opened, and their number of events.
+    pub(super) block_bytes: u64,
+    pub(super) block_events: u64,
+}
+
+/// The bytes of whole blocks, or of one block whose pages are read on demand.
+#[derive(Default)]
+struct BlockBuffer {
+    whole: Bytes,
+    partial: Option<PartialBlock>,
+    /// Reused for every partial block. Only the ranges that were fetched are valid.
+    pages: Vec<u8>,
+}
+
+impl std::ops::Deref for BlockBuffer {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        if self.partial.is_some() { &self.pages } else { &self.whole }
+    }
+}
 
 /// The place of a block in the buffer.
 #[derive(Clone, Copy, Debug, Default)]
@@ -38,21 +74,21 @@ struct LoadedBlock {
 pub(crate) struct BlockReader {
     table: Arc<dyn EventTable>,
     state: Arc<QueryState>,
-    buffer: Bytes,
+    buffer: BlockBuffer,
     blocks: Vec<LoadedBlock>,
     /// The block of the last event that was read; empty before the first.
     current: LoadedBlock,
+    /// What the query is charged for the loaded blocks, and for buffers that outlive them.
     charged_bytes: usize,
+    retained_bytes: usize,
+    pub(super) effort: ReadEffort,
     next_load_bytes: usize,
     backwards: bool,
     /// The stream's number, for noting which event is read.
     stream: usize,
-    /// Whether all events of the current block are known to be strict JSON.
-    is_strict: bool,
-    /// The events of the current block before this one are known to be.
-    strict_until: u64,
-    /// The attributes that were asked for.
-    columns: Vec<DecodedColumn>,
+    /// The events of the current block that are known to be strict JSON.
+    strict: Range<u64>,
+    columns: [DecodedColumn; Attribute::ALL.len()],
     /// The last principal that a block named by its number.
     principal: (u32, Arc<str>),
 }
@@ -65,21 +101,39 @@ impl BlockReader {
             stream,
             table,
             state,
-            buffer: Bytes::new(),
+            buffer: BlockBuffer::default(),
             blocks: Vec::new(),
             current: LoadedBlock::default(),
             charged_bytes: 0,
+            retained_bytes: 0,
+            effort: ReadEffort::default(),
             next_load_bytes: FIRST_LOAD_BYTES,
             backwards: false,
-            is_strict: false,
-            strict_until: 0,
-            columns: Vec::new(),
+            strict: 0..0,
+            columns: Default::default(),
             principal: Default::default(),
         }
     }
 
     pub(crate) fn table(&self) -> &dyn EventTable {
         &*self.table
+    }
+
+    pub(super) fn state(&self) -> &QueryState {
+        &self.state
+    }
+
+    /// Continues with another stream.
+    pub(super) fn switch(&mut self, table: Arc<dyn EventTable>) {
+        self.unload();
+        self.stream = self.state.current_event().next_stream_number(self.stream, table.name());
+        self.table = table;
+    }
+
+    /// Makes errors name this event.
+    #[inline]
+    pub(super) fn note_current(&self, id: u64) {
+        self.state.current_event().set(self.stream, id);
     }
 
     /// Starts a scan of so many events. Loaded blocks are kept.
@@ -102,73 +156,145 @@ impl BlockReader {
 
     /// The event's bytes.
     pub(crate) fn data(&mut self, id: u64) -> Result<&[u8], Error> {
+        let range = self.load_data(id)?;
+        Ok(&self.buffer[range])
+    }
+
+    /// The event's bytes, and where they have a value at a path.
+    pub(super) fn find_path(
+        &mut self,
+        path: &PathColumn,
+        id: u64,
+    ) -> Result<(&[u8], Option<FoundValue>), Error> {
+        let range = self.load_data(id)?;
+        let is_strict = self.strict.contains(&id);
+        let found = path.find(&self.buffer[range.clone()], is_strict);
+        if found.is_some() && !is_strict {
+            self.note_strict(id);
+        }
+        Ok((&self.buffer[range], found))
+    }
+
+    #[inline(always)]
+    fn load_data(&mut self, id: u64) -> Result<Range<usize>, Error> {
         self.seek(id)?;
-        self.state.current_event().set(self.stream, id);
-        let index = usize::try_from(id - self.current.first_id).unwrap_or(usize::MAX);
-        let start = match index {
-            0 => Some(0),
-            _ => self.end_of(index - 1),
-        };
-        let end = self.end_of(index);
-        let data = start.zip(end).and_then(|(start, end)| {
-            let at = self.current.data_at;
-            self.buffer.get(at.checked_add(start)?..at.checked_add(end)?)
-        });
-        data.ok_or_else(|| corrupt(self.table.name(), id, "an event ends outside its block"))
+        self.note_current(id);
+        let index = (id - self.current.first_id) as usize;
+        let start = if index == 0 { self.current.data_at } else { self.end_of(index - 1)? };
+        let range = start..self.end_of(index)?;
+        self.fetch(range.clone())?;
+        Ok(range)
     }
 
     /// An attribute of the event as it is stored; empty if the event has none.
+    #[inline(always)]
     pub(crate) fn attribute(&mut self, attribute: Attribute, id: u64) -> Result<&[u8], Error> {
-        self.seek(id)?;
-        self.state.current_event().set(self.stream, id);
-        let LoadedBlock { first_id, end_id, .. } = self.current;
-        let index_of = |id| usize::try_from(id - first_id).unwrap_or(usize::MAX);
-        let section = self
-            .section()
-            .and_then(|section| self.buffer.get(section))
-            .ok_or_else(|| self.malformed(attribute, id))?;
-        let known = self.columns.iter().position(|column| column.attribute == attribute);
-        let at = known.unwrap_or_else(|| {
-            self.columns.push(DecodedColumn::new(attribute));
-            self.columns.len() - 1
-        });
-        let column = &mut self.columns[at];
-        if column.block != Some(first_id) {
-            let bytes_before = column.bytes();
-            let decoded = column.decode(section, first_id..end_id);
-            let grown = column.bytes() - bytes_before;
-            if !self.state.account.charge(grown) {
-                return Err(self.state.memory_exceeded());
-            }
-            self.charged_bytes += grown;
-            decoded.ok_or_else(|| self.malformed(attribute, id))?;
+        self.load_attribute(attribute, id)?;
+        self.note_current(id);
+        let index = (id - self.current.first_id) as usize;
+        Ok(self.columns[attribute_slot(attribute)].value(&self.buffer, index))
+    }
+
+    /// An attribute that is a string, as valid UTF-8.
+    #[inline(always)]
+    pub(super) fn text_attribute(&mut self, attribute: Attribute, id: u64) -> Result<&[u8], Error> {
+        self.load_attribute(attribute, id)?;
+        self.note_current(id);
+        let index = (id - self.current.first_id) as usize;
+        let value = self.columns[attribute_slot(attribute)].value(&self.buffer, index);
+        // For short strings, the test for ASCII is several times faster.
+        match value.is_ascii() || str::from_utf8(value).is_ok() {
+            true => Ok(value),
+            false => Err(self.malformed(attribute, id)),
         }
-        self.columns[at].value(section, index_of(id)).ok_or_else(|| self.malformed(attribute, id))
+    }
+
+    #[inline(always)]
+    fn load_attribute(&mut self, attribute: Attribute, id: u64) -> Result<(), Error> {
+        self.seek(id)?;
+        match self.columns[attribute_slot(attribute)].block == Some(self.current.first_id) {
+            true => Ok(()),
+            false => self.decode(attribute, id),
+        }
+    }
+
+    fn decode(&mut self, attribute: Attribute, id: u64) -> Result<(), Error> {
+        let section = match &self.buffer.partial {
+            Some(partial) => partial.outline.column(attribute),
+            None => self.section()?,
+        };
+        self.fetch(section.clone())?;
+        let ids = self.current.first_id..self.current.end_id;
+        let column = &mut self.columns[attribute_slot(attribute)];
+        let bytes_before = column.bytes();
+        let decoded = column.decode(attribute, &self.buffer, section, ids);
+        let grown = column.bytes() - bytes_before;
+        self.retain(grown)?;
+        decoded.ok_or_else(|| self.malformed(attribute, id))
+    }
+
+    /// Returns the next consecutive events of `ids` whose subjects may match, and removes them and
+    /// the skipped ones from `ids`. It searches only one block, so the result can be empty.
+    pub(super) fn take_matches(
+        &mut self,
+        ids: &mut Range<u64>,
+        wanted: &SubjectMatcher,
+    ) -> Result<Range<u64>, Error> {
+        let next = if self.backwards { ids.end - 1 } else { ids.start };
+        self.load_attribute(Attribute::Subject, next)?;
+        let LoadedBlock { first_id, end_id, .. } = self.current;
+        let (column, buffer) = (&self.columns[attribute_slot(Attribute::Subject)], &*self.buffer);
+        let count_until = |ids: Range<u64>, is_match: bool| {
+            let indexes = (ids.start - first_id) as usize..(ids.end - first_id) as usize;
+            match self.backwards {
+                true => column.count_until(buffer, indexes.rev(), wanted, is_match) as u64,
+                false => column.count_until(buffer, indexes, wanted, is_match) as u64,
+            }
+        };
+        let (low, high) = (ids.start.max(first_id), ids.end.min(end_id));
+        let before = ids.end - ids.start;
+        let run = if self.backwards {
+            let end = high - count_until(low..high, true);
+            ids.end = end - count_until(low..end, false);
+            ids.end..end
+        } else {
+            let start = low + count_until(low..high, true);
+            ids.start = start + count_until(start..high, false);
+            start..ids.start
+        };
+        self.effort.cost += COMPARISON_COST * (before - (ids.end - ids.start));
+        Ok(run)
     }
 
     /// Who wrote the event, as far as its block says.
     pub(crate) fn origin(&mut self, id: u64) -> Result<Origin<'_>, Error> {
         self.seek(id)?;
-        self.state.current_event().set(self.stream, id);
-        let LoadedBlock { first_id, end_id, writer_number, .. } = self.current;
+        self.note_current(id);
+        let writer_number = self.current.writer_number;
         if writer_number != self.principal.0 {
             self.principal =
                 (writer_number, self.table.principal(writer_number).unwrap_or_default());
         }
-        let parse = |section| {
-            let count = u32::try_from(end_id - first_id).ok()?;
-            AttributeSection::parse(self.buffer.get(section)?, count).ok()
-        };
-        let malformed = || corrupt(self.table.name(), id, "the attributes are malformed");
-        let section = self.section().and_then(parse).ok_or_else(malformed)?;
-        Ok(section.origin().unwrap_or(Origin::new(&self.principal.1, None)))
+        let section = self.section()?;
+        self.fetch(section.clone())?;
+        Ok(self.parse_section(section)?.origin().unwrap_or(Origin::new(&self.principal.1, None)))
     }
 
     /// Where the attributes of the current block are in the buffer.
-    fn section(&self) -> Option<std::ops::Range<usize>> {
-        let LoadedBlock { first_id, end_id, data_at, end_at, .. } = self.current;
-        let data_bytes = self.end_of(usize::try_from(end_id - first_id - 1).ok()?)?;
-        Some(data_at.checked_add(data_bytes)?..end_at)
+    fn section(&mut self) -> Result<Range<usize>, Error> {
+        let LoadedBlock { first_id, end_id, end_at, .. } = self.current;
+        Ok(self.end_of((end_id - first_id - 1) as usize)?..end_at)
+    }
+
+    fn parse_section(&self, section: Range<usize>) -> Result<AttributeSection<'_>, Error> {
+        let count = (self.current.end_id - self.current.first_id) as u32;
+        AttributeSection::parse(&self.buffer[section], count)
+            .map_err(|_| self.corrupt_block("the attributes are malformed"))
+    }
+
+    #[cold]
+    fn corrupt_block(&self, what: &str) -> Error {
+        corrupt(self.table.name(), self.current.first_id, what)
     }
 
     /// The error for an attribute that cannot be read.
@@ -177,34 +303,92 @@ impl BlockReader {
         corrupt(self.table.name(), id, &what)
     }
 
-    /// Whether an event of the current block is known to be strict JSON.
-    pub(crate) fn is_strict(&self, id: u64) -> bool {
-        self.is_strict || id < self.strict_until
-    }
-
-    /// Notes that it is. Once all events of the block are known to be, the block is remembered.
-    pub(crate) fn note_strict(&mut self, id: u64) {
-        if id == self.strict_until {
-            self.strict_until += 1;
-            if self.strict_until == self.current.end_id {
-                self.is_strict = true;
-                note_strict_block(self.current.chain);
-            }
+    /// Notes that an event is strict JSON. Once all events of the block are known to be, the block
+    /// is remembered.
+    fn note_strict(&mut self, id: u64) {
+        match id {
+            _ if id == self.strict.end => self.strict.end += 1,
+            _ if id + 1 == self.strict.start => self.strict.start = id,
+            _ => self.strict = id..id + 1,
+        }
+        if self.strict == (self.current.first_id..self.current.end_id) {
+            note_strict_block(self.current.chain);
         }
     }
 
+    /// Where the event with this index in the current block ends in the buffer.
     #[inline(always)]
-    fn end_of(&self, index: usize) -> Option<usize> {
-        let at = self.current.ends_at.checked_add(index.checked_mul(4)?)?;
-        let bytes = self.buffer.get(at..at.checked_add(4)?)?;
-        usize::try_from(u32::from_le_bytes(bytes.try_into().ok()?)).ok()
+    fn end_of(&mut self, index: usize) -> Result<usize, Error> {
+        let at = self.current.ends_at + index * 4;
+        self.fetch(at..at + 4)?;
+        let end = self.buffer[at..].first_chunk().map(|end| u32::from_le_bytes(*end) as usize);
+        end.and_then(|end| self.current.data_at.checked_add(end))
+            .filter(|end| *end <= self.current.end_at)
+            .ok_or_else(|| self.corrupt_block("an event ends outside its block"))
+    }
+
+    /// Makes a range of the buffer valid.
+    #[inline(always)]
+    fn fetch(&mut self, range: Range<usize>) -> Result<(), Error> {
+        let Some(partial) = &mut self.buffer.partial else { return Ok(()) };
+        match partial.fetch(range, &mut self.buffer.pages)? {
+            Some(0) => {}
+            Some(bytes) => self.effort.cost += READ_COST + bytes as u64,
+            None => return Err(self.corrupt_block("the block's checksum does not match")),
+        }
+        Ok(())
+    }
+
+    /// Makes a block current of which only a few events are needed.
+    pub(super) fn open_in_part(&mut self, block: &BlockLocation) -> Result<(), Error> {
+        let source = self.table.partial_reads().filter(|_| !self.find(block.first_offset));
+        let Some(source) = source else { return Ok(()) };
+        let Some(partial) = source.open(block) else {
+            self.expect_bytes(1);
+            self.seek(block.first_offset)?;
+            let section = self.section()?;
+            let section = (section.start, self.parse_section(section)?);
+            let LoadedBlock { chain, writer_number, .. } = self.current;
+            source.remember(block, BlockOutline::new(&self.buffer, section, chain, writer_number));
+            return Ok(());
+        };
+        self.unload();
+        if block.len() > self.buffer.pages.len() {
+            // The next blocks are probably of a similar size.
+            let bytes = block.len() + block.len() / 8;
+            self.retain(bytes - self.buffer.pages.len())?;
+            self.buffer.pages = vec![0; bytes];
+        }
+        self.push(LoadedBlock {
+            first_id: block.first_offset,
+            end_id: block.end_offset(),
+            timestamp_ns: block.timestamp_ns,
+            ends_at: BLOCK_HEADER_BYTES,
+            data_at: BLOCK_HEADER_BYTES + 4 * block.count as usize,
+            end_at: BLOCK_HEADER_BYTES + block.body_len as usize,
+            chain: partial.outline.chain,
+            writer_number: partial.outline.writer_number,
+        });
+        self.buffer.partial = Some(partial);
+        self.seek(block.first_offset)
+    }
+
+    fn push(&mut self, block: LoadedBlock) {
+        self.effort.block_bytes += (BLOCK_HEADER_BYTES + block.end_at - block.ends_at) as u64;
+        self.effort.block_events += block.end_id - block.first_id;
+        self.blocks.push(block);
     }
 
     /// Makes the block of an event the current one, and loads it if necessary.
+    #[inline(always)]
     pub(crate) fn seek(&mut self, id: u64) -> Result<(), Error> {
         if self.current.first_id <= id && id < self.current.end_id {
             return Ok(());
         }
+        self.seek_other_block(id)
+    }
+
+    fn seek_other_block(&mut self, id: u64) -> Result<(), Error> {
         if self.find(id) {
             return Ok(());
         }
@@ -222,27 +406,30 @@ impl BlockReader {
         match block {
             Some(block) if id < block.end_id => {
                 self.current = *block;
-                self.is_strict = is_strict_block(block.chain);
-                self.strict_until = block.first_id;
+                let is_strict = is_strict_block(block.chain);
+                self.strict = if is_strict { block.first_id..block.end_id } else { 0..0 };
                 true
             }
             _ => false,
         }
     }
 
+    /// Drops the loaded blocks.
+    pub(super) fn unload(&mut self) {
+        self.current = LoadedBlock::default();
+        (self.buffer.whole, self.buffer.partial) = (Bytes::new(), None);
+        self.blocks.clear();
+        self.columns.iter_mut().for_each(|column| column.block = None);
+        self.state.account.release(std::mem::take(&mut self.charged_bytes));
+    }
+
     fn load(&mut self, id: u64) -> Result<(), Error> {
         // The old buffer is released first, so that the query holds only one for each cursor.
-        self.current = LoadedBlock::default();
-        self.buffer = Bytes::new();
-        self.blocks.clear();
-        self.columns.clear();
-        self.state.account.release(std::mem::take(&mut self.charged_bytes));
+        self.unload();
         let (buffer, count) = self.table.load(id, self.next_load_bytes, self.backwards)?;
-        if !self.state.account.charge(buffer.len()) {
-            return Err(self.state.memory_exceeded());
-        }
-        self.charged_bytes = buffer.len();
-        self.buffer = buffer;
+        self.charge(buffer.len())?;
+        self.effort.cost += READ_COST + buffer.len() as u64;
+        self.buffer.whole = buffer;
         if self.next_load_bytes >= FIRST_LOAD_BYTES {
             self.next_load_bytes = (self.next_load_bytes * 2).min(LARGEST_LOAD_BYTES);
         }
@@ -257,6 +444,15 @@ impl BlockReader {
             return Err(self.state.memory_exceeded());
         }
         self.charged_bytes += bytes;
+        Ok(())
+    }
+
+    /// Charges the query until the reader is dropped.
+    fn retain(&mut self, bytes: usize) -> Result<(), Error> {
+        if !self.state.account.charge(bytes) {
+            return Err(self.state.memory_exceeded());
+        }
+        self.retained_bytes += bytes;
         Ok(())
     }
 
@@ -288,7 +484,7 @@ impl BlockReader {
             if self.blocks.last().is_some_and(|last| last.end_id != block.first_id) {
                 return Err(corrupt(self.table.name(), id, "its blocks are not consecutive"));
             }
-            self.blocks.push(block);
+            self.push(block);
             at += consumed.max(1);
         }
         Ok(())
@@ -297,7 +493,7 @@ impl BlockReader {
 
 impl Drop for BlockReader {
     fn drop(&mut self) {
-        self.state.account.release(self.charged_bytes);
+        self.state.account.release(self.charged_bytes + self.retained_bytes);
     }
 }
 

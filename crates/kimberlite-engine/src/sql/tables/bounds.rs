@@ -8,7 +8,7 @@
 
 use std::ops::Range;
 
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, ErrorCode};
 
 use crate::sql::EventTable;
 use crate::sql::values::ParsedTime;
@@ -52,7 +52,7 @@ pub(crate) enum KeyOperand {
 }
 
 /// The values from `low` to `high`, both included; empty if `low` is larger.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 struct Interval {
     low: i128,
     high: i128,
@@ -104,7 +104,7 @@ impl Interval {
 }
 
 /// Conditions that are joined by AND.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct KeyBounds {
     ids: Interval,
     seconds: Interval,
@@ -137,6 +137,30 @@ impl KeyBounds {
         }
     }
 
+    /// Adds a condition, unless it compares a time with a string that is not a time.
+    pub(super) fn try_narrow(
+        &mut self,
+        key: KeyColumn,
+        comparison: Comparison,
+        operand: KeyOperand,
+    ) -> Result<(), Error> {
+        if key != KeyColumn::Id && operand == KeyOperand::AboveNumbers {
+            let detail = "a column of times is compared with a text that is not a time: write \
+                '2026-01-31', '2026-01-31T12:00:00Z' or seconds since 1970";
+            return Err(Error::new(ErrorCode::QueryExecution, detail));
+        }
+        self.narrow(key, comparison, operand);
+        Ok(())
+    }
+
+    /// Whether an event fulfils every condition.
+    pub(super) fn contains(&self, id: i64, timestamp_ns: i64) -> bool {
+        let nanos = i128::from(timestamp_ns);
+        [(self.ids, id.into()), (self.seconds, nanos / NANOS_PER_SECOND), (self.nanos, nanos)]
+            .iter()
+            .all(|(interval, value)| (interval.low..=interval.high).contains(value))
+    }
+
     /// The ids of the events that fulfil every condition. They are one range, because timestamps in
     /// a stream never decrease.
     pub(crate) fn ids(&self, table: &dyn EventTable) -> Result<Range<u64>, Error> {
@@ -158,6 +182,16 @@ impl KeyBounds {
         }
         Ok(if first < end { first..end } else { 0..0 })
     }
+}
+
+/// The part of a range whose values fulfil a condition.
+pub(super) fn narrow_range(
+    range: Range<u64>,
+    comparison: Comparison,
+    operand: KeyOperand,
+) -> Range<u64> {
+    let Interval { low, high } = Interval::of(comparison, operand);
+    clamp(low, range.end).max(range.start)..clamp(high.saturating_add(1), range.end)
 }
 
 fn integer(value: i128) -> KeyOperand {

@@ -1,6 +1,6 @@
 //! The values that SQLite passes to a scan for the conditions of its plan.
 
-use std::ffi::c_int;
+use std::ffi::{CStr, c_char, c_int};
 use std::{ptr, slice};
 
 use kimberlite_wire::limit;
@@ -13,22 +13,48 @@ use crate::sql::values::ParsedTime;
 const MAX_LISTED_VALUES: usize = 10_000;
 
 /// The operands of a scan, by their numbers in its plan.
-pub(crate) struct Operands<'a>(&'a [*mut ffi::sqlite3_value]);
+pub(crate) struct Operands<'a> {
+    values: &'a [*mut ffi::sqlite3_value],
+    plan_text: Option<&'a CStr>,
+}
 
 impl<'a> Operands<'a> {
     /// # Safety
     /// SQLite has passed these to `xFilter`, which does not return while the result lives.
-    pub(super) unsafe fn new(argc: c_int, argv: *mut *mut ffi::sqlite3_value) -> Operands<'a> {
-        match usize::try_from(argc) {
+    pub(super) unsafe fn new(
+        plan_text: *const c_char,
+        argc: c_int,
+        argv: *mut *mut ffi::sqlite3_value,
+    ) -> Operands<'a> {
+        let values = match usize::try_from(argc) {
             // SAFETY: SQLite passes argc values.
-            Ok(count @ 1..) => Operands(unsafe { slice::from_raw_parts(argv, count) }),
-            _ => Operands(&[]),
+            Ok(count @ 1..) => unsafe { slice::from_raw_parts(argv, count) },
+            _ => &[],
+        };
+        // SAFETY: it is null, or the C string that the plan has stored.
+        let plan_text = (!plan_text.is_null()).then(|| unsafe { CStr::from_ptr(plan_text) });
+        Operands { values, plan_text }
+    }
+
+    /// The string stored with the plan; `None` if there is none, or was no memory for it.
+    pub(super) fn plan_text(&self) -> Option<&'a str> {
+        self.plan_text?.to_str().ok()
+    }
+
+    /// An operand that is a string of at most [`limit::ATTRIBUTE_BYTES`] printable bytes.
+    pub(super) fn short_string(&self, number: usize) -> Option<String> {
+        let (value, mut texts) = (*self.values.get(number)?, Vec::new());
+        // SAFETY: the value is valid.
+        unsafe {
+            (ffi::sqlite3_value_type(value) == ffi::SQLITE_TEXT).then_some(())?;
+            add_text(value, &mut texts)?;
         }
+        String::from_utf8(texts.pop()?).ok()
     }
 
     /// An operand, converted as for a column with INTEGER affinity.
     pub(super) fn key(&self, number: usize) -> KeyOperand {
-        let Some(&value) = self.0.get(number) else { return KeyOperand::Null };
+        let Some(&value) = self.values.get(number) else { return KeyOperand::Null };
         // SAFETY: the value is valid, and its text is read before any other call for it.
         unsafe {
             match ffi::sqlite3_value_numeric_type(value) {
@@ -47,7 +73,7 @@ impl<'a> Operands<'a> {
     /// The texts to look up for an attribute that equals an operand, which may be the list of an
     /// IN. `None` if only reading every event can tell.
     pub(super) fn texts(&self, number: usize) -> Option<Vec<Vec<u8>>> {
-        let (operand, mut texts) = (*self.0.get(number)?, Vec::new());
+        let (operand, mut texts) = (*self.values.get(number)?, Vec::new());
         let mut value = ptr::null_mut();
         // SAFETY: the operand is valid, and so is each value of its list until the next is asked
         // for. SQLite answers SQLITE_ERROR for an operand that is not a list.

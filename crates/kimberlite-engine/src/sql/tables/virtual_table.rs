@@ -5,7 +5,7 @@
 //! panic reaches SQLite's frames. Errors are noted in the query's state; SQLite only gets an error
 //! code.
 
-use std::ffi::{CStr, c_char, c_int, c_void};
+use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::ptr;
 use std::slice;
@@ -149,6 +149,20 @@ impl PlanRequest<'_> {
         }
     }
 
+    /// Whether condition `index` is an IN whose values can be passed at once.
+    pub(crate) fn is_list(&mut self, index: usize) -> bool {
+        // SAFETY: this is what SQLite passed to xBestIndex; -1 changes nothing.
+        index < 32 && unsafe { ffi::sqlite3_vtab_in(self.0, index as c_int, -1) } != 0
+    }
+
+    /// Stores a string with the plan, for [`Operands::plan_text`].
+    pub(crate) fn set_plan_text(&mut self, text: &str) {
+        let text = CString::new(text).unwrap_or_default();
+        // SAFETY: the format takes one C string. SQLite frees the copy, which is null on failure.
+        self.0.idxStr = unsafe { ffi::sqlite3_mprintf(c"%s".as_ptr(), text.as_ptr()) };
+        self.0.needToFreeIdxStr = 1;
+    }
+
     /// Promises rows in the requested order.
     pub(crate) fn consume_order(&mut self) {
         self.0.orderByConsumed = 1;
@@ -212,8 +226,13 @@ impl ColumnOutput<'_> {
     }
 
     pub(crate) fn text(self, value: &str) {
+        self.utf8(value.as_bytes());
+    }
+
+    /// A string that is already validated.
+    pub(crate) fn utf8(self, value: &[u8]) {
         // SAFETY: the bytes are valid until the call returns, and TRANSIENT copies them by then;
-        // the pointer of an empty str is not null.
+        // the pointer of an empty slice is not null.
         unsafe {
             ffi::sqlite3_result_text64(
                 self.0,
@@ -401,13 +420,13 @@ unsafe fn cursor_of<'a, C: TableCursor>(cursor: *mut ffi::sqlite3_vtab_cursor) -
 unsafe extern "C" fn filter<C: TableCursor>(
     cursor: *mut ffi::sqlite3_vtab_cursor,
     plan: c_int,
-    _plan_text: *const c_char,
+    plan_text: *const c_char,
     argc: c_int,
     argv: *mut *mut ffi::sqlite3_value,
 ) -> c_int {
     // SAFETY: SQLite has called back with a cursor of this module and the values for this call.
     unsafe {
-        let operands = Operands::new(argc, argv);
+        let operands = Operands::new(plan_text, argc, argv);
         run_long(cursor_of::<C>(cursor), |cursor, check| cursor.filter(plan, &operands, check))
     }
 }

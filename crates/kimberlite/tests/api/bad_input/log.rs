@@ -306,6 +306,13 @@ fn index(t: &mut Table, reader: &LogReader) {
 fn attribute_search(t: &mut Table, reader: &LogReader) {
     let (index, filter) = (reader.index(), AttributeFilter::new(&[""], &[[0xff; 1000]]));
     t.holds("AttributeFilter::new", "impossible values", || !filter.allows_all());
+    t.holds("AttributeFilter::hash_subject", "impossible values", || {
+        AttributeFilter::hash_subject(&[]) != AttributeFilter::hash_subject(&[0xff; 1000])
+    });
+    t.holds("LogIndex::candidate_streams", "unsorted ids, and a position beyond the end", || {
+        index.candidate_streams(&[2, 1], &filter, 0, &|| true).is_none()
+            && index.candidate_streams(&[u64::MAX], &filter, u64::MAX, &|| true).is_none()
+    });
     for n in [0, 1, u32::MAX] {
         let (first_offset, timestamp_ns) = (u64::MAX, 0);
         let (segment, start, body_len, count) = (n, n, n, n);

@@ -1,0 +1,175 @@
+//! Reads and verifies only the parts of a large block that a lookup needs.
+//!
+//! A block has a single checksum, so the first lookup reads all of it. That read leaves an outline
+//! in a bounded cache: the block's layout, and a checksum for each page of the verified bytes.
+//! Later lookups read single pages and verify them against the outline. The cache holds no event
+//! data, and committed blocks never change or move.
+
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use kimberlite_log::{BlockLocation, LogReader};
+use kimberlite_wire::attributes::AttributeSection;
+use kimberlite_wire::block::BLOCK_BODY_BYTES;
+use kimberlite_wire::{Attribute, Error};
+
+const PAGE_BYTES: usize = 2 << 10;
+/// A smaller block is read faster with one call than its parts are with three.
+const MIN_BLOCK_BYTES: usize = 16 << 10;
+/// The limit for all outlines of a database.
+const CACHE_BYTES: usize = 32 << 20;
+/// What the cache's table and the allocator use for each outline.
+const OVERHEAD_BYTES: usize = 64;
+/// After this many partial reads of a block, the rest is read at once.
+const MAX_READS: u32 = 12;
+
+/// What a complete read has established about a block. Positions count from the block's start.
+#[derive(Debug)]
+pub(crate) struct BlockOutline {
+    /// The beginning of its chain hash.
+    pub(crate) chain: u64,
+    pub(crate) writer_number: u32,
+    columns: [Range<u32>; Attribute::ALL.len()],
+    page_crcs: Box<[u32]>,
+}
+
+/// The index of an attribute in an array that has an element for each.
+pub(crate) fn attribute_slot(attribute: Attribute) -> usize {
+    usize::from(attribute.number()) - 1
+}
+
+impl BlockOutline {
+    /// The outline of a verified block whose attributes begin at `section_at`.
+    pub(crate) fn new(
+        block: &[u8],
+        (section_at, section): (usize, AttributeSection<'_>),
+        chain: u64,
+        writer_number: u32,
+    ) -> BlockOutline {
+        let mut columns = [const { 0..0 }; Attribute::ALL.len()];
+        for (attribute, Range { start, end }) in section.column_ranges() {
+            columns[attribute_slot(attribute)] =
+                (section_at + start) as u32..(section_at + end) as u32;
+        }
+        let page_crcs = block.chunks(PAGE_BYTES).map(crc32c::crc32c).collect();
+        BlockOutline { chain, writer_number, columns, page_crcs }
+    }
+
+    /// Where the column of an attribute is; empty if no event has it.
+    pub(crate) fn column(&self, attribute: Attribute) -> Range<usize> {
+        let column = &self.columns[attribute_slot(attribute)];
+        column.start as usize..column.end as usize
+    }
+
+    fn bytes(&self) -> usize {
+        OVERHEAD_BYTES + size_of::<BlockOutline>() + size_of_val(&*self.page_crcs)
+    }
+}
+
+/// Outlines by the segment and start of their blocks.
+#[derive(Debug, Default)]
+struct OutlineCache {
+    outlines: HashMap<(u32, u32), Arc<BlockOutline>>,
+    bytes: usize,
+}
+
+impl OutlineCache {
+    fn insert(&mut self, key: (u32, u32), outline: BlockOutline, max_bytes: usize) {
+        self.bytes += outline.bytes();
+        self.bytes -= self.outlines.insert(key, Arc::new(outline)).map_or(0, |old| old.bytes());
+        if self.bytes > max_bytes {
+            // The table's order is random, and random eviction suits lookups of unrelated subjects.
+            let mut is_evicted = [true, false, false, false].into_iter().cycle();
+            let evicted = self.outlines.extract_if(|_, _| is_evicted.next() == Some(true));
+            self.bytes -= evicted.map(|(_, outline)| outline.bytes()).sum::<usize>();
+        }
+    }
+}
+
+/// A database's log, and the outlines of its blocks.
+#[derive(Debug)]
+pub struct PartialReads {
+    log: LogReader,
+    cache: Mutex<OutlineCache>,
+}
+
+impl PartialReads {
+    pub(crate) fn new(log: LogReader) -> PartialReads {
+        PartialReads { log, cache: Mutex::default() }
+    }
+
+    /// Whether one event is a small enough part of a block to be read separately.
+    pub(crate) fn suits(block: &BlockLocation) -> bool {
+        block.count >= 4 && (MIN_BLOCK_BYTES..=2 * BLOCK_BODY_BYTES).contains(&block.len())
+    }
+
+    fn cache(&self) -> MutexGuard<'_, OutlineCache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn remember(&self, block: &BlockLocation, outline: BlockOutline) {
+        self.cache().insert((block.segment, block.start), outline, CACHE_BYTES);
+    }
+
+    /// A block of which nothing is read yet; `None` if it has no outline.
+    pub(crate) fn open(self: &Arc<Self>, block: &BlockLocation) -> Option<PartialBlock> {
+        let outline = Arc::clone(self.cache().outlines.get(&(block.segment, block.start))?);
+        let is_read = vec![false; outline.page_crcs.len()];
+        Some(PartialBlock { source: Arc::clone(self), block: *block, outline, is_read, reads: 0 })
+    }
+}
+
+/// A block of which some pages have been read.
+pub(crate) struct PartialBlock {
+    source: Arc<PartialReads>,
+    block: BlockLocation,
+    pub(crate) outline: Arc<BlockOutline>,
+    is_read: Vec<bool>,
+    reads: u32,
+}
+
+impl PartialBlock {
+    /// Makes a range of `buffer`, which is at least as long as the block, hold the same range of
+    /// the block. Returns the number of bytes read, or `None` if they are corrupt.
+    pub(crate) fn fetch(
+        &mut self,
+        range: Range<usize>,
+        buffer: &mut [u8],
+    ) -> Result<Option<usize>, Error> {
+        if range.end > self.block.len() {
+            return Ok(None);
+        }
+        let mut missing = (range.start / PAGE_BYTES..range.end.div_ceil(PAGE_BYTES))
+            .filter(|page| !self.is_read[*page]);
+        let Some(first) = missing.next() else { return Ok(Some(0)) };
+        let last = missing.next_back().unwrap_or(first);
+        let pages = if self.reads < MAX_READS { first..last + 1 } else { 0..self.is_read.len() };
+        self.reads += 1;
+        let start = pages.start * PAGE_BYTES;
+        let bytes = &mut buffer[start..self.block.len().min(pages.end * PAGE_BYTES)];
+        let position = u64::from(self.block.start) + start as u64;
+        self.source.log.read_at(u64::from(self.block.segment), position, bytes)?;
+        let expected = self.outline.page_crcs[pages.clone()].iter().copied();
+        let is_intact = bytes.chunks(PAGE_BYTES).map(crc32c::crc32c).eq(expected);
+        self.is_read[pages].fill(is_intact);
+        Ok(is_intact.then_some(bytes.len()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The cache stays within its limit, and counts a replaced outline once.
+    #[test]
+    fn the_cache_is_bounded() {
+        let outline = || BlockOutline::new(&[0; 5000], (0, AttributeSection::default()), 0, 0);
+        let (mut cache, bytes) = (OutlineCache::default(), outline().bytes());
+        for number in 0..1000 {
+            cache.insert((1, number / 2), outline(), 100 * bytes);
+            assert_eq!(cache.bytes, cache.outlines.len() * bytes);
+        }
+        assert!((75..=100).contains(&cache.outlines.len()));
+    }
+}

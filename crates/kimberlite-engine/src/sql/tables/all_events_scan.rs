@@ -1,0 +1,271 @@
+//! A scan of `_events`: the selected streams in the order of their creation, one at a time.
+
+use std::ffi::c_int;
+use std::ops::Range;
+use std::sync::Arc;
+
+use kimberlite_log::BlockLocation;
+use kimberlite_wire::{Error, ErrorCode};
+
+use super::attribute_scan::check;
+use super::block_reader::{READ_COST, ReadEffort};
+use super::bounds::KeyBounds;
+use super::cell::Cell;
+use super::columns::{COLUMN_SUBJECT, COLUMN_TIMESTAMP_NS};
+use super::event_scan::EventScan;
+use super::join_scan::RowSource;
+use super::join_table::JoinTable;
+use super::name_conditions::{NameConditions, NameFinder};
+use super::wanted::EventMatcher;
+use crate::sql::running::QueryState;
+use crate::sql::{PositionedTable, StreamDirectory};
+
+pub(super) const COLUMN_STREAM: c_int = 0;
+pub(super) const COLUMN_POSITION: c_int = 1;
+/// The columns of a stream's table follow from here, in the same order.
+pub(super) const FIRST_EVENT_COLUMN: c_int = 2;
+
+/// SQLite needs unique row ids for OR and RIGHT JOIN. These low bits hold the event's offset, and
+/// the others the stream's id.
+const OFFSET_BITS: u32 = 37;
+/// Up to this many streams are searched one by one, without first asking which of them can match.
+const FEW_STREAMS: usize = 64;
+/// The cost of listing a stream and including it in a search.
+const LISTING_COST: u64 = 256;
+
+/// The conditions on `_events` other than those on type and subject.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct EventScope {
+    pub(super) names: NameConditions,
+    pub(super) keys: KeyBounds,
+    pub(super) positions: Range<u64>,
+}
+
+impl Default for EventScope {
+    fn default() -> EventScope {
+        let names = NameConditions::default();
+        EventScope { names, keys: KeyBounds::new(), positions: 0..u64::MAX }
+    }
+}
+
+impl EventScope {
+    /// The events of a stream that are within the bounds.
+    fn ids(&self, table: &dyn PositionedTable) -> Result<Range<u64>, Error> {
+        let count_before = |position: u64| match position {
+            0 => Ok(0),
+            u64::MAX => Ok(table.count()),
+            _ => table.count_at(position - 1),
+        };
+        let ids = self.keys.ids(table)?;
+        let (start, end) = (count_before(self.positions.start)?, count_before(self.positions.end)?);
+        Ok(ids.start.max(start)..ids.end.min(end))
+    }
+}
+
+/// The stream that is being read.
+struct CurrentStream {
+    stream_id: u64,
+    table: Arc<dyn PositionedTable>,
+    events: EventScan,
+    /// The block whose position was looked up last.
+    block: Option<BlockLocation>,
+}
+
+impl CurrentStream {
+    fn position(&mut self) -> Result<u64, Error> {
+        let id = self.events.at;
+        match self.block.filter(|block| (block.first_offset..block.end_offset()).contains(&id)) {
+            Some(block) => Ok(block.index),
+            None => Ok(self.block.insert(self.table.block_of(id)?).index),
+        }
+    }
+}
+
+pub(super) struct AllEventsScan {
+    state: Arc<QueryState>,
+    directory: Option<Arc<dyn StreamDirectory>>,
+    finder: NameFinder,
+    scope: EventScope,
+    matcher: Option<Arc<EventMatcher>>,
+    backwards: bool,
+    /// The ids of the remaining streams, the next one last.
+    remaining: Vec<u64>,
+    current: Option<CurrentStream>,
+    charged_bytes: usize,
+    /// The cost of finding and opening streams.
+    cost: u64,
+}
+
+impl AllEventsScan {
+    pub(super) fn new(state: Arc<QueryState>) -> AllEventsScan {
+        AllEventsScan {
+            state,
+            directory: None,
+            finder: NameFinder::default(),
+            scope: EventScope::default(),
+            matcher: None,
+            backwards: false,
+            remaining: Vec::new(),
+            current: None,
+            charged_bytes: 0,
+            cost: 0,
+        }
+    }
+
+    fn directory(&mut self) -> Result<Arc<dyn StreamDirectory>, Error> {
+        if self.directory.is_none() {
+            self.directory = self.state.snapshot()?.directory()?;
+        }
+        let missing = || Error::new(ErrorCode::Internal, "the snapshot has no table _events");
+        self.directory.clone().ok_or_else(missing)
+    }
+
+    /// Starts reading a stream, if it has events within the scope.
+    fn enter(&mut self, stream_id: u64, may_continue: &dyn Fn() -> bool) -> Result<(), Error> {
+        let known = self.current.as_ref().filter(|current| current.stream_id == stream_id);
+        let table = match known {
+            Some(current) => Some(Arc::clone(&current.table)),
+            None => self.directory()?.open(stream_id)?,
+        };
+        let Some(table) = table else { return Ok(()) };
+        self.cost += READ_COST;
+        let ids = self.scope.ids(&*table)?;
+        if ids.is_empty() {
+            return Ok(());
+        }
+        check_row_ids(stream_id, ids.end - 1)?;
+        let current = self.current.get_or_insert_with(|| {
+            let events = EventScan::new(table.clone(), &self.state);
+            CurrentStream { stream_id, table: table.clone(), events, block: None }
+        });
+        if current.stream_id != stream_id {
+            current.events.reader.switch(table.clone());
+            (current.stream_id, current.table, current.block) = (stream_id, table, None);
+        }
+        current.events.start(&ids, self.matcher.clone(), self.backwards, may_continue)
+    }
+}
+
+fn check_row_ids(stream_id: u64, offset: u64) -> Result<(), Error> {
+    for (what, actual, limit) in [
+        ("a stream id in _events", stream_id, u64::MAX >> OFFSET_BITS),
+        ("an offset in _events", offset, (1 << OFFSET_BITS) - 1),
+    ] {
+        if actual > limit {
+            return Err(Error::limit(what, actual, limit));
+        }
+    }
+    Ok(())
+}
+
+impl RowSource for AllEventsScan {
+    type Scope = EventScope;
+    const SUBJECT_COLUMN: c_int = FIRST_EVENT_COLUMN + COLUMN_SUBJECT;
+    const SCOPE_COLUMNS: u64 =
+        1 << COLUMN_POSITION | 1 << (FIRST_EVENT_COLUMN + COLUMN_TIMESTAMP_NS);
+
+    fn start(
+        &mut self,
+        scope: &EventScope,
+        matcher: Option<Arc<EventMatcher>>,
+        backwards: bool,
+        may_continue: &dyn Fn() -> bool,
+    ) -> Result<(), Error> {
+        // The work depends on the number of streams, so it does not belong on the caller's thread.
+        check(!self.state.is_short())?;
+        let directory = self.directory()?;
+        let mut ids = self.finder.find(&*directory, &scope.names)?;
+        self.cost += LISTING_COST * ids.len() as u64;
+        if let Some(matcher) = matcher.as_ref().filter(|_| ids.len() > FEW_STREAMS) {
+            ids = directory.candidates(&ids, &matcher.filter, may_continue).unwrap_or(ids);
+        }
+        if !backwards {
+            ids.reverse();
+        }
+        self.state.account.release(std::mem::take(&mut self.charged_bytes));
+        let bytes = size_of_val(&ids[..]) + self.finder.bytes();
+        if !self.state.account.charge(bytes) {
+            return Err(self.state.memory_exceeded());
+        }
+        (self.remaining, self.charged_bytes) = (ids, bytes);
+        (self.scope, self.matcher, self.backwards) = (scope.clone(), matcher, backwards);
+        self.current.iter_mut().for_each(|current| current.events.stop());
+        self.find_more(may_continue)
+    }
+
+    fn advance(&mut self) {
+        self.current.iter_mut().for_each(|current| current.events.advance());
+    }
+
+    fn is_at_end(&self) -> bool {
+        self.current.as_ref().is_none_or(|current| current.events.is_at_end())
+    }
+
+    fn find_more(&mut self, may_continue: &dyn Fn() -> bool) -> Result<(), Error> {
+        if let Some(current) = &mut self.current {
+            current.events.find_more(may_continue)?;
+        }
+        while self.is_at_end()
+            && let Some(stream_id) = self.remaining.pop()
+        {
+            check(may_continue())?;
+            self.enter(stream_id, may_continue)?;
+        }
+        Ok(())
+    }
+
+    fn id(&self) -> i64 {
+        let id = |current: &CurrentStream| current.stream_id << OFFSET_BITS | current.events.at;
+        self.current.as_ref().map_or(0, id).cast_signed()
+    }
+
+    fn cell(&mut self, column: c_int) -> Result<Cell<'_>, Error> {
+        let Some(current) = &mut self.current else { return Ok(Cell::Null) };
+        match column {
+            COLUMN_STREAM => Ok(Cell::Text(current.table.name().as_bytes())),
+            COLUMN_POSITION => current.position().map(Cell::unsigned),
+            _ => current.events.cell(column - FIRST_EVENT_COLUMN),
+        }
+    }
+
+    fn widen(&self, a: &EventScope, b: &EventScope) -> EventScope {
+        let names = if a.names == b.names { a.names.clone() } else { NameConditions::default() };
+        EventScope { names, ..EventScope::default() }
+    }
+
+    fn accepts(&self, scope: &EventScope, table: &JoinTable) -> Result<bool, Error> {
+        let timestamp_ns = table.cell(FIRST_EVENT_COLUMN + COLUMN_TIMESTAMP_NS)?;
+        let (Cell::Integer(position), Cell::Integer(timestamp_ns)) =
+            (table.cell(COLUMN_POSITION)?, timestamp_ns)
+        else {
+            return Err(Error::new(ErrorCode::Internal, "a row of _events has no position"));
+        };
+        Ok(scope.positions.contains(&position.cast_unsigned())
+            && scope.keys.contains(table.id() & ((1 << OFFSET_BITS) - 1), timestamp_ns))
+    }
+
+    fn estimate_rows(&mut self, scope: &EventScope) -> Result<u64, Error> {
+        let directory = self.directory()?;
+        Ok(directory.estimate_events(&self.finder.find(&*directory, &scope.names)?))
+    }
+
+    fn note_current(&self, _: i64) {
+        // The row's stream is no longer open.
+        self.state.current_event().clear();
+    }
+
+    fn effort(&self) -> ReadEffort {
+        let read = self.current.as_ref().map(|current| current.events.effort()).unwrap_or_default();
+        ReadEffort { cost: read.cost + self.cost, ..read }
+    }
+
+    fn reset(&mut self) {
+        self.current.iter_mut().for_each(|current| current.events.reset());
+    }
+}
+
+impl Drop for AllEventsScan {
+    fn drop(&mut self) {
+        self.state.account.release(self.charged_bytes);
+    }
+}

@@ -1,0 +1,283 @@
+//! Turns repeated lookups by subject into a hash join.
+//!
+//! SQLite joins by restarting the inner table's scan for each outer row, and does not say how often
+//! it will. The first probes therefore use the index. Once they have cost as much as a full scan,
+//! the columns that the statement uses are copied into a [`JoinTable`]. If the table cannot be
+//! built, or proves slower than the index, probes use the index again. Both return the same rows
+//! in the same order.
+
+use std::ffi::c_int;
+use std::sync::Arc;
+
+use kimberlite_log::AttributeFilter;
+use kimberlite_wire::{Error, ErrorCode};
+
+use super::attribute_scan::check;
+use super::block_reader::ReadEffort;
+use super::cell::Cell;
+use super::join_table::JoinTable;
+use super::virtual_table::ColumnOutput;
+use super::wanted::{EventMatcher, WantedValues};
+use crate::sql::running::QueryState;
+
+/// Fewer probes than this may just be the branches of an OR.
+const MIN_PROBES: u64 = 4;
+/// Copying a row costs at least as much as reading this many bytes.
+const MIN_ROW_COST: u64 = 256;
+const ROWS_BETWEEN_CHECKS: u64 = 256;
+
+/// A restartable scan of events.
+pub(super) trait RowSource {
+    /// The conditions other than those on type and subject.
+    type Scope: Clone + PartialEq;
+    const SUBJECT_COLUMN: c_int;
+    /// The columns that [`RowSource::accepts`] reads, a bit for each.
+    const SCOPE_COLUMNS: u64;
+
+    /// Goes to the first row.
+    fn start(
+        &mut self,
+        scope: &Self::Scope,
+        matcher: Option<Arc<EventMatcher>>,
+        backwards: bool,
+        may_continue: &dyn Fn() -> bool,
+    ) -> Result<(), Error>;
+
+    /// These four correspond to the methods of a `TableCursor`.
+    fn advance(&mut self);
+    fn is_at_end(&self) -> bool;
+    fn find_more(&mut self, may_continue: &dyn Fn() -> bool) -> Result<(), Error>;
+    fn id(&self) -> i64;
+
+    fn cell(&mut self, column: c_int) -> Result<Cell<'_>, Error>;
+
+    /// A scope that contains both. Widening it repeatedly changes it only a few times.
+    fn widen(&self, a: &Self::Scope, b: &Self::Scope) -> Self::Scope;
+
+    /// Whether the table's current row fulfils the conditions that SQLite does not recheck.
+    fn accepts(&self, scope: &Self::Scope, table: &JoinTable) -> Result<bool, Error>;
+
+    fn estimate_rows(&mut self, scope: &Self::Scope) -> Result<u64, Error>;
+
+    /// Makes errors name the event with this row id, or none.
+    fn note_current(&self, id: i64);
+
+    fn effort(&self) -> ReadEffort;
+
+    /// Drops buffers that a failed read may have left incomplete.
+    fn reset(&mut self);
+}
+
+/// What SQLite requests of a scan.
+pub(super) struct ScanRequest<Scope> {
+    pub(super) scope: Scope,
+    /// `None` if no event can match.
+    pub(super) wanted: Option<WantedValues>,
+    pub(super) backwards: bool,
+    /// The columns that the statement uses, a bit for each, if the scan may be part of a join.
+    pub(super) columns: Option<u64>,
+}
+
+/// The probes so far, and the table that they have led to.
+struct Join<Scope> {
+    /// Contains the scopes of all probes.
+    scope: Scope,
+    backwards: bool,
+    rows: Option<u64>,
+    cost_before: u64,
+    index_probes: u64,
+    index_cost: u64,
+    table_probes: u64,
+    table: Option<JoinTable>,
+}
+
+/// Where the current rows come from.
+enum Mode<Scope> {
+    Source,
+    Table { hash: u32, scope: Scope, has_row: bool },
+    Empty,
+}
+
+pub(super) struct JoinScan<S: RowSource> {
+    pub(super) source: S,
+    pub(super) state: Arc<QueryState>,
+    mode: Mode<S::Scope>,
+    join: Option<Join<S::Scope>>,
+    is_abandoned: bool,
+}
+
+impl<S: RowSource> JoinScan<S> {
+    pub(super) fn new(source: S, state: Arc<QueryState>) -> JoinScan<S> {
+        JoinScan { source, state, mode: Mode::Empty, join: None, is_abandoned: false }
+    }
+
+    pub(super) fn start(
+        &mut self,
+        request: ScanRequest<S::Scope>,
+        may_continue: &dyn Fn() -> bool,
+    ) -> Result<(), Error> {
+        self.mode = Mode::Empty;
+        let Some(wanted) = &request.wanted else { return Ok(()) };
+        if let [subject] = &wanted.subjects[..]
+            && let Some(table) = self.table_for(&request, may_continue)?
+        {
+            let hash = AttributeFilter::hash_subject(subject);
+            table.probe(hash);
+            self.mode = Mode::Table { hash, scope: request.scope, has_row: false };
+            return self.find_more(may_continue);
+        }
+        self.mode = Mode::Source;
+        let matcher = wanted.matcher().map(Arc::new);
+        self.source.start(&request.scope, matcher, request.backwards, may_continue)
+    }
+
+    /// Counts a probe, and returns the table if it should serve the probe.
+    fn table_for(
+        &mut self,
+        request: &ScanRequest<S::Scope>,
+        may_continue: &dyn Fn() -> bool,
+    ) -> Result<Option<&mut JoinTable>, Error> {
+        let may_join = !self.is_abandoned && !self.state.is_short();
+        let Some(columns) = request.columns.filter(|_| may_join) else { return Ok(None) };
+        let (effort, source) = (self.source.effort(), &mut self.source);
+        let new = |scope| Join::new(scope, request.backwards, effort.cost);
+        let join = self.join.get_or_insert_with(|| new(request.scope.clone()));
+        if join.scope != request.scope || join.backwards != request.backwards {
+            let scope = source.widen(&join.scope, &request.scope);
+            if scope != join.scope || join.backwards != request.backwards {
+                *join = new(scope);
+            }
+        }
+        if let Some(table) = &join.table {
+            join.table_probes += 1;
+            let probes = join.index_probes + join.table_probes;
+            // The index also uses the other conditions, which can be the more selective ones.
+            self.is_abandoned = table.cost / probes > 2 * join.index_cost / join.index_probes;
+            join.table.take_if(|_| self.is_abandoned);
+        } else if let Some(rows) = join.rows_worth_copying(source)? {
+            let columns = columns | S::SCOPE_COLUMNS;
+            let table = JoinTable::new(&self.state, columns, rows);
+            join.table = match table.map(|table| join.fill(table, source, columns, may_continue)) {
+                // The probes may never need the corrupt block.
+                Some(Err(error)) if error.code == ErrorCode::Corruption => None,
+                filled => filled.transpose()?.flatten(),
+            };
+            source.reset();
+            self.is_abandoned = join.table.is_none();
+        }
+        Ok(join.table.as_mut())
+    }
+
+    fn table(&self) -> Option<&JoinTable> {
+        let Mode::Table { .. } = self.mode else { return None };
+        self.join.as_ref()?.table.as_ref()
+    }
+
+    #[inline]
+    pub(super) fn advance(&mut self) {
+        match &mut self.mode {
+            Mode::Source => self.source.advance(),
+            Mode::Table { has_row, .. } => *has_row = false,
+            Mode::Empty => {}
+        }
+    }
+
+    #[inline]
+    pub(super) fn is_at_end(&self) -> bool {
+        match self.mode {
+            Mode::Source => self.source.is_at_end(),
+            Mode::Table { has_row, .. } => !has_row,
+            Mode::Empty => true,
+        }
+    }
+
+    pub(super) fn find_more(&mut self, may_continue: &dyn Fn() -> bool) -> Result<(), Error> {
+        let table = self.join.as_mut().and_then(|join| join.table.as_mut());
+        let (Mode::Table { hash, scope, has_row }, Some(table)) = (&mut self.mode, table) else {
+            return self.source.find_more(may_continue);
+        };
+        let mut skipped = 0;
+        while let Some(found) = table.next_row()? {
+            if found == *hash && self.source.accepts(scope, table)? {
+                *has_row = true;
+                return Ok(());
+            }
+            skipped += 1;
+            check(skipped % ROWS_BETWEEN_CHECKS != 0 || may_continue())?;
+        }
+        self.state.current_event().clear();
+        Ok(())
+    }
+
+    pub(super) fn id(&self) -> i64 {
+        self.table().map_or_else(|| self.source.id(), JoinTable::id)
+    }
+
+    #[inline]
+    pub(super) fn column(&mut self, column: c_int, output: ColumnOutput<'_>) -> Result<(), Error> {
+        let Some(table) = self.table() else {
+            return self.source.cell(column)?.output(&self.state, output);
+        };
+        self.source.note_current(table.id());
+        table.cell(column)?.output(&self.state, output)
+    }
+}
+
+impl<Scope> Join<Scope> {
+    fn new(scope: Scope, backwards: bool, cost_before: u64) -> Join<Scope> {
+        let (index_probes, index_cost, table_probes, rows, table) = (0, 0, 0, None, None);
+        Join { scope, backwards, rows, cost_before, index_probes, index_cost, table_probes, table }
+    }
+
+    /// Counts a probe of the index. Returns the number of rows once a table is worth building.
+    fn rows_worth_copying(
+        &mut self,
+        source: &mut impl RowSource<Scope = Scope>,
+    ) -> Result<Option<u64>, Error> {
+        self.index_probes += 1;
+        if self.index_probes <= MIN_PROBES {
+            return Ok(None);
+        }
+        let rows = match self.rows {
+            Some(rows) => rows,
+            None => *self.rows.insert(source.estimate_rows(&self.scope)?),
+        };
+        let effort = source.effort();
+        self.index_cost = effort.cost - self.cost_before;
+        let row_cost = (effort.block_bytes / effort.block_events.max(1)).max(MIN_ROW_COST);
+        Ok((self.index_cost >= rows.saturating_mul(row_cost)).then_some(rows))
+    }
+
+    /// Copies the rows that have a subject; `None` if there is no space for them.
+    fn fill<S: RowSource<Scope = Scope>>(
+        &self,
+        mut table: JoinTable,
+        source: &mut S,
+        columns: u64,
+        may_continue: &dyn Fn() -> bool,
+    ) -> Result<Option<JoinTable>, Error> {
+        let columns: Vec<c_int> = (0..64).filter(|column| columns >> column & 1 == 1).collect();
+        let (mut cells, mut count) = (Vec::new(), 0);
+        // The table reverses the order.
+        source.start(&self.scope, None, !self.backwards, may_continue)?;
+        while !source.is_at_end() {
+            count += 1;
+            check(count % ROWS_BETWEEN_CHECKS != 0 || may_continue())?;
+            if let Cell::Text(subject) = source.cell(S::SUBJECT_COLUMN)? {
+                let hash = AttributeFilter::hash_subject(subject);
+                cells.clear();
+                for column in &columns {
+                    source.cell(*column)?.encode(&mut cells);
+                }
+                if table.insert(hash, source.id(), &cells).is_none() {
+                    return Ok(None);
+                }
+            }
+            source.advance();
+            if source.is_at_end() {
+                source.find_more(may_continue)?;
+            }
+        }
+        Ok(table.flush().map(|()| table))
+    }
+}

@@ -1,0 +1,104 @@
+//! The types and subjects that a scan looks for.
+//!
+//! SQLite rechecks these conditions, so a match may be too loose but never too strict.
+
+use kimberlite_log::AttributeFilter;
+
+use super::operands::Operands;
+
+/// The values of `=` and IN conditions. An empty list allows every event.
+#[derive(Default)]
+pub(super) struct WantedValues {
+    pub(super) types: Vec<Vec<u8>>,
+    pub(super) subjects: Vec<Vec<u8>>,
+}
+
+impl WantedValues {
+    /// Reads the operands with these numbers, for the type and the subject. `None` if no event can
+    /// match.
+    pub(super) fn new(operands: &Operands<'_>, numbers: [Option<usize>; 2]) -> Option<Self> {
+        let [types, subjects] =
+            numbers.map(|number| match number.and_then(|number| operands.texts(number)) {
+                Some(texts) if texts.is_empty() => None,
+                texts => Some(texts.unwrap_or_default()),
+            });
+        Some(WantedValues { types: types?, subjects: subjects? })
+    }
+
+    /// `None` if every event is wanted.
+    pub(super) fn matcher(&self) -> Option<EventMatcher> {
+        let values = (self.types.len() + self.subjects.len()) as u64;
+        (values > 0).then(|| EventMatcher {
+            filter: AttributeFilter::new(&self.types, &self.subjects),
+            subjects: SubjectMatcher::new(&self.subjects),
+            values,
+        })
+    }
+}
+
+/// Selects blocks by type and subject, and the events in them by subject.
+pub(super) struct EventMatcher {
+    pub(super) filter: AttributeFilter,
+    pub(super) subjects: Option<SubjectMatcher>,
+    /// How many values the index has to look up.
+    pub(super) values: u64,
+}
+
+pub(super) enum SubjectMatcher {
+    /// One trimmed subject that is not a number, and its [`ending`]. Comparing is several times
+    /// faster than hashing.
+    Text(Vec<u8>, u32),
+    /// Sorted hashes.
+    Hashes(Vec<u32>),
+}
+
+/// Whether SQLite may convert a string to a number in a comparison.
+pub(super) fn may_be_number(text: &[u8]) -> bool {
+    let text = text.trim_ascii();
+    text.first().is_some_and(|first| *first <= b'9')
+        && str::from_utf8(text).is_ok_and(|text| text.parse::<f64>().is_ok())
+}
+
+/// The last four bytes without their case; 0 for a shorter string.
+#[inline(always)]
+fn ending(text: &[u8]) -> u32 {
+    text.last_chunk().map_or(0, |end| u32::from_be_bytes(*end) | 0x2020_2020)
+}
+
+impl SubjectMatcher {
+    fn new(subjects: &[Vec<u8>]) -> Option<SubjectMatcher> {
+        match subjects {
+            [] => None,
+            [only] if !may_be_number(only) && only.trim_ascii().len() >= 4 => {
+                let text = only.trim_ascii();
+                Some(SubjectMatcher::Text(text.into(), ending(text)))
+            }
+            _ => {
+                let hashes = subjects.iter().map(|subject| AttributeFilter::hash_subject(subject));
+                let mut hashes: Vec<u32> = hashes.collect();
+                hashes.sort_unstable();
+                Some(SubjectMatcher::Hashes(hashes))
+            }
+        }
+    }
+
+    #[inline(always)]
+    pub(super) fn may_match(&self, subject: &[u8]) -> bool {
+        // Subjects tend to share a prefix, so their endings reject nearly all of them. Stored
+        // subjects have no control characters, which leaves the space as the only padding.
+        let found = ending(subject);
+        match self {
+            SubjectMatcher::Text(_, wanted) if found != *wanted && found as u8 != b' ' => false,
+            _ => self.compare(subject),
+        }
+    }
+
+    fn compare(&self, subject: &[u8]) -> bool {
+        match self {
+            SubjectMatcher::Text(wanted, _) => subject.trim_ascii().eq_ignore_ascii_case(wanted),
+            SubjectMatcher::Hashes(hashes) => {
+                hashes.binary_search(&AttributeFilter::hash_subject(subject)).is_ok()
+            }
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! What a search across many streams keeps in the footer cache.
+
+use super::footer_reader::{DamagedFooter, FooterReader};
+use crate::format::attribute_key::hashes_of_block;
+use crate::format::attribute_list::{ListRef, Posting, StreamAttributes, key_of, posting};
+use crate::format::entry::EntryView;
+use crate::format::footer::FooterRoot;
+use crate::format::segment::{FRAME_BYTES, LogIdentity, Seal};
+use crate::scan::FileWindow;
+
+/// A tail list covers about this much of a segment, which bounds the cost of extending it.
+const TAIL_LIST_BYTES: u64 = 2 << 20;
+
+/// A footer's attribute list, and the streams for which it is incomplete.
+#[derive(Debug, Default)]
+pub(super) struct ListCoverage {
+    pub(super) list: Option<ListRef>,
+    pub(super) unlisted: Vec<u64>,
+}
+
+impl ListCoverage {
+    pub(super) fn read(
+        reader: &FooterReader<'_>,
+        root: &FooterRoot,
+    ) -> Result<ListCoverage, DamagedFooter> {
+        let mut coverage = ListCoverage::default();
+        for chunk in 0..root.stream_chunks.len() {
+            for stream in reader.streams(root, chunk)? {
+                match stream.attributes {
+                    StreamAttributes::Absent => {}
+                    StreamAttributes::Listed(list) => coverage.list = Some(list),
+                    StreamAttributes::Unknown | StreamAttributes::Unlisted => {
+                        coverage.unlisted.push(stream.stream_id);
+                    }
+                }
+            }
+        }
+        Ok(coverage)
+    }
+}
+
+/// The streams that contain each type and subject, in consecutive frames of a segment that has no
+/// footer yet.
+#[derive(Clone, Debug)]
+pub(super) struct TailList {
+    /// Sorted pairs of a value's hash and a stream id.
+    pub(super) postings: Vec<Posting>,
+    start: u64,
+    /// The position of the first frame, and the index of the first entry, that are not covered.
+    pub(super) end: u64,
+    pub(super) next_index: u64,
+    /// Whether the segment ends here.
+    pub(super) is_sealed: bool,
+}
+
+impl TailList {
+    pub(super) fn new(start: u64, next_index: u64) -> TailList {
+        TailList { postings: Vec::new(), start, end: start, next_index, is_sealed: false }
+    }
+
+    /// Whether it must be extended for a search up to this entry.
+    pub(super) fn lacks(&self, last_index: u64) -> bool {
+        !self.is_sealed && self.end - self.start < TAIL_LIST_BYTES && self.next_index <= last_index
+    }
+
+    /// Adds frames up to a committed entry. `None` if one cannot be read.
+    pub(super) fn extend(
+        &mut self,
+        file: &mut FileWindow,
+        identity: LogIdentity,
+        last_index: u64,
+    ) -> Option<()> {
+        while self.lacks(last_index) {
+            let length = u64::from(file.frame(self.end, identity).ok()??.length);
+            let mut content = file.bytes(self.end + FRAME_BYTES, length).ok()??;
+            self.is_sealed = Seal::is_seal(content);
+            while !self.is_sealed && !content.is_empty() {
+                content = &content[self.add_entry(content)?..];
+            }
+            self.end += FRAME_BYTES + length;
+        }
+        self.postings.sort_unstable();
+        self.postings.dedup();
+        self.postings.shrink_to_fit();
+        Some(())
+    }
+
+    /// Adds the entry at the start of `bytes`, and returns its length.
+    fn add_entry(&mut self, bytes: &[u8]) -> Option<usize> {
+        let mut is_complete = true;
+        let parsed = EntryView::parse_visiting(bytes, |block| {
+            let listed = u32::try_from(block.header.stream_id).ok().and_then(|stream_id| {
+                hashes_of_block(block, |hash| self.postings.push(posting(hash, stream_id)))
+            });
+            is_complete &= listed.is_some();
+        });
+        let (entry, len) = parsed.ok()?;
+        (is_complete && entry.header().index == self.next_index).then_some(())?;
+        self.next_index += 1;
+        Some(len)
+    }
+
+    /// The ids of the streams that contain a value with this hash.
+    pub(super) fn streams_with(&self, hash: u32) -> impl Iterator<Item = u64> {
+        let from = self.postings.partition_point(|posting| key_of(*posting) < hash);
+        let found = self.postings[from..].iter().take_while(move |next| key_of(**next) == hash);
+        found.map(|posting| u64::from(*posting as u32))
+    }
+}

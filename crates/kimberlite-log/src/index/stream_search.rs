@@ -1,0 +1,171 @@
+//! Finds which of many streams may contain a type or a subject, without searching each stream.
+//!
+//! A footer's keys depend on the stream, so the keys of all streams are sorted and merged with its
+//! attribute list. Segments without a footer are read once, sequentially, into cached lists.
+
+use std::cell::{Cell, OnceCell};
+use std::sync::Arc;
+
+use super::footer_cache::{CachedPart, FooterPart};
+use super::footer_parts::FooterResult;
+use super::segment_index::SegmentIndex;
+use super::stream_lists::TailList;
+use crate::format::attribute_key::key_in;
+use crate::format::attribute_list::{ListRef, Posting, key_of, posting};
+use crate::format::footer::FooterId;
+use crate::format::segment::SEGMENT_HEADER_BYTES;
+use crate::scan::FileWindow;
+
+/// Limits the memory for keys, one for each combination of a stream and a value, to 16 MiB.
+const MAX_KEYS: usize = 2 << 20;
+
+/// The streams that may contain one of the hashes; `None` if the index cannot tell.
+pub(super) fn search_streams(
+    index: &SegmentIndex,
+    stream_ids: &[u64],
+    hashes: &[u32],
+    position: u64,
+    may_continue: &dyn Fn() -> bool,
+) -> Option<Vec<u64>> {
+    let key_count = stream_ids.len().saturating_mul(hashes.len());
+    (!hashes.is_empty() && key_count <= MAX_KEYS && stream_ids.is_sorted()).then_some(())?;
+    let keys = OnceCell::new();
+    let found = vec![Cell::new(false); stream_ids.len()];
+    let search = StreamSearch { index, stream_ids, hashes, keys, found, may_continue };
+    let indexed = index.with_rebuilds(|| search.in_roots()).ok()?;
+    search.in_tail(indexed, position)?;
+    let found = stream_ids.iter().zip(&search.found).filter(|(_, found)| found.get());
+    Some(found.map(|(id, _)| *id).collect())
+}
+
+/// The key of each value in each stream.
+struct StreamKeys {
+    /// Sorted pairs of a key and an index into the list of streams.
+    sorted: Vec<Posting>,
+    /// A bit for the upper 22 bits of each key. It rejects most postings without a search.
+    prefixes: Vec<u64>,
+}
+
+impl StreamKeys {
+    fn new(stream_ids: &[u64], hashes: &[u32]) -> StreamKeys {
+        let mut sorted = Vec::with_capacity(stream_ids.len() * hashes.len());
+        for hash in hashes {
+            let keys = stream_ids.iter().map(|id| key_in(*id, *hash));
+            sorted.extend(keys.zip(0..).map(|(key, at)| posting(key, at)));
+        }
+        sorted.sort_unstable();
+        let mut prefixes = vec![0; 1 << 16];
+        for (word, bit) in sorted.iter().map(|key| prefix_bit(key_of(*key))) {
+            prefixes[word] |= bit;
+        }
+        StreamKeys { sorted, prefixes }
+    }
+
+    fn may_contain(&self, key: u32) -> bool {
+        let (word, bit) = prefix_bit(key);
+        self.prefixes[word] & bit != 0
+    }
+}
+
+fn prefix_bit(key: u32) -> (usize, u64) {
+    ((key >> 16) as usize, 1 << ((key >> 10) % 64))
+}
+
+/// The sorted postings whose keys are in an inclusive range.
+fn between(sorted: &[Posting], first: u32, last: u32) -> &[Posting] {
+    let rest = &sorted[sorted.partition_point(|next| key_of(*next) < first)..];
+    &rest[..rest.iter().take_while(|next| key_of(**next) <= last).count()]
+}
+
+struct StreamSearch<'a> {
+    index: &'a SegmentIndex,
+    stream_ids: &'a [u64],
+    hashes: &'a [u32],
+    keys: OnceCell<StreamKeys>,
+    found: Vec<Cell<bool>>,
+    may_continue: &'a dyn Fn() -> bool,
+}
+
+impl StreamSearch<'_> {
+    fn mark(&self, stream_id: u64) {
+        if let Ok(at) = self.stream_ids.binary_search(&stream_id) {
+            self.found[at].set(true);
+        }
+    }
+
+    /// Searches all footers, and returns the last segment that they cover.
+    fn in_roots(&self) -> FooterResult<u64> {
+        let roots = self.index.roots();
+        roots.iter().try_for_each(|footer| self.in_footer(*footer))?;
+        Ok(roots.first().map_or(0, |newest| *newest.segments().end()))
+    }
+
+    fn in_footer(&self, footer: FooterId) -> FooterResult<()> {
+        if !(self.may_continue)() {
+            self.found.iter().for_each(|found| found.set(true));
+            return Ok(());
+        }
+        let coverage = self.index.coverage(footer)?;
+        let is_searched = |id: &u64| self.stream_ids.binary_search(id).is_ok();
+        if footer.level > 0 && coverage.unlisted.iter().any(is_searched) {
+            return footer.children().try_for_each(|child| self.in_footer(child));
+        }
+        coverage.unlisted.iter().for_each(|id| self.mark(*id));
+        coverage.list.map_or(Ok(()), |list| self.in_list(footer, list))
+    }
+
+    fn in_list(&self, footer: FooterId, list: ListRef) -> FooterResult<()> {
+        let keys = self.keys.get_or_init(|| StreamKeys::new(self.stream_ids, self.hashes));
+        let pages = self.index.posting_pages(footer, list)?;
+        for (number, page) in pages.iter().enumerate() {
+            let last = pages.get(number + 1).map_or(u32::MAX, |next| key_of(next.first));
+            let wanted = between(&keys.sorted, key_of(page.first), last);
+            if wanted.is_empty() {
+                continue;
+            }
+            // A search may pass every page, which would displace everything else in the cache.
+            let read = self.index.with_reader(footer, |reader| reader.postings(page));
+            let listed = read.map_err(|_| footer)?.into_iter().map(key_of);
+            for key in listed.filter(|key| keys.may_contain(*key)) {
+                for found in between(wanted, key, key) {
+                    self.found[*found as u32 as usize].set(true);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Searches the entries after a segment, up to a position.
+    fn in_tail(&self, mut segment: u64, position: u64) -> Option<()> {
+        let mut next_index = self.index.summary(segment).map_or(0, |last| last.last_index) + 1;
+        while next_index <= position {
+            segment += 1;
+            next_index = self.in_segment(segment, next_index, position)?;
+        }
+        Some(())
+    }
+
+    /// Searches a segment from its first entry; returns the index of the first entry not searched.
+    fn in_segment(&self, segment: u64, mut next_index: u64, position: u64) -> Option<u64> {
+        let (index, footer) = (self.index, FooterId::of_segment(segment));
+        let mut file = FileWindow::new(segment, index.files.segment(segment).ok()?).ok()?;
+        let (mut start, mut is_sealed) = (SEGMENT_HEADER_BYTES, false);
+        while !is_sealed && next_index <= position {
+            (self.may_continue)().then_some(())?;
+            let part = FooterPart::Tail(start);
+            let mut list = match index.cache.get(footer, part) {
+                Some(CachedPart::Tail(list)) => list,
+                _ => Arc::new(TailList::new(start, next_index)),
+            };
+            if list.lacks(position) {
+                Arc::make_mut(&mut list).extend(&mut file, index.identity, position)?;
+                index.cache.insert(footer, part, CachedPart::Tail(Arc::clone(&list)));
+            }
+            for hash in self.hashes {
+                list.streams_with(*hash).for_each(|id| self.mark(id));
+            }
+            (start, next_index, is_sealed) = (list.end, list.next_index, list.is_sealed);
+        }
+        Some(next_index)
+    }
+}
