@@ -12,7 +12,7 @@ import {
   InvalidUtf8Error,
 } from './generated.js';
 import type { NativeKey, NativeParam, U64 } from './native.js';
-import type { Param } from './types.js';
+import type { Param, Params } from './types.js';
 
 const U64_END = 2n ** 64n;
 const I64_END = 2n ** 63n;
@@ -160,12 +160,17 @@ export function list<T, U>(
 }
 
 /** Converts the parameters of a statement to types that the library supports. @internal */
-export function parameters(values: readonly Param[]): readonly NativeParam[] {
-  const unchecked: unknown = values;
-  if (!Array.isArray(unchecked)) {
-    throw wrongType('params', 'an array', unchecked);
+export function parameters(values: Params): readonly NativeParam[] {
+  if (Array.isArray(values)) {
+    return values.map((value: Param, index) => parameter(value, `params[${index}]`));
   }
-  return values.map((value, index) => parameter(value, `params[${index}]`));
+  if (Object.prototype.toString.call(values) !== '[object Object]') {
+    throw wrongType('params', 'an array or a plain object', values);
+  }
+  return Object.entries(values).flatMap(([name, value]): NativeParam[] => [
+    [text(name, 'a key of params')],
+    parameter(value, `params.${name}`),
+  ]);
 }
 
 function parameter(value: Param, name: string): NativeParam {

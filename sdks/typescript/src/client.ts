@@ -55,7 +55,7 @@ import type {
   Moment,
   NewEvent,
   PageOptions,
-  Param,
+  Params,
   QueryOptions,
   ReadOptions,
   ReaderInfo,
@@ -640,7 +640,8 @@ export class Client implements AsyncDisposable {
    * Runs one SELECT statement; each stream is a table with columns `id`, `timestamp` and `data`.
    *
    * `id` is the event's offset, `timestamp` its commit time in Unix seconds, and `data` its bytes,
-   * which SQLite's JSON functions can read. Parameters fill in `?` and `?1`:
+   * which SQLite's JSON functions can read. An array of parameters fills in `?` and `?1`, and an
+   * object `:name`, `@name` and `$name`:
    *
    * ```ts
    * const sql = "SELECT id, data ->> '$.reason' AS why FROM visits WHERE data ->> '$.patient' = ?";
@@ -652,7 +653,7 @@ export class Client implements AsyncDisposable {
    */
   async query<R extends object = Row>(
     sql: string,
-    params: readonly Param[] = [],
+    params: Params = [],
     options: QueryOptions = {},
   ): Promise<QueryResult<R>> {
     return await this.#query<R>(sql, params, [AtKind.Now, 0], options);
@@ -664,7 +665,7 @@ export class Client implements AsyncDisposable {
    */
   async queryAt<R extends object = Row>(
     sql: string,
-    params: readonly Param[],
+    params: Params,
     moment: Moment,
     options: QueryOptions = {},
   ): Promise<QueryResult<R>> {
@@ -673,7 +674,7 @@ export class Client implements AsyncDisposable {
 
   #query<R>(
     sql: string,
-    params: readonly Param[],
+    params: Params,
     at: readonly [number, U64],
     options: QueryOptions,
   ): Promise<QueryResult<R>> {
@@ -685,7 +686,7 @@ export class Client implements AsyncDisposable {
   #statement(
     cursor: boolean,
     sql: string,
-    params: readonly Param[],
+    params: Params,
     at: readonly [number, U64],
     options: QueryOptions,
   ): (client: U64, timeoutMs: U64, tag: number) => Started {
@@ -710,7 +711,7 @@ export class Client implements AsyncDisposable {
    */
   async queryCursor<R extends object = Row>(
     sql: string,
-    params: readonly Param[] = [],
+    params: Params = [],
     options: QueryOptions = {},
   ): Promise<Cursor<R>> {
     const start = this.#statement(true, sql, params, [AtKind.Now, 0], options);

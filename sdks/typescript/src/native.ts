@@ -90,8 +90,8 @@ export interface PackedPage {
   readonly bytes: Uint8Array;
 }
 
-/** The types of SQL parameters that the addon accepts. @internal */
-export type NativeParam = null | boolean | number | bigint | string | Uint8Array;
+/** An SQL parameter for the addon; an array holds the name of the next one. @internal */
+export type NativeParam = null | boolean | number | bigint | string | Uint8Array | [name: string];
 
 /** The completion queue of one JavaScript thread; `native/src` documents its methods. @internal */
 export interface NativeQueue {

@@ -76,6 +76,9 @@ export type Value = null | boolean | number | bigint | string | Buffer;
 export type Param =
   null | boolean | number | bigint | string | Date | ArrayBuffer | ArrayBufferView;
 
+/** All parameters of a statement: an array for `?`, or an object for `:name`, `@name`, `$name`. */
+export type Params = readonly Param[] | Readonly<Record<string, Param>>;
+
 /** A row whose columns the compiler does not know; to type them, pass your own type to `query`. */
 export type Row = Record<string, Value>;
 

@@ -437,7 +437,7 @@ class Queue implements NativeQueue {
     const numbers = [...options, params.length, ...params.flatMap(parameter)];
     const long = (param: NativeParam): param is Piece =>
       typeof param === 'string' || param instanceof Uint8Array;
-    const pieces = [sql, ...params.filter(long)];
+    const pieces = [sql, ...params.flat().filter(long)];
     if (!cursor) {
       const decode: Decode = ({ payload, more }) => [payload.whole(), more.texts()];
       return this.#call(CompletionKind.Query, tag, numbers, pieces, decode);

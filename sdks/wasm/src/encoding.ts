@@ -1,5 +1,6 @@
 /** Converts between the addon's values and the numbers and pieces of messages. @internal */
 
+import { PARAM_NAME } from './abi.js';
 import { ValueType } from './generated.js';
 import type { Answer, Message } from './module.js';
 import type {
@@ -65,8 +66,11 @@ export function failureOf(message: Message): Failure {
 
 const bits = new DataView(new ArrayBuffer(8));
 
-/** Returns a parameter's type and number; text and bytes follow as a separate piece. @internal */
+/** Returns a parameter's type and number; text, bytes and names follow as a piece. @internal */
 export function parameter(value: NativeParam): [type: number, number: U64] {
+  if (Array.isArray(value)) {
+    return [PARAM_NAME, 0];
+  }
   switch (typeof value) {
     case 'boolean':
       return [ValueType.Bool, value ? 1 : 0];

@@ -1,8 +1,8 @@
 //! Parameters of statements, by the types that they have in JavaScript.
 
 use kimberlite_ffi::{
-    KMB_PARAM_BOOL, KMB_PARAM_BYTES, KMB_PARAM_FLOAT64, KMB_PARAM_INT64, KMB_PARAM_NULL,
-    KMB_PARAM_TEXT, KmbBytes, KmbParamValue, KmbQueryParam,
+    KMB_PARAM_BOOL, KMB_PARAM_BYTES, KMB_PARAM_FLOAT64, KMB_PARAM_INT64, KMB_PARAM_NAME,
+    KMB_PARAM_NULL, KMB_PARAM_TEXT, KmbBytes, KmbParamValue, KmbQueryParam,
 };
 use napi::bindgen_prelude::{FromNapiValue, TypeName, Uint8Array, ValidateNapiValue};
 use napi::{Result, ValueType, check_status, sys};
@@ -15,11 +15,13 @@ pub enum Param {
     Real(f64),
     Text(String),
     Bytes(Uint8Array),
+    /// The name of the next value, which TypeScript passes as an array of one string.
+    Name(String),
 }
 
 impl TypeName for Param {
     fn type_name() -> &'static str {
-        "null | boolean | number | bigint | string | Uint8Array"
+        "null | boolean | number | bigint | string | Uint8Array | [string]"
     }
 
     fn value_type() -> ValueType {
@@ -51,7 +53,13 @@ impl FromNapiValue for Param {
                 }
                 sys::ValueType::napi_string => Param::Text(String::from_napi_value(env, value)?),
                 sys::ValueType::napi_object => {
-                    Param::Bytes(Uint8Array::from_napi_value(env, value)?)
+                    let mut is_array = false;
+                    check_status!(sys::napi_is_array(env, value, &mut is_array))?;
+                    if is_array {
+                        Param::Name(Vec::<String>::from_napi_value(env, value)?.concat())
+                    } else {
+                        Param::Bytes(Uint8Array::from_napi_value(env, value)?)
+                    }
                 }
                 _ => Param::Null,
             })
@@ -81,6 +89,7 @@ impl Param {
             Param::Integer(value) => (KMB_PARAM_INT64, KmbParamValue { i64: *value }),
             Param::Real(value) => (KMB_PARAM_FLOAT64, KmbParamValue { f64: *value }),
             Param::Text(text) => (KMB_PARAM_TEXT, KmbParamValue { bytes: bytes(text.as_bytes()) }),
+            Param::Name(name) => (KMB_PARAM_NAME, KmbParamValue { bytes: bytes(name.as_bytes()) }),
             Param::Bytes(data) => (KMB_PARAM_BYTES, KmbParamValue { bytes: bytes(data) }),
         };
         KmbQueryParam { r#type: kind, value }

@@ -92,12 +92,12 @@ async fn of_client(operation: CompletionKind, a: &mut Arguments) -> CallResult {
         }
         CompletionKind::Query => {
             let (at, sql) = (at(a)?, a.text()?);
-            let result = client.query(&sql, &parameters(a)?, at, &options).await?;
+            let result = client.query(&sql, &parameters(&sql, a)?, at, &options).await?;
             with_columns(of_rows(&result)?, &result)
         }
         CompletionKind::QueryCursor => {
             let (at, sql) = (at(a)?, a.text()?);
-            let cursor = client.query_cursor(&sql, &parameters(a)?, at, &options).await?;
+            let cursor = client.query_cursor(&sql, &parameters(&sql, a)?, at, &options).await?;
             let schema = cursor.schema();
             let number = handles::add(Handle::Cursor(Exclusive::new(cursor).into()));
             with_columns(CallResponse::of(&[number, schema.position()], Vec::new()), &schema)

@@ -2,7 +2,7 @@
 
 use kimberlite_client::{
     At, CallOptions, DataClass, Error, ErrorCode, EventBatch, EventFilter, Place, StreamAppend,
-    StreamOffset, Transaction, Value,
+    StreamOffset, Transaction, Value, bind_params, constant,
 };
 use kimberlite_wire::{AtKind, TransactRequest, ValueType};
 
@@ -39,21 +39,25 @@ pub fn at(a: &mut Arguments) -> Result<At, Error> {
     }
 }
 
-/// The parameters of a query: a type and a number each, and a piece for text and bytes.
-pub fn parameters(a: &mut Arguments) -> Result<Vec<Value>, Error> {
-    (0..a.number())
-        .map(|_| {
-            let (kind, number) = (a.number(), a.number());
-            Ok(match u8::try_from(kind).ok().and_then(ValueType::from_number) {
-                Some(ValueType::Int64) => Value::Int64(number as i64),
-                Some(ValueType::Float64) => Value::Float64(f64::from_bits(number)),
-                Some(ValueType::Bool) => Value::Bool(number != 0),
-                Some(ValueType::String) => Value::String(a.text()?),
-                Some(ValueType::Bytes) => Value::Bytes(a.bytes().into()),
-                Some(ValueType::Null) | None => Value::Null,
-            })
-        })
-        .collect()
+/// The parameters of a query: a type and a number each, and a piece for text, bytes and names.
+pub fn parameters(sql: &str, a: &mut Arguments) -> Result<Vec<Value>, Error> {
+    let (mut names, mut values) = (Vec::new(), Vec::new());
+    for _ in 0..a.number() {
+        let (kind, number) = (a.number(), a.number());
+        if kind == u64::from(constant::PARAM_NAME) {
+            names.push(a.text()?);
+            continue;
+        }
+        values.push(match u8::try_from(kind).ok().and_then(ValueType::from_number) {
+            Some(ValueType::Int64) => Value::Int64(number as i64),
+            Some(ValueType::Float64) => Value::Float64(f64::from_bits(number)),
+            Some(ValueType::Bool) => Value::Bool(number != 0),
+            Some(ValueType::String) => Value::String(a.text()?),
+            Some(ValueType::Bytes) => Value::Bytes(a.bytes().into()),
+            Some(ValueType::Null) | None => Value::Null,
+        });
+    }
+    bind_params(sql, &names, values)
 }
 
 pub fn data_class(a: &mut Arguments) -> Result<DataClass, Error> {
