@@ -207,6 +207,9 @@ impl Session {
             }
             if call.kind == CallKind::Collect {
                 call.payload.extend(skipped_members(&body, &frame.body));
+                if let Err(e) = call.payload.is_cut() {
+                    return self.invalid_response(id, e);
+                }
                 call.body = Some(body);
             } else {
                 call.answered = true;
