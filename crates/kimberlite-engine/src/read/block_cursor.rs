@@ -7,7 +7,7 @@ use kimberlite_log::BlockLocation;
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
 use kimberlite_wire::{Error, ErrorCode};
 
-use super::loader::BlockLoader;
+use super::loader::{BlockLoader, check_padding};
 use crate::caller::Caller;
 use crate::state::{CachedPage, Stream};
 
@@ -146,6 +146,9 @@ impl BlockCursor {
         let upto = body.end.saturating_sub(self.returned).min(part.len());
         if let Some(part) = part.get(from..upto) {
             self.returned_crc = crc32c::crc32c_append(self.returned_crc, part);
+        }
+        if let Err(why) = check_padding(&part[upto..]) {
+            self.loader.damage().note(block, self.stream.identity.stream_id, why);
         }
         if !is_last {
             return Ok(());

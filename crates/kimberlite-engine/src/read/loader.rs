@@ -200,11 +200,17 @@ fn check_block(stream: &Stream, block: &[u8]) -> Result<(), &'static str> {
     if (header.tenant_id, header.stream_id) != (identity.tenant_id, identity.stream_id) {
         return Err("the block belongs to another stream");
     }
-    let body = block.get(BLOCK_HEADER_BYTES..).and_then(|b| b.get(..header.body_len as usize));
+    let padding_start = BLOCK_HEADER_BYTES + header.body_len as usize;
+    let body = block.get(BLOCK_HEADER_BYTES..padding_start);
     match body.map(crc32c::crc32c) {
-        Some(crc) if crc == header.body_crc => Ok(()),
+        Some(crc) if crc == header.body_crc => check_padding(&block[padding_start..]),
         _ => Err("the checksum does not match"),
     }
+}
+
+/// No checksum covers a block's padding, but clients reject the block unless it is zero.
+pub(super) fn check_padding(padding: &[u8]) -> Result<(), &'static str> {
+    if padding.iter().all(|byte| *byte == 0) { Ok(()) } else { Err("the padding is not zero") }
 }
 
 /// How many of the first blocks one read of at most `max_bytes` covers, and how many bytes it

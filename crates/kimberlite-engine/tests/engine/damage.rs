@@ -87,6 +87,29 @@ fn damage_in_large_events_is_recorded() {
     assert!(is_known(&engine, &file));
 }
 
+/// Clients reject a block with damaged padding, so a read must record it for repair, whether the
+/// block is delivered whole or in parts.
+#[test]
+fn damaged_padding_is_recorded() {
+    for (len, is_whole) in [(601, true), (400_001, false)] {
+        let disk = FaultyDisk::new(4);
+        let engine = open(on(&disk));
+        let ours = writer(&engine);
+        let stream_id = ours.stream("events");
+        ours.append(stream_id, &[&[&vec![3; len][..], b"the end."].concat()]).unwrap();
+        let find = |name: String| {
+            Some((disk.content(&name)?.windows(9).position(|w| w == b"the end.\0")?, name))
+        };
+        let (at, file) = disk.list().unwrap().into_iter().find_map(find).unwrap();
+        assert!(disk.flip(&file, at as u64 + 8, 1));
+        let request = ReadRequest { stream_id, max_events: 1, ..Default::default() };
+        let response = ours.call(Request::Read(request));
+        let read = response.and_then(|response| drain(response.payload.unwrap(), 1 << 16));
+        assert_eq!(read.err().map(|error| error.code), is_whole.then_some(ErrorCode::Corruption));
+        assert!(is_known(&engine, &file));
+    }
+}
+
 /// Opening reports whether it created the database, and fails if creating one is not allowed.
 #[test]
 fn opening_reports_a_new_database() {
