@@ -419,6 +419,9 @@ scenarios:
           json: '[{"specversion": "1.0", "id": "1", "source": "/", "type": "t", "data_base64": "AP8="}, {"specversion": "1.0", "id": "2", "source": "/", "type": "t"}]'
           expected_events: [{hex: "00ff"}, ""]
           expected_event_ids: ["1", "2"]
+      - from_cloud_events:
+          json: '{"specversion": "1.0", "id": "1", "source": "/", "type": "t", "time": "1970-01-01T00:59:59+01"}'
+          expected_times: [-1000000000]
       - from_cloud_events: {json: "[]", expected_count: 0}
       - from_cloud_events: {json: '{"specversion": "1.0", "source": "/", "type": "t"}', expected_error: INVALID_ARGUMENT, expected_error_detail_contains: "member id"}
 
@@ -434,6 +437,13 @@ scenarios:
           expected_lines:
             - '{"specversion":"1.0","id":"e-1","type":"visit.created","subject":"Zoë","time":"1969-12-31T23:59:59.500Z","source":"/desk","data":{"room": 7}}'
             - '{"specversion":"1.0","id":"1","source":"/s","type":"kimberlite.event","data_base64":"AP8="}'
+      - create_stream: {name: t, data_class: NonPHI}
+      - append: {stream: t, events: ["7"], metadata: ['{"source": "web"}']}
+      - to_cloud_events:
+          stream: t
+          source: /t
+          expected_lines:
+            - '{"specversion":"1.0","id":"0@599c83a04aedc485","type":"kimberlite.event","source":"web","data":7}'
       - to_cloud_events: {stream: s, source: "", expected_error: INVALID_ARGUMENT}
 
   - name: attributes_in_sql

@@ -46,6 +46,20 @@ kimberlite import patients patients.csv --create phi
 kimberlite query "SELECT data ->> '\$.name' AS name FROM patients WHERE data ->> '\$.id' = '007'"
 # cut-end
 
+# cut-begin mapping
+printf 'Id,START,PATIENT,CLASS\ne1,1968-05-04T10:00:00+01,7,wellness\n' >encounters.csv
+kimberlite import encounters encounters.csv --create phi --number PATIENT \
+    --subject-from 'patient/{PATIENT}' --type-from 'encounter.{CLASS}' \
+    --event-id-from Id --time-from START
+# cut-end
+
+# cut-begin statement
+printf 'Account 4711\n\n14.03.26;Bakery;-4,20\nTotal;;-4,20\n' >statement.csv
+kimberlite import bank statement.csv --dry-run \
+    --skip-lines 2 --columns day,payee,amount --skip-footer 1 \
+    --number amount --decimal comma --time-from day --first-year 2000
+# cut-end
+
 # cut-begin read
 kimberlite read visits
 kimberlite read visits --from 1 --limit 1 --format ndjson

@@ -2,24 +2,25 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-const NS: u64 = 1_000_000_000;
-const DAY_SECONDS: i64 = 86_400;
+use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, SecondsFormat, TimeDelta, Utc};
+
+/// Nanoseconds per second.
+pub(crate) const NS: u64 = 1_000_000_000;
 
 /// Formats nanoseconds since the Unix epoch as RFC 3339 in UTC, to the nanosecond.
 pub(crate) fn rfc3339(timestamp_ns: u64) -> String {
-    format_seconds((timestamp_ns / NS) as i64, timestamp_ns % NS)
+    let seconds = TimeDelta::seconds((timestamp_ns / NS) as i64);
+    format(DateTime::from_timestamp_nanos((timestamp_ns % NS) as i64) + seconds)
 }
 
 /// The same for the time of an event, which may be before 1970.
 pub(crate) fn rfc3339_signed(time_ns: i64) -> String {
-    format_seconds(time_ns.div_euclid(NS as i64), time_ns.rem_euclid(NS as i64) as u64)
+    format(DateTime::from_timestamp_nanos(time_ns))
 }
 
-fn format_seconds(seconds: i64, ns: u64) -> String {
-    let (year, month, day) = date_of(seconds.div_euclid(DAY_SECONDS));
-    let second = seconds.rem_euclid(DAY_SECONDS);
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ns:09}Z")
+/// The same for any time.
+pub(crate) fn format(time: DateTime<Utc>) -> String {
+    time.to_rfc3339_opts(SecondsFormat::Nanos, true)
 }
 
 /// The same to the millisecond, for people.
@@ -54,16 +55,19 @@ pub(crate) fn parse_signed(text: &str) -> Result<i64, String> {
 
 /// Whether a text begins like RFC 3339, up to the minute.
 pub(crate) fn has_date_and_time(text: &str) -> bool {
-    const PATTERN: &[u8] = b"0000-00-00T00:00";
+    starts_like(text, b"0000-00-00T00:00")
+}
+
+fn starts_like(text: &str, pattern: &[u8]) -> bool {
     let fits = |(byte, wanted): (u8, &u8)| match wanted {
         b'0' => byte.is_ascii_digit(),
         b'T' => b"Tt ".contains(&byte),
         _ => byte == *wanted,
     };
-    text.len() >= PATTERN.len() && text.bytes().zip(PATTERN).all(fits)
+    text.len() >= pattern.len() && text.bytes().zip(pattern).all(fits)
 }
 
-fn is_digits(text: &str) -> bool {
+pub(crate) fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit())
 }
 
@@ -105,103 +109,44 @@ pub(crate) fn parse_since(text: &str) -> Result<u64, String> {
 }
 
 fn parse_rfc3339(text: &str) -> Option<i128> {
-    let field = |from: usize, to: usize| -> Option<i64> {
-        let part = text.get(from..to)?;
-        part.bytes().all(|b| b.is_ascii_digit()).then(|| part.parse().ok())?
+    // The library alone would also accept short years and missing zeros.
+    let time: NaiveDateTime = if text.len() == 10 && starts_like(text, b"0000-00-00") {
+        text.parse::<NaiveDate>().ok()?.into()
+    } else if starts_like(text, b"0000-00-00T00:00:00") {
+        let zone = text[19..].trim_start_matches(|c: char| c == '.' || c.is_ascii_digit());
+        let clock = text[11..text.len() - zone.len()].parse().ok()?;
+        let local = text[..10].parse::<NaiveDate>().ok()?.and_time(clock);
+        local.checked_sub_offset(offset(zone.trim_start())?)?
+    } else {
+        return None;
     };
-    let at = |index: usize, wanted: &[u8]| {
-        text.as_bytes().get(index).is_some_and(|b| wanted.contains(b))
-    };
-    if !(at(4, b"-") && at(7, b"-")) {
-        return None;
-    }
-    let (year, month, day) = (field(0, 4)?, field(5, 7)?, field(8, 10)?);
-    if !(1..=12).contains(&month) || day < 1 || day > days_in(year, month) {
-        return None;
-    }
-    let days = days_of(year, month, day);
-    if text.len() == 10 {
-        return Some(i128::from(days * DAY_SECONDS) * i128::from(NS));
-    }
-    if !(at(10, b"Tt ") && at(13, b":") && at(16, b":")) {
-        return None;
-    }
-    let (hour, minute, second) = (field(11, 13)?, field(14, 16)?, field(17, 19)?);
     // A leap second counts as the second before it.
-    if hour > 23 || minute > 59 || second > 60 {
-        return None;
-    }
-    let rest = &text[19..];
-    let (fraction, zone) = match rest.strip_prefix('.') {
-        None => ("0", rest),
-        Some(rest) => rest.split_at(rest.find(|c: char| !c.is_ascii_digit())?),
-    };
-    let local = days * DAY_SECONDS + hour * 3600 + minute * 60 + second.min(59);
-    let seconds = i128::from(local - zone_seconds(zone)?);
-    Some(seconds * i128::from(NS) + i128::from(fraction_ns(fraction)?))
+    let ns = u64::from(time.and_utc().timestamp_subsec_nanos()) % NS;
+    Some(i128::from(time.and_utc().timestamp()) * i128::from(NS) + i128::from(ns))
 }
 
-/// The offset of a time zone from UTC.
-fn zone_seconds(zone: &str) -> Option<i64> {
-    if zone == "Z" || zone == "z" {
-        return Some(0);
+/// Parses an offset from UTC: `Z`, `UTC`, `GMT`, `+01`, `+0100` or `+01:00`.
+pub(crate) fn offset(zone: &str) -> Option<FixedOffset> {
+    if ["Z", "UTC", "GMT"].iter().any(|utc| zone.eq_ignore_ascii_case(utc)) {
+        return FixedOffset::east_opt(0);
     }
-    let sign = match zone.as_bytes().first()? {
-        b'+' => 1,
-        b'-' => -1,
-        _ => return None,
-    };
-    let (hours, minutes) = zone.get(1..)?.split_once(':')?;
-    if hours.len() != 2 || minutes.len() != 2 {
-        return None;
+    let size = zone.strip_prefix(['+', '-'])?;
+    match size.len() {
+        2 => format!("{zone}:00").parse().ok(),
+        4 => zone.parse().ok(),
+        5 if starts_like(size, b"00:00") => zone.parse().ok(),
+        _ => None,
     }
-    let (hours, minutes) = (hours.parse::<u8>().ok()?, minutes.parse::<u8>().ok()?);
-    (hours < 24 && minutes < 60).then(|| sign * (i64::from(hours) * 3600 + i64::from(minutes) * 60))
 }
 
 /// The digits of a fraction as nanoseconds; further digits are ignored.
-fn fraction_ns(digits: &str) -> Option<u64> {
-    if digits.is_empty() {
+pub(crate) fn fraction_ns(digits: &str) -> Option<u64> {
+    if !is_digits(digits) {
         return None;
     }
     let digits = &digits[..digits.len().min(9)];
     let value: u64 = digits.parse().ok()?;
     Some(value * 10u64.pow(9 - digits.len() as u32))
-}
-
-fn is_leap(year: i64) -> bool {
-    year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
-}
-
-fn days_in(year: i64, month: i64) -> i64 {
-    match month {
-        4 | 6 | 9 | 11 => 30,
-        2 if is_leap(year) => 29,
-        2 => 28,
-        _ => 31,
-    }
-}
-
-/// Days between the Unix epoch and a date. Years start in March here, so that the leap day is the
-/// last of its year.
-fn days_of(year: i64, month: i64, day: i64) -> i64 {
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let leaps = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
-    // 719,468 days lie between 0000-03-01 and 1970-01-01.
-    365 * year + leaps + (153 * month + 2) / 5 + day - 1 - 719_468
-}
-
-/// The date this many days after the Unix epoch.
-fn date_of(days: i64) -> (i64, i64, i64) {
-    let days = days + 719_468;
-    let (era, day_of_era) = (days.div_euclid(146_097), days.rem_euclid(146_097));
-    let year_of_era =
-        (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month + 2) / 5 + 1;
-    let (month, later) = if month < 10 { (month + 3, 0) } else { (month - 9, 1) };
-    (year_of_era + era * 400 + later, month, day)
 }
 
 #[cfg(test)]
@@ -246,6 +191,8 @@ mod tests {
             "2026-03-01T12:00:00Z",
             "2026-03-01 12:00:00z",
             "2026-03-01T14:30:00+02:30",
+            "2026-03-01T14:30:00+0230",
+            "2026-03-01 13:00:00+01",
             "2026-03-01T11:00:00.000-01:00",
         ] {
             assert_eq!(parse(text), Ok(noon), "{text}");
@@ -300,6 +247,9 @@ mod tests {
             "2026-03-01T12:00:00",
             "2026-03-01T12:00:00+2",
             "1960-01-01",
+            "2026-03-01T12:00:00+01000",
+            "2026-03-01T12:00:00+0160",
+            "2026-03-01T12:00:00+24",
             "99999999999999999999",
             "2026-03-01T12:00:00.Z",
             "2026-03-0１",

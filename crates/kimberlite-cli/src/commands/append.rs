@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use clap::ValueEnum;
 use kimberlite::core::ExpectedOffset;
 use kimberlite::{
-    CallOptions, Client, DataClass, Error, ErrorCode, EventBatch, NewEvent, StreamId, limit,
+    AsEvent, CallOptions, Client, DataClass, Error, ErrorCode, EventBatch, NewEvent, StreamId,
+    limit,
 };
 use tokio::sync::mpsc;
 
@@ -15,8 +16,10 @@ use crate::failure::{CliResult, Failure};
 use crate::output::{Output, note};
 use crate::signals::Signals;
 use crate::time;
+use crate::transfer::attributes;
 use crate::transfer::check::check_in_background;
 use crate::transfer::chunks::{self, Chunk};
+use crate::transfer::mapping::MappedAttribute;
 use crate::transfer::options::FileOptions;
 use crate::transfer::reader::EventReader;
 use crate::transfer::settings::{EventFileFormat, ReadSettings};
@@ -39,6 +42,7 @@ const APPEND_BYTES: usize = 4 << 20;
 #[command(mut_arg("time", |arg| {
     arg.value_name("TIME").help(TIME_HELP).help_heading("Attributes")
 }))]
+#[command(mut_arg("event_id", |arg| arg.conflicts_with("event_id_from")))]
 pub(crate) struct Args {
     /// The stream's name
     stream: String,
@@ -46,7 +50,8 @@ pub(crate) struct Args {
     /// The events to append. Without --file, reads standard input if none is given or the only one
     /// is -
     #[arg(value_name = "EVENT", allow_negative_numbers = true,
-          conflicts_with_all = ["file", "format", "encoding", "separator", "number"])]
+          conflicts_with_all = ["file", "format", "encoding", "separator", "number", "mappings",
+                                "skip_lines", "skip_footer", "header", "no_header", "columns"])]
     events: Vec<String>,
 
     /// Treats - and file names as literal event data
@@ -151,7 +156,7 @@ impl From<Class> for DataClass {
 /// Appends everything and reports the result.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let template = args.attributes.template(args.event_time())?;
-    let input = EventInput::of(args)?;
+    let input = EventInput::of(args, &template)?;
     // Before a stream or a database is created: whatever is written stays forever.
     let is_dry_run = input.check(args, &template, signals).await?;
     if is_dry_run {
@@ -211,13 +216,16 @@ async fn append(
 /// Where the events come from.
 enum EventInput {
     Arguments(Vec<String>),
-    Files(Vec<Source>, ReadSettings),
+    Files(Vec<Source>, Box<ReadSettings>),
 }
 
 impl EventInput {
-    fn of(args: &Args) -> CliResult<EventInput> {
-        let mut settings =
-            args.files.settings(args.format.map(EventFileFormat::from), EventFileFormat::Lines);
+    fn of(args: &Args, template: &NewEvent) -> CliResult<EventInput> {
+        let format = args.format.map(EventFileFormat::from);
+        let mut settings = args.files.settings(format, EventFileFormat::Lines, template.clone());
+        if template.time_ns.is_some() && settings.mapping.maps(MappedAttribute::Time) {
+            return Err(Failure::usage("--time and --time-from both set the time; use only one"));
+        }
         settings.cells.time.take_if(|_| args.event_time().is_some());
         let is_stdin = !args.text && args.events == ["-"];
         if !args.events.is_empty() && !is_stdin {
@@ -228,7 +236,7 @@ impl EventInput {
         }
         let files = args.file.iter().map(|path| Source::of(path)).collect();
         let sources = if args.file.is_empty() { vec![Source::stdin()] } else { files };
-        Ok(EventInput::Files(sources, settings))
+        Ok(EventInput::Files(sources, Box::new(settings)))
     }
 
     /// Checks everything that can be read twice, so that a mistake leaves nothing behind. Returns
@@ -277,14 +285,16 @@ impl EventInput {
     ) -> CliResult<mpsc::Receiver<CliResult<Chunk>>> {
         let events = match self {
             EventInput::Files(sources, settings) => {
-                return chunks::start(sources, settings, template.clone(), max_events);
+                return chunks::start(sources, *settings, max_events);
             }
             EventInput::Arguments(events) => events,
         };
         let (sender, receiver) = mpsc::channel(events.len());
         for event in events {
             let mut chunk = Chunk::default();
-            chunk.push(NewEvent::new(event), template);
+            let mut event = NewEvent::new(event);
+            attributes::set(&mut event, template.event_attributes());
+            chunk.push(event);
             // The channel has capacity for all of them.
             let _ = sender.try_send(Ok(chunk));
         }

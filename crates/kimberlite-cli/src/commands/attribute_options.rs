@@ -32,6 +32,11 @@ pub(super) struct AttributeOptions {
 }
 
 impl AttributeOptions {
+    /// The options of `import`, which has no others.
+    pub(super) fn new(event_type: Option<String>, subject: Option<String>) -> AttributeOptions {
+        AttributeOptions { event_type, subject, event_id: None, metadata: None }
+    }
+
     /// An event without data that has these attributes and this time, checked.
     pub(super) fn template(&self, time: Option<&str>) -> CliResult<NewEvent> {
         let mut event = NewEvent::default();
@@ -53,5 +58,5 @@ pub(super) fn check_count(template: &NewEvent, events: u64) -> CliResult<()> {
         return Ok(());
     }
     Err(Failure::usage("--event-id is for a single event, but there are several")
-        .hint("append them one by one, or import them with --format cloudevents"))
+        .hint("append them one by one, or take the ids from a file with --event-id-from"))
 }

@@ -2,7 +2,7 @@
 //! interruption.
 
 use std::fs::File;
-use std::io::{IsTerminal, Seek, SeekFrom};
+use std::io::{IsTerminal, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use kimberlite::{Client, DataClass, ErrorCode, Offset, StreamId};
@@ -10,7 +10,7 @@ use kimberlite::{Client, DataClass, ErrorCode, Offset, StreamId};
 use super::read::{Pages, checked_range};
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, exit};
-use crate::output::cloud_events::SourceOption;
+use crate::output::cloud_events::{CloudEventWriter, SourceOption};
 use crate::output::progress;
 use crate::output::{self, Output, add_hint};
 use crate::signals::Signals;
@@ -78,10 +78,11 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
     let is_open_ended = args.to.is_none_or(|to| to > info.next_offset);
     // As usual, `-` is standard output.
     let output = args.file.as_ref().or(args.output.as_ref()).filter(|path| path.as_os_str() != "-");
-    let encoder = &ExportEncoder {
+    let encoder = &mut ExportEncoder {
         format: args.format,
         source: args.source.of(args.connection.tenant()?, &info.name),
         is_for_terminal: output.is_none() && std::io::stdout().is_terminal(),
+        cloud_events: CloudEventWriter::default(),
     };
     let Some(path) = output else {
         let mut target = ExportTarget::Stdout(Output::stdout());
@@ -98,17 +99,18 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
             .await?;
         return Ok(());
     };
-    let (file, from) = match reopen(args, path)? {
+    let (file, completed) = match reopen(args, path)? {
         Some(file) => {
             signals.interruptible(check_last_event(encoder, client, id, file, path, &range)).await?
         }
         None => {
             let class = DataClass::from_number(info.data_class);
-            (new_file(path, class == Some(DataClass::Phi))?, range.start)
+            (new_file(path, class == Some(DataClass::Phi))?, range.start..range.start)
         }
     };
     let mut target = ExportTarget::File(ExportFile::new(file, path));
-    let copied = copy(encoder, client, id, range.clone(), from, is_open_ended, &mut target);
+    let copied =
+        copy(encoder, client, id, range.clone(), completed.end, is_open_ended, &mut target);
     let done = signals.interruptible(copied).await;
     let flushed = target.finish();
     if let Err(failure) = done {
@@ -117,7 +119,8 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
     flushed?;
     let mut out = Output::stdout();
     let count = range.end.saturating_sub(range.start);
-    out.line(&format!("exported: {count} events, {} of them now", range.end.saturating_sub(from)))?;
+    let added = range.end.saturating_sub(completed.start);
+    out.line(&format!("exported: {count} events, {added} of them now"))?;
     out.flush()
 }
 
@@ -144,21 +147,23 @@ fn new_file(path: &Path, is_protected: bool) -> CliResult<File> {
 }
 
 /// Checks the file's last complete event against the stream and truncates the file after it.
-/// Returns the offset to continue from.
+/// Returns the offsets that it completed, after which the export continues.
 async fn check_last_event(
-    encoder: &ExportEncoder,
+    encoder: &mut ExportEncoder,
     client: &Client,
     stream: StreamId,
     mut file: File,
     path: &Path,
     range: &std::ops::Range<u64>,
-) -> CliResult<(File, u64)> {
+) -> CliResult<(File, std::ops::Range<u64>)> {
     let last = export_file::last_event(&mut file, path, encoder.format, range.start)?;
     let from = match &last.event {
         None => range.start,
         Some((offset, _)) => offset + 1,
     };
-    let exported = async |offset: u64| {
+    encoder.resume(&file, path, from.saturating_sub(range.start).saturating_sub(1))?;
+    let source = if encoder.format == ExportFormat::CloudEvents { ", --source" } else { "" };
+    let mut exported = async |offset: u64| {
         let page = match range.contains(&offset) {
             true => Pages::new(client, stream, offset..offset + 1).next().await?,
             false => None,
@@ -174,7 +179,6 @@ async fn check_last_event(
             "{}: its last event, offset {offset}, is not in this stream or not in the range",
             path.display()
         );
-        let source = if encoder.format == ExportFormat::CloudEvents { ", --source" } else { "" };
         Failure::new(exit::CONFLICT, message).hint(format!(
             "check the stream, --from, --to{source} and --format, or choose another file"
         ))
@@ -184,12 +188,14 @@ async fn check_last_event(
     {
         return Err(conflict(*offset));
     }
-    if !last.rest.is_empty() && !exported(from).await?.starts_with(&last.rest) {
+    // A partly written event is completed here, because encoding it twice would change its id.
+    let next = if last.rest.is_empty() { Vec::new() } else { exported(from).await? };
+    if !next.starts_with(&last.rest) {
         return Err(conflict(from));
     }
     let cut = file.set_len(last.end).and_then(|()| file.seek(SeekFrom::Start(last.end)));
-    cut.map_err(|e| Failure::file(path, &e))?;
-    Ok((file, from))
+    cut.and_then(|_| file.write_all(&next)).map_err(|e| Failure::file(path, &e))?;
+    Ok((file, from..from + u64::from(!next.is_empty())))
 }
 
 /// The destination of the events.
@@ -216,7 +222,7 @@ impl ExportTarget {
 }
 
 async fn copy(
-    encoder: &ExportEncoder,
+    encoder: &mut ExportEncoder,
     client: &Client,
     stream: StreamId,
     range: std::ops::Range<u64>,

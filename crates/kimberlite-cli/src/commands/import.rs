@@ -9,6 +9,7 @@ use indicatif::ProgressBar;
 use kimberlite::{Client, NewEvent, Page, StreamId, limit};
 
 use super::append::{Appender, Class, open_stream};
+use super::attribute_options::AttributeOptions;
 use super::read::Pages;
 use super::streams::hex;
 use crate::connect::{ConnectionOptions, DatabaseMode};
@@ -18,7 +19,7 @@ use crate::signals::Signals;
 use crate::transfer::attributes::{event_bytes, is_stored};
 use crate::transfer::check::{FileSummary, check_in_background};
 use crate::transfer::json;
-use crate::transfer::options::FileOptions;
+use crate::transfer::options::{FileOptions, shell_word};
 use crate::transfer::progress_file::ImportProgress;
 use crate::transfer::reader::EventReader;
 use crate::transfer::settings::{EventFileFormat, ReadSettings};
@@ -39,6 +40,8 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 #[command(after_help = "Examples:
   kimberlite import visits visits.ndjson --create phi
   kimberlite import visits patients.csv --dry-run
+  kimberlite import visits visits.csv --subject-from 'patient/{PATIENT}'
+  kimberlite import bank statement.csv --skip-lines 4 --skip-footer 1
   kimberlite import visits visits.ndjson.gz
   zcat visits.ndjson.gz | kimberlite import visits -")]
 pub(crate) struct Args {
@@ -65,6 +68,14 @@ pub(crate) struct Args {
           value_parser = clap::value_parser!(u64).range(1..=limit::BATCH_EVENTS))]
     batch: u64,
 
+    /// The type of every event, such as visit.created
+    #[arg(long = "type", value_name = "TYPE", help_heading = "Attributes")]
+    event_type: Option<String>,
+
+    /// The subject of every event; use a pseudonym such as patient/7, never a name
+    #[arg(long, value_name = "SUBJECT", help_heading = "Attributes")]
+    subject: Option<String>,
+
     #[command(flatten)]
     files: FileOptions,
 
@@ -77,7 +88,11 @@ impl Args {
         let format = self.format.and_then(|format| format.to_possible_value());
         let format =
             format.map_or(String::new(), |value| format!(" --format {}", value.get_name()));
-        format!("{format}{}", self.files).trim_start().to_string()
+        let mut options = format!("{format}{}", self.files);
+        for (option, value) in [("type", &self.event_type), ("subject", &self.subject)] {
+            options.extend(value.iter().map(|value| format!(" --{option} {}", shell_word(value))));
+        }
+        options.trim_start().to_string()
     }
 }
 
@@ -133,8 +148,10 @@ impl ImportFile {
         }
         let path = args.progress.clone().unwrap_or_else(|| ImportProgress::path_for(&args.file));
         let progress = if can_resume { ImportProgress::load(&path)? } else { None };
-        let settings =
-            args.files.settings(args.format.map(EventFileFormat::from), EventFileFormat::Exported);
+        let constants =
+            AttributeOptions::new(args.event_type.clone(), args.subject.clone()).template(None)?;
+        let format = args.format.map(EventFileFormat::from);
+        let settings = args.files.settings(format, EventFileFormat::Exported, constants);
         let options = args.reading_options();
         Ok(ImportFile { source, settings, path: can_resume.then_some(path), progress, options })
     }
@@ -541,7 +558,7 @@ impl<'a> Import<'a> {
             if events.is_empty() {
                 if self.reader.input.may_pause {
                     // Nothing could be checked before.
-                    self.reader.repeated_names_note().iter().for_each(|text| note(text));
+                    self.reader.line_notes().iter().for_each(|text| note(text));
                 }
                 self.progress.finished = true;
                 return Ok(());

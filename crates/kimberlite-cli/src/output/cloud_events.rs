@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 
 use clap::builder::NonEmptyStringValueParser;
 use kimberlite::{Attributes, Event, EventSource, to_cloud_event};
+use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::escape;
+use super::id_set::IdSet;
 use crate::failure::{CliResult, Failure};
 
 /// The extensions that say where an event is and who wrote it. Only the database is believed about
@@ -46,15 +48,76 @@ impl SourceOption {
 
 /// The source of a stream's events unless another is named.
 pub(crate) fn default_source(tenant: u64, stream: &str) -> String {
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+    let name = percent_encoded(stream, |b| b.is_ascii_alphanumeric() || b"-._~".contains(b));
+    format!("/tenants/{tenant}/streams/{name}")
+}
+
+fn percent_encoded(text: &str, is_kept: fn(&u8) -> bool) -> String {
+    let encode = |byte: u8| match is_kept(&byte) {
         true => char::from(byte).to_string(),
         false => format!("%{byte:02X}"),
     };
-    format!("/tenants/{tenant}/streams/{}", stream.bytes().map(encode).collect::<String>())
+    text.bytes().map(encode).collect()
 }
 
-/// An event as a CloudEvent in one line, without its end.
-pub(crate) fn line(
+/// The members by which consumers discard duplicates.
+#[derive(Deserialize)]
+struct Identity<T> {
+    source: T,
+    id: T,
+}
+
+fn identity<'a, T: Deserialize<'a>>(line: &'a str) -> CliResult<Identity<T>> {
+    serde_json::from_str(line).map_err(|_| Failure::usage("a line is not a CloudEvent"))
+}
+
+/// Writes CloudEvents of which no two have the same source and id.
+#[derive(Default)]
+pub(crate) struct CloudEventWriter {
+    ids: IdSet,
+}
+
+impl CloudEventWriter {
+    /// Reserves the id of a line that an earlier run wrote.
+    pub(crate) fn remember(&mut self, line: &str) -> CliResult<()> {
+        let Identity::<String> { source, id } = identity(line)?;
+        self.ids.insert(&source, &id).map(|_| ())
+    }
+
+    /// An event as a CloudEvent in one line, without its end.
+    pub(crate) fn line(
+        &mut self,
+        event: &Event<'_>,
+        attributes: &Attributes<'_>,
+        origin: Option<&EventSource<'_>>,
+        stream_source: &str,
+    ) -> CliResult<String> {
+        let mut line = convert(event, attributes, origin, stream_source)?;
+        let Identity::<String> { mut source, id } = identity(&line)?;
+        // Both members precede the data, so the first match of their text is the member itself.
+        if !source.is_ascii() {
+            // The library keeps an internationalized source, which is not a URI.
+            source = percent_encoded(&source, u8::is_ascii);
+            let member = format!("\"source\":{}", identity::<&RawValue>(&line)?.source);
+            line = line.replacen(&member, &format!("\"source\":\"{source}\""), 1);
+        }
+        let (mut unique, mut attempts) = (id, 0u64);
+        while !self.ids.insert(&source, &unique)? {
+            attempts += 1;
+            let stream = crc32c::crc32c(stream_source.as_bytes());
+            unique = format!("{}@{stream:08x}-{attempts}", event.offset);
+        }
+        if attempts == 0 {
+            return Ok(line);
+        }
+        let id = identity::<&RawValue>(&line)?.id;
+        let mut members = format!("\"id\":\"{unique}\"");
+        members.extend(attributes.event_id.map(|_| format!(",\"kimberliteeventid\":{id}")));
+        Ok(line.replacen(&format!("\"id\":{id}"), &members, 1))
+    }
+}
+
+fn convert(
     event: &Event<'_>,
     attributes: &Attributes<'_>,
     origin: Option<&EventSource<'_>>,

@@ -6,6 +6,7 @@ use clap::ValueEnum;
 use kimberlite::{Attributes, Event, EventSource, Page};
 
 use crate::failure::CliResult;
+use crate::output::cloud_events::CloudEventWriter;
 use crate::output::{Output, cloud_events, escape};
 use crate::time;
 
@@ -35,6 +36,7 @@ pub(crate) struct EventWriter {
     raw: bool,
     /// The source of CloudEvents.
     pub(crate) source: String,
+    cloud_events: CloudEventWriter,
     count: u64,
     /// Reused for every event.
     line: String,
@@ -42,7 +44,14 @@ pub(crate) struct EventWriter {
 
 impl EventWriter {
     pub(crate) fn new(format: EventFormat, raw: bool, source: String) -> EventWriter {
-        EventWriter { format, raw, source, count: 0, line: String::new() }
+        EventWriter {
+            format,
+            raw,
+            source,
+            cloud_events: CloudEventWriter::default(),
+            count: 0,
+            line: String::new(),
+        }
     }
 
     /// Writes the events of a page that come before the offset `end`.
@@ -84,7 +93,7 @@ impl EventWriter {
             }
             EventFormat::Raw => out.bytes(event.data),
             EventFormat::CloudEvents => {
-                let line = cloud_events::line(event, attributes, origin, &self.source)?;
+                let line = self.cloud_events.line(event, attributes, origin, &self.source)?;
                 out.line(&if self.raw { line } else { cloud_events::escaped(&line) })
             }
         }

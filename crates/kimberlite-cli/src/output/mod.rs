@@ -3,6 +3,7 @@
 pub(crate) mod cloud_events;
 pub(crate) mod escape;
 pub(crate) mod events;
+mod id_set;
 mod messages;
 pub(crate) mod progress;
 pub(crate) mod terminal;

@@ -3,8 +3,8 @@
 
 use clap::ValueEnum;
 
+use super::times::{self, TimeSettings};
 use crate::output::events::json_string;
-use crate::time;
 
 /// A cell as written in the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,17 +24,8 @@ pub(crate) enum Decimal {
     Text,
 }
 
-/// The order of the parts of dates such as 01/02/2026.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum DateOrder {
-    /// Day, month, year
-    Dmy,
-    /// Month, day, year
-    Mdy,
-}
-
 /// The options for cells.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct CellSettings {
     /// Columns whose cells become numbers.
     pub(crate) numbers: Vec<String>,
@@ -43,7 +34,7 @@ pub(crate) struct CellSettings {
     pub(crate) decimal: Option<Decimal>,
     /// The column, or the field, with the time of each event.
     pub(crate) time: Option<String>,
-    pub(crate) date_order: Option<DateOrder>,
+    pub(crate) times: TimeSettings,
 }
 
 /// What is wrong with a cell, and a hint. Neither repeats its content.
@@ -66,7 +57,8 @@ pub(super) fn json(
         return Ok(if cell.is_quoted { "\"\"" } else { "null" }.to_string());
     }
     if is_time {
-        return parse_time(&cell.text, settings.date_order).map(|text| json_string(&text));
+        let time = settings.times.parse(&cell.text).map_err(|(what, hint)| problem(what, hint))?;
+        return Ok(json_string(&time.sortable()));
     }
     let is_number = settings.numbers.iter().any(|name| name == column);
     if !is_number && !settings.numbers.is_empty() {
@@ -77,6 +69,8 @@ pub(super) fn json(
     if is_number && settings.nulls.iter().any(|null| null.trim() == text) {
         return Ok("null".to_string());
     }
+    let signed = if is_number { with_plain_sign(text) } else { None };
+    let text = signed.as_deref().unwrap_or(text);
     // Spreadsheets write large and small numbers as 1.1E+02.
     let (text, exponent) = if is_number { split_exponent(text) } else { (text, "") };
     match (number(text, separator, settings.decimal), is_number) {
@@ -100,6 +94,19 @@ pub(super) fn json(
         }
         _ => Ok(json_string(&cell.text)),
     }
+}
+
+/// Whether a cell is empty, or has what people and programs write for a missing value.
+pub(super) fn is_missing(text: &str) -> bool {
+    ["", "null", "n/a", "na", "nan", "none", "-"].iter().any(|word| text.eq_ignore_ascii_case(word))
+}
+
+/// Rewrites the signs of bank statements: `+4`, `−4`, `4-` and `(4)`.
+fn with_plain_sign(text: &str) -> Option<String> {
+    let in_parentheses = text.strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
+    let negative = in_parentheses.or(text.strip_prefix('−')).or(text.strip_suffix('-'));
+    let positive = text.strip_prefix('+').filter(|size| !size.starts_with('-'));
+    negative.map(|size| format!("-{size}")).or(positive.map(str::to_string))
 }
 
 /// Divides a number from its exponent, if it has one.
@@ -175,16 +182,21 @@ fn number(
     }
 }
 
-/// Whether a cell contains a number or a time that is unlikely to be a column name. Years, and
-/// numbers of months and days, are likely ones.
+/// Whether a cell contains an amount, a time or an identifier that is unlikely to be a column name.
+/// Years, and numbers of months and days, are likely ones.
 pub(super) fn is_value(text: &str) -> bool {
     let text = text.trim();
     if text.bytes().all(|byte| byte.is_ascii_digit()) {
         return text.parse().is_ok_and(|n: u64| n > 31 && !(1_900..=2_100).contains(&n));
     }
-    let is_number = text.contains(|c: char| c.is_ascii_digit())
-        && text.parse::<f64>().is_ok_and(f64::is_finite);
-    is_number || parse_time(text, Some(DateOrder::Dmy)).is_ok()
+    let is_number = text.parse::<f64>().is_ok_and(f64::is_finite);
+    let amount = text.trim_matches(|c: char| c.is_whitespace() || "+-−()$€£¥₹".contains(c));
+    // Without decimals it may name a range, such as 65+.
+    let is_amount = text.contains(['.', ',', '$', '€', '£', '¥', '₹'])
+        && number(amount, b',', None) != Ok(None);
+    let is_uuid = text.len() == 36 && text.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-');
+    let has_digit = text.contains(|c: char| c.is_ascii_digit());
+    has_digit && (is_number || is_amount || is_uuid || times::is_time(text))
 }
 
 /// A number in JSON syntax, which has no leading zeros.
@@ -198,51 +210,6 @@ fn as_json_number(number: &str) -> String {
     format!("{sign}{zero}{size}")
 }
 
-/// Converts a time to a form that SQL can compare and sort: RFC 3339 in UTC if the time zone is
-/// known, otherwise without a zone, or just a date.
-pub(super) fn parse_time(text: &str, order: Option<DateOrder>) -> Result<String, CellProblem> {
-    let text = text.trim();
-    let wrong =
-        || problem("does not contain a time", "use 2026-03-01T08:15:00Z or 01.03.2026 08:15");
-    if text.bytes().all(|b| b.is_ascii_digit()) {
-        return of_digits(text).ok_or_else(wrong);
-    }
-    // Beyond a plain date it only accepts times with a zone.
-    if let (11.., Ok(ns)) = (text.len(), time::parse(text)) {
-        return Ok(time::rfc3339(ns).replace(".000000000Z", "Z"));
-    }
-    let (date, clock) = match text.split_once([' ', 'T']) {
-        Some((date, clock)) => (date, Some(clock)),
-        None => (text, None),
-    };
-    let date = date_of(date, order)?.filter(|date| time::parse(date).is_ok()).ok_or_else(wrong)?;
-    match clock {
-        None => Ok(date),
-        Some(clock) => Ok(format!("{date}T{}", clock_of(clock).ok_or_else(wrong)?)),
-    }
-}
-
-/// Only digits: Unix seconds or milliseconds, or date and time as in HL7.
-fn of_digits(text: &str) -> Option<String> {
-    let part = |from: usize, to: usize| text.get(from..to);
-    let utc = |ns: u64| time::rfc3339(ns).replace(".000000000Z", "Z");
-    match text.len() {
-        9 | 10 => time::parse(text).ok().map(utc),
-        13 => text.parse::<u64>().ok()?.checked_mul(1_000_000).map(utc),
-        length @ (8 | 12 | 14) => {
-            let date = format!("{}-{}-{}", part(0, 4)?, part(4, 6)?, part(6, 8)?);
-            time::parse(&date).ok()?;
-            if length == 8 {
-                return Some(date);
-            }
-            let second = part(12, 14).unwrap_or("00");
-            let clock = clock_of(&format!("{}:{}:{second}", part(8, 10)?, part(10, 12)?))?;
-            Some(format!("{date}T{clock}"))
-        }
-        _ => None,
-    }
-}
-
 /// The error for a line without a time.
 pub(super) const NO_TIME: &str = "has no time";
 
@@ -253,70 +220,13 @@ pub(super) fn check_time(line: &[u8], field: &str) -> Result<(), String> {
         .map_err(|e| format!("is not one JSON value (column {})", e.column()))?;
     let is_time = match value.get(field) {
         Some(serde_json::Value::String(text)) => {
-            text.get(4..5) == Some("-") && parse_time(text, None).is_ok()
+            text.get(4..5) == Some("-") && TimeSettings::default().parse(text).is_ok()
         }
-        Some(serde_json::Value::Number(number)) => number.as_f64().is_some_and(|n| n >= 0.0),
+        Some(serde_json::Value::Number(_)) => true,
         _ => false,
     };
     let wanted = || format!("{NO_TIME} such as 2026-03-01T08:15:00Z in the field {field:?}");
     is_time.then_some(()).ok_or_else(wanted)
-}
-
-/// Converts a date to year-month-day.
-fn date_of(text: &str, order: Option<DateOrder>) -> Result<Option<String>, CellProblem> {
-    let mark = text.chars().find(|c| !c.is_ascii_digit()).unwrap_or('-');
-    let parts: Vec<&str> = text.split(mark).collect();
-    let [a, b, c] = parts.as_slice() else { return Ok(None) };
-    if !parts.iter().all(|part| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit())) {
-        return Ok(None);
-    }
-    let (year, month, day) = match (mark, a.len(), order) {
-        ('-' | '/' | '.', 4, _) => (a, b, c),
-        ('.', _, None) | ('.' | '/' | '-', _, Some(DateOrder::Dmy)) => (c, b, a),
-        ('.' | '/' | '-', _, Some(DateOrder::Mdy)) => (c, a, b),
-        ('/' | '-', _, None) => {
-            return Err(problem(
-                "contains a date whose day and month are ambiguous",
-                "use --date-order dmy or --date-order mdy",
-            ));
-        }
-        _ => return Ok(None),
-    };
-    let is_date = year.len() == 4 && month.len() <= 2 && day.len() <= 2;
-    Ok(is_date.then(|| format!("{year}-{month:0>2}-{day:0>2}")))
-}
-
-/// Converts a time of day to 24 hours with seconds.
-fn clock_of(text: &str) -> Option<String> {
-    let upper = text.trim().to_ascii_uppercase();
-    let (text, half) = match (upper.strip_suffix("AM"), upper.strip_suffix("PM")) {
-        (Some(text), _) => (text.trim(), Some(0)),
-        (_, Some(text)) => (text.trim(), Some(12)),
-        _ => (upper.as_str(), None),
-    };
-    let (text, fraction) = match text.split_once('.') {
-        Some((text, fraction)) => (text, Some(fraction)),
-        None => (text, None),
-    };
-    let parts: Vec<u32> = text.split(':').map(|part| part.parse().ok()).collect::<Option<_>>()?;
-    let (hour, minute, second) = match parts.as_slice() {
-        [hour, minute] => (*hour, *minute, 0),
-        [hour, minute, second] => (*hour, *minute, *second),
-        _ => return None,
-    };
-    let hour = match half {
-        None => hour,
-        Some(half) if (1..=12).contains(&hour) => hour % 12 + half,
-        Some(_) => return None,
-    };
-    let is_clock = hour < 24 && minute < 60 && second < 60;
-    let is_fraction = |f: &str| !f.is_empty() && f.bytes().all(|b| b.is_ascii_digit());
-    let fraction = match fraction {
-        Some(fraction) if is_fraction(fraction) => format!(".{fraction}"),
-        Some(_) => return None,
-        None => String::new(),
-    };
-    is_clock.then(|| format!("{hour:02}:{minute:02}:{second:02}{fraction}"))
 }
 
 #[cfg(test)]
@@ -356,35 +266,12 @@ mod tests {
             assert_eq!(of(written, b',', None, true).as_deref(), Some(written));
         }
         assert_eq!(of("1,1E+02", b';', Some(Decimal::Comma), true).as_deref(), Some("1.1E+02"));
-        for other in ["seven", "E", "1E", "1E+", "E5", "1E5x"] {
+        for (signed, plain) in [("+4", "4"), ("−4", "-4"), ("4.5-", "-4.5"), ("(4)", "-4")] {
+            assert_eq!(of(signed, b',', None, true).as_deref(), Some(plain));
+        }
+        for other in ["seven", "(-4)", "+-4", "+4-", "-", "E", "1E", "1E+", "E5", "1E5x"] {
             assert_eq!(of(other, b',', None, true), None, "{other}");
         }
         assert_eq!(of("", b',', None, true).as_deref(), Some("null"));
-    }
-
-    /// Times in all notations become sortable; day and month are never guessed.
-    #[test]
-    fn times_are_converted() {
-        let of = |text: &str| parse_time(text, None).ok();
-        for (text, wanted) in [
-            ("2026-03-01T08:15:00Z", "2026-03-01T08:15:00Z"),
-            ("2026-03-01T08:15:00+01:00", "2026-03-01T07:15:00Z"),
-            ("2026-03-01 8:15", "2026-03-01T08:15:00"),
-            ("2026-03-01", "2026-03-01"),
-            ("1.3.2026 08:15:30", "2026-03-01T08:15:30"),
-            ("2026/03/01 8:15 PM", "2026-03-01T20:15:00"),
-            ("20260301081500", "2026-03-01T08:15:00"),
-            ("20260301", "2026-03-01"),
-            ("1772366400", "2026-03-01T12:00:00Z"),
-            ("1772366400000", "2026-03-01T12:00:00Z"),
-        ] {
-            assert_eq!(of(text).as_deref(), Some(wanted), "{text}");
-        }
-        for text in ["", "noon", "3/1/2026", "31.02.2026", "2026-03-01 25:00", "7", "1.2"] {
-            assert_eq!(of(text), None, "{text}");
-        }
-        let ordered = |order| parse_time("3/1/2026 12:05 AM", Some(order)).ok();
-        assert_eq!(ordered(DateOrder::Mdy).as_deref(), Some("2026-03-01T00:05:00"));
-        assert_eq!(ordered(DateOrder::Dmy).as_deref(), Some("2026-01-03T00:05:00"));
     }
 }

@@ -64,7 +64,7 @@ pub(crate) fn check(mut reader: EventReader, may_grow: bool) -> CliResult<FileSu
         bytes,
         first,
         note: reader.note(),
-        line_notes: reader.repeated_names_note().into_iter().chain(unended).collect(),
+        line_notes: reader.line_notes().into_iter().chain(unended).collect(),
     })
 }
 

@@ -3,7 +3,7 @@
 
 use std::io::{self, IsTerminal};
 
-use kimberlite::{AsEvent, NewEvent};
+use kimberlite::NewEvent;
 use tokio::sync::mpsc;
 
 use crate::failure::{CliResult, Failure};
@@ -30,9 +30,7 @@ pub(crate) struct Chunk {
 }
 
 impl Chunk {
-    /// Adds an event, and gives it the attributes of `template`.
-    pub(crate) fn push(&mut self, mut event: NewEvent, template: &NewEvent) {
-        attributes::set(&mut event, template.event_attributes());
+    pub(crate) fn push(&mut self, event: NewEvent) {
         self.bytes += attributes::event_bytes(&event);
         self.events.push(event);
     }
@@ -48,7 +46,6 @@ impl Chunk {
 pub(crate) fn start(
     sources: Vec<Source>,
     settings: ReadSettings,
-    template: NewEvent,
     chunk_events: usize,
 ) -> CliResult<mpsc::Receiver<CliResult<Chunk>>> {
     let (sender, receiver) = mpsc::channel(CHUNKS_AHEAD);
@@ -56,7 +53,7 @@ pub(crate) fn start(
         note("type one event per line; Ctrl-D ends the input");
     }
     let read = move || {
-        let mut reader = ChunkReader { sender, chunk: Chunk::default(), template, chunk_events };
+        let mut reader = ChunkReader { sender, chunk: Chunk::default(), chunk_events };
         let result = sources.iter().try_for_each(|source| reader.source(source, &settings));
         let result = result.and_then(|()| reader.send_chunk());
         if let Err(failure) = result {
@@ -74,8 +71,6 @@ pub(crate) fn start(
 struct ChunkReader {
     sender: mpsc::Sender<CliResult<Chunk>>,
     chunk: Chunk,
-    /// Has the attributes that every event gets.
-    template: NewEvent,
     chunk_events: usize,
 }
 
@@ -90,14 +85,14 @@ impl ChunkReader {
                 self.send_chunk()?;
             }
             match reader.next_event()? {
-                Some(found) => self.chunk.push(found.event, &self.template),
+                Some(found) => self.chunk.push(found.event),
                 None => break,
             }
         }
         self.chunk.place = reader.last_place();
         if reader.input.may_pause {
             // Nothing could be checked before.
-            reader.repeated_names_note().iter().for_each(|text| note(text));
+            reader.line_notes().iter().for_each(|text| note(text));
         }
         Ok(())
     }

@@ -11,6 +11,7 @@ use kimberlite_log::os;
 
 use super::{ExportFormat, MAX_LINE_BYTES, raw};
 use crate::failure::{CliResult, Failure, exit};
+use crate::output::cloud_events::CloudEventWriter;
 use crate::output::events::push_json;
 use crate::output::{self, cloud_events};
 
@@ -39,12 +40,31 @@ pub(crate) struct ExportEncoder {
     pub(crate) source: String,
     /// Only there are CloudEvents escaped, because that changes the bytes of their data.
     pub(crate) is_for_terminal: bool,
+    pub(crate) cloud_events: CloudEventWriter,
 }
 
 impl ExportEncoder {
+    /// Continues after the first `count` events of a file, whose CloudEvent ids are taken.
+    pub(crate) fn resume(&mut self, mut file: &File, path: &Path, count: u64) -> CliResult<()> {
+        if self.format != ExportFormat::CloudEvents {
+            return Ok(());
+        }
+        let failed = |e: io::Error| Failure::file(path, &e);
+        file.rewind().map_err(failed)?;
+        let text: Box<dyn Read> = match output::is_compressed(path) {
+            true => Box::new(flate2::read::MultiGzDecoder::new(file)),
+            false => Box::new(file),
+        };
+        for (_, line) in (0..count).zip(BufReader::new(text).lines()) {
+            let line = line.map_err(failed)?;
+            self.cloud_events.remember(&line).map_err(|e| e.during(path.display()))?;
+        }
+        Ok(())
+    }
+
     /// Appends an event.
     pub(crate) fn push(
-        &self,
+        &mut self,
         out: &mut Vec<u8>,
         event: &Event<'_>,
         attributes: &Attributes<'_>,
@@ -57,7 +77,7 @@ impl ExportEncoder {
             }
             ExportFormat::Ndjson => push_json(&mut line, event, attributes, None),
             ExportFormat::CloudEvents => {
-                line = cloud_events::line(event, attributes, None, &self.source)?;
+                line = self.cloud_events.line(event, attributes, None, &self.source)?;
                 if self.is_for_terminal {
                     line = cloud_events::escaped(&line);
                 }
@@ -226,9 +246,9 @@ impl ExportLines {
 }
 
 /// The start of each line of an export.
-const LINE_START: &[u8] = b"{\"offset\":";
+pub(super) const LINE_START: &[u8] = b"{\"offset\":";
 /// The same for CloudEvents.
-const CLOUD_EVENT_START: &[u8] = b"{\"specversion\":";
+pub(super) const CLOUD_EVENT_START: &[u8] = b"{\"specversion\":";
 
 /// Whether this may be a truncated line of an export: nothing else may be discarded.
 fn may_start_line(bytes: &[u8], start: &[u8]) -> bool {

@@ -16,6 +16,8 @@ pub(crate) mod export_file;
 mod file_event;
 mod hl7;
 pub(crate) mod json;
+mod line_list;
+pub(crate) mod mapping;
 pub(crate) mod options;
 pub(crate) mod progress_file;
 pub(crate) mod raw;
@@ -24,7 +26,14 @@ mod readings;
 pub(crate) mod settings;
 mod single_byte;
 pub(crate) mod source;
+mod table_footer;
+mod table_header;
+mod table_rows;
+mod table_sample;
+mod template;
 mod text;
+mod time_zone;
+mod times;
 pub(crate) mod transaction;
 
 use clap::ValueEnum;
@@ -39,7 +48,7 @@ pub(crate) const MAX_LINE_BYTES: u64 =
 pub(crate) enum ExportFormat {
     /// One JSON object per line, like `read --format ndjson`
     Ndjson,
-    /// Binary records with checksums and an end marker, as described in docs/guides/cli.md
+    /// Binary records with checksums and an end marker; see docs/guides/import-export.md
     Raw,
     /// One CloudEvent in JSON per line
     #[value(name = "cloudevents")]

@@ -2,11 +2,21 @@
 
 use std::fmt;
 
-use clap::ValueEnum;
+use clap::builder::RangedU64ValueParser;
+use clap::{ArgGroup, ValueEnum};
+use kimberlite::NewEvent;
 
-use super::cells::{self, DateOrder, Decimal};
+use super::cells::{self, Decimal};
 use super::encoding::Encoding;
-use super::settings::{EventFileFormat, ReadSettings};
+use super::mapping::{AttributeMapping, MappedAttribute};
+use super::settings::{EventFileFormat, ReadSettings, TableLayout};
+use super::table_footer::MAX_FOOTER_ROWS;
+use super::template::Template;
+use super::time_zone::TimeZone;
+use super::times::{self, DateOrder, TimeSettings};
+
+/// The options that take attributes from the data.
+const MAPPINGS: [&str; 4] = ["subject_from", "type_from", "event_id_from", "time_from"];
 
 /// The separator between events or cells.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,6 +25,9 @@ struct Separator(Vec<u8>);
 /// How to read files, if that cannot be detected.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Files")]
+#[command(group = ArgGroup::new("mappings").multiple(true).args(MAPPINGS))]
+#[command(group = ArgGroup::new("nullable").multiple(true).args(MAPPINGS).arg("number"))]
+#[command(group = ArgGroup::new("times").multiple(true).args(["time", "time_from"]))]
 pub(crate) struct FileOptions {
     /// Shows the first events and the total count, without writing anything
     #[arg(long)]
@@ -29,8 +42,67 @@ pub(crate) struct FileOptions {
     #[arg(long, value_name = "TEXT", value_parser = separator, allow_hyphen_values = true)]
     separator: Option<Separator>,
 
-    /// The column or field that holds the event time. Every event must have it; times in tables are
-    /// stored as RFC 3339
+    /// Skips the first lines of a table's file, such as a title or account details
+    #[arg(long, value_name = "COUNT")]
+    skip_lines: Option<u64>,
+
+    /// Leaves out the last non-empty rows of a table; 0 imports rows that look like a footer
+    #[arg(long, value_name = "COUNT",
+          value_parser = RangedU64ValueParser::<usize>::new().range(..=MAX_FOOTER_ROWS as u64))]
+    skip_footer: Option<usize>,
+
+    /// Takes a table's first row as its column names, even if it looks like data
+    #[arg(long, conflicts_with_all = ["no_header", "columns"])]
+    header: bool,
+
+    /// Takes a table's first row as data; without --columns, the names are column1, column2, …
+    #[arg(long)]
+    no_header: bool,
+
+    /// The column names of a table that has none, separated by commas
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    columns: Vec<String>,
+
+    /// Takes each event's subject from a column, a JSON path such as $.patient.id, or a template
+    /// such as patient/{ID}
+    #[arg(long, value_name = "FIELD", value_parser = Template::parse, conflicts_with = "subject")]
+    #[arg(help_heading = "Attributes")]
+    subject_from: Option<Template>,
+
+    /// Takes each event's type from a column, a JSON path or a template
+    #[arg(long, value_name = "FIELD", value_parser = Template::parse)]
+    #[arg(help_heading = "Attributes", conflicts_with = "event_type")]
+    type_from: Option<Template>,
+
+    /// Takes each event's id from a column, a JSON path or a template
+    #[arg(long, value_name = "FIELD", value_parser = Template::parse, help_heading = "Attributes")]
+    event_id_from: Option<Template>,
+
+    /// Takes each event's time from a column, a JSON path, or a template such as '{DATE} {TIME}'
+    #[arg(long, value_name = "FIELD", value_parser = Template::parse, help_heading = "Attributes")]
+    time_from: Option<Template>,
+
+    /// Accepts events that have no value for this attribute; may be repeated
+    #[arg(long, value_enum, value_name = "ATTRIBUTE", value_delimiter = ',')]
+    #[arg(help_heading = "Attributes", requires = "mappings")]
+    allow_missing: Vec<MappedAttribute>,
+
+    /// The zone of --time-from values without an offset: UTC, +01:00 or Europe/Berlin
+    #[arg(long, value_name = "ZONE", value_parser = TimeZone::parse, allow_hyphen_values = true)]
+    #[arg(help_heading = "Attributes", requires = "time_from")]
+    time_zone: Option<TimeZone>,
+
+    /// The strftime pattern of times in a notation that is not detected, such as %d%m%Y
+    #[arg(long, value_name = "PATTERN", value_parser = times::check_format, requires = "times")]
+    time_format: Option<String>,
+
+    /// The earliest year that two digits can mean: 1950 reads them as 1950 to 2049
+    #[arg(long, value_name = "YEAR", requires = "times",
+          value_parser = clap::value_parser!(i32).range(1678..=2162))]
+    first_year: Option<i32>,
+
+    /// A column or field that must hold a time; a table's is stored as RFC 3339. Only --time-from
+    /// sets the time attribute
     #[arg(long, value_name = "FIELD")]
     pub(crate) time: Option<String>,
 
@@ -42,8 +114,8 @@ pub(crate) struct FileOptions {
     #[arg(long, value_name = "COLUMN")]
     number: Vec<String>,
 
-    /// A string that represents null in --number columns, such as n/a; may be repeated
-    #[arg(long, value_name = "TEXT", requires = "number", allow_hyphen_values = true)]
+    /// A string that represents null in numbers and attributes, such as n/a; may be repeated
+    #[arg(long, value_name = "TEXT", requires = "nullable", allow_hyphen_values = true)]
     null: Vec<String>,
 
     /// The decimal separator of the numbers in a table
@@ -52,11 +124,23 @@ pub(crate) struct FileOptions {
 }
 
 impl FileOptions {
+    fn templates(&self) -> impl Iterator<Item = (MappedAttribute, Template)> {
+        let all = [
+            (MappedAttribute::Subject, &self.subject_from),
+            (MappedAttribute::Type, &self.type_from),
+            (MappedAttribute::EventId, &self.event_id_from),
+            (MappedAttribute::Time, &self.time_from),
+        ];
+        all.into_iter().filter_map(|(attribute, template)| Some((attribute, template.clone()?)))
+    }
+
     /// The settings for a given format, or for detecting it with `fallback` as the default.
+    /// Every event gets the attributes of `constants`.
     pub(crate) fn settings(
         &self,
         format: Option<EventFileFormat>,
         fallback: EventFileFormat,
+        constants: NewEvent,
     ) -> ReadSettings {
         ReadSettings {
             format,
@@ -68,7 +152,23 @@ impl FileOptions {
                 nulls: self.null.clone(),
                 decimal: self.decimal,
                 time: self.time.clone(),
-                date_order: self.date_order,
+                times: TimeSettings {
+                    date_order: self.date_order,
+                    first_year: self.first_year,
+                    format: self.time_format.clone(),
+                    zone: self.time_zone.clone(),
+                },
+            },
+            layout: TableLayout {
+                skip_lines: self.skip_lines,
+                has_header: (self.header || self.no_header).then_some(self.header),
+                columns: self.columns.clone(),
+                skip_footer: self.skip_footer,
+            },
+            mapping: AttributeMapping {
+                constants,
+                templates: self.templates().collect(),
+                may_be_missing: self.allow_missing.clone(),
             },
         }
     }
@@ -87,20 +187,35 @@ impl fmt::Display for FileOptions {
             ("time", self.time.clone()),
             ("date-order", name(self.date_order)),
             ("decimal", name(self.decimal)),
+            ("skip-lines", self.skip_lines.map(|count| count.to_string())),
+            ("skip-footer", self.skip_footer.map(|count| count.to_string())),
+            ("columns", (!self.columns.is_empty()).then(|| self.columns.join(","))),
+            ("time-zone", self.time_zone.as_ref().map(|zone| zone.name.clone())),
+            ("time-format", self.time_format.clone()),
+            ("first-year", self.first_year.map(|year| year.to_string())),
         ];
         let mut options: Vec<(&str, String)> =
             single.into_iter().filter_map(|(option, value)| Some((option, value?))).collect();
         options.extend(self.number.iter().map(|column| ("number", column.clone())));
         options.extend(self.null.iter().map(|text| ("null", text.clone())));
+        options.extend(self.allow_missing.iter().map(|a| ("allow-missing", a.name().to_string())));
         for (option, value) in options {
-            let is_plain = |c: char| c.is_alphanumeric() || "-_.,".contains(c);
-            if !value.is_empty() && value.chars().all(is_plain) {
-                write!(f, " --{option} {value}")?;
-            } else {
-                write!(f, " --{option} '{}'", value.replace('\'', "'\\''"))?;
-            }
+            write!(f, " --{option} {}", shell_word(&value))?;
         }
-        Ok(())
+        for (attribute, template) in self.templates() {
+            write!(f, " --{}-from {}", attribute.name(), shell_word(&template.text))?;
+        }
+        f.write_str(if self.header { " --header" } else { "" })?;
+        f.write_str(if self.no_header { " --no-header" } else { "" })
+    }
+}
+
+/// Quotes a value for a shell, if necessary.
+pub(crate) fn shell_word(value: &str) -> String {
+    let is_plain = |c: char| c.is_alphanumeric() || "-_.,".contains(c);
+    match !value.is_empty() && value.chars().all(is_plain) {
+        true => value.to_string(),
+        false => format!("'{}'", value.replace('\'', "'\\''")),
     }
 }
 

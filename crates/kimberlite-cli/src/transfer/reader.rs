@@ -6,9 +6,11 @@ use super::cloud_events::CloudEvents;
 use super::csv::TableReader;
 use super::documents::Document;
 use super::encoding::Encoding;
+use super::export_file::{CLOUD_EVENT_START, LINE_START};
 use super::file_event::FileEvent;
 use super::hl7::{self, Hl7Messages};
 use super::json::{self, JsonLines};
+use super::mapping::MappingNotes;
 use super::settings::{EventFileFormat, ReadSettings};
 use super::source::{self, Source};
 use super::text::{InputLine, Preparation, PreparedInput};
@@ -35,6 +37,7 @@ pub(crate) struct EventReader {
     pub(crate) format: EventFileFormat,
     state: FormatState,
     settings: ReadSettings,
+    mapping_notes: MappingNotes,
     /// The start of the last event.
     pub(crate) last_start: u64,
     /// The end of the last event. Unreadable data comes after it.
@@ -72,7 +75,9 @@ impl EventReader {
             EventFileFormat::Lines | EventFileFormat::Json => FormatState::Plain,
             EventFileFormat::Exported => FormatState::Exported(JsonLines::default()),
             EventFileFormat::Csv => {
-                FormatState::Csv(Box::new(TableReader::begin(&mut input, settings)?))
+                let table = TableReader::begin(&mut input, settings)?;
+                settings.mapping.check_table(&table, &input.name)?;
+                FormatState::Csv(Box::new(table))
             }
             EventFileFormat::CloudEvents => FormatState::CloudEvents(CloudEvents::default()),
             EventFileFormat::Hl7 => FormatState::Hl7(Hl7Messages::default()),
@@ -92,6 +97,7 @@ impl EventReader {
             format,
             state,
             settings,
+            mapping_notes: MappingNotes::default(),
             last_start: position,
             last_end: position,
             last_text_end: position,
@@ -112,6 +118,9 @@ impl EventReader {
         lines: Option<u64>,
     ) -> CliResult<EventReader> {
         let mut reader = EventReader::open(source, settings)?;
+        if let FormatState::Csv(table) = &mut reader.state {
+            table.resume();
+        }
         if position <= reader.input.position {
             return Ok(reader);
         }
@@ -179,6 +188,8 @@ impl EventReader {
             );
             return Err(Failure::usage(message).hint("remove it from the file, or split it"));
         }
+        // Even in an unterminated last line, such an error must stop the import before it starts.
+        self.set_attributes(&mut found).inspect_err(|_| self.is_cut = false)?;
         attributes::remove_empty(&mut found.event);
         attributes::check(found.event.event_attributes(), "its")
             .map_err(|why| Failure::usage(format!("{}: {why}", self.place_of(&found))))?;
@@ -187,6 +198,21 @@ impl EventReader {
         (self.last_end, self.last_line) = (found.end, has_lines.then_some(found.line));
         self.events += 1;
         Ok(Some(found))
+    }
+
+    fn set_attributes(&mut self, found: &mut FileEvent) -> CliResult<()> {
+        let ReadSettings { mapping, cells, fallback, .. } = &self.settings;
+        let table = match &self.state {
+            FormatState::Csv(table) => Some(&**table),
+            _ => None,
+        };
+        let is_opaque = matches!(self.format, EventFileFormat::Lines | EventFileFormat::Whole);
+        if self.events == 0 && table.is_none() && !is_opaque {
+            let is_append = *fallback == EventFileFormat::Lines;
+            mapping.check_json(&found.event.data, &self.input.name, is_append)?;
+        }
+        let result = mapping.apply(found, table, cells, &mut self.mapping_notes);
+        result.map_err(|failure| failure.during(self.place_of(found)))
     }
 
     fn place_of(&self, found: &FileEvent) -> String {
@@ -219,7 +245,7 @@ impl EventReader {
     /// The line of a table's column names, which each part of it needs.
     pub(crate) fn header_line(&self) -> Option<u64> {
         match &self.state {
-            FormatState::Csv(table) => Some(table.header_line()),
+            FormatState::Csv(table) => table.header_line(),
             _ => None,
         }
     }
@@ -228,6 +254,14 @@ impl EventReader {
     pub(crate) fn note(&self) -> Option<String> {
         let FormatState::Csv(table) = &self.state else {
             let name = &self.input.name;
+            let is_guessed =
+                self.settings.format.is_none() && self.format == EventFileFormat::Exported;
+            if is_guessed && self.input.head.starts_with(CLOUD_EVENT_START) {
+                return Some(format!(
+                    "{name}: each CloudEvent is stored whole, as data\n  --format cloudevents \
+                     imports its attributes; --format ndjson keeps it whole without this note"
+                ));
+            }
             let is_table = self.settings.format.is_none() && source::has_extension(name, &TABLES);
             return (is_table && self.format == EventFileFormat::Lines).then(|| {
                 format!(
@@ -250,12 +284,13 @@ impl EventReader {
         })
     }
 
-    /// The lines of a table that were left out because they repeat the column names.
-    pub(crate) fn repeated_names_note(&self) -> Option<String> {
-        match &self.state {
-            FormatState::Csv(table) => table.repeated_names(&self.input.name),
-            _ => None,
-        }
+    /// Notes about lines that were left out, are unusual or lack an attribute.
+    pub(crate) fn line_notes(&self) -> Vec<String> {
+        let table = match &self.state {
+            FormatState::Csv(table) => table.line_notes(&self.input.name),
+            _ => Vec::new(),
+        };
+        [table, self.mapping_notes.texts(&self.input.name)].concat()
     }
 
     /// Learns whether lines have ends, also the last one: the file ended at `position` when the
@@ -399,7 +434,8 @@ impl EventReader {
             raw::RawItem::Event { event, .. } => {
                 *offset += 1;
                 let end = self.input.position;
-                Ok(Some(FileEvent { event, start, text_end: end, end, line: 0 }))
+                // Notes count records as lines.
+                Ok(Some(FileEvent { event, start, text_end: end, end, line: self.events }))
             }
             raw::RawItem::End => {
                 *ended = true;
@@ -447,7 +483,10 @@ fn format_of(input: &PreparedInput, source: &Source, settings: &ReadSettings) ->
     let has_extension = |extensions| source::has_extension(&path.to_string_lossy(), extensions);
     // Programs append tables line by line, which a note explains.
     let has_events_as_lines = settings.fallback == EventFileFormat::Lines;
-    if !has_events_as_lines && has_extension(&TABLES) {
+    // `export` writes JSON whatever the file is called.
+    let is_export =
+        [LINE_START, CLOUD_EVENT_START].iter().any(|start| input.head.starts_with(start));
+    if !has_events_as_lines && !is_export && has_extension(&TABLES) {
         EventFileFormat::Csv
     } else if has_events_as_lines
         && settings.separator.is_none()

@@ -2,6 +2,7 @@
 
 use super::cells;
 use super::encoding::Encoding;
+use super::mapping::{AttributeMapping, MappedAttribute};
 use super::text::PreparedInput;
 use crate::failure::{CliResult, Failure};
 
@@ -37,6 +38,17 @@ pub(crate) struct ReadSettings {
     /// The separator between events, or between the cells of a row.
     pub(crate) separator: Option<Vec<u8>>,
     pub(crate) cells: cells::CellSettings,
+    pub(crate) layout: TableLayout,
+    pub(crate) mapping: AttributeMapping,
+}
+
+/// What the user says about the rows around a table's data.
+#[derive(Clone, Debug)]
+pub(crate) struct TableLayout {
+    pub(super) skip_lines: Option<u64>,
+    pub(super) has_header: Option<bool>,
+    pub(super) columns: Vec<String>,
+    pub(super) skip_footer: Option<usize>,
 }
 
 impl ReadSettings {
@@ -46,6 +58,7 @@ impl ReadSettings {
         let has_rows = format == EventFileFormat::Csv;
         let has_fields =
             has_rows || matches!(format, EventFileFormat::Json | EventFileFormat::Exported);
+        let has_times = has_rows || self.mapping.maps(MappedAttribute::Time);
         let wrong = [
             (
                 "--separator",
@@ -53,7 +66,14 @@ impl ReadSettings {
             ),
             ("--number", !cells.numbers.is_empty() && !has_rows),
             ("--decimal", cells.decimal.is_some() && !has_rows),
-            ("--date-order", cells.date_order.is_some() && !has_rows),
+            ("--date-order", cells.times.date_order.is_some() && !has_times),
+            ("--first-year", cells.times.first_year.is_some() && !has_times),
+            ("--time-format", cells.times.format.is_some() && !has_times),
+            ("--skip-lines", self.layout.skip_lines.is_some() && !has_rows),
+            ("--skip-footer", self.layout.skip_footer.is_some() && !has_rows),
+            ("--header", self.layout.has_header == Some(true) && !has_rows),
+            ("--no-header", self.layout.has_header == Some(false) && !has_rows),
+            ("--columns", !self.layout.columns.is_empty() && !has_rows),
             ("--time", cells.time.is_some() && !has_fields),
         ];
         match wrong.iter().find(|(_, is_wrong)| *is_wrong) {

@@ -167,6 +167,32 @@ impl PreparedInput {
         Ok(&here[..here.len().min(usize::try_from(left).unwrap_or(usize::MAX))])
     }
 
+    /// Copies the buffered bytes without consuming them, after waiting for `count` lines with text.
+    /// A pipe may deliver less at first. The input's last line gets a line end in the copy.
+    pub(crate) fn peek_lines(&mut self, count: usize) -> CliResult<Vec<u8>> {
+        let is_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
+        let has_lines = |bytes: &[u8]| {
+            bytes.windows(2).filter(|pair| !is_end(&pair[0]) && is_end(&pair[1])).count() >= count
+        };
+        let (mut bytes, mut is_ended, lines) = (Vec::new(), false, self.lines);
+        while !is_ended && bytes.len() < BUFFER_BYTES && !has_lines(&bytes) {
+            let here = self.fill()?;
+            let length = here.len();
+            bytes.extend_from_slice(here);
+            self.reader.consume(length);
+            is_ended = length == 0;
+            // A read error names the line after these.
+            self.lines += self.ends_in(&bytes[bytes.len() - length..]);
+        }
+        self.lines = lines;
+        let rest = std::mem::replace(self.reader.get_mut(), Box::new(io::empty()));
+        *self.reader.get_mut() = Box::new(io::Cursor::new(bytes.clone()).chain(rest));
+        if is_ended || self.head_is_all {
+            bytes.push(b'\n');
+        }
+        Ok(bytes)
+    }
+
     /// Consumes buffered bytes.
     pub(crate) fn advance(&mut self, count: usize) {
         let bytes = &self.reader.buffer()[..count];

@@ -191,7 +191,8 @@ fn own_files_stay_whole() {
     ];
     for (n, line) in lines.iter().enumerate() {
         home.write(&format!("{n}.json"), format!("{line}\n"));
-        ok(&home, &format!("import s{n} {n}.json --create non-phi"));
+        let ran = run(&home, &format!("import s{n} {n}.json --create non-phi"));
+        assert_eq!((ran.code, ran.err.contains("--format cloudevents")), (0, n == 0));
         assert_eq!(events(&home, &format!("s{n}")), [json!({"data": line})]);
     }
     home.write("edited", format!("{{{head}}}\n{{{head},\"metadata\":\"no\"}}\n"));
@@ -221,7 +222,9 @@ fn cloud_events_both_ways() {
         "subject": "patient/7", "time": "1960-01-01T00:00:00Z", "traceparent": "00-1",
         "data": {"room": 7},
     });
-    home.write("in", format!("\u{feff}{full}\r\n[]\n[\n{full:#} ,\n{}\n]\n", cloud_event(3)));
+    let mut second = full.clone();
+    second["id"] = "b".into();
+    home.write("in", format!("\u{feff}{full}\r\n[]\n[\n{second:#} ,\n{}\n]\n", cloud_event(3)));
     let dry = ok(&home, "import s in -f cloudevents --dry-run");
     assert!(dry.contains("CloudEvents; 3 events") && dry.contains("subject=patient/7"), "{dry}");
     ok(&home, "import s in -f cloudevents --create non-phi");
@@ -231,7 +234,7 @@ fn cloud_events_both_ways() {
         "specversion": "1.0", "id": "3", "source": "/tenants/1/streams/s",
         "type": "kimberlite.event", "data": 7,
     });
-    assert_eq!(out, [full.clone(), full, parsed(&cloud_event(3)).remove(0), plain.clone()]);
+    assert_eq!(out, [full, second, parsed(&cloud_event(3)).remove(0), plain.clone()]);
     plain["source"] = "urn:x".into();
     assert_eq!(parsed(&ok(&home, "tail s -n 1 --format cloudevents --source urn:x")), [plain]);
     assert_refused(&run(&home, "read s --source urn:x"), 2, "--format cloudevents");

@@ -94,7 +94,7 @@ fn foreign_lines_are_whole() {
         r#"{"offset":3,"timestamp":"2026-03-01T08:15:00Z","data":"x","key":"y"}"#,
     ];
     home.write("f.ndjson", foreign.join("\n"));
-    home.ok(&["import", "s", "f.ndjson", "--create", "non-phi"]);
+    assert_eq!(home.run(&["import", "s", "f.ndjson", "--create", "non-phi"]).code, 0);
     assert_eq!(events(&home, "s"), foreign);
     home.ok(&["export", "s", "-o", "export.ndjson"]);
     home.ok(&["import", "t", "export.ndjson", "--create", "non-phi"]);

@@ -14,10 +14,12 @@ mod codes;
 mod commands;
 mod common;
 mod copies;
+mod exports;
 mod files;
 mod filters;
 mod follow;
 mod guide;
+mod mapping;
 #[cfg(unix)]
 mod mock_store;
 mod options;

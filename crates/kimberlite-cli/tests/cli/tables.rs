@@ -1,6 +1,6 @@
 //! Tables as written by spreadsheets: each row is an event, with the column names of the first row.
 
-use crate::common::{CommandResult, Home};
+use crate::common::{CommandResult, Home, failed};
 
 fn import(home: &Home, text: impl AsRef<[u8]>, options: &[&str]) -> CommandResult {
     home.write("f.csv", text);
@@ -145,7 +145,7 @@ fn column_names_are_repeated() {
 #[test]
 fn ambiguous_tables_are_refused() {
     let home = Home::new();
-    let rows: [(&str, &[&str], &str); 19] = [
+    let rows: [(&str, &[&str], &str); 18] = [
         ("code\n250.001\n", &["--decimal", "comma"], "contains numbers with thousands separators"),
         (
             "id;amount\n7;1\u{a0}234,50\n",
@@ -158,9 +158,8 @@ fn ambiguous_tables_are_refused() {
         ("id;amount\n7;12,50\n", &[], "line 2: column \"amount\" contains a number with a comma"),
         ("a,b\n1,\"x\n2,y\n3,z\n", &[], "a quote is not closed"),
         ("a,b\n1,\"x\"y\n", &[], "line 2: a quote is not closed, or is followed by text"),
-        ("a,b,a\n1,2,3\n", &[], "line 1: columns 1 and 3 are both called \"a\""),
         ("a,,c\n1,2,3\n", &[], "line 2: column 2 has a value, but no name in line 1"),
-        ("Report,,\na,b,c\n1,2,3\n", &[], "line 2: column 2 has a value, but no name in line 1"),
+        ("Report,,\na,b,c\n1,2,3\n", &[], "the table seems to start in line 2"),
         ("a,b\n1,2\n1,2,3\n", &[], "line 3: column 3 has a value, but no name"),
         ("a,b,c\n4", &[], "line 2: the file ends after 1 of 3 cells"),
         ("a,b;c\n1,2;3\n", &[], "several characters could be the separator"),
@@ -208,4 +207,94 @@ fn there_and_back() {
     let expected = "{\"text\":\"a,\\\"b\\\"\\nc\",\"empty\":\"\",\"none\":null}\n\
                     {\"text\":\"=1+1\",\"empty\":\"\",\"none\":null}\n";
     assert_eq!(lines, expected);
+}
+
+/// A first row of data is never taken for names; options name the columns or confirm the header.
+#[test]
+fn tables_without_a_header() {
+    let home = Home::new();
+    for [first, second] in [
+        ["12/31/25", "x"],
+        ["5 Jan 2026", "x"],
+        ["-4,20 €", "x"],
+        ["($1,200)", "x"],
+        ["p7", "p12"],
+        ["1975", "1980"],
+        ["14MAR2026", "02APR2026"],
+        ["4.20 EUR", "5 EUR"],
+        ["1", "2"],
+    ] {
+        failed(&import(&home, format!("Ana;{first}\nBo;{second}\n"), &[]), 2, &["--no-header"]);
+    }
+    let text = "p7,Ana\np9,Bo\n";
+    failed(&import(&home, text, &["--columns", "a,b,c"]), 2, &["has 2 columns"]);
+    failed(&import(&home, text, &["--columns", "a"]), 2, &["column 2 has a value"]);
+    failed(&import(&home, "x,y\nAna,1.5\n", &["--columns", "a,b"]), 2, &["--skip-lines"]);
+    assert!(!home.path("db").exists());
+    assert!(import(&home, "Ana,in\nBo,in\n", &[]).err.contains("also one of its values"));
+    assert_eq!(rows(text, &["--no-header"])[0], r#"{"column1":"p7","column2":"Ana"}"#);
+    assert_eq!(rows(text, &["--columns", "a,b"])[0], r#"{"a":"p7","b":"Ana"}"#);
+    assert_eq!(rows(text, &["--header"]), [r#"{"p7":"p9","Ana":"Bo"}"#]);
+    assert_eq!(rows("ward,2025,1,2,65+,q1\nA,1,2,3,4,5\n", &[]).len(), 1);
+}
+
+/// Repeated names are numbered without taking another column's name.
+#[test]
+fn columns_with_the_same_name() {
+    let text = "a,a,a_2,a\nw,5,y,z\na,a,a_2,a\n";
+    assert_eq!(rows(text, &["--number", "a_3"]), [r#"{"a":"w","a_3":5,"a_2":"y","a_4":"z"}"#]);
+    assert!(import(&Home::new(), text, &[]).err.contains(r#"column 2 is stored as "a_3""#));
+}
+
+const STATEMENT: &str =
+    "day;payee;amount\n10.01.2026;Rent;500\n11.01.2026;Total;40\n12.01.2026;;\n";
+
+/// A preamble or a footer is rejected with the option that yields exactly the table's rows.
+#[test]
+fn preambles_and_footers() {
+    let (home, expected) = (Home::new(), rows(STATEMENT, &[]));
+    assert_eq!(expected.len(), 3);
+    for (before, after, option) in [
+        ("Statement\n", "", ["--skip-lines", "1"]),
+        ("Statement, January\n\n", "", ["--skip-lines", "2"]),
+        ("sep=;\nOwner;Ana;\nBalance;12,50;\n;;\n", "", ["--skip-lines", "4"]),
+        ("Account;Owner;Kind;Balance\nDE1;Ana;Giro;500\n\n", "", ["--skip-lines", "3"]),
+        ("Account;Owner;Balance\nDE1;Ana;500\n", "", ["--skip-lines", "2"]),
+        ("", "EOF", ["--skip-footer", "1"]),
+        ("", "3;T;540\n", ["--skip-footer", "1"]),
+        ("", "31.01.2026;Closing balance;540\n", ["--skip-footer", "1"]),
+        ("", "-- end of file --", ["--skip-footer", "1"]),
+        ("", "(3 rows)\n\n", ["--skip-footer", "1"]),
+        ("", ";;540\n", ["--skip-footer", "1"]),
+        ("", ";Total:;540\n", ["--skip-footer", "1"]),
+        ("", "\nSolde;EUR;1,50\n\nPrinted on 1 May\n", ["--skip-footer", "2"]),
+    ] {
+        let text = format!("{before}{STATEMENT}{after}");
+        failed(&import(&home, &text, &[]), 2, &[&option.join(" ")]);
+        assert!(!home.path("db").exists(), "{text}");
+        assert_eq!(rows(&text.replace('\n', "\r\n"), &option), expected, "{text}");
+    }
+    failed(&import(&home, STATEMENT, &["--skip-lines", "1"]), 2, &["not a column name"]);
+    failed(&import(&home, STATEMENT, &["--skip-lines", "9"]), 2, &["has 4 lines"]);
+    assert_eq!(rows(&format!("{STATEMENT}pending;;7\n"), &["--skip-footer", "0"]).len(), 4);
+    let within = import(&home, format!("{STATEMENT}pending;;7\n13.01.2026;Tea;3\n"), &[]);
+    assert!(within.out.contains("5 events") && within.err.contains("line 5 is imported"));
+}
+
+/// A footer is held back from a pipe too, and a file may grow between its preamble and its footer.
+#[test]
+fn footers_in_pipes_and_growing_files() {
+    let home = Home::new();
+    let piped = format!("{STATEMENT}Total;;540\n");
+    let ran =
+        home.run_with(&["import", "p", "-", "-f", "csv", "--create", "phi"], piped.as_bytes());
+    failed(&ran, 2, &["line 5 looks like a footer", "3 events were imported"]);
+    let import = "import s f.csv --create phi --skip-lines 1 --skip-footer 1";
+    for added in [0, 0, 2] {
+        let more = "13.01.2026;Tea;3\n".repeat(added);
+        home.write("f.csv", format!("\"Title\n{STATEMENT}{more}Total;;540"));
+        let ran = home.run(&import.split(' ').collect::<Vec<_>>());
+        assert!(ran.err.contains(&format!("line {} is left out", 6 + added)), "{ran:?}");
+        assert_eq!(home.ok(&["read", "s"]).lines().count(), 3 + added);
+    }
 }

@@ -3,19 +3,23 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, SecondsFormat};
-use kimberlite_wire::{Attributes, Error};
+use kimberlite_wire::block::content_hash;
+use kimberlite_wire::{Attributes, Error, limit};
 use serde_json::value::RawValue;
 
 use super::members::{
-    BINARY, Members, OTHER_METADATA, has_json_data, is_context, media_type, object, quoted, texts,
+    BINARY, ESCAPED, Members, NO_SOURCE, OTHER_METADATA, has_json_data, is_context, media_type,
+    object, quoted, text, texts,
 };
+use super::syntax::{escaped, is_string, to_reference};
 
 /// The type of an event that has none, because CloudEvents require one.
 const DEFAULT_TYPE: &str = "kimberlite.event";
 
-/// An event as a CloudEvent, in one line of JSON. Its offset serves as the id unless it has one,
-/// and `source` unless its metadata has one. INVALID_ARGUMENT if `source` is empty or the metadata
-/// is not a JSON object.
+/// An event as a CloudEvent, in one line of JSON. `source` identifies the event's stream, and is
+/// written unless the metadata has a source. An event without an id gets its offset, followed by a
+/// hash of `source` if it has its own. INVALID_ARGUMENT if `source` is empty or the metadata is not
+/// a JSON object.
 pub fn to_cloud_event(
     data: &[u8],
     attributes: &Attributes<'_>,
@@ -25,25 +29,51 @@ pub fn to_cloud_event(
     if source.is_empty() {
         return Err(Error::invalid("source is empty; name the stream by a URI, such as /visits"));
     }
-    let metadata: Members<'_> = serde_json::from_str(attributes.metadata.unwrap_or("{}"))
+    let stored = attributes.metadata.unwrap_or("{}");
+    let metadata: Members<'_> = serde_json::from_str(stored)
         .map_err(|_| Error::invalid("the event's metadata is not a JSON object"))?;
+    let own_source = metadata.get("source").and_then(|own| text(own)).filter(|own| !own.is_empty());
+    let id = match (attributes.event_id, &own_source) {
+        (Some(id), _) => id.to_string(),
+        (None, None) => offset.to_string(),
+        // Other streams may have the same source and offset.
+        (None, Some(_)) => format!("{offset}@{:016x}", short_hash(source)),
+    };
+    let source = to_reference(own_source.as_deref().unwrap_or(source));
+    let imported_bytes = stored.len() + r#","source":"""#.len() + source.len();
+    let is_full = !metadata.contains_key("source") && imported_bytes as u64 > limit::METADATA_BYTES;
     let (context, other): (Members<'_>, Members<'_>) =
         metadata.into_iter().partition(|(name, value)| is_context(name, value));
     let time = |ns| DateTime::from_timestamp_nanos(ns).to_rfc3339_opts(SecondsFormat::AutoSi, true);
     let own = [
         ("specversion", Some("1.0".to_string())),
-        ("id", Some(attributes.event_id.map_or_else(|| offset.to_string(), str::to_string))),
-        ("source", (!context.contains_key("source")).then(|| source.to_string())),
+        ("id", Some(id)),
+        ("source", (!context.contains_key("source")).then_some(source)),
         ("type", Some(attributes.event_type.unwrap_or(DEFAULT_TYPE).to_string())),
         ("subject", attributes.subject.map(str::to_string)),
         ("time", attributes.time_ns.map(time)),
-        (OTHER_METADATA, (!other.is_empty()).then(|| object(texts(&other)))),
+        (
+            OTHER_METADATA,
+            (!other.is_empty()).then(|| object(texts(&other)).replace(['\t', '\n', '\r'], "")),
+        ),
     ];
-    let own: Vec<_> =
-        own.iter().filter_map(|(name, t)| Some((*name, quoted(t.as_ref()?)))).collect();
+    let is_escaped = own.iter().any(|(_, text)| text.as_ref().is_some_and(|t| !is_string(t)));
+    let json = |text: &str| if is_escaped { quoted(&escaped(text)) } else { quoted(text) };
+    let mut own: Vec<_> =
+        own.iter().filter_map(|(name, t)| Some((*name, json(t.as_ref()?)))).collect();
+    for (name, is_set) in [(ESCAPED, is_escaped), (NO_SOURCE, is_full)] {
+        if is_set {
+            own.push((name, "true".to_string()));
+        }
+    }
     let data = data_member(data, &context);
     let (own, data) = (own.iter().map(borrowed), data.iter().map(borrowed));
     Ok(object(own.chain(texts(&context)).chain(data)))
+}
+
+/// A stream's source may be longer than the limit of an event id.
+fn short_hash(source: &str) -> u64 {
+    content_hash(source.as_bytes())[..8].iter().fold(0, |hash, byte| hash << 8 | u64::from(*byte))
 }
 
 fn borrowed<'a>((name, json): &'a (&'static str, String)) -> (&'a str, &'a str) {

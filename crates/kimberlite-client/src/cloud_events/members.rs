@@ -4,11 +4,20 @@ use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
+use super::syntax::{is_media_type, is_reference, is_string, is_uri};
+
 /// The members of a JSON object, each as it was written.
 pub(super) type Members<'a> = BTreeMap<String, &'a RawValue>;
 
 /// The extension that holds, as the text of a JSON object, metadata that CloudEvents cannot.
 pub(super) const OTHER_METADATA: &str = "kimberlitemetadata";
+
+/// The extension with the stored event id, if the CLI replaced an `id` that was not unique.
+pub(super) const STORED_ID: &str = "kimberliteeventid";
+/// True if the id, type, subject and other metadata have JSON escapes for forbidden characters.
+pub(super) const ESCAPED: &str = "kimberliteescaped";
+/// True if `source` is not the event's own, and its metadata has no room for it.
+pub(super) const NO_SOURCE: &str = "kimberlitenosource";
 
 pub(super) const CONTENT_TYPE: &str = "datacontenttype";
 /// The content type of data that is always written in Base64.
@@ -45,15 +54,20 @@ pub(super) fn quoted(text: &str) -> String {
 pub(super) fn texts<'a>(members: &'a Members<'_>) -> impl Iterator<Item = (&'a str, &'a str)> {
     members.iter().map(|(name, value)| (name.as_str(), value.get()))
 }
+
 /// Whether a member of metadata can be one of the CloudEvent, whose names and types are few.
 pub(super) fn is_context(name: &str, value: &RawValue) -> bool {
     let json = value.get();
+    let is = |valid: fn(&str) -> bool| text(value).is_some_and(|text| valid(&text));
     match name {
-        "" | "specversion" | "id" | "type" | "subject" | "time" | "data" | OTHER_METADATA => false,
-        "source" | CONTENT_TYPE | "dataschema" => text(value).is_some_and(|t| !t.is_empty()),
+        "" | "specversion" | "id" | "type" | "subject" | "time" | "data" => false,
+        OTHER_METADATA | STORED_ID | ESCAPED | NO_SOURCE => false,
+        "source" => is(is_reference),
+        "dataschema" => is(is_uri),
+        CONTENT_TYPE => is(is_media_type),
         _ => {
             name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit())
-                && (json.starts_with(['"', 't', 'f']) || json.parse::<i32>().is_ok())
+                && (json.starts_with(['t', 'f']) || json.parse::<i32>().is_ok() || is(is_string))
         }
     }
 }

@@ -6,3 +6,4 @@
 pub(crate) mod format;
 mod members;
 pub(crate) mod parse;
+mod syntax;

@@ -7,8 +7,8 @@ use kimberlite_wire::{Error, NewEvent, limit};
 use serde_json::value::RawValue;
 
 use super::members::{
-    BINARY, CONTENT_TYPE, Members, OTHER_METADATA, has_json_data, is_context, object, quoted, text,
-    texts,
+    BINARY, CONTENT_TYPE, ESCAPED, Members, NO_SOURCE, OTHER_METADATA, STORED_ID, has_json_data,
+    is_context, object, quoted, text, texts,
 };
 
 /// The events of one CloudEvent in JSON, or of an array of them. INVALID_ARGUMENT names the event
@@ -51,15 +51,24 @@ fn event(document: &RawValue) -> Result<NewEvent, String> {
     // Without a content type, such bytes would come back as JSON.
     let looks_like_json = is_untyped && serde_json::from_slice::<&RawValue>(&event.data).is_ok();
     let binary = looks_like_json.then(|| quoted(BINARY));
-    event.event_id = take_text(&mut members, "id")?;
-    event.event_type = take_text(&mut members, "type")?;
-    event.subject = take_text(&mut members, "subject")?;
     event.time_ns = take_text(&mut members, "time")?.as_deref().map(time_ns).transpose()?;
-    let other = take_text(&mut members, OTHER_METADATA)?;
+    let mut take_flag = |name: &str| members.remove(name).is_some_and(|flag| flag.get() == "true");
+    let (is_escaped, has_no_source) = (take_flag(ESCAPED), take_flag(NO_SOURCE));
+    let mut take = |name: &str| match take_text(&mut members, name)? {
+        Some(text) if is_escaped => serde_json::from_str(&format!("\"{text}\""))
+            .map(Some)
+            .map_err(|_| format!("its {name} has an invalid escape")),
+        text => Ok(text),
+    };
+    event.event_id = take(STORED_ID)?.or(take("id")?);
+    event.event_type = take("type")?;
+    event.subject = take("subject")?;
+    let other = take(OTHER_METADATA)?;
     let other: Members<'_> = serde_json::from_str(other.as_deref().unwrap_or("{}"))
         .map_err(|_| format!("its {OTHER_METADATA} must be the text of a JSON object"))?;
     // Only a source that was made up for the event may give way.
-    let is_made_up = other.get("source").is_some_and(|own| !is_context("source", own));
+    let is_made_up =
+        has_no_source || other.get("source").is_some_and(|own| !is_context("source", own));
     members.retain(|name, _| !(is_made_up && name == "source"));
     if other.keys().any(|name| members.contains_key(name)) {
         return Err(format!("its {OTHER_METADATA} repeats one of its members"));
@@ -90,7 +99,14 @@ fn take_data(members: &mut Members<'_>) -> Result<Vec<u8>, String> {
 }
 
 fn time_ns(text: &str) -> Result<i64, String> {
-    let time = DateTime::parse_from_rfc3339(text).map_err(
+    // PostgreSQL writes the offset +01, and strftime +0100.
+    let mut text = text.to_string();
+    match text.as_bytes() {
+        [.., b'+' | b'-', _, _] => text.push_str(":00"),
+        [.., b'+' | b'-', _, _, b'0'..=b'9', _] => text.insert(text.len() - 2, ':'),
+        _ => {}
+    }
+    let time = DateTime::parse_from_rfc3339(&text).map_err(
         |_| "its time must exist and have an offset, like 2026-03-01T12:00:00Z (RFC 3339)",
     )?;
     time.timestamp_nanos_opt().ok_or_else(|| "its time must lie in the years 1678 to 2261".into())

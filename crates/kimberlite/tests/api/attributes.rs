@@ -4,6 +4,7 @@ use kimberlite::blocking::Client;
 use kimberlite::{
     AsEvent, DataClass, ErrorCode, NewEvent, Offset, from_cloud_events, limit, to_cloud_event,
 };
+use serde_json::{Value, json};
 
 fn numbered(n: usize) -> NewEvent {
     let mut event = NewEvent::new(n.to_string());
@@ -131,5 +132,50 @@ fn invalid_cloud_events_are_named() {
         let error = from_cloud_events(&json).unwrap_err();
         assert_eq!(error.code, ErrorCode::InvalidArgument);
         assert!(error.detail.contains(words) && !error.detail.contains("secret"), "{error}");
+    }
+}
+
+/// Only metadata with the syntax that the specification requires becomes a member; all comes back.
+#[test]
+fn only_valid_members_are_written() {
+    let cases: [(&str, &[&str], &[&str]); 4] = [
+        (
+            "source",
+            &["web", "urn:a:b", "https://u@[::1]:80/a%20b?c#d"],
+            &["my app", "100%", "1:2", "a#b#c", "/a[0]", "//h:port", "a\nb"],
+        ),
+        ("dataschema", &["https://a/b"], &["/relative", "v1"]),
+        ("datacontenttype", &["text/plain; a=\"b;c\";d=e"], &["json", "a/", "a/b c", "a/b;c"]),
+        ("note", &["", "Zoë"], &["a\nb", "\u{85}", "\u{10ffff}"]),
+    ];
+    for (name, valid, invalid) in cases {
+        for value in valid.iter().chain(invalid) {
+            let event = NewEvent::new("1").metadata(json!({name: value}).to_string());
+            let line: Value = serde_json::from_str(&written(&event)).unwrap();
+            assert_eq!(line[name] == *value, valid.contains(value), "{line}");
+            let back = from_cloud_events(&written(&event)).unwrap().remove(0).metadata.unwrap();
+            assert_eq!(serde_json::from_str::<Value>(&back).unwrap()[name], *value);
+        }
+    }
+    let line = to_cloud_event(b"", &Default::default(), 0, "urn:ward é").unwrap();
+    assert!(line.contains(r#""source":"urn:ward%20%C3%A9""#), "{line}");
+}
+
+/// Characters that no CloudEvent may have in an attribute are escaped, and come back.
+#[test]
+fn forbidden_characters_come_back() {
+    let event = NewEvent::new("1").event_id("a\"\\").event_type("t").subject("\u{ffff}");
+    let event = event.metadata("{\"source\":\"/a\",\"k\":[\"\u{9b}\"]}");
+    let line: Value = serde_json::from_str(&written(&event)).unwrap();
+    assert!(line.to_string().is_ascii(), "{line}");
+    assert_eq!(from_cloud_events(&line.to_string()).unwrap(), [event]);
+}
+
+/// Offsets may be written as PostgreSQL and strftime write them.
+#[test]
+fn cloud_event_times_take_short_offsets() {
+    for time in ["1970-01-01 00:59:59+01", "1969-12-31T22:29:59-0130"] {
+        let json = cloud_event(&format!(r#""source":"/a","time":"{time}""#));
+        assert_eq!(from_cloud_events(&json).unwrap()[0].time_ns, Some(-1_000_000_000));
     }
 }

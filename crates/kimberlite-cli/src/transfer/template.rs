@@ -1,0 +1,174 @@
+//! The values of `--subject-from` and similar options: a column, a JSON path or a template.
+
+use std::fmt;
+
+use serde::de::{Deserializer, MapAccess, Visitor};
+use serde_json::value::RawValue;
+
+/// Literal text and fields, such as `patient/{PATIENT}`.
+#[derive(Clone, Debug)]
+pub(crate) struct Template {
+    /// As the user wrote it.
+    pub(super) text: String,
+    pub(super) parts: Vec<TemplatePart>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum TemplatePart {
+    Text(String),
+    Field(Field),
+}
+
+impl Template {
+    pub(super) fn parse(text: &str) -> Result<Template, String> {
+        let parts = match text.strip_prefix('=') {
+            Some("") => return Err("the constant after = is empty".to_string()),
+            Some(constant) => vec![TemplatePart::Text(constant.to_string())],
+            None if text.contains(['{', '}']) => parts_of(text)?,
+            None => vec![TemplatePart::Field(Field::parse(text)?)],
+        };
+        let template = Template { text: text.to_string(), parts };
+        // Other template languages write {{NAME}}, which would give all events the same value.
+        if template.fields().next().is_none() && !text.starts_with('=') {
+            return Err("it names no field; use single braces, as in patient/{ID}".to_string());
+        }
+        Ok(template)
+    }
+
+    pub(super) fn fields(&self) -> impl Iterator<Item = &Field> {
+        self.parts.iter().filter_map(|part| match part {
+            TemplatePart::Field(field) => Some(field),
+            TemplatePart::Text(_) => None,
+        })
+    }
+}
+
+fn parts_of(mut rest: &str) -> Result<Vec<TemplatePart>, String> {
+    let mut parts = Vec::new();
+    while let Some(at) = rest.find(['{', '}']) {
+        let is_doubled = rest[at + 1..].starts_with(&rest[at..=at]);
+        parts.push(TemplatePart::Text(rest[..at + usize::from(is_doubled)].to_string()));
+        if is_doubled {
+            rest = &rest[at + 2..];
+            continue;
+        }
+        let field = rest[at..].strip_prefix('{').and_then(|inner| inner.split_once('}'));
+        let (name, after) = field.ok_or("a brace is unmatched; {{ and }} are literal braces")?;
+        parts.push(TemplatePart::Field(Field::parse(name)?));
+        rest = after;
+    }
+    parts.push(TemplatePart::Text(rest.to_string()));
+    Ok(parts)
+}
+
+/// A column, or a value within JSON.
+#[derive(Clone, Debug)]
+pub(super) struct Field {
+    pub(super) name: String,
+    /// The name as a path, if it is one. A member with exactly this name takes precedence.
+    path: Option<Vec<PathStep>>,
+}
+
+#[derive(Clone, Debug)]
+enum PathStep {
+    Member(String),
+    Element(usize),
+}
+
+impl Field {
+    fn parse(name: &str) -> Result<Field, String> {
+        let path = match name.strip_prefix('$').filter(|path| path.starts_with(['.', '['])) {
+            Some(path) => Some(steps_of(path).ok_or(r#"write a JSON path like $.a[0]."b c""#)?),
+            None if name.is_empty() => return Err("a field name is empty".to_string()),
+            None => steps_of(&format!(".{name}")),
+        };
+        Ok(Field { name: name.to_string(), path })
+    }
+
+    /// The column that it names in a table.
+    pub(super) fn column(&self) -> &str {
+        match self.path.as_deref() {
+            Some([PathStep::Member(name)]) if self.name.starts_with('$') => name,
+            _ => &self.name,
+        }
+    }
+
+    /// Its value in a JSON document; `None` if it is absent or null. Numbers keep their digits.
+    pub(super) fn in_json(&self, document: &RawValue) -> Result<Option<String>, &'static str> {
+        let mut found = member(document, &self.name)?;
+        if let (None, Some(path)) = (found, &self.path) {
+            found = Some(document);
+            for step in path {
+                found = match (found, step) {
+                    (None, _) => break,
+                    (Some(object), PathStep::Member(name)) => member(object, name)?,
+                    (Some(array), PathStep::Element(index)) => element(array, *index),
+                };
+            }
+        }
+        match found.map(RawValue::get) {
+            None | Some("null") => Ok(None),
+            Some(json) if json.starts_with(['{', '[']) => Err("is an object or an array"),
+            Some(json) if json.starts_with('"') => {
+                serde_json::from_str(json).map_err(|_| "is not valid Unicode")
+            }
+            Some(json) => Ok(Some(json.to_string())),
+        }
+    }
+}
+
+/// Parses what follows `$`, in the syntax of SQL's JSON paths.
+fn steps_of(mut path: &str) -> Option<Vec<PathStep>> {
+    let mut steps = Vec::new();
+    while !path.is_empty() {
+        let text;
+        if let Some(rest) = path.strip_prefix('[') {
+            (text, path) = rest.split_once(']')?;
+            steps.push(PathStep::Element(text.parse().ok()?));
+            continue;
+        }
+        let rest = path.strip_prefix('.')?;
+        (text, path) = match rest.strip_prefix('"') {
+            Some(quoted) => quoted.split_once('"')?,
+            None => rest.split_at(rest.find(['.', '[']).unwrap_or(rest.len())),
+        };
+        steps.push((!text.is_empty()).then(|| PathStep::Member(text.to_string()))?);
+    }
+    Some(steps)
+}
+
+fn element(array: &RawValue, index: usize) -> Option<&RawValue> {
+    serde_json::from_str::<Vec<&RawValue>>(array.get()).ok()?.get(index).copied()
+}
+
+fn member<'a>(object: &'a RawValue, name: &str) -> Result<Option<&'a RawValue>, &'static str> {
+    if !object.get().starts_with('{') {
+        return Ok(None);
+    }
+    let mut parser = serde_json::Deserializer::from_str(object.get());
+    match parser.deserialize_map(MembersNamed(name)).as_deref() {
+        // JSON parsers disagree about which one counts.
+        Ok([_, _, ..]) => Err("occurs more than once"),
+        Ok(values) => Ok(values.first().copied()),
+        Err(_) => Err("is in an object with a name that is not valid Unicode"),
+    }
+}
+
+/// Collects the values of all members with a name.
+struct MembersNamed<'a>(&'a str);
+
+impl<'de> Visitor<'de> for MembersNamed<'_> {
+    type Value = Vec<&'de RawValue>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Self::Value, A::Error> {
+        let mut values = Vec::new();
+        while let Some((name, value)) = members.next_entry::<String, &RawValue>()? {
+            values.extend((name == self.0).then_some(value));
+        }
+        Ok(values)
+    }
+}
