@@ -11,6 +11,7 @@ on:
       - ".github/workflows/build-ffi.yml"
       - "Cargo.lock"
       - "crates/kimberlite-log/**"
+      - "crates/kimberlite-sql/**"
       - "packaging/**"
       - "xtask/src/cross.rs"
       - "xtask/packaging/**"

@@ -1,24 +1,21 @@
 //! Read-only SQL over one [`Snapshot`] of a tenant's streams.
 //!
 //! [`prepare`] compiles a statement and says which streams it reads, so that the caller can audit
-//! the access before [`PreparedStatement::run`] reads the first byte. Invariant: SQLite parses,
-//! plans and runs the statement, but reads nothing except the snapshot and never changes anything.
+//! the access before [`PreparedStatement::run`] reads the first byte. Invariant: SQLite runs the
+//! statement that `kimberlite-sql` generates, reads only the snapshot and never changes anything.
 //!
-//! Each module uses only those before it: `snapshot`, `tokens`, `values`, `json`, `resources`,
-//! `running`, `functions`, `tables`, `rewrite`, `statement`.
+//! Each module uses only those before it: `snapshot`, `json`, `resources`, `running`, `functions`,
+//! `tables`, `statement`.
 
 mod functions;
 mod json;
 mod partial_reads;
 mod released;
 mod resources;
-mod rewrite;
 mod running;
 mod snapshot;
 mod statement;
 mod tables;
-mod tokens;
-mod values;
 
 use rusqlite::ffi;
 

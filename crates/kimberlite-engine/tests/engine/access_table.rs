@@ -62,6 +62,7 @@ fn subjects_must_be_exact() {
         ("subject IN (SELECT 'p/' || id FROM _audit)", 4),
         ("subject IN ('P/7', 'p/7 ', '')", 0),
         ("subject = NULL", 0),
+        ("subject = 1.5", 0),
         ("subject = 'p/7' AND timestamp >= '2020-01-01'", 2),
         ("subject = 'p/7' AND timestamp >= (SELECT min(timestamp) FROM _audit)", 2),
         ("subject = 'p/7' AND timestamp_ns >= (SELECT max(timestamp_ns) FROM _audit)", 1),
@@ -77,7 +78,6 @@ fn subjects_must_be_exact() {
         "WHERE subject LIKE 'p/%'",
         "WHERE subject = 'P/7' COLLATE NOCASE",
         "WHERE subject = 'p/7' OR id = 1",
-        "WHERE subject = 1.5",
     ] {
         let error = eve.query(&format!("SELECT count(*) FROM _access {rest}")).unwrap_err();
         assert!(

@@ -257,7 +257,7 @@ fn statements_name_their_subjects() {
         "SELECT id FROM visits WHERE id BETWEEN 0 AND subject = 'a'",
         "SELECT id FROM visits WHERE CASE WHEN 0 AND subject = 'a' AND 0 THEN 0 ELSE 1 END",
         "SELECT id, 0 AS end FROM visits WHERE id IN (end AND subject = 'a' AND 1, 0, 1)",
-        "SELECT 'a' AS subject, id FROM visits WHERE subject = 'a'",
+        "SELECT lower('a') AS subject, id FROM visits WHERE subject = 'a'",
         "SELECT id FROM visits WHERE abs(length(data)) AND subject = 'a'",
         "SELECT abs(length(data)) AS name FROM visits WHERE name > 0 AND subject = 'a'",
         "SELECT w.id FROM visits v, visits w WHERE v.subject = 'a'",

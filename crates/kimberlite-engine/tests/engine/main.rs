@@ -31,6 +31,8 @@ mod sql_comparisons;
 mod sql_date_functions;
 mod sql_events;
 mod sql_functions;
+mod sql_generated;
+mod sql_grammar;
 mod sql_groups;
 mod sql_index;
 mod sql_json;

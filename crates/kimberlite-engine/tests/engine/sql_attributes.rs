@@ -326,6 +326,38 @@ fn a_subquery_means_the_attribute_of_its_own_stream() {
     }
 }
 
+/// Attributes pass through `*` in subqueries, but do not appear in the outermost one.
+#[test]
+fn attributes_are_reachable_through_star() {
+    let cohort = "WITH c AS (SELECT * FROM labs WHERE id = 0) SELECT id FROM visits WHERE subject";
+    check(&[
+        (&format!("{cohort} IN (SELECT subject FROM c)"), "3"),
+        (&format!("{cohort} NOT IN (SELECT subject FROM (SELECT c.* FROM c))"), "1; 2"),
+        ("SELECT * FROM (SELECT * FROM labs) WHERE subject = 'p/9'", "1 1769855400 Bytes([50])"),
+        (
+            "WITH l(a, b, c) AS (SELECT * FROM labs) SELECT a, subject, text FROM l",
+            "0 Zoë 1; 1 p/9 2",
+        ),
+        ("SELECT count(subject) FROM (SELECT * FROM labs UNION ALL SELECT * FROM visits)", "5"),
+        ("SELECT subject FROM (SELECT * FROM labs EXCEPT SELECT * FROM labs WHERE id)", "Zoë"),
+        ("SELECT id FROM (SELECT * FROM visits) WHERE time > '2026-01-31T10:30:00.249Z'", "1"),
+        (
+            "SELECT id FROM (SELECT id, time AS t FROM visits) WHERE t = '2026-01-31 10:30:00.25'",
+            "1",
+        ),
+        ("SELECT 'visit' AS type, id FROM visits WHERE type = 'closed'", "visit 2; visit 4"),
+        ("SELECT id FROM visits JOIN (SELECT max(time) AS time FROM visits) USING (time)", "1"),
+        ("SELECT id FROM visits WHERE subject IN (SELECT 'P/7' COLLATE NOCASE)", "1; 2"),
+    ]);
+    for compound in [
+        "SELECT * FROM labs UNION SELECT * FROM visits",
+        "SELECT 1, 2, 3 UNION ALL SELECT * FROM labs",
+    ] {
+        let error = matching(&format!("subject IN (SELECT subject FROM ({compound}))"), &[]);
+        assert!(error.unwrap_err().detail.contains("list it in each SELECT"));
+    }
+}
+
 #[test]
 fn a_name_may_have_both_meanings() {
     check(&[
@@ -407,10 +439,6 @@ fn errors_speak_of_the_original_statement() {
         ("SELECT type FROM visits v WHERE v.time > ^'soon'", "compared with v.time:"),
         ("SELECT type, time FROM visits; ^SELECT type", "something follows"),
         ("SELECT type FROM ^wards", "no such table: wards"),
-        (
-            "SELECT * FROM (SELECT subject, ^type FROM labs) NATURAL JOIN json_each('[1]')",
-            "write `type AS type`",
-        ),
     ] {
         let (at, sql) = (marked.find('^').unwrap(), marked.replace('^', ""));
         let error = query(&snapshot(), &sql, &[]).unwrap_err();
@@ -434,9 +462,7 @@ fn thousands_of_names_are_resolved_together() {
         query(&snapshot, &vec![one; count].join(" UNION "), &[]).map(|rows| shown(&rows))
     };
     assert_eq!(selects(400, " AS type").unwrap(), "created");
-    assert_eq!(selects(128, " AS 'type'").unwrap(), "created");
-    let error = selects(129, " AS 'type'").unwrap_err();
-    assert_eq!((error.code, error.value), (ErrorCode::LimitExceeded, 128), "{error}");
+    assert_eq!(selects(400, " AS 'type'").unwrap(), "created");
 }
 
 /// The checksums fit, so that only reading the column can notice.

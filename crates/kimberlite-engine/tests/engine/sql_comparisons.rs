@@ -198,6 +198,10 @@ fn json_values_compare_with_numbers_and_texts() {
         ("json_extract(data, '$.v') = ?", &word, "0,1"),
         ("data ->> '$.v' IN (?, 99)", &seven, "0,1,2"),
         ("data ->> '$.v' IN (?, 'abc')", &word, "0,1,5"),
+        ("data ->> '$.v' IN (?, 20)", &word, "0,1,7,8"),
+        ("CASE data ->> '$.v' WHEN ? THEN 1 END", &word, "0,1"),
+        ("? IN (SELECT t.data ->> '$.v')", &seven, "0,1,2"),
+        ("data ->> '$.v' IN (SELECT ? WHERE id <> 1)", &seven, "0,2"),
         ("data ->> '$.v' < ?", &half, "0,1,2,9"),
         ("data ->> '$.v' BETWEEN ? AND 10", &seven, "0,1,2,3,4"),
         ("data ->> '$.v' BETWEEN ? AND '8'", &word, "0,1,3,4"),
@@ -248,6 +252,17 @@ fn json_values_compare_with_numbers_and_texts() {
     ] {
         assert_eq!(value(&snapshot, sql), text(wanted), "{sql}");
     }
+}
+
+/// SQLite indexes a subquery that is joined by a JSON value, instead of comparing all pairs.
+#[test]
+fn joins_by_value_use_an_index() {
+    let snapshot = FakeSnapshot::of(vec![FakeTable::numbered("t", DataClass::NonPhi, 2_000)]);
+    let sql = "WITH p AS (SELECT data ->> 'n' || '' AS n FROM t GROUP BY 1), q AS (SELECT * FROM p) \
+               SELECT count(q.n) FROM t LEFT JOIN q ON q.n = t.data ->> 'n'";
+    let plan = format!("{:?}", rows(&snapshot, &format!("EXPLAIN QUERY PLAN {sql}")));
+    assert!(plan.contains("AUTOMATIC"), "{plan}");
+    assert_eq!(value(&snapshot, sql), Value::Int64(2_000));
 }
 
 /// `data` equals both the text and the bytes that were appended.

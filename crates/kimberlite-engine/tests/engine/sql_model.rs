@@ -225,7 +225,8 @@ proptest! {
                 prop_assert!(found.is_err_and(|error| codes.contains(&error.code)), "{}", sql);
                 continue;
             }
-            let expected = native_rows(&db, &sql, &params);
+            // In SQLite, a sign would also stop `id` from matching a numeric string.
+            let expected = native_rows(&db, &sql.replace("+id", "id"), &params);
             prop_assert_eq!(found, Ok(expected), "{} with {:?}", sql, params);
         }
     }

@@ -171,10 +171,8 @@ fn parameters() {
         assert_eq!(error.code, ErrorCode::InvalidArgument, "{sql}");
         assert!(error.detail.contains(&format!("params holds {params} values")), "{sql}: {error}");
     }
-    for sql in ["SELECT :name", "SELECT @name", "SELECT $name"] {
-        let error = query(&snapshot, sql, &[Value::Null]).expect_err("names are not taken");
-        assert_eq!(error.code, ErrorCode::InvalidArgument, "{sql}");
-        assert!(error.detail.contains("name"), "{sql}: {error}");
+    for sql in ["SELECT :name", "SELECT @name, @name", "SELECT $name"] {
+        query(&snapshot, sql, &[Value::Null]).expect("a name is one parameter");
     }
     let secret = Value::String("secret-value".to_string());
     for sql in [
@@ -254,6 +252,7 @@ fn memory_is_bounded() {
         "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) \
             SELECT DISTINCT hex(randomblob(1000)) FROM n WHERE i < 1000000 GROUP BY 1",
         "SELECT group_concat(hex(a.data)) FROM orders a, orders b",
+        "SELECT '{}' ->> 'a' IN (SELECT hex(randomblob(1000)) FROM orders a, orders b)",
         "SELECT json_group_array(hex(a.data)) FROM orders a, orders b",
         "SELECT zeroblob(3000000), zeroblob(3000000), zeroblob(3000000), zeroblob(3000000)",
         "SELECT printf('%.*c', 16000000, 'x')",

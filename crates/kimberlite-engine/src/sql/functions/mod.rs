@@ -40,4 +40,3 @@ mod wildcards;
 pub(crate) use self::json_result::return_path_column;
 pub(crate) use self::percentile::INVALID_PERCENTILE;
 pub(crate) use self::registry::{may_call_numeric, register, register_numeric};
-pub(crate) use self::times::is_unit_modifier;

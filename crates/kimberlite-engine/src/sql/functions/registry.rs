@@ -22,6 +22,7 @@ pub(crate) unsafe fn register(db: *mut ffi::sqlite3, state: &QueryState) -> c_in
     let json_functions = json_patch::FUNCTIONS.iter().chain(&json::FUNCTIONS);
     let all = plain_functions
         .map(|function| (function, PLAIN))
+        .chain(compare::STATEFUL_FUNCTIONS.iter().map(|function| (function, ffi::SQLITE_UTF8)))
         .chain(json_functions.map(|function| (function, of_json)));
     // SAFETY: see above.
     unsafe { register_scalars(db, state, all) }

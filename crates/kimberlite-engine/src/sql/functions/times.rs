@@ -1,16 +1,13 @@
 //! The date and time functions.
 //!
-//! A stream's `timestamp` is a number of seconds. SQLite's functions take a number for a Julian day
-//! unless a modifier says otherwise, and every text is greater than every number. Here a number
-//! above every Julian day is Unix time, in seconds or, from `timestamp_ns`, in nanoseconds; and a
-//! text that is compared with a column of times is parsed by [`ParsedTime::parse`].
+//! SQLite takes a number for a Julian day unless a modifier says otherwise. Here, a number above
+//! every Julian day is Unix time in seconds or nanoseconds.
 
 use rusqlite::ffi;
 
 use super::builtins::{BuiltinArgument, call_builtin};
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
 use super::time_format::FormattedTime;
-use crate::sql::values::{ParsedTime, number_of};
 
 /// Numbers from here on are not Julian days.
 const AFTER_JULIAN_DAYS: f64 = 5_373_484.5;
@@ -24,8 +21,8 @@ const MS_PER_DAY: f64 = 86_400_000.0;
 /// billion years.
 const FIRST_NANOS: f64 = 1e17;
 
-/// SQLite's date functions, and those that rewritten comparisons call.
-pub(super) const FUNCTIONS: [FunctionDefinition; 11] = [
+/// SQLite's date functions, and a conversion that the front end inserts.
+pub(super) const FUNCTIONS: [FunctionDefinition; 8] = [
     function(c"date", -1, |call| date_function(call, "date")),
     function(c"time", -1, |call| date_function(call, "time")),
     function(c"datetime", -1, |call| date_function(call, "datetime")),
@@ -33,10 +30,7 @@ pub(super) const FUNCTIONS: [FunctionDefinition; 11] = [
     function(c"unixepoch", -1, |call| date_function(call, "unixepoch")),
     function(c"strftime", -1, |call| date_function(call, "strftime")),
     function(c"timediff", 2, time_difference),
-    function(c"kimberlite_seconds", 1, |call| time_column_value(call, ParsedTime::seconds)),
-    function(c"kimberlite_nanos", 1, |call| time_column_value(call, |time| time.nanos)),
     function(c"kimberlite_moment", 2, moment),
-    function(c"kimberlite_unit", 3, first_of_unit),
 ];
 
 /// Computes common calls directly and leaves the others to SQLite. Inlining resolves `name` at
@@ -163,7 +157,7 @@ fn has_unit(call: &FunctionCall<'_>, at: usize) -> bool {
 }
 
 /// Whether a modifier says what the number before it is.
-pub(crate) fn is_unit_modifier(modifier: impl AsRef<[u8]>) -> bool {
+fn is_unit_modifier(modifier: impl AsRef<[u8]>) -> bool {
     let units = ["unixepoch", "julianday", "auto"];
     units.iter().any(|unit| modifier.as_ref().eq_ignore_ascii_case(unit.as_bytes()))
 }
@@ -180,28 +174,4 @@ fn moment(call: &FunctionCall<'_>) -> FunctionResult {
         return call.return_real(seconds);
     }
     call.return_real(julian_ms_of(seconds).round() / MS_PER_DAY)
-}
-
-/// Converts a value for comparison with a time column. A text becomes a time, a number or NULL.
-fn time_column_value(call: &FunctionCall<'_>, unit: fn(ParsedTime) -> i128) -> FunctionResult {
-    let text = match call.kind(0) {
-        ffi::SQLITE_BLOB => Some(call.blob(0)),
-        ffi::SQLITE_TEXT => call.text(0),
-        _ => return call.return_argument(0),
-    };
-    let Some(text) = text else { return FunctionResult::NoMemory };
-    if let Some(time) = ParsedTime::parse(text) {
-        // Nanoseconds of the year 9999 fit no integer, but must be greater than every time.
-        let far = |_| call.return_real(unit(time) as f64);
-        return i64::try_from(unit(time)).map_or_else(far, FunctionResult::Integer);
-    }
-    number_of(text).map_or(FunctionResult::Null, |number| call.return_real(number))
-}
-
-/// `kimberlite_unit(time, first, last)` returns `first` if `time` lies between `first` and `last`,
-/// the bounds of one unit of time, and `time` otherwise.
-fn first_of_unit(call: &FunctionCall<'_>) -> FunctionResult {
-    let is_within = call.kind(0) == ffi::SQLITE_INTEGER
-        && (call.integer(1)..=call.integer(2)).contains(&call.integer(0));
-    call.return_argument(usize::from(is_within))
 }

@@ -9,6 +9,7 @@ use kimberlite_wire::{Error, ErrorCode, StreamInfo};
 use rusqlite::ffi;
 
 use super::current_event::CurrentEvent;
+use super::value_sets::ValueSets;
 use crate::errors::overloaded;
 use crate::sql::json::PathColumn;
 use crate::sql::resources::MemoryAccount;
@@ -52,6 +53,7 @@ struct CurrentQuery {
     timeout_ms: u64,
     failure: Option<Error>,
     now_seconds: Option<f64>,
+    sets: ValueSets,
 }
 
 impl QueryState {
@@ -96,8 +98,15 @@ impl QueryState {
 
     /// Ends the query and drops everything that belongs to it.
     pub(crate) fn end(&self) {
-        drop(std::mem::take(&mut *self.query()));
+        let query = std::mem::take(&mut *self.query());
+        self.account.release(query.sets.charged_bytes());
+        drop(query);
         self.account.end();
+    }
+
+    /// Gives access to the sets of the query's IN operators.
+    pub(crate) fn with_sets<T>(&self, work: impl FnOnce(&mut ValueSets) -> T) -> T {
+        work(&mut self.query().sets)
     }
 
     pub(crate) fn snapshot(&self) -> Result<Arc<dyn Snapshot>, Error> {

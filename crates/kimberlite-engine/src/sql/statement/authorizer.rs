@@ -2,6 +2,7 @@
 
 use std::ffi::{CStr, c_char, c_int, c_void};
 
+use kimberlite_sql::not_allowed;
 use kimberlite_wire::{Error, ErrorCode};
 use rusqlite::ffi;
 
@@ -80,16 +81,6 @@ const FUNCTIONS: &[&str] = &[
     "jsonb_replace",
     "jsonb_set",
     "julianday",
-    "kimberlite_between",
-    "kimberlite_document",
-    "kimberlite_elements",
-    "kimberlite_moment",
-    "kimberlite_nanos",
-    "kimberlite_number",
-    "kimberlite_order",
-    "kimberlite_seconds",
-    "kimberlite_unit",
-    "kimberlite_value",
     "lag",
     "last_value",
     "lead",
@@ -164,43 +155,6 @@ const FUNCTIONS: &[&str] = &[
     "zeroblob",
 ];
 
-/// Statements that are valid SQL but refused, so that their error differs from that of misspelt
-/// ones.
-const REFUSED: [&str; 20] = [
-    "ALTER",
-    "ANALYZE",
-    "ATTACH",
-    "BEGIN",
-    "COMMIT",
-    "CREATE",
-    "DELETE",
-    "DETACH",
-    "DROP",
-    "END",
-    "INSERT",
-    "PRAGMA",
-    "REINDEX",
-    "RELEASE",
-    "REPLACE",
-    "ROLLBACK",
-    "SAVEPOINT",
-    "TRUNCATE",
-    "UPDATE",
-    "VACUUM",
-];
-
-/// The error of a statement that would do more than read.
-pub(crate) fn not_allowed(what: &str) -> Error {
-    let detail = format!("{what} is not allowed: a query only reads; use one SELECT statement");
-    Error::new(ErrorCode::QueryExecution, detail)
-}
-
-/// The error of a statement that begins with this word, if it is one of `REFUSED`.
-pub(crate) fn refuse_statement(first_word: &str) -> Option<Error> {
-    let known = REFUSED.iter().find(|known| known.eq_ignore_ascii_case(first_word))?;
-    Some(not_allowed(known))
-}
-
 /// SQLite asks this for everything that a statement would do.
 ///
 /// # Safety
@@ -247,7 +201,7 @@ unsafe fn text<'a>(name: *const c_char) -> &'a [u8] {
 }
 
 /// SQLite's own tables cannot be read. Streams cannot have such names.
-fn refuse_table(name: &[u8]) -> Option<Error> {
+pub(super) fn refuse_table(name: &[u8]) -> Option<Error> {
     let has_prefix = |prefix: &[u8]| {
         name.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix))
     };
@@ -263,6 +217,8 @@ fn refuse_function(name: &[u8]) -> Option<Error> {
     let name = String::from_utf8_lossy(name).to_ascii_lowercase();
     match FUNCTIONS.binary_search(&name.as_str()) {
         Ok(_) => None,
+        // Only the front end generates these calls.
+        Err(_) if name.starts_with("kimberlite_") => None,
         Err(_) => {
             let detail = format!("the function {name:?} is not offered to queries");
             Some(Error::new(ErrorCode::QueryExecution, detail))
@@ -285,13 +241,12 @@ fn action_name(action: c_int) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use super::{FUNCTIONS, REFUSED, refuse_function, refuse_table};
+    use super::{FUNCTIONS, refuse_function, refuse_table};
 
     /// The binary search needs sorted lists.
     #[test]
     fn lists_are_sorted() {
         assert!(FUNCTIONS.is_sorted());
-        assert!(REFUSED.is_sorted());
     }
 
     /// Names are compared as a whole and without case.

@@ -5,17 +5,16 @@ use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
 use std::time::Duration;
 
+use kimberlite_sql::{Condition, Scalar, TimeForm};
 use kimberlite_wire::{Column, DataClass, Error, Value};
 
 use super::bound_stream::BoundStream;
-use super::compiler::{Compiler, check_text};
+use super::compiler::Compiler;
+use super::conditions::{confining_subjects, key_bounds};
 use super::connection::{SqliteConnection, start_sqlite};
-use super::count::recognize_count;
 use super::sqlite_statement::SqliteStatement;
-use crate::sql::rewrite::{AttributeNames, confining_subjects, time_form};
 use crate::sql::running::{QueryScope, QueryState};
-use crate::sql::tables::{KeyBounds, has_row_in_list};
-use crate::sql::values::TimeForm;
+use crate::sql::tables::KeyBounds;
 use crate::sql::{ALL_EVENTS, EventTable, QueryLimits, Snapshot, TableRead};
 
 /// A statement is not cached if its connection holds more than this after a query.
@@ -44,8 +43,8 @@ pub(super) struct CompiledStatement {
     /// Unless empty, it sees only events about these subjects.
     pub(super) subjects: Vec<String>,
     streams: Vec<Arc<BoundStream>>,
-    /// Whether it only counts the events of one stream.
-    is_count: bool,
+    /// Its conditions, if it only counts the rows of one table.
+    counted: Option<Vec<Condition>>,
     /// Whether its tables count the rows of each group.
     pub(super) is_grouped: bool,
     /// Whether its last run was short.
@@ -64,43 +63,29 @@ impl CompiledStatement {
         params: &[Value],
         limits: &QueryLimits,
     ) -> Result<CompiledStatement, Error> {
-        check_text(sql)?;
         let charges_allocations = start_sqlite();
         let state = Arc::new(QueryState::new(charges_allocations));
         state.begin(snapshot, limits);
         let scope = QueryScope::enter(&state);
         let connection = SqliteConnection::open(Arc::clone(&state))?;
-        let mut compiler = Compiler::new(&connection, &state);
-        let mut names = AttributeNames::new(sql);
-        let (statement, mut columns) = compiler
-            .find_attributes(&mut names)
-            .and_then(|()| {
-                let text = names.text();
-                state.set_may_search(!has_row_in_list(&text));
-                compiler.compile_statement(&text, params)
-            })
-            .map_err(|error| names.original_error(error))?;
-        columns.iter_mut().for_each(|column| names.restore(&mut column.name));
+        let mut compiler = Compiler::new(&state);
+        let (statement, plan) = compiler.compile(&connection, sql, params)?;
         let streams = compiler.streams;
-        let reads_all_streams =
-            compiler.registered.iter().any(|name| name.eq_ignore_ascii_case(ALL_EVENTS));
-        let is_audited = !reads_all_streams
-            && matches!(&streams[..], [only] if only.data_class() == DataClass::Phi);
-        let subjects = is_audited.then(|| confining_subjects(&names.text(), params));
-        let is_count = streams.len() == 1
-            && compiler.registered.len() == 1
-            && recognize_count(sql, params).is_some();
+        let reads_all_streams = compiler.schemas.contains_key(ALL_EVENTS);
+        let is_audited = reads_all_streams
+            || matches!(&streams[..], [only] if only.data_class() == DataClass::Phi);
+        let subjects = is_audited.then(|| confining_subjects(&plan.conditions, params));
         drop(scope);
         Ok(CompiledStatement {
             sql: sql.to_string(),
             param_types: params.iter().map(type_of).collect(),
             has_text_param: params.iter().any(|value| matches!(value, Value::String(_))),
-            columns,
+            columns: plan.columns,
             tables: tables_of(&streams),
             reads_all_streams,
             subjects: subjects.unwrap_or_default(),
             streams,
-            is_count,
+            counted: plan.is_count.then_some(plan.conditions),
             is_grouped: state.may_group(),
             is_short: false,
             statement,
@@ -135,8 +120,8 @@ impl CompiledStatement {
 
     /// The stream and the conditions, if the statement only counts the events of one stream.
     pub(super) fn count_of(&self, params: &[Value]) -> Option<(Arc<dyn EventTable>, KeyBounds)> {
-        let stream = self.streams.first().filter(|_| self.is_count)?;
-        let bounds = recognize_count(&self.sql, params)?;
+        let stream = self.streams.first()?;
+        let bounds = key_bounds(self.counted.as_ref()?, params)?;
         Some((Arc::clone(stream) as Arc<dyn EventTable>, bounds))
     }
 
@@ -160,7 +145,7 @@ impl CompiledStatement {
 }
 
 fn type_of(param: &Value) -> (Discriminant<Value>, TimeForm) {
-    (discriminant(param), time_form(param))
+    (discriminant(param), Scalar::of(param).map_or(TimeForm::Other, Scalar::time_form))
 }
 
 fn tables_of(streams: &[Arc<BoundStream>]) -> Vec<TableRead> {

@@ -1,225 +1,143 @@
-//! Compiles a statement and registers the tables that it names.
+//! Compiles a statement: plans it with `kimberlite-sql`, registers the tables that it names, and
+//! passes the result to SQLite.
 
+use std::collections::HashMap;
 use std::ffi::CString;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use kimberlite_wire::{Column, Error, ErrorCode, Value, limit};
-use rusqlite::ffi;
+use kimberlite_sql::{Catalog, Plan, not_allowed};
+use kimberlite_wire::{Error, ErrorCode, Value};
 
-use super::authorizer::{not_allowed, refuse_statement};
+use super::authorizer::refuse_table;
 use super::bound_stream::BoundStream;
-use super::connection::{COMPILE_STEPS, SqliteConnection, SqliteFailure};
+use super::connection::{COMPILE_STEPS, SqliteConnection};
 use super::errors;
 use super::sqlite_statement::SqliteStatement;
-use crate::sql::rewrite::{AttributeNames, rewrite};
+use crate::sql::json::PathColumn;
 use crate::sql::running::QueryState;
+use crate::sql::tables::virtual_table::VirtualTable;
 use crate::sql::tables::{
-    ACCESS_TABLE, AccessTable, AllEventsTable, AuditTable, StreamListTable, StreamTable,
+    ACCESS_TABLE, AccessTable, AllEventsTable, AuditTable, PATH_COLUMNS, StreamListTable,
+    StreamTable,
 };
-use crate::sql::tokens::{TokenKind, find_name, tokens};
 use crate::sql::{ALL_EVENTS, STREAM_LIST};
-use crate::state::stream_names::{AUDIT_STREAM, is_audit};
+use crate::state::stream_names::is_audit;
 
 /// How many tables one statement may name.
 const MAX_TABLES: usize = 128;
 
-/// Refuses a text that cannot be a query, before SQLite gets it.
-pub(super) fn check_text(sql: &str) -> Result<(), Error> {
-    if sql.len() as u64 > limit::SQL_BYTES {
-        let actual = sql.len() as u64;
-        return Err(Error::limit("the statement's length in bytes", actual, limit::SQL_BYTES));
-    }
-    if let Some(at) = sql.find('\0') {
-        return Err(errors::syntax("the statement contains a NUL character", at));
-    }
-    let first = tokens(sql, 0).next().filter(|token| token.kind == TokenKind::Word);
-    match first.and_then(|token| refuse_statement(token.text(sql))) {
-        Some(error) => Err(error),
-        None => Ok(()),
-    }
-}
+type Registration = Box<dyn FnOnce(&SqliteConnection) -> Result<(), Error> + Send>;
 
-/// Compiles the forms of one statement on a connection.
+/// Compiles one statement. Streams that it does not name cost nothing.
 pub(super) struct Compiler<'a> {
-    connection: &'a SqliteConnection,
     state: &'a Arc<QueryState>,
     /// The streams that the statement names.
     pub(super) streams: Vec<Arc<BoundStream>>,
-    /// The names of all tables.
-    pub(super) registered: Vec<String>,
+    /// The schemas of all its tables, by name in lower case.
+    pub(super) schemas: HashMap<String, &'static str>,
+    /// Planning may run on another thread, which must not use the connection.
+    registrations: Vec<Registration>,
+    paths: Vec<PathColumn>,
 }
 
 impl<'a> Compiler<'a> {
-    pub(super) fn new(
-        connection: &'a SqliteConnection,
-        state: &'a Arc<QueryState>,
-    ) -> Compiler<'a> {
-        Compiler { connection, state, streams: Vec::new(), registered: Vec::new() }
+    pub(super) fn new(state: &'a Arc<QueryState>) -> Compiler<'a> {
+        let (streams, schemas, registrations, paths) = Default::default();
+        Compiler { state, streams, schemas, registrations, paths }
     }
 
-    /// Finds out which names of a statement mean attributes.
-    pub(super) fn find_attributes(&mut self, names: &mut AttributeNames<'_>) -> Result<(), Error> {
-        let connection = self.connection;
-        let mut try_compile = |sql: &str| {
-            self.check_may_continue()?;
-            let failure = self.compile_with_tables(sql)?.err();
-            // A rewritten form may compile where this one does not.
-            self.state.take_failure();
-            Ok(failure.map(|failure| failure.message))
-        };
-        connection
-            .watched(&AtomicBool::new(false), COMPILE_STEPS, || names.resolve(&mut try_compile))
-    }
-
-    /// Compiles the first of the rewritten forms that SQLite accepts or, if it accepts none, the
-    /// statement as it was written.
-    pub(super) fn compile_statement(
+    pub(super) fn compile(
         &mut self,
+        connection: &SqliteConnection,
         sql: &str,
         params: &[Value],
-    ) -> Result<(SqliteStatement, Vec<Column>), Error> {
-        let mut forms = rewrite(sql, params)?;
-        let (connection, state) = (self.connection, self.state);
-        let not_cancelled = AtomicBool::new(false);
-        let ((statement, end), form) = connection.watched(&not_cancelled, COMPILE_STEPS, || {
-            for (number, form) in forms.iter().enumerate() {
-                state.set_may_group(form.may_group);
-                if let Ok(compiled) = self.compile(&form.sql) {
-                    return Ok((compiled, Some(number)));
-                }
-            }
-            state.set_may_group(false);
-            // An error then names the place in the original text.
-            self.compile(sql).map(|compiled| (compiled, None))
-        })?;
-        let form = form.map(|number| forms.swap_remove(number));
-        check_statement(state, &statement, form.as_ref().map_or(sql, |form| &form.sql), end)?;
+    ) -> Result<(SqliteStatement, Plan), Error> {
+        let mut plan = kimberlite_sql::plan(sql, params, self)?;
+        self.registrations.drain(..).try_for_each(|register| register(connection))?;
+        self.state.set_paths(std::mem::take(&mut self.paths));
+        self.state.set_may_group(plan.may_group);
+        self.state.set_may_search(!plan.has_row_in);
+        // The front end rejects a statement with a NUL.
+        let text = CString::new(&*plan.sql).unwrap_or_default();
+        let (statement, _) = connection
+            .watched(&AtomicBool::new(false), COMPILE_STEPS, || connection.compile(&text))
+            .map_err(|failure| errors::compile(self.state, &plan, &failure))?;
+        if statement.is_empty() || !self.state.selects() || !statement.only_reads() {
+            return Err(not_allowed("this statement"));
+        }
         let mut columns = statement.columns();
-        if let Some(form) = form {
-            for column in &mut columns {
-                column.name = form.original_name(&column.name);
-            }
-            state.set_paths(form.paths);
-        }
-        Ok((statement, columns))
-    }
-
-    /// Compiles a text, and returns where its first statement ends.
-    fn compile(&mut self, sql: &str) -> Result<(SqliteStatement, usize), Error> {
-        self.compile_with_tables(sql)?.map_err(|SqliteFailure { code, message, offset }| {
-            errors::compile(self.state, sql, code, &message, offset)
-        })
-    }
-
-    /// SQLite's answer to a text. Each time SQLite misses a table, registers it from the snapshot
-    /// and tries again, so that streams which the statement does not name cost nothing.
-    fn compile_with_tables(
-        &mut self,
-        sql: &str,
-    ) -> Result<Result<(SqliteStatement, usize), SqliteFailure>, Error> {
-        // The statement was checked to contain no NUL.
-        let text = CString::new(sql).unwrap_or_default();
-        loop {
-            let compiled = self.connection.compile(&text);
-            match compiled.as_ref().err().and_then(missing_table) {
-                Some(name) if self.register(sql, name)? => self.check_may_continue()?,
-                _ => return Ok(compiled),
+        for (column, planned) in columns.iter_mut().zip(plan.columns) {
+            column.name = planned.name;
+            if column.declared_type.is_empty() {
+                column.declared_type = planned.declared_type;
             }
         }
+        plan.columns = columns;
+        Ok((statement, plan))
     }
 
-    fn check_may_continue(&self) -> Result<(), Error> {
+    fn add<T: VirtualTable + Send + 'static>(&mut self, name: &str, table: T) {
+        let name = name.to_ascii_lowercase();
+        self.schemas.insert(name.clone(), T::schema().to_str().unwrap_or_default());
+        self.registrations.push(Box::new(move |connection| connection.register(&name, table)));
+    }
+
+    /// Adds the table with this name, if there is one.
+    fn find(&mut self, name: &str, at: usize) -> Result<(), Error> {
+        let (state, snapshot) = (Arc::clone(self.state), self.state.snapshot()?);
+        if name.eq_ignore_ascii_case(STREAM_LIST) {
+            self.add(name, StreamListTable::new(state));
+        } else if name.eq_ignore_ascii_case(ACCESS_TABLE) {
+            self.add(name, AccessTable::new(state)?);
+        } else if name.eq_ignore_ascii_case(ALL_EVENTS) && snapshot.directory()?.is_some() {
+            self.add(name, AllEventsTable::new(state));
+        } else if let Some(error) = refuse_table(name.as_bytes()) {
+            return Err(error);
+        } else if let Some(table) = BoundStream::find(&*snapshot, name)? {
+            let stream = Arc::new(BoundStream::new(name, table));
+            self.streams.push(Arc::clone(&stream));
+            match is_audit(name) {
+                true => self.add(name, AuditTable(StreamTable::new(stream, state))),
+                false => self.add(name, StreamTable::new(stream, state)),
+            }
+        } else if is_audit(name) {
+            let detail = format!(
+                "reading the table _audit (at byte {at} of the statement) needs the role Auditor \
+                 or Admin"
+            );
+            return Err(Error::new(ErrorCode::PermissionDenied, detail));
+        }
+        Ok(())
+    }
+}
+
+impl Catalog for Compiler<'_> {
+    fn schema(&mut self, name: &str, at: usize) -> Result<Option<&'static str>, Error> {
+        let key = name.to_ascii_lowercase();
+        if !self.schemas.contains_key(&key) {
+            self.find(name, at)?;
+        }
+        if self.schemas.len() > MAX_TABLES {
+            let what = "the number of tables that the statement names";
+            return Err(Error::limit(what, self.schemas.len() as u64, MAX_TABLES as u64));
+        }
+        Ok(self.schemas.get(&key).copied())
+    }
+
+    fn path_column(&mut self, path: &str) -> Option<usize> {
+        let known = self.paths.iter().position(|known| known.path() == path.as_bytes());
+        if known.is_some() || self.paths.len() == PATH_COLUMNS {
+            return known;
+        }
+        self.paths.push(PathColumn::new(path.as_bytes())?);
+        Some(self.paths.len() - 1)
+    }
+
+    fn check_deadline(&self) -> Result<(), Error> {
         if self.state.may_continue(&AtomicBool::new(false)) {
             return Ok(());
         }
         Err(self.state.take_failure().unwrap_or_else(|| self.state.memory_exceeded()))
     }
-
-    /// Registers the table with this name, if the snapshot has it and it is not registered yet. In
-    /// its message SQLite puts the database before a qualified name. Every table is in `main`, but
-    /// the name of a stream may itself contain a dot.
-    fn register(&mut self, sql: &str, name: &str) -> Result<bool, Error> {
-        let name = match name.split_once('.') {
-            Some((database, table))
-                if database.eq_ignore_ascii_case("main") && find_name(sql, name).is_none() =>
-            {
-                table
-            }
-            _ => name,
-        };
-        let is_known = self.registered.iter().any(|known| known.eq_ignore_ascii_case(name));
-        if is_known || !self.register_exactly(sql, name)? {
-            return Ok(false);
-        }
-        self.registered.push(name.to_string());
-        if self.registered.len() > MAX_TABLES {
-            let actual = self.registered.len() as u64;
-            let what = "the number of tables that the statement names";
-            return Err(Error::limit(what, actual, MAX_TABLES as u64));
-        }
-        Ok(true)
-    }
-
-    fn register_exactly(&mut self, sql: &str, name: &str) -> Result<bool, Error> {
-        if name.eq_ignore_ascii_case(STREAM_LIST) {
-            self.connection.register(name, StreamListTable::new(Arc::clone(self.state)))?;
-            return Ok(true);
-        }
-        if name.eq_ignore_ascii_case(ACCESS_TABLE) {
-            self.connection.register(name, AccessTable::new(Arc::clone(self.state))?)?;
-            return Ok(true);
-        }
-        if name.eq_ignore_ascii_case(ALL_EVENTS) && self.state.snapshot()?.directory()?.is_some() {
-            self.connection.register(name, AllEventsTable::new(Arc::clone(self.state)))?;
-            return Ok(true);
-        }
-        let Some(table) = BoundStream::find(&*self.state.snapshot()?, name)? else {
-            return if is_audit(name) { Err(audit_denied(sql)) } else { Ok(false) };
-        };
-        let stream = Arc::new(BoundStream::new(name, table));
-        self.streams.push(Arc::clone(&stream));
-        let table = StreamTable::new(stream, Arc::clone(self.state));
-        match is_audit(name) {
-            true => self.connection.register(name, AuditTable(table))?,
-            false => self.connection.register(name, table)?,
-        }
-        Ok(true)
-    }
-}
-
-fn missing_table(failure: &SqliteFailure) -> Option<&str> {
-    if failure.code & 0xff != ffi::SQLITE_ERROR {
-        return None;
-    }
-    failure.message.strip_prefix("no such table: ")
-}
-
-fn audit_denied(sql: &str) -> Error {
-    let at = find_name(sql, AUDIT_STREAM).unwrap_or(0);
-    let detail = format!(
-        "reading the table _audit (at byte {at} of the statement) needs the role Auditor or Admin"
-    );
-    Error::new(ErrorCode::PermissionDenied, detail)
-}
-
-/// Checks that the text has exactly one statement, which only selects.
-fn check_statement(
-    state: &QueryState,
-    statement: &SqliteStatement,
-    sql: &str,
-    end: usize,
-) -> Result<(), Error> {
-    if statement.is_empty() {
-        return Err(errors::syntax("the statement is empty", 0));
-    }
-    let mut rest = tokens(sql, end).filter(|token| !token.is_symbol(sql, ";"));
-    if let Some(token) = rest.next() {
-        let what = "something follows the statement; a query is one statement";
-        return Err(errors::syntax(what, token.span.start));
-    }
-    if !state.selects() || !statement.only_reads() {
-        return Err(not_allowed("this statement"));
-    }
-    Ok(())
 }

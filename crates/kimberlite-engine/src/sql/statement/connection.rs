@@ -32,7 +32,8 @@ const LIMITS: [(c_int, u64); 11] = [
     // Rewriting its comparisons makes a statement longer.
     (ffi::SQLITE_LIMIT_SQL_LENGTH, 32 * limit::SQL_BYTES),
     (ffi::SQLITE_LIMIT_COLUMN, 2_000),
-    (ffi::SQLITE_LIMIT_EXPR_DEPTH, 400),
+    // 400 levels for the user, and some for rewritten comparisons.
+    (ffi::SQLITE_LIMIT_EXPR_DEPTH, 420),
     (ffi::SQLITE_LIMIT_PARSER_DEPTH, 1_000),
     (ffi::SQLITE_LIMIT_COMPOUND_SELECT, 500),
     (ffi::SQLITE_LIMIT_ATTACHED, 0),

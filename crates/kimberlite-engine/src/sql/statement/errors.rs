@@ -6,16 +6,13 @@
 
 use std::ffi::c_int;
 
+use kimberlite_sql::Plan;
 use kimberlite_wire::{Error, ErrorCode};
 use rusqlite::ffi;
 
-use super::authorizer::not_allowed;
+use super::connection::SqliteFailure;
 use crate::sql::functions::INVALID_PERCENTILE;
 use crate::sql::running::QueryState;
-use crate::sql::tokens::find_name;
-
-/// How much of SQLite's message an error contains, because it may quote long names.
-const MESSAGE_BYTES: usize = 400;
 
 /// Messages without values that depend on a row.
 const ROW_MESSAGES: [&str; 7] = [
@@ -42,38 +39,10 @@ const STATEMENT_MESSAGES: [&str; 10] = [
     "second argument to nth_value must be a positive integer",
 ];
 
-/// QUERY_SYNTAX at a byte of the statement.
-pub(crate) fn syntax(message: &str, at: usize) -> Error {
-    let detail = format!("{} (at byte {at} of the statement)", shorten(message));
-    Error::new(ErrorCode::QuerySyntax, detail).with_value(at as u64)
-}
-
-/// The error of a statement that does not compile. `offset` is the byte that SQLite names, or
-/// negative.
-pub(crate) fn compile(
-    state: &QueryState,
-    sql: &str,
-    code: c_int,
-    message: &str,
-    offset: c_int,
-) -> Error {
-    if let Some(error) = common(state, code) {
-        return error;
-    }
-    if message.ends_with("may not be modified") {
-        return not_allowed("a change");
-    }
-    // SQLite does not say where a missing table is named.
-    let named = message.split_once(": ").map(|(_, name)| name);
-    let unqualified = named.and_then(|name| name.split_once('.')).map(|(_, name)| name);
-    let place = usize::try_from(offset)
-        .ok()
-        .or_else(|| find_name(sql, named?))
-        .or_else(|| find_name(sql, unqualified?));
-    match place {
-        Some(at) => syntax(message, at),
-        None => Error::new(ErrorCode::QuerySyntax, shorten(message)),
-    }
+/// The error of a statement that does not compile.
+pub(super) fn compile(state: &QueryState, plan: &Plan, failure: &SqliteFailure) -> Error {
+    let offset = usize::try_from(failure.offset).ok();
+    common(state, failure.code).unwrap_or_else(|| plan.error(&failure.message, offset))
 }
 
 /// The error of a statement that fails while it runs.
@@ -126,12 +95,4 @@ fn common(state: &QueryState, code: c_int) -> Option<Error> {
         return Some(state.memory_exceeded());
     }
     Some(Error::new(ErrorCode::QueryExecution, "the process has no memory left for the query"))
-}
-
-fn shorten(message: &str) -> String {
-    if message.len() <= MESSAGE_BYTES {
-        return message.to_string();
-    }
-    let end = (0..=MESSAGE_BYTES).rev().find(|&at| message.is_char_boundary(at)).unwrap_or(0);
-    format!("{}…", &message[..end])
 }

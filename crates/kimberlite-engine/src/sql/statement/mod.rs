@@ -9,9 +9,9 @@ mod bound_stream;
 pub(super) mod cache;
 mod compiled;
 mod compiler;
+mod conditions;
 #[allow(unsafe_code)]
 mod connection;
-mod count;
 mod errors;
 mod idle;
 pub(super) mod prepared;

@@ -41,24 +41,11 @@ impl SqliteStatement {
         }
     }
 
-    /// Binds every parameter; INVALID_ARGUMENT if their number or kind does not fit.
+    /// Binds the parameters, whose number the front end has checked. It may have inlined some.
     pub(super) fn bind(&self, params: &[Value]) -> Result<(), Error> {
         // SAFETY: the statement is valid.
-        let expected = unsafe { ffi::sqlite3_bind_parameter_count(self.0) };
-        for number in 1..=expected {
-            // SAFETY: the statement is valid; the name is null or a C string that it owns.
-            let name = unsafe { text(ffi::sqlite3_bind_parameter_name(self.0, number)) };
-            if let Some(name) = name.filter(|name| !name.starts_with('?')) {
-                let detail = format!("the parameter {name} has a name; use ? or ?1, ?2 and so on");
-                return Err(Error::invalid(detail));
-            }
-        }
-        if usize::try_from(expected).ok() != Some(params.len()) {
-            let given = params.len();
-            let detail = format!("params holds {given} values; the statement takes {expected}");
-            return Err(Error::invalid(detail));
-        }
-        (1..).zip(params).try_for_each(|(number, value)| self.bind_one(number, value))
+        let used = unsafe { ffi::sqlite3_bind_parameter_count(self.0) };
+        (1..=used).zip(params).try_for_each(|(number, value)| self.bind_one(number, value))
     }
 
     fn bind_one(&self, number: c_int, value: &Value) -> Result<(), Error> {

@@ -26,8 +26,9 @@ const SCHEMA: &CStr = c"CREATE TABLE x(stream TEXT, position INTEGER, \
     id INTEGER, timestamp INTEGER, data BLOB, timestamp_ns INTEGER HIDDEN, text TEXT HIDDEN, \
     kimberlite_0 HIDDEN, kimberlite_1 HIDDEN, kimberlite_2 HIDDEN, kimberlite_3 HIDDEN, \
     kimberlite_4 HIDDEN, kimberlite_5 HIDDEN, kimberlite_6 HIDDEN, kimberlite_7 HIDDEN, \
-    type TEXT, subject TEXT, event_id TEXT, time INTEGER, time_ns INTEGER HIDDEN, \
-    metadata TEXT, written_by TEXT, acting_for TEXT, purpose TEXT)";
+    kimberlite$type TEXT, kimberlite$subject TEXT, kimberlite$event_id TEXT, \
+    kimberlite$time INTEGER, kimberlite$time_ns INTEGER HIDDEN, kimberlite$metadata TEXT, \
+    kimberlite$written_by TEXT, kimberlite$acting_for TEXT, kimberlite$purpose TEXT)";
 
 /// Counting would visit every stream, so plans assume a large tenant.
 const ASSUMED_EVENTS: f64 = 1e7;

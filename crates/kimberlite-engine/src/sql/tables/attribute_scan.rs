@@ -14,7 +14,6 @@ use kimberlite_wire::{Error, ErrorCode};
 use super::block_reader::{BlockReader, READ_COST};
 use super::wanted::EventMatcher;
 use crate::sql::PartialReads;
-use crate::sql::tokens::{TokenKind, tokens};
 
 /// With a smaller gap between two candidates, reading its blocks is cheaper than another read.
 const MAX_GAP_BYTES: u64 = 2 << 10;
@@ -119,25 +118,4 @@ pub(super) fn check(may_continue: bool) -> Result<(), Error> {
 fn are_close(low: &BlockLocation, high: &BlockLocation) -> bool {
     let gap = u64::from(high.start).checked_sub(u64::from(low.start) + low.len() as u64);
     low.segment == high.segment && gap.is_some_and(|gap| gap <= MAX_GAP_BYTES)
-}
-
-/// Whether a statement may have `(a, b) IN …`. SQLite offers a table the parts of that like plain
-/// conditions, but then checks them without the collation and affinity of their right side.
-pub(crate) fn has_row_in_list(sql: &str) -> bool {
-    // For each open bracket, whether it has had a comma.
-    let (mut open, mut follows_row) = (Vec::new(), false);
-    for token in tokens(sql, 0) {
-        if follows_row && token.is_word(sql, "IN") {
-            return true;
-        }
-        let symbol = if token.kind == TokenKind::Symbol { token.text(sql) } else { "" };
-        match (symbol, open.last_mut()) {
-            ("(", _) => open.push(false),
-            (",", Some(has_comma)) => *has_comma = true,
-            _ => {}
-        }
-        // Further brackets around a row leave it one.
-        follows_row = symbol == ")" && (open.pop() == Some(true) || follows_row);
-    }
-    false
 }

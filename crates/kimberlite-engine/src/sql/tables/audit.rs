@@ -5,12 +5,13 @@
 use std::ffi::{CStr, CString, c_int};
 use std::sync::LazyLock;
 
+use kimberlite_sql::ATTRIBUTE_PREFIX;
 use kimberlite_wire::{Error, Operation};
 use serde_json::Value as Json;
 
 use super::columns::{
-    self, ATTRIBUTE_NAMES, ATTRIBUTE_PREFIX, AUDIT_FIELDS, COLUMN_ACTING_FOR, COLUMN_AUDIT,
-    COLUMN_PURPOSE, is_column_of,
+    self, ATTRIBUTE_NAMES, AUDIT_FIELDS, COLUMN_ACTING_FOR, COLUMN_AUDIT, COLUMN_PURPOSE,
+    is_column_of,
 };
 use super::operands::Operands;
 use super::stream::{StreamCursor, StreamTable};

@@ -8,10 +8,10 @@
 
 use std::ops::Range;
 
+use kimberlite_sql::ParsedTime;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::sql::EventTable;
-use crate::sql::values::ParsedTime;
 
 /// A column that grows with the id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -36,9 +36,6 @@ pub(super) const COLUMN_ROWID: c_int = -1;
 pub(crate) const PATH_COLUMNS: usize = 8;
 const _: () = assert!(PATH_COLUMNS == 8, "the schema has as many columns for paths");
 
-/// The name of such a column is this prefix and a number.
-pub(crate) const PATH_COLUMN_PREFIX: &str = "kimberlite_";
-
 /// The attributes of every stream.
 const STREAM_ATTRIBUTES: [&str; 9] = [
     "type",
@@ -97,6 +94,3 @@ pub(crate) fn is_column_of(name: &str, is_audit: bool) -> bool {
     let is_field = AUDIT_FIELDS.iter().any(|(field, _)| *field == name);
     if is_audit { is_field || matches!(name, "acting_for" | "purpose") } else { !is_field }
 }
-
-/// The column of an attribute has this before its name, so that it hides no name of a statement.
-pub(crate) const ATTRIBUTE_PREFIX: &str = "kimberlite$";

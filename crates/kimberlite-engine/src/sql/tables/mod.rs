@@ -30,12 +30,8 @@ mod wanted;
 
 pub(super) use self::access::{ACCESS_TABLE, AccessTable};
 pub(super) use self::all_events::AllEventsTable;
-pub(super) use self::attribute_scan::has_row_in_list;
 pub(super) use self::audit::AuditTable;
 pub(super) use self::bounds::{Comparison, KeyBounds, KeyColumn, KeyOperand};
-pub(super) use self::columns::{
-    ATTRIBUTE_NAMES, ATTRIBUTE_PREFIX, AUDIT_FIELDS, INTEGER, NANOS, PATH_COLUMN_PREFIX,
-    PATH_COLUMNS, is_column_of,
-};
+pub(super) use self::columns::PATH_COLUMNS;
 pub(super) use self::stream::StreamTable;
 pub(super) use self::stream_list::StreamListTable;

@@ -3,11 +3,11 @@
 use std::ffi::{CStr, c_char, c_int};
 use std::{ptr, slice};
 
+use kimberlite_sql::ParsedTime;
 use kimberlite_wire::limit;
 use rusqlite::ffi;
 
 use super::bounds::KeyOperand;
-use crate::sql::values::ParsedTime;
 
 /// With a longer list, looking up each value takes as long as reading every event.
 const MAX_LISTED_VALUES: usize = 10_000;

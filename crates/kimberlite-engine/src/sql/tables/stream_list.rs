@@ -11,8 +11,7 @@ use crate::sql::running::QueryState;
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
-// `column` knows each by its number here, so new ones come last. `COLUMNS` in
-// rewrite/operands.rs says how each is compared.
+// `column` knows each by its number here, so new ones come last.
 const SCHEMA: &CStr = c"CREATE TABLE x(id INTEGER, name TEXT, data_class TEXT, \
     next_offset INTEGER, created INTEGER, last_timestamp INTEGER, data_bytes INTEGER, \
     head BLOB, created_ns INTEGER HIDDEN, last_timestamp_ns INTEGER HIDDEN)";

@@ -1,21 +1,14 @@
-//! What a value means in a comparison: a text as a number or a time, and a number as a time.
+//! Interprets strings and numbers as times.
 
-pub(super) const SECONDS_PER_DAY: i128 = 86_400;
-const NANOS_PER_SECOND: i128 = 1_000_000_000;
+use chrono::NaiveDate;
 
-/// The number that a text reads as, with or without blanks around it.
-pub(crate) fn number_of(text: &[u8]) -> Option<f64> {
-    let text = text.trim_ascii();
-    let is_plain = |byte: &u8| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E');
-    if text.is_empty() || !text.iter().all(is_plain) {
-        return None;
-    }
-    std::str::from_utf8(text).ok()?.parse().ok()
-}
+pub(crate) const NANOS_PER_SECOND: i128 = 1_000_000_000;
+pub(crate) const NANOS_PER_DAY: i128 = 86_400 * NANOS_PER_SECOND;
 
 /// What a number means as a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TimeForm {
+#[allow(missing_docs)]
+pub enum TimeForm {
     /// Nothing certain. Larger numbers than those below, such as the largest integer, stand for the
     /// end of all time.
     Other,
@@ -42,23 +35,13 @@ impl TimeForm {
     }
 
     /// The nanoseconds of the unit; `None` if the number is not a time since 1970.
-    pub(crate) fn unit_ns(self) -> Option<i64> {
+    pub fn unit_ns(self) -> Option<i128> {
         match self {
             TimeForm::Seconds => Some(1_000_000_000),
             TimeForm::Milliseconds => Some(1_000_000),
             TimeForm::Microseconds => Some(1_000),
             TimeForm::Nanoseconds => Some(1),
             TimeForm::Other | TimeForm::DateDigits => None,
-        }
-    }
-
-    /// Whether a column of seconds, or of nanoseconds, can be compared with such a number.
-    pub(crate) fn fits(self, nanos: bool) -> bool {
-        match self {
-            TimeForm::Other => true,
-            TimeForm::Seconds => !nanos,
-            TimeForm::Nanoseconds => nanos,
-            TimeForm::DateDigits | TimeForm::Milliseconds | TimeForm::Microseconds => false,
         }
     }
 }
@@ -80,19 +63,20 @@ fn is_date(number: f64) -> bool {
         && (1..=31).contains(&(day % 100))
 }
 
-/// Whether a text is a time of day, such as `8:00` or `17:30:00`.
-pub(crate) fn is_time_of_day(text: &str) -> bool {
+/// The seconds since midnight of a time of day, such as `8:00` or `17:30:00`.
+pub(crate) fn time_of_day(text: &str) -> Option<i128> {
     let text = text.trim_ascii();
     let padded = if text.find(':') == Some(1) { format!("0{text}") } else { text.to_string() };
     let mut rest = TimeParser(padded.as_bytes());
-    rest.time_of_day().is_some() && rest.0.is_empty()
+    let (nanos, _) = rest.time_of_day()?;
+    rest.0.is_empty().then_some(nanos / NANOS_PER_SECOND)
 }
 
 /// A time that was written as text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ParsedTime {
+pub struct ParsedTime {
     /// Nanoseconds since 1970, in UTC.
-    pub(crate) nanos: i128,
+    pub nanos: i128,
     /// Whether only a day was written.
     pub(crate) is_day: bool,
     /// The nanoseconds of the unit in which its fraction was written; 1 without a fraction.
@@ -102,7 +86,7 @@ pub(crate) struct ParsedTime {
 impl ParsedTime {
     /// Parses `2026-01-31` or `20260131`, alone or followed by `T` or a blank, hours and minutes,
     /// and optionally seconds, a fraction and a zone. Without a zone the time is in UTC.
-    pub(crate) fn parse(text: &[u8]) -> Option<ParsedTime> {
+    pub fn parse(text: &[u8]) -> Option<ParsedTime> {
         let mut rest = TimeParser(text.trim_ascii());
         let year = rest.digits(4)?;
         let is_dashed = rest.take(b"-");
@@ -111,9 +95,9 @@ impl ParsedTime {
             return None;
         }
         let day = rest.digits(2)?;
-        let days = days_since_1970(year, month, day)?;
+        let date = NaiveDate::from_ymd_opt(year as i32, month as u32, day as u32)?;
         let is_day = rest.0.is_empty();
-        let mut nanos = days * SECONDS_PER_DAY * NANOS_PER_SECOND;
+        let mut nanos = i128::from(date.to_epoch_days()) * NANOS_PER_DAY;
         let mut unit_ns = 1;
         if !is_day {
             if !rest.take(b"T") && !rest.take(b"t") && !rest.take(b" ") {
@@ -127,12 +111,12 @@ impl ParsedTime {
     }
 
     /// Whole seconds, rounded down.
-    pub(crate) fn seconds(self) -> i128 {
+    pub fn seconds(self) -> i128 {
         self.nanos.div_euclid(NANOS_PER_SECOND)
     }
 
     /// Whether it has a fraction of a second.
-    pub(crate) fn has_fraction(self) -> bool {
+    pub fn has_fraction(self) -> bool {
         self.nanos.rem_euclid(NANOS_PER_SECOND) != 0
     }
 }
@@ -189,7 +173,7 @@ impl TimeParser<'_> {
     /// Seconds east of Greenwich.
     fn zone(&mut self) -> Option<i128> {
         self.0 = self.0.trim_ascii_start();
-        let utc: [&[u8]; 4] = [b"Z", b"z", b"UTC", b"GMT"];
+        let utc: [&[u8]; 6] = [b"Z", b"z", b"UTC", b"utc", b"GMT", b"gmt"];
         if self.0.is_empty() || utc.iter().any(|name| self.take(name)) {
             return Some(0);
         }
@@ -205,24 +189,6 @@ impl TimeParser<'_> {
             if has_minutes { self.digits(2).filter(|minutes| *minutes < 60)? } else { 0 };
         Some(sign * (hours * 60 + minutes) * 60)
     }
-}
-
-/// Days in the Gregorian calendar; `None` where the month has no such day.
-pub(super) fn days_since_1970(year: i128, month: i128, day: i128) -> Option<i128> {
-    let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    let length = match month {
-        2 => 28 + i128::from(is_leap),
-        4 | 6 | 9 | 11 => 30,
-        1..=12 => 31,
-        _ => return None,
-    };
-    if !(1..=length).contains(&day) {
-        return None;
-    }
-    // In years that begin in March the leap day is the last one.
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
-    Some(year * 365 + leap_days + (month * 153 + 2) / 5 + day - 719_469)
 }
 
 #[cfg(test)]

@@ -1,0 +1,119 @@
+//! What the front end needs from the engine, and what it returns.
+
+use kimberlite_wire::{Column, Error, Value};
+
+use crate::errors::{dialect_hint, syntax_error};
+
+/// Marks a schema's columns that were added after its table's first release. Statements omit the
+/// prefix, and their own aliases and columns take precedence.
+pub const ATTRIBUTE_PREFIX: &str = "kimberlite$";
+
+/// The tables that a statement may read.
+pub trait Catalog: Send {
+    /// The `CREATE TABLE` statement of the table named at byte `at`, if it exists. Columns `X` and
+    /// `X_ns` hold a time in seconds and nanoseconds, and `kimberlite_N` the value of JSON path N.
+    fn schema(&mut self, name: &str, at: usize) -> Result<Option<&'static str>, Error>;
+
+    /// Assigns a number to a JSON path, if tables can return it as a column.
+    fn path_column(&mut self, path: &str) -> Option<usize>;
+
+    /// Fails once the query's deadline has passed.
+    fn check_deadline(&self) -> Result<(), Error>;
+}
+
+/// A rewritten statement. It is valid for other parameters of the same types and
+/// [`TimeForm`](crate::TimeForm), unless one is a string.
+#[derive(Debug, Default)]
+pub struct Plan {
+    /// The statement for SQLite. Parameters keep their numbers, but some may be unused.
+    pub sql: String,
+    /// The result columns; empty for `EXPLAIN QUERY PLAN`.
+    pub columns: Vec<Column>,
+    /// If the statement reads one table once, the leading terms of its WHERE clause that compare a
+    /// column with constants. Rows that fail them affect neither the result nor any error.
+    pub conditions: Vec<Condition>,
+    /// Whether the result is just the number of rows that satisfy `conditions`.
+    pub is_count: bool,
+    /// Whether the table may count groups of a JSON path itself.
+    pub may_group: bool,
+    /// Whether it has `(a, b) IN …`. SQLite offers a table the parts as plain conditions, but then
+    /// checks them without the collation and affinity of their right side.
+    pub has_row_in: bool,
+}
+
+impl Plan {
+    /// Translates SQLite's error at a byte of [`Plan::sql`] to the user's statement.
+    pub fn error(&self, message: &str, offset: Option<usize>) -> Error {
+        // Each function name follows a comment with its original position.
+        let marker = offset.and_then(|at| self.sql.get(..at)?.strip_suffix("*/")?.rsplit_once('*'));
+        let hint = message.strip_prefix("no such function: ").and_then(dialect_hint);
+        let without_number = message.trim_end_matches(|c: char| c.is_ascii_digit());
+        let message = without_number.strip_suffix('#').unwrap_or(message).to_string();
+        syntax_error(&(message + &hint.unwrap_or_default()), marker.and_then(|m| m.1.parse().ok()))
+    }
+}
+
+/// Holds if the comparison of the column with at least one of the values does.
+#[derive(Debug)]
+pub struct Condition {
+    /// The column's name in lower case.
+    pub column: &'static str,
+    /// The operator, with the column on its left.
+    pub comparison: Comparison,
+    /// The constants as the user gave them.
+    pub values: Vec<Constant>,
+}
+
+/// A literal or a parameter.
+#[derive(Clone, Debug)]
+pub enum Constant {
+    /// A literal. The bytes of a blob are omitted.
+    Literal(Value),
+    /// A parameter's index, from 0.
+    Parameter(usize),
+}
+
+impl Constant {
+    /// Its value in a query with these parameters.
+    pub fn value<'a>(&'a self, params: &'a [Value]) -> &'a Value {
+        match self {
+            Constant::Literal(value) => value,
+            Constant::Parameter(index) => params.get(*index).unwrap_or(&Value::Null),
+        }
+    }
+}
+
+/// A comparison operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum Comparison {
+    Equal,
+    NotEqual,
+    Is,
+    IsNot,
+    Less,
+    LessOrEqual,
+    Greater,
+    GreaterOrEqual,
+}
+
+impl Comparison {
+    pub(crate) fn symbol(self) -> &'static str {
+        ["=", "<>", "IS", "IS NOT", "<", "<=", ">", ">="][self as usize]
+    }
+
+    pub(crate) fn is_equality(self) -> bool {
+        matches!(self, Self::Equal | Self::NotEqual | Self::Is | Self::IsNot)
+    }
+
+    /// The operator after swapping the operands.
+    pub(crate) fn mirrored(self) -> Self {
+        match self {
+            Self::Less => Self::Greater,
+            Self::LessOrEqual => Self::GreaterOrEqual,
+            Self::Greater => Self::Less,
+            Self::GreaterOrEqual => Self::LessOrEqual,
+            symmetric => symmetric,
+        }
+    }
+}

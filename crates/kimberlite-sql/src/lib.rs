@@ -1,0 +1,19 @@
+//! Kimberlite's SQL front end. This crate is internal to the engine and has no stable API.
+//!
+//! [`plan`] parses a statement, resolves its names, and generates the statement that SQLite
+//! executes. Invariants: SQLite never sees the user's text and never chooses between two meanings
+//! of a name, and every comparison goes through `rewrite::coercion`.
+#![forbid(unsafe_code)]
+
+mod errors;
+mod interface;
+mod rewrite;
+mod scalar;
+mod syntax;
+mod time;
+
+pub use errors::{not_allowed, syntax_error};
+pub use interface::{ATTRIBUTE_PREFIX, Catalog, Comparison, Condition, Constant, Plan};
+pub use rewrite::plan;
+pub use scalar::Scalar;
+pub use time::{ParsedTime, TimeForm};

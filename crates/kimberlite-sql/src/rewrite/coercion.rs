@@ -1,0 +1,242 @@
+//! Decides how two operands are compared.
+//!
+//! A typed operand, such as a time or an attribute, converts the other one, which keeps the
+//! comparison usable for indexes. Otherwise, [`Scalar::compare`] decides for each row.
+
+use super::operand::{Kind, Operand};
+use crate::errors::Result;
+use crate::interface::Comparison;
+use crate::scalar::Scalar;
+use crate::time::{NANOS_PER_DAY, ParsedTime, TimeForm, time_of_day};
+
+const USE_TIME: &str = "write '2026-01-31', '2026-01-31T12:00:00Z' or datetime('now', '-7 days')";
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Method {
+    /// SQLite's own operator gives the right result.
+    Direct,
+    ByValue,
+    /// The left operand equals every integer from the right one to this one.
+    Range(i128),
+}
+
+/// The SQL of two operands after conversion.
+pub(super) struct Pair {
+    pub(super) left: String,
+    pub(super) right: String,
+    pub(super) method: Method,
+}
+
+fn direct(left: impl ToString, right: impl ToString) -> Pair {
+    Pair { left: left.to_string(), right: right.to_string(), method: Method::Direct }
+}
+
+/// Of two operands, the one with the higher precedence converts the other.
+fn precedence(operand: &Operand) -> u8 {
+    match operand.kind {
+        Kind::Null => 8,
+        _ if operand.is_constant || operand.string.is_some() => 0,
+        Kind::Time { .. } => 7,
+        Kind::Integer => 6,
+        Kind::Bytes => 5,
+        Kind::Label => 4,
+        Kind::JulianDay | Kind::TimeDigits => 3,
+        Kind::Formatted(_) | Kind::Json => 2,
+        Kind::Any | Kind::Number(_) => 1,
+    }
+}
+
+pub(super) fn coerce(left: &Operand, comparison: Comparison, right: &Operand) -> Result<Pair> {
+    let pair = if precedence(left) >= precedence(right) {
+        convert(left, comparison, right)?
+    } else {
+        match convert(right, comparison.mirrored(), left)? {
+            range @ Pair { method: Method::Range(_), .. } => range,
+            Pair { left, right, method } => Pair { left: right, right: left, method },
+        }
+    };
+    Ok(if pair.method == Method::ByValue { collated(pair, left, right) } else { pair })
+}
+
+/// Applies the operands' collation, for a comparison that SQLite does not make itself.
+pub(super) fn collated(pair: Pair, left: &Operand, right: &Operand) -> Pair {
+    let explicit = left.explicit_collation.or(right.explicit_collation);
+    match explicit.or(left.column_collation).or(right.column_collation) {
+        None | Some("BINARY") => pair,
+        Some(name) => {
+            let fold = |sql| format!("kimberlite_collate({sql}, '{name}')");
+            Pair { left: fold(pair.left), right: fold(pair.right), ..pair }
+        }
+    }
+}
+
+fn cast(operand: &Operand, target: &str) -> String {
+    match operand.declared_type == target {
+        true => operand.sql.clone(),
+        false => format!("CAST({} AS {target})", operand.sql),
+    }
+}
+
+fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<Pair> {
+    let string = other.string.as_deref();
+    let is_date = other.time().is_some() || matches!(other.kind, Kind::Formatted(_));
+    let unchanged = || direct(&typed.sql, &other.sql);
+    let by_value = |right| Pair { method: Method::ByValue, ..direct(&typed.sql, right) };
+    Ok(match (typed.kind, other.kind) {
+        (Kind::Null, _) => unchanged(),
+        (Kind::Time { nanos }, _) => to_time(typed, nanos, comparison, other)?,
+        (Kind::Integer, _) if !is_date => unchanged(),
+        (Kind::Bytes, _) if !typed.is_constant => direct(cast(typed, "BLOB"), cast(other, "BLOB")),
+        (kind, Kind::Bytes) if kind.is_numeric() || typed.is_constant => unchanged(),
+        (_, Kind::Bytes) => direct(&typed.sql, cast(other, "TEXT")),
+        (Kind::Label, kind) if kind == Kind::Label || string.is_some() => unchanged(),
+        // A CAST to a number makes SQLite convert the attribute instead.
+        (Kind::Label, Kind::Number(_)) if !other.declared_type.is_empty() => unchanged(),
+        (Kind::Label, _) => direct(&typed.sql, cast(other, "TEXT")),
+        (Kind::JulianDay | Kind::TimeDigits, _) if is_date => {
+            let advice = "compare timestamp itself, or date(timestamp)";
+            return Err(other.rejected(
+                "is a time in a different format from",
+                &typed.label,
+                advice,
+            ));
+        }
+        (Kind::Formatted("datetime"), Kind::Number(form)) if form.unit_ns().is_some() => {
+            by_value(other.sql.clone())
+        }
+        (Kind::Formatted(function), _) if other.is_constant => {
+            direct(&typed.sql, to_formatted(typed, function, comparison, other)?)
+        }
+        (Kind::Formatted(_), Kind::Formatted(_)) => unchanged(),
+        (Kind::Json, _) if string.is_some_and(|text| !may_be_json(text)) => {
+            let advice = "use ->>, which returns a string without its quotes";
+            return Err(other.rejected(
+                "is not JSON, so it never equals",
+                "the result of ->",
+                advice,
+            ));
+        }
+        (a, b) if a.is_numeric() && b.is_numeric() => unchanged(),
+        _ if typed.declared_type == "TEXT" && other.declared_type == "TEXT" => unchanged(),
+        // This string is neither a number nor a time, so no rule applies to it.
+        _ if string.is_some_and(|text| Scalar::Text(text.as_bytes()).nanos().is_none()) => {
+            unchanged()
+        }
+        // SQLite would round an integer beyond 64 bits.
+        _ if other.sql.parse::<u128>().is_ok_and(|n| n > i64::MAX as u128) => {
+            by_value(format!("'{}'", other.sql))
+        }
+        _ => by_value(other.sql.clone()),
+    })
+}
+
+fn may_be_json(text: &str) -> bool {
+    text.starts_with(|c: char| c.is_ascii_digit() || "\"{[-".contains(c))
+        || ["true", "false", "null"].contains(&text)
+}
+
+pub(super) fn whole_day(time: &Operand, day: &Operand) -> kimberlite_wire::Error {
+    let advice = "use date(timestamp) = '2026-01-31', or >= that day and < the next";
+    day.rejected("is a whole day, and never equals", &time.label, advice)
+}
+
+/// Converts to Unix time, and rejects what could only match everything or nothing.
+fn to_time(time: &Operand, nanos: bool, comparison: Comparison, other: &Operand) -> Result<Pair> {
+    if let Some(constant) = other.time() {
+        return to_instant(time, nanos, comparison, other, constant);
+    }
+    let number = other.string.as_ref().map(|text| Scalar::Text(text.as_bytes()).number());
+    let kind = number.flatten().map_or(other.kind, |number| Kind::Number(number.time_form()));
+    let is_column = !time.declared_type.is_empty();
+    let (problem, advice) = match kind {
+        Kind::Formatted("date") if comparison.is_equality() => return Err(whole_day(time, other)),
+        Kind::Time { .. } if kind != time.kind => (
+            "is in a different unit from",
+            "compare seconds with seconds, or nanoseconds with nanoseconds",
+        ),
+        Kind::Number(TimeForm::DateDigits) if is_column => {
+            ("would be a time in 1970 when compared with", "write a day, such as '2026-01-01'")
+        }
+        Kind::Number(form) if nanos && is_column && form.unit_ns() > Some(1) => {
+            ("is not in nanoseconds, unlike", "write '2026-01-31T12:00:00Z', or compare timestamp")
+        }
+        Kind::Number(form) if !nanos && form != TimeForm::Seconds && form.unit_ns().is_some() => (
+            "is not in seconds, unlike",
+            "divide milliseconds by 1000, or write '2026-01-31T12:00:00Z'",
+        ),
+        Kind::JulianDay | Kind::Formatted("time") => ("is not a Unix time, unlike", USE_TIME),
+        _ if other.kind.is_numeric() => return Ok(direct(&time.sql, &other.sql)),
+        Kind::Number(_) => return Ok(direct(&time.sql, cast(other, "NUMERIC"))),
+        _ if other.is_constant => ("is not a time and cannot be compared with", USE_TIME),
+        _ => {
+            let unit_ns = if nanos { 1 } else { 1_000_000_000 };
+            return Ok(direct(&time.sql, format!("kimberlite_time({}, {unit_ns})", other.sql)));
+        }
+    };
+    Err(other.rejected(problem, &time.label, advice))
+}
+
+/// A fraction of a second means its whole unit, because programs truncate an event's time to it.
+fn to_instant(
+    time: &Operand,
+    nanos: bool,
+    comparison: Comparison,
+    other: &Operand,
+    constant: ParsedTime,
+) -> Result<Pair> {
+    if constant.is_day && comparison.is_equality() {
+        return Err(whole_day(time, other));
+    }
+    let exact = time.nanos_sql.as_ref().filter(|_| constant.has_fraction());
+    let Some(column) = exact.or(nanos.then_some(&time.sql)) else {
+        return Ok(direct(&time.sql, constant.seconds()));
+    };
+    let (first, last) = (constant.nanos, constant.nanos + constant.unit_ns - 1);
+    Ok(match comparison {
+        Comparison::LessOrEqual | Comparison::Greater => direct(column, last),
+        _ if comparison.is_equality() && first < last => {
+            Pair { method: Method::Range(last), ..direct(column, first) }
+        }
+        _ => direct(column, first),
+    })
+}
+
+/// Converts a constant to the format of the function `date`, `time` or `datetime`.
+fn to_formatted(
+    formatted: &Operand,
+    function: &str,
+    comparison: Comparison,
+    constant: &Operand,
+) -> Result<String> {
+    let (example, seconds) = match function {
+        "time" => ("08:00:00", constant.string.as_deref().and_then(time_of_day)),
+        _ => ("2026-01-31 12:00:00", constant.time().map(ParsedTime::seconds)),
+    };
+    if let Some(time) = constant.time() {
+        let is_strict = matches!(comparison, Comparison::Less | Comparison::Greater);
+        if function == "datetime" && time.is_day && comparison.is_equality() {
+            return Err(whole_day(formatted, constant));
+        } else if function == "date" && is_strict && time.nanos % NANOS_PER_DAY != 0 {
+            let advice = "use a day such as '2026-01-31', or compare timestamp itself";
+            return Err(constant.rejected("has a time of day, unlike", &formatted.label, advice));
+        }
+    }
+    // A prefix such as '2026-12' sorts correctly, and so does '2026-02-31'.
+    let sorts_correctly = |text: &str| {
+        let matches = |(a, b): (u8, u8)| a == b || a.is_ascii_digit() && b.is_ascii_digit();
+        (2..=example.len()).contains(&text.len()) && text.bytes().zip(example.bytes()).all(matches)
+    };
+    match (seconds, constant.string.as_deref()) {
+        (Some(seconds), _) => Ok(format!("{function}({seconds}, 'unixepoch')")),
+        (_, Some(text))
+            if text.is_empty() || !comparison.is_equality() && sorts_correctly(text) =>
+        {
+            Ok(constant.sql.clone())
+        }
+        _ => {
+            let advice =
+                format!("write '{}'", if function == "date" { &example[..10] } else { example });
+            Err(constant.rejected("is not in the format of", &formatted.label, &advice))
+        }
+    }
+}

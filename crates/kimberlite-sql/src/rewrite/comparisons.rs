@@ -1,0 +1,247 @@
+//! Generates comparisons. BETWEEN, IN, CASE and row values are defined by their expansions, and
+//! keep their short form where that means the same.
+
+use std::collections::BTreeMap;
+use std::slice;
+
+use sqlite3_parser::ast::Expr;
+
+use super::coercion::{Method, Pair, coerce, collated, whole_day};
+use super::expressions::unparenthesized;
+use super::operand::{Kind, Operand, balanced};
+use super::state::{Relation, Rewriter, Usage};
+use crate::errors::{Result, syntax_error};
+use crate::interface::Comparison::{self, *};
+
+fn render(Pair { left, right, method }: &Pair, comparison: Comparison) -> String {
+    let symbol = comparison.symbol();
+    match (method, comparison) {
+        (Method::Direct, _) => format!("({left} {symbol} {right})"),
+        (Method::ByValue, Is | IsNot) => format!("(kimberlite_is({left}, {right}) {symbol} 1)"),
+        (Method::ByValue, _) => format!("(kimberlite_order({left}, {right}) {symbol} 0)"),
+        (Method::Range(last), Equal) => format!("({left} BETWEEN {right} AND {last})"),
+        (Method::Range(last), _) => format!("(({left} BETWEEN {right} AND {last}) {symbol} 1)"),
+    }
+}
+
+/// The left and the right operands as comma-separated lists.
+fn sides(pairs: &[Pair]) -> (String, String) {
+    let (left, right): (Vec<_>, Vec<_>) = pairs.iter().map(|p| (&*p.left, &*p.right)).unzip();
+    (left.join(", "), right.join(", "))
+}
+
+impl<'a> Rewriter<'a> {
+    fn pair(&mut self, left: &Operand, comparison: Comparison, right: &Operand) -> Result<Pair> {
+        self.charge(left.sql.len() + right.sql.len())?;
+        for (column, constant) in [(left, right), (right, left)] {
+            let has_fraction = || constant.time().is_some_and(|time| time.has_fraction());
+            self.learned.needs_nanos |= column.origin.is_some() && has_fraction();
+        }
+        coerce(left, comparison, right)
+    }
+
+    pub(super) fn compare(
+        &mut self,
+        left: &Operand,
+        comparison: Comparison,
+        right: &Operand,
+    ) -> Result<String> {
+        if !left.fields.is_empty() || !right.fields.is_empty() {
+            return self.compare_rows(left, comparison, right);
+        } else if matches!((comparison, &*right.sql), (Is | IsNot, "true" | "false")) {
+            return Ok(format!("({} {} {})", left.sql, comparison.symbol(), right.sql));
+        }
+        let pair = self.pair(left, comparison, right)?;
+        let sql = render(&pair, comparison);
+        // SQLite can index a subquery's column, but not a function of it. Equal values have equal
+        // keys, so the subquery gets a column of keys to index instead.
+        let has_key = |side: &Operand| {
+            !side.is_constant
+                && !side.is_volatile()
+                && !matches!(side.kind, Kind::Time { .. } | Kind::Bytes)
+        };
+        if matches!(comparison, Equal | Is) && has_key(left) && has_key(right) {
+            let sides = [(left, &pair.left), (right, &pair.right)].into_iter();
+            let mut hidden =
+                sides.filter(|(side, sql)| pair.method != Method::Direct || side.sql != **sql);
+            self.learned.join_keys.extend(hidden.clone().filter_map(|(side, _)| side.origin));
+            if hidden.any(|(side, _)| side.key_sql.is_some()) {
+                return Ok(format!(
+                    "({} {} {} AND {sql})",
+                    left.key(),
+                    comparison.symbol(),
+                    right.key()
+                ));
+            }
+        }
+        Ok(sql)
+    }
+
+    fn compare_rows(
+        &mut self,
+        left: &Operand,
+        comparison: Comparison,
+        right: &Operand,
+    ) -> Result<String> {
+        if left.fields.len() != right.fields.len() {
+            return Err(syntax_error("row value misused", Some(left.at)));
+        }
+        let fields = || left.fields.iter().zip(&right.fields);
+        let mut is_plain = true;
+        for (a, b) in fields() {
+            let pair = self.pair(a, comparison, b)?;
+            is_plain &= pair.method == Method::Direct && pair.left == a.sql && pair.right == b.sql;
+        }
+        if is_plain || left.is_volatile() || right.is_volatile() {
+            return Ok(format!("({} {} {})", left.sql, comparison.symbol(), right.sql));
+        }
+        let (strict, weak) = match comparison {
+            Less | LessOrEqual => (Less, LessOrEqual),
+            Greater | GreaterOrEqual => (Greater, GreaterOrEqual),
+            _ => {
+                let terms = fields().map(|(a, b)| self.compare(a, comparison, b));
+                let operator = if matches!(comparison, Equal | Is) { "AND" } else { "OR" };
+                return Ok(balanced(&terms.collect::<Result<Vec<_>>>()?, operator));
+            }
+        };
+        let mut sql = String::new();
+        for (a, b) in fields().rev() {
+            self.charge(sql.len())?;
+            sql = if sql.is_empty() {
+                self.compare(a, comparison, b)?
+            } else {
+                // A NULL field makes the result NULL, whatever follows. `weak` allows a range scan.
+                let (weak, strict) = (self.compare(a, weak, b)?, self.compare(a, strict, b)?);
+                format!("({weak} AND CASE {strict} WHEN 1 THEN 1 WHEN 0 THEN {sql} END)")
+            };
+        }
+        Ok(sql)
+    }
+
+    pub(super) fn between(
+        &mut self,
+        value: &'a Expr<'a>,
+        low: &'a Expr<'a>,
+        high: &'a Expr<'a>,
+    ) -> Result<String> {
+        let (value, low, high) = (self.expr(value)?, self.expr(low)?, self.expr(high)?);
+        let is_one_day = low.time().is_some_and(|low| low.is_day && Some(low) == high.time());
+        if is_one_day && matches!(value.kind, Kind::Time { .. }) {
+            return Err(whole_day(&value, &low));
+        } else if value.is_volatile() {
+            let (low, high) =
+                (self.pair(&value, GreaterOrEqual, &low)?, self.pair(&value, LessOrEqual, &high)?);
+            return Ok(format!("({} BETWEEN {} AND {})", value.sql, low.right, high.right));
+        }
+        let low = self.compare(&value, GreaterOrEqual, &low)?;
+        Ok(format!("({low} AND {})", self.compare(&value, LessOrEqual, &high)?))
+    }
+
+    pub(super) fn case(
+        &mut self,
+        base: Option<&'a Expr<'a>>,
+        branches: &'a [(Expr<'a>, Expr<'a>)],
+        otherwise: Option<&'a Expr<'a>>,
+    ) -> Result<Operand> {
+        let mut base = base.map(|base| self.expr(base)).transpose()?;
+        let volatile = base.take_if(|base| base.is_volatile()).unwrap_or_default();
+        let (mut sql, mut results) = (format!("CASE {}", volatile.sql), Vec::new());
+        for (when, then) in branches {
+            let (when, then) = (self.expr(when)?, self.expr(then)?);
+            let condition = match &base {
+                Some(base) => self.compare(base, Equal, &when)?,
+                None => when.sql,
+            };
+            sql += &format!(" WHEN {condition} THEN {}", then.sql);
+            results.push(then);
+        }
+        let otherwise = otherwise.map(|otherwise| self.expr(otherwise)).transpose()?;
+        sql.extend(otherwise.iter().map(|otherwise| format!(" ELSE {}", otherwise.sql)));
+        Ok(Operand::one_of(sql + " END", results.iter().chain(&otherwise)))
+    }
+
+    pub(super) fn in_list(&mut self, left: &'a Expr<'a>, items: &'a [Expr<'a>]) -> Result<String> {
+        let left = self.expr(left)?;
+        if let [only] = items
+            && let Expr::Subquery(select) = unparenthesized(only)
+        {
+            let query = self.select(select, Usage::Value)?;
+            return self.in_query(&left, query);
+        } else if !left.fields.is_empty() && !items.is_empty() {
+            let rows = self.values(items.iter().map(|item| match unparenthesized(item) {
+                Expr::Parenthesized(fields) => &fields[..],
+                other => slice::from_ref(other),
+            }))?;
+            return self.in_query(&left, rows);
+        }
+        // Items that convert the left operand in the same way share one list.
+        let (mut lists, mut terms) = (BTreeMap::<_, Vec<String>>::new(), Vec::new());
+        for item in items {
+            let item = self.expr(item)?;
+            let pair = self.pair(&left, Equal, &item)?;
+            // In a list, SQLite ignores the affinity and collation of the items.
+            let is_plain = item.explicit_collation.is_none()
+                && (item.is_constant
+                    || pair.method == Method::Direct
+                        && (!item.kind.is_numeric() || left.kind.is_numeric()));
+            if is_plain && !matches!(pair.method, Method::Range(_)) {
+                lists
+                    .entry((pair.left, pair.method == Method::Direct))
+                    .or_default()
+                    .push(pair.right);
+            } else {
+                terms.push(render(&pair, Equal));
+            }
+        }
+        for ((left, is_direct), values) in lists {
+            terms.push(match is_direct {
+                true => format!("({left} IN ({}))", values.join(", ")),
+                false => {
+                    self.in_set(&left, "column1", &format!("VALUES ({})", values.join("), (")))
+                }
+            });
+        }
+        Ok(if terms.is_empty() { format!("({} IN ())", left.sql) } else { balanced(&terms, "OR") })
+    }
+
+    pub(super) fn in_query(&mut self, left: &Operand, query: Relation) -> Result<String> {
+        let fields = if left.fields.is_empty() { slice::from_ref(left) } else { &left.fields };
+        let (found, expected) = (query.columns.len(), fields.len());
+        if found != expected {
+            let message = format!("sub-select returns {found} columns - expected {expected}");
+            return Err(syntax_error(&message, Some(left.at)));
+        }
+        self.plan.has_row_in |= expected > 1;
+        let columns: Vec<_> =
+            query.columns.into_iter().map(|c| Operand { nanos_sql: None, ..c.value }).collect();
+        let operands = || fields.iter().zip(&columns);
+        let mut pairs = Vec::new();
+        for (field, column) in operands() {
+            let mut pair = self.pair(field, Equal, column)?;
+            if let Method::Range(last) = pair.method {
+                let right = format!("({} BETWEEN {} AND {last})", pair.left, pair.right);
+                pair = Pair { left: "1".into(), right, method: Method::Direct };
+            }
+            pair.right.extend(column.explicit_collation.map(|name| format!(" COLLATE {name}")));
+            pairs.push(pair);
+        }
+        if pairs.iter().any(|pair| pair.method == Method::ByValue) {
+            let pairs =
+                pairs.into_iter().zip(operands()).map(|(pair, (a, b))| collated(pair, a, b));
+            let (left, right) = sides(&pairs.collect::<Vec<_>>());
+            return Ok(self.in_set(&left, &right, &query.sql));
+        }
+        let (left, right) = sides(&pairs);
+        Ok(match pairs.iter().zip(&columns).all(|(pair, column)| pair.right == column.sql) {
+            true => format!("(({left}) IN ({}))", query.sql),
+            false => format!("(({left}) IN (SELECT {right} FROM ({})))", query.sql),
+        })
+    }
+
+    /// IN by value. The subquery fills a numbered set, once unless it is correlated.
+    fn in_set(&mut self, left: &str, columns: &str, query: &str) -> String {
+        let set = self.next_id();
+        let fill = format!("kimberlite_set({set}, count(kimberlite_add({set}, {columns})))");
+        format!("kimberlite_in({left}, (SELECT {fill} FROM ({query})))")
+    }
+}

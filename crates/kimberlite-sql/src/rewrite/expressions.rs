@@ -1,0 +1,339 @@
+//! Expressions, and the kinds of their values.
+
+use std::fmt;
+
+use sqlite3_parser::ast::fmt::ToTokens;
+use sqlite3_parser::ast::{Expr, Literal, Operator, Select, SortedColumn, Type, UnaryOperator};
+
+use super::operand::{Kind, NUMBER, Operand, balanced, comma_separated};
+use super::state::{Column, Rewriter, Usage};
+use crate::errors::{Result, is_one_of, syntax_error};
+use crate::interface::Comparison;
+use crate::scalar::Scalar;
+use crate::time::TimeForm;
+
+/// Types of other dialects, and what to write instead. SQLite would cast to a number.
+const FOREIGN_TYPES: [(&str, &str); 6] = [
+    ("DATE", "date(x)"),
+    ("TIME", "time(x)"),
+    ("DATETIME DATETIME2 TIMESTAMP TIMESTAMPTZ", "datetime(x)"),
+    ("INTERVAL", "datetime(x, '-7 days')"),
+    ("STRING UUID JSON JSONB", "CAST(x AS TEXT)"),
+    ("BYTEA BYTES BINARY VARBINARY", "CAST(x AS BLOB)"),
+];
+
+pub(super) fn unparenthesized<'a>(mut expr: &'a Expr<'a>) -> &'a Expr<'a> {
+    while let Expr::Parenthesized(inner) = expr
+        && let [only] = &inner[..]
+    {
+        expr = only;
+    }
+    expr
+}
+
+/// The operands of a tree of ANDs, from left to right.
+pub(super) fn conjuncts<'a>(expr: &'a Expr<'a>) -> Vec<&'a Expr<'a>> {
+    let (mut terms, mut pending) = (Vec::new(), vec![expr]);
+    while let Some(expr) = pending.pop() {
+        match unparenthesized(expr) {
+            Expr::Binary(left, Operator::And, right) => pending.extend([*right, *left]),
+            term => terms.push(term),
+        }
+    }
+    terms
+}
+
+pub(super) fn comparison_of(operator: Operator) -> Option<Comparison> {
+    Some(match operator {
+        Operator::Equals => Comparison::Equal,
+        Operator::NotEquals => Comparison::NotEqual,
+        Operator::Is => Comparison::Is,
+        Operator::IsNot => Comparison::IsNot,
+        Operator::Less => Comparison::Less,
+        Operator::LessEquals => Comparison::LessOrEqual,
+        Operator::Greater => Comparison::Greater,
+        Operator::GreaterEquals => Comparison::GreaterOrEqual,
+        _ => return None,
+    })
+}
+
+pub(super) fn direction(term: &SortedColumn<'_>) -> String {
+    let words = term.order.iter().map(keywords).chain(term.nulls.iter().map(keywords));
+    words.map(|word| format!(" {word}")).collect()
+}
+
+/// The SQL for a node that contains no names or constants, such as an operator.
+pub(super) fn keywords(node: &impl ToTokens) -> String {
+    struct Node<'n, T>(&'n T);
+    impl<T: ToTokens> fmt::Display for Node<'_, T> {
+        fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+            self.0.to_fmt(formatter)
+        }
+    }
+    Node(node).to_string()
+}
+
+fn predicate(sql: String, is_negated: bool) -> Operand {
+    Operand::new(if is_negated { format!("(NOT {sql})") } else { sql }, NUMBER)
+}
+
+impl<'a> Rewriter<'a> {
+    pub(super) fn expr(&mut self, expr: &'a Expr<'a>) -> Result<Operand> {
+        let (earlier_at, earlier_collation) = (self.first_at.take(), self.collation.take());
+        let mut operand = self.nested(|rewriter| rewriter.node(unparenthesized(expr)))?;
+        self.charge(size_of::<Operand>() + operand.string.as_ref().map_or(0, String::len))?;
+        operand.at = self.first_at.or(earlier_at).unwrap_or(0);
+        operand.explicit_collation = operand.explicit_collation.or(self.collation);
+        self.first_at = earlier_at.or(self.first_at);
+        self.collation = earlier_collation.or(operand.explicit_collation);
+        Ok(operand)
+    }
+
+    pub(super) fn exprs(&mut self, exprs: &'a [Expr<'a>]) -> Result<Vec<Operand>> {
+        exprs.iter().map(|expr| self.expr(expr)).collect()
+    }
+
+    /// The condition of ON, WHERE or HAVING.
+    pub(super) fn filter(&mut self, condition: &'a Expr<'a>) -> Result<String> {
+        let terms = conjuncts(condition).into_iter().map(|term| {
+            // Here NULL and false have the same effect, so IN need not tell them apart.
+            let sql = self.term(term)?.sql;
+            Ok(sql
+                .strip_prefix("kimberlite_in(")
+                .map(|rest| format!("kimberlite_has({rest}"))
+                .unwrap_or(sql))
+        });
+        Ok(balanced(&terms.collect::<Result<Vec<_>>>()?, "AND"))
+    }
+
+    fn node(&mut self, expr: &'a Expr<'a>) -> Result<Operand> {
+        match expr {
+            Expr::Literal(literal) => Ok(self.literal(literal)),
+            Expr::Id(name) => self.column(None, name.0).map(|found| found.0),
+            Expr::Qualified(table, name) | Expr::DoublyQualified(_, table, name) => {
+                self.column(Some(table.0), name.0).map(|found| found.0)
+            }
+            Expr::Unary(operator, inner) => self.expr(inner).map(|inner| unary(*operator, inner)),
+            Expr::Binary(left, operator, right) => self.binary(left, *operator, right),
+            Expr::Parenthesized(fields) => self.exprs(fields).map(|fields| Operand {
+                sql: format!("({})", comma_separated(&fields)),
+                fields,
+                ..Operand::default()
+            }),
+            Expr::Collate(inner, name) => {
+                let name = self.collation_name(name)?;
+                self.expr(inner).map(|inner| {
+                    let sql = format!("({} COLLATE {name})", inner.sql);
+                    Operand { sql, explicit_collation: Some(name), ..inner }
+                })
+            }
+            Expr::Cast { expr, type_name } => self.cast(expr, type_name.as_ref()),
+            Expr::Case { base, when_then_pairs, else_expr } => {
+                self.case(*base, when_then_pairs, *else_expr)
+            }
+            Expr::FunctionCall { name, distinctness, args, order_by, filter_over } => {
+                let arguments = Some(args.unwrap_or_default());
+                self.call(name.0, *distinctness, arguments, order_by.as_ref(), filter_over.as_ref())
+            }
+            Expr::FunctionCallStar { name, filter_over } => {
+                self.call(name.0, None, None, None, filter_over.as_ref())
+            }
+            Expr::Subquery(select) => self.subquery(select),
+            _ => self.test(expr).map(|(sql, is_negated)| predicate(sql, is_negated)),
+        }
+    }
+
+    /// A predicate without its NOT, and whether it has one.
+    fn test(&mut self, expr: &'a Expr<'a>) -> Result<(String, bool)> {
+        Ok(match expr {
+            Expr::IsNull(inner) => (format!("({} ISNULL)", self.expr(inner)?.sql), false),
+            Expr::NotNull(inner) => (format!("({} NOTNULL)", self.expr(inner)?.sql), false),
+            Expr::Exists(select) => {
+                (format!("EXISTS ({})", self.select(select, Usage::Value)?.sql), false)
+            }
+            Expr::Between { lhs, not, start, end } => (self.between(lhs, start, end)?, *not),
+            Expr::InList { lhs, not, rhs } => (self.in_list(lhs, rhs.unwrap_or_default())?, *not),
+            Expr::InSelect { lhs, not, rhs } => {
+                let (left, query) = (self.expr(lhs)?, self.select(rhs, Usage::Value)?);
+                (self.in_query(&left, query)?, *not)
+            }
+            Expr::InTable { lhs, not, rhs, args } => {
+                self.queries += 1;
+                let (left, mut table) = (self.expr(lhs)?, self.table(rhs)?);
+                table.columns.retain(|column| !column.is_hidden);
+                let list: Vec<&str> = table.columns.iter().map(|c| &*c.value.sql).collect();
+                let from = self.table_call(&table.sql, args.unwrap_or_default())?;
+                table.sql = format!("SELECT {} FROM {from}", list.join(", "));
+                (self.in_query(&left, table)?, *not)
+            }
+            Expr::Like { lhs, not, op, rhs, escape } => {
+                let (left, pattern) = (self.expr(lhs)?, self.expr(rhs)?);
+                check_pattern(&left, &pattern)?;
+                let escape = escape.map(|escape| self.expr(escape)).transpose()?;
+                let escape =
+                    escape.map_or(String::new(), |escape| format!(" ESCAPE {}", escape.sql));
+                (format!("({} {} {}{escape})", left.sql, keywords(op), pattern.sql), *not)
+            }
+            _ => return Err(syntax_error("RAISE() may only be used within a trigger", None)),
+        })
+    }
+
+    fn literal(&mut self, literal: &Literal<'a>) -> Operand {
+        let (token, kind) = match literal {
+            Literal::Numeric(leaf) | Literal::String(leaf) => {
+                (self.statement.token(leaf), Kind::Any)
+            }
+            Literal::CurrentDate => (None, Kind::Formatted("date")),
+            Literal::CurrentTime => (None, Kind::Formatted("time")),
+            Literal::CurrentTimestamp => (None, Kind::Formatted("datetime")),
+            _ => (None, Kind::Null),
+        };
+        let Some(token) = token else { return Operand::new(keywords(literal), kind) };
+        self.first_at = Some(token.at);
+        let (kind, string) = match Scalar::of(token.constant().value(self.params)) {
+            None => (Kind::Null, None),
+            Some(Scalar::Bytes(_)) => (Kind::Bytes, None),
+            Some(Scalar::Text(text)) => (Kind::Any, Some(String::from_utf8_lossy(text).into())),
+            Some(number) => (Kind::Number(number.time_form()), None),
+        };
+        let sql =
+            if token.parameter > 0 { format!("?{}", token.parameter) } else { token.text.into() };
+        Operand { is_constant: true, string, ..Operand::new(sql, kind) }
+    }
+
+    fn binary(
+        &mut self,
+        left: &'a Expr<'a>,
+        operator: Operator,
+        right: &'a Expr<'a>,
+    ) -> Result<Operand> {
+        let (left, right) = (self.expr(left)?, self.expr(right)?);
+        if let Some(comparison) = comparison_of(operator) {
+            return Ok(Operand::new(self.compare(&left, comparison, &right)?, NUMBER));
+        }
+        if operator == Operator::ArrowRightShift
+            && let (Some(prefix), Some(path)) = (&left.path_prefix, &right.string)
+            && let Some(number) =
+                self.catalog.path_column(path).filter(|_| self.collation.is_none())
+        {
+            // The table finds the value without copying the event. The sign removes the affinity.
+            return Ok(Operand::new(format!("+{prefix}{number}"), Kind::Any));
+        }
+        let kind = match operator {
+            Operator::ArrowRight => Kind::Json,
+            Operator::ArrowRightShift | Operator::Concat => Kind::Any,
+            Operator::Add | Operator::Subtract => {
+                sum_kind(&left, operator == Operator::Add, &right)?
+            }
+            _ => NUMBER,
+        };
+        Ok(Operand::new(format!("({} {} {})", left.sql, keywords(&operator), right.sql), kind))
+    }
+
+    fn cast(&mut self, expr: &'a Expr<'a>, target: Option<&'a Type<'a>>) -> Result<Operand> {
+        let inner = self.expr(expr)?;
+        let mut name = String::new();
+        for word in target.iter().flat_map(|target| target.name.split(' ')) {
+            let word = self.statement.name(word);
+            let foreign = FOREIGN_TYPES.iter().find(|(names, _)| is_one_of(&word.text, names));
+            if let Some((_, advice)) = foreign.filter(|_| name.is_empty()) {
+                let message = format!("there is no type {}; write {advice}", word.text);
+                return Err(syntax_error(&message, Some(word.at)));
+            }
+            name += &format!("{} ", word.text.to_ascii_uppercase());
+        }
+        let has = |parts: &str| parts.split(' ').any(|part| name.contains(part));
+        let is_time = matches!(inner.kind, Kind::Time { .. });
+        let number = if is_time { inner.kind } else { NUMBER };
+        let (declared_type, kind) = match () {
+            () if has("INT") => ("INTEGER", number),
+            () if has("CHAR CLOB TEXT") => {
+                ("TEXT", if is_time { Kind::TimeDigits } else { Kind::Any })
+            }
+            () if has("BLOB") => ("BLOB", Kind::Bytes),
+            () if has("REAL FLOA DOUB") => ("REAL", number),
+            () => ("NUMERIC", number),
+        };
+        let cast = Operand::new(format!("CAST({} AS {declared_type})", inner.sql), kind);
+        Ok(Operand { declared_type, column_collation: inner.column_collation, ..cast })
+    }
+
+    fn subquery(&mut self, select: &'a Select<'a>) -> Result<Operand> {
+        let query = self.select(select, Usage::Value)?;
+        let value = |sql, Column { value, .. }: &Column| Operand {
+            declared_type: value.declared_type,
+            ..Operand::new(sql, value.kind)
+        };
+        let mut operand = value(format!("({})", query.sql), &query.columns[0]);
+        if query.columns.len() > 1 {
+            self.charge(query.columns.len() * query.sql.len())?;
+            let field =
+                |c: &Column| value(format!("(SELECT {} FROM ({}))", c.value.sql, query.sql), c);
+            operand.fields = query.columns.iter().map(field).collect();
+        }
+        Ok(operand)
+    }
+
+    pub(super) fn collation_name(&self, leaf: &'a str) -> Result<&'static str> {
+        let name = self.statement.name(leaf);
+        let known = ["BINARY", "NOCASE", "RTRIM"].into_iter().find(|c| is_one_of(&name.text, c));
+        let message = || format!("no such collation sequence: {}", name.text);
+        known.ok_or_else(|| syntax_error(&message(), Some(name.at)))
+    }
+}
+
+fn unary(operator: UnaryOperator, inner: Operand) -> Operand {
+    let sql = format!("({} {})", keywords(&operator), inner.sql);
+    match (operator, inner.kind) {
+        (UnaryOperator::Positive, kind) if kind != Kind::Integer => {
+            Operand { sql, declared_type: "", ..inner }
+        }
+        _ => Operand { is_constant: inner.is_constant, ..Operand::new(sql, NUMBER) },
+    }
+}
+
+/// The kind of a sum or difference: a time plus or minus a duration is a time.
+fn sum_kind(left: &Operand, is_sum: bool, right: &Operand) -> Result<Kind> {
+    let is_date = |operand: &Operand| {
+        matches!(operand.kind, Kind::Formatted("date" | "datetime"))
+            || operand.time().is_some() && operand.string.iter().any(|text| text.contains('-'))
+    };
+    // Adding 0 and subtracting a year are deliberate uses of a date's year.
+    let is_days =
+        |operand: &Operand| operand.kind == NUMBER && operand.is_constant && operand.sql != "0";
+    if is_date(left) && (is_days(right) || is_date(right))
+        || is_sum && is_days(left) && is_date(right)
+    {
+        let advice =
+            "write date(x, '-7 days'), or julianday(a) - julianday(b) for a number of days";
+        return Err(right.rejected("would be combined with only the year of", "a date", advice));
+    }
+    Ok(match (left.kind, right.kind) {
+        (Kind::Time { nanos: false }, Kind::Number(TimeForm::Seconds)) => NUMBER,
+        (Kind::Time { .. }, Kind::Number(TimeForm::Nanoseconds)) => NUMBER,
+        (time @ (Kind::Time { .. } | Kind::JulianDay), Kind::Number(_))
+            if is_sum || right.is_constant =>
+        {
+            time
+        }
+        (Kind::Number(_), time @ Kind::Time { .. }) if is_sum => time,
+        (Kind::Number(form), NUMBER) if form.unit_ns().is_some() && right.is_constant => left.kind,
+        _ => NUMBER,
+    })
+}
+
+/// Rejects `timestamp LIKE '2026-01%'`.
+fn check_pattern(value: &Operand, pattern: &Operand) -> Result<()> {
+    let text = pattern.string.as_deref().unwrap_or("");
+    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
+    let is_date = digits > 0 && text.contains('-') || digits == 4 && text.len() > 4;
+    if is_date && matches!(value.kind, Kind::Time { .. } | Kind::TimeDigits) {
+        let advice = "use datetime(timestamp) LIKE '2026-01%'";
+        return Err(pattern.rejected(
+            "is a pattern for dates and never matches",
+            &value.label,
+            advice,
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,192 @@
+//! Function calls and windows.
+
+use sqlite3_parser::ast::{
+    Distinctness, Expr, FrameBound, FunctionCallOrder, FunctionTail, Over, SortedColumn, Window,
+    WindowDef,
+};
+
+use super::expressions::{direction, keywords};
+use super::operand::{Kind, NUMBER, Operand, comma_separated};
+use super::state::{Reference, Rewriter};
+use crate::errors::{Result, is_one_of, syntax_error};
+use crate::syntax::quote;
+
+/// Listing a function here only makes its comparisons faster.
+const NUMERIC_FUNCTIONS: &str = "abs avg ceil count dense_rank floor instr json_array_length \
+    json_valid length median ntile octet_length random rank round row_number sum total";
+
+const WORD_MODIFIERS: &str = "auto,ceiling,floor,julianday,localtime,start of day,start of month,\
+    start of year,end of day,end of month,end of year,subsec,subsecond,unixepoch,utc";
+
+impl<'a> Rewriter<'a> {
+    /// `arguments` is `None` for `*`.
+    pub(super) fn call(
+        &mut self,
+        name: &'a str,
+        distinctness: Option<Distinctness>,
+        arguments: Option<&'a [Expr<'a>]>,
+        order: Option<&'a FunctionCallOrder<'a>>,
+        tail: Option<&'a FunctionTail<'a>>,
+    ) -> Result<Operand> {
+        let name = self.statement.name(name);
+        let (at, name) =
+            (name.at, name.text.to_ascii_lowercase().replace("jsonb_group", "json_group"));
+        // The functions for comparisons and JSON trust their arguments.
+        if name.starts_with("kimberlite_") && name != "kimberlite_moment" {
+            return Err(syntax_error(&format!("no such function: {name}"), Some(at)));
+        }
+        self.first_at = Some(at);
+        let mut values = self.exprs(arguments.unwrap_or_default())?;
+        let (kind, collation) = (result_kind(&name, &values), self.collation);
+        convert_arguments(&name, &mut values)?;
+        let distinct = if distinctness == Some(Distinctness::Distinct) { "DISTINCT " } else { "" };
+        let mut sql = format!("/*{at}*/{}({distinct}{}", quote(&name), comma_separated(&values));
+        if arguments.is_none() {
+            sql.push('*');
+            let level = self.scopes.len().saturating_sub(1);
+            self.references.push(Reference { name: "*".into(), level, ..Reference::default() });
+        }
+        if let Some(FunctionCallOrder::SortList(terms)) = order {
+            sql += &self.order_by(terms)?;
+        }
+        sql.push(')');
+        if let Some(condition) = tail.and_then(|tail| tail.filter_clause) {
+            sql += &format!(" FILTER (WHERE {})", self.expr(condition)?.sql);
+        }
+        match tail.and_then(|tail| tail.over_clause) {
+            Some(Over::Name(name)) => {
+                sql += &format!(" OVER {}", self.statement.name(name.0).written)
+            }
+            Some(Over::Window(window)) => sql += &format!(" OVER {}", self.window(window)?),
+            None => {}
+        }
+        self.collation = collation;
+        Ok(Operand { label: format!("{name}(…)"), ..Operand::new(sql, kind) })
+    }
+
+    fn order_by(&mut self, terms: &'a [SortedColumn<'a>]) -> Result<String> {
+        let terms = terms.iter().map(|term| Ok(self.expr(&term.expr)?.sql + &direction(term)));
+        Ok(format!(" ORDER BY {}", terms.collect::<Result<Vec<_>>>()?.join(", ")))
+    }
+
+    pub(super) fn named_windows(&mut self, windows: &'a [WindowDef<'a>]) -> Result<String> {
+        // Windows belong to the result columns, which cannot use each other's aliases.
+        let (aliases, mut sql) = (std::mem::take(&mut self.scope().aliases), String::new());
+        for WindowDef { name, window } in windows {
+            sql += if sql.is_empty() { " WINDOW " } else { ", " };
+            sql += &format!("{} AS {}", self.statement.name(name.0).written, self.window(window)?);
+        }
+        self.scope().aliases = aliases;
+        Ok(sql)
+    }
+
+    fn window(&mut self, window: &'a Window<'a>) -> Result<String> {
+        let mut sql = String::from("(");
+        sql.extend(window.base.iter().map(|base| self.statement.name(base.0).written));
+        if let Some(terms) = window.partition_by {
+            sql += &format!(" PARTITION BY {}", comma_separated(&self.exprs(terms)?));
+        }
+        sql.extend(window.order_by.map(|terms| self.order_by(terms)).transpose()?);
+        if let Some(frame) = &window.frame_clause {
+            let start = self.frame_bound(&frame.start)?;
+            let end =
+                frame.end.as_ref().map_or(Ok("CURRENT ROW".into()), |e| self.frame_bound(e))?;
+            sql += &format!(" {} BETWEEN {start} AND {end}", keywords(&frame.mode));
+            sql.extend(frame.exclude.iter().map(|rows| format!(" EXCLUDE {}", keywords(rows))));
+        }
+        Ok(sql + ")")
+    }
+
+    fn frame_bound(&mut self, bound: &'a FrameBound<'a>) -> Result<String> {
+        Ok(match bound {
+            FrameBound::Preceding(distance) => self.expr(distance)?.sql + " PRECEDING",
+            FrameBound::Following(distance) => self.expr(distance)?.sql + " FOLLOWING",
+            _ => keywords(bound),
+        })
+    }
+}
+
+fn result_kind(name: &str, arguments: &[Operand]) -> Kind {
+    let one_of = |is_result: &dyn Fn(usize) -> bool| {
+        let results = arguments.iter().enumerate().filter(|(index, _)| is_result(*index));
+        Operand::one_of(String::new(), results.map(|(_, argument)| argument)).kind
+    };
+    let has = |words| arguments.iter().flat_map(|a| &a.string).any(|text| is_one_of(text, words));
+    match (name, arguments.first().map(|first| first.kind)) {
+        ("time" | "datetime" | "unixepoch", _) if has("subsec subsecond") => Kind::Any,
+        ("date", _) => Kind::Formatted("date"),
+        ("time", _) => Kind::Formatted("time"),
+        ("datetime", _) => Kind::Formatted("datetime"),
+        ("unixepoch", _) => Kind::Time { nanos: false },
+        ("julianday", _) => Kind::JulianDay,
+        ("strftime", _) if has("%s") => Kind::TimeDigits,
+        ("substr" | "substring", Some(Kind::Time { .. })) => Kind::TimeDigits,
+        ("substr" | "substring", Some(Kind::Bytes)) => Kind::Bytes,
+        ("unhex" | "randomblob" | "zeroblob", _) => Kind::Bytes,
+        ("avg" | "median" | "round", Some(time @ Kind::Time { .. })) => time,
+        ("min" | "max" | "coalesce" | "ifnull", _) => one_of(&|_| true),
+        ("nullif" | "first_value" | "last_value" | "nth_value" | "lag" | "lead", _)
+        | ("likely" | "unlikely" | "likelihood", _) => one_of(&|index| index != 1),
+        ("iif" | "if", _) => one_of(&|index| index % 2 == 1 || index + 1 == arguments.len()),
+        _ if is_one_of(name, NUMERIC_FUNCTIONS) => NUMBER,
+        _ => Kind::Any,
+    }
+}
+
+fn convert_arguments(name: &str, arguments: &mut Vec<Operand>) -> Result<()> {
+    let time = usize::from(name == "strftime");
+    if name.starts_with("json_group_") {
+        arguments
+            .iter_mut()
+            .for_each(|value| value.sql = format!("kimberlite_value({})", value.sql));
+    } else if name == "timediff" {
+        arguments.iter_mut().for_each(to_moment);
+    } else if is_one_of(name, "date time datetime julianday unixepoch strftime")
+        && time < arguments.len()
+    {
+        let mut modifiers = arguments.split_off(time + 1);
+        // SQLite returns NULL for an unknown modifier, so a condition would match nothing.
+        if let Some(unknown) = modifiers.iter().find(|m| m.string.iter().any(|m| !is_modifier(m))) {
+            let advice =
+                "use '-7 days', '+01:00', 'start of month' or 'localtime', the server's zone";
+            return Err(unknown.rejected("is not a valid modifier for", name, advice));
+        }
+        if let Kind::Time { nanos } = arguments[time].kind {
+            let is =
+                |modifier: &Operand, words| modifier.string.iter().any(|m| is_one_of(m, words));
+            // The unit is known, and the time is in UTC already.
+            let is_local = modifiers.iter().any(|modifier| is(modifier, "localtime"));
+            modifiers.retain(|m| !is(m, "unixepoch auto") && (is_local || !is(m, "utc")));
+            match nanos {
+                true => to_moment(&mut arguments[time]),
+                false => arguments[time].sql += ", 'unixepoch'",
+            }
+        }
+        arguments.extend(modifiers);
+    }
+    Ok(())
+}
+
+/// States a time's unit, which its size does not reveal near 1970.
+fn to_moment(time: &mut Operand) {
+    if let Kind::Time { nanos } = time.kind {
+        time.sql = format!("kimberlite_moment({}, {})", time.sql, if nanos { "1e9" } else { "1" });
+    }
+}
+
+/// Whether SQLite accepts a date modifier: a word, `weekday 1`, `-7 days` or `+01:30`.
+fn is_modifier(text: &str) -> bool {
+    let text = text.to_ascii_lowercase();
+    if let Some(day) = text.strip_prefix("weekday ") {
+        return day.trim().parse::<f64>().is_ok_and(|day| day.abs() < 7.0 && day.fract() == 0.0);
+    }
+    let size = text.strip_prefix(['+', '-']).unwrap_or(&text);
+    let unit = size.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
+    if size[..size.len() - unit.len()].parse::<f64>().is_err() {
+        return WORD_MODIFIERS.split(',').any(|word| word == text);
+    } else if unit.starts_with([':', '-']) {
+        return unit.chars().all(|c| c.is_ascii_digit() || ":.- ".contains(c));
+    }
+    let word = unit.strip_suffix('s').unwrap_or(unit).trim_start();
+    unit.starts_with(char::is_whitespace) && is_one_of(word, "second minute hour day month year")
+}

@@ -1,0 +1,205 @@
+//! FROM clauses. USING and NATURAL become ON, so that they compare like any other condition.
+
+use sqlite3_parser::ast::{
+    As, Expr, FromClause, JoinConstraint, JoinOperator, JoinType, SelectTable,
+};
+
+use super::names::candidates;
+use super::operand::{Operand, balanced, comma_separated};
+use super::state::{Column, Rank, Reference, Relation, Rewriter, Scope, Usage};
+use super::tables::number_duplicates;
+use crate::errors::{Result, syntax_error};
+use crate::interface::Comparison;
+
+/// SQLite's limit.
+const MAX_JOINED_TABLES: usize = 64;
+
+/// A part of a FROM clause. Expressions are resolved later, when all names are in scope.
+pub(super) enum Piece<'a> {
+    Sql(String),
+    Call(String, &'a [Expr<'a>]),
+    On(&'a Expr<'a>),
+}
+
+impl<'a> Rewriter<'a> {
+    /// Opens the scope of a SELECT with the columns of its FROM clause.
+    pub(super) fn enter(&mut self, from: Option<&'a FromClause<'a>>) -> Result<Vec<Piece<'a>>> {
+        let (mut pieces, mut columns) = (Vec::new(), Vec::new());
+        if let Some(from) = from {
+            pieces.push(Piece::Sql(" FROM ".into()));
+            columns = self.joined_tables(from, &mut pieces)?;
+        }
+        self.scopes.push(Scope { columns, ..Scope::default() });
+        Ok(pieces)
+    }
+
+    pub(super) fn finish_from(&mut self, pieces: Vec<Piece<'a>>) -> Result<String> {
+        let sql = |piece| match piece {
+            Piece::Sql(sql) => Ok(sql),
+            Piece::Call(table, arguments) => self.table_call(&table, arguments),
+            Piece::On(condition) => Ok(format!(" ON {}", self.filter(condition)?)),
+        };
+        pieces.into_iter().map(sql).collect()
+    }
+
+    pub(super) fn table_call(&mut self, table: &str, arguments: &'a [Expr<'a>]) -> Result<String> {
+        let mut arguments = self.exprs(arguments)?;
+        // These functions make SQLite read bytes as JSON text, and skip malformed events.
+        arguments[0].sql = match (table, &arguments[..]) {
+            ("json_each", [_] | [_, Operand { is_constant: true, .. }]) => {
+                format!("kimberlite_elements({})", comma_separated(&arguments))
+            }
+            (_, []) => return Ok(table.to_string()),
+            ("json_each" | "json_tree", [json, ..]) => format!("kimberlite_document({})", json.sql),
+            (_, [first, ..]) => first.sql.clone(),
+        };
+        Ok(format!("{table}({})", comma_separated(&arguments)))
+    }
+
+    fn joined_tables(
+        &mut self,
+        from: &'a FromClause<'a>,
+        pieces: &mut Vec<Piece<'a>>,
+    ) -> Result<Vec<Column>> {
+        let joins = from.joins.as_deref().unwrap_or_default();
+        if joins.len() >= MAX_JOINED_TABLES {
+            return Err(syntax_error(
+                &format!("at most {MAX_JOINED_TABLES} tables in a join"),
+                None,
+            ));
+        }
+        let mut columns = match from.select {
+            Some(SelectTable::Sub(inner, None)) => {
+                self.nested(|r| r.joined_tables(inner, pieces))?
+            }
+            Some(first) => self.source(first, pieces)?,
+            None => Vec::new(),
+        };
+        for join in joins {
+            let kind = match join.operator {
+                JoinOperator::TypedJoin(Some(kind)) => kind,
+                _ => JoinType::INNER,
+            };
+            let word = match (kind.contains(JoinType::LEFT), kind.contains(JoinType::RIGHT)) {
+                (true, true) => "FULL",
+                (true, false) => "LEFT",
+                (false, true) => "RIGHT",
+                _ if kind.contains(JoinType::CROSS) => "CROSS",
+                _ => "INNER",
+            };
+            pieces.push(Piece::Sql(format!(" {word} JOIN ")));
+            let mut right = self.source(&join.table, pieces)?;
+            self.charge(columns.len() * right.len())?;
+            let mut shared = Vec::new();
+            match &join.constraint {
+                Some(JoinConstraint::On(condition)) => pieces.push(Piece::On(condition)),
+                Some(JoinConstraint::Using(names)) => {
+                    let names = names.iter().map(|name| self.statement.name(name.0));
+                    shared.extend(names.map(|name| (name.text, name.at)));
+                }
+                None if kind.contains(JoinType::NATURAL) => {
+                    let is_left = |name| {
+                        candidates(&columns, None, name).iter().any(|i| !columns[*i].is_hidden)
+                    };
+                    let common =
+                        right.iter().filter(|c| !c.is_hidden && !c.is_merged && is_left(&c.name));
+                    shared.extend(common.map(|column| (column.name.clone(), 0)));
+                }
+                None => {}
+            }
+            let using =
+                |(name, at): &(String, _)| self.using(&mut columns, &mut right, word, name, *at);
+            let terms = shared.iter().map(using).collect::<Result<Vec<_>>>()?;
+            if !terms.is_empty() {
+                pieces.push(Piece::Sql(format!(" ON {}", balanced(&terms, "AND"))));
+            }
+            columns.extend(right);
+        }
+        Ok(columns)
+    }
+
+    /// Merges the two columns with this name, and returns the join condition.
+    fn using(
+        &mut self,
+        left: &mut Vec<Column>,
+        right: &mut [Column],
+        join: &str,
+        name: &str,
+        at: usize,
+    ) -> Result<String> {
+        let first = |columns: &[Column]| candidates(columns, None, name).first().copied();
+        let (Some(l), Some(r)) = (first(left), first(right)) else {
+            let message = format!("cannot join using column {name}: it is not in both tables");
+            return Err(syntax_error(&message, Some(at)));
+        };
+        let (a, b) = (left[l].operand(at)?, right[r].operand(at)?);
+        let condition = self.compare(&a, Comparison::Equal, &b)?;
+        let is_attribute = left[l].rank.max(right[r].rank) != Rank::Ordinary;
+        self.references.push(Reference {
+            name: name.to_string(),
+            is_attribute,
+            ..Reference::default()
+        });
+        let value = match join {
+            "FULL" => {
+                Operand::one_of(format!("coalesce({}, {})", a.sql, b.sql), [&a, &b].into_iter())
+            }
+            "RIGHT" => b,
+            _ => a,
+        };
+        let merged =
+            Column { table: String::new(), value, rank: Rank::Ordinary, ..left[l].clone() };
+        (left[l].is_merged, right[r].is_merged) = (true, true);
+        left.insert(l, merged);
+        Ok(condition)
+    }
+
+    fn source(
+        &mut self,
+        source: &'a SelectTable<'a>,
+        pieces: &mut Vec<Piece<'a>>,
+    ) -> Result<Vec<Column>> {
+        let (mut table, name, alias, arguments) = match source {
+            SelectTable::Table(name, alias, _) => {
+                (self.table(name)?, Some(&name.name), alias, None)
+            }
+            SelectTable::TableCall(name, arguments, alias) => {
+                (self.table(name)?, Some(&name.name), alias, *arguments)
+            }
+            SelectTable::Select(select, alias) => {
+                let Relation { sql, mut columns } = self.select(select, Usage::Table(None))?;
+                number_duplicates(&mut columns);
+                (Relation { sql: format!("({sql})"), columns }, None, alias, None)
+            }
+            SelectTable::Sub(from, alias) => {
+                (self.nested(|r| r.nested_join(from))?, None, alias, None)
+            }
+        };
+        let name = alias.as_ref().map(|(As::As(alias) | As::Elided(alias))| alias).or(name);
+        let name = name.map(|name| self.statement.name(name.0).text);
+        let alias = self.qualify(&mut table.columns, name.as_deref())?;
+        if name.is_some() {
+            table.columns.retain(|column| !column.is_merged);
+        }
+        pieces.push(Piece::Call(table.sql, arguments.unwrap_or_default()));
+        pieces.push(Piece::Sql(format!(" AS {alias}")));
+        Ok(table.columns)
+    }
+
+    /// A join in parentheses is a subquery whose columns keep their tables' names.
+    fn nested_join(&mut self, from: &'a FromClause<'a>) -> Result<Relation> {
+        let pieces = self.enter(Some(from))?;
+        let from = self.finish_from(pieces)?;
+        let mut columns = self.scopes.pop().unwrap_or_default().columns;
+        let mut lists = [Vec::new()];
+        let mut numbered = columns.clone();
+        number_duplicates(&mut numbered);
+        let pairs = columns.iter_mut().zip(numbered);
+        for (column, numbered) in pairs.filter(|(column, _)| !column.value.sql.is_empty()) {
+            column.title = Some(numbered.name);
+            column.alias = self.unique_name("");
+            column.value = self.export(&[column], &mut lists);
+        }
+        Ok(Relation { sql: format!("(SELECT {}{from})", lists[0].join(", ")), columns })
+    }
+}

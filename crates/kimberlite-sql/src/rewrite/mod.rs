@@ -1,0 +1,80 @@
+//! Resolves names and generates SQL in one walk of the syntax tree.
+//!
+//! `select`, `tables` and `joins` build scopes, which `names` searches. `expressions` and
+//! `functions` infer each operand's kind. `comparisons` reduces BETWEEN, IN, CASE and row values to
+//! pairs of operands, and `coercion` decides how each pair is compared.
+
+mod coercion;
+mod comparisons;
+mod conditions;
+mod expressions;
+mod functions;
+mod joins;
+mod names;
+mod operand;
+mod select;
+mod state;
+mod tables;
+
+use std::thread;
+
+use kimberlite_wire::{Column, Error, ErrorCode, Value};
+use sqlite3_parser::Bump;
+
+use self::state::{Hints, Rewriter, Usage};
+use crate::interface::{Catalog, Plan};
+use crate::syntax::Statement;
+
+/// A longer statement could be nested too deeply for the caller's stack.
+const MAX_INLINE_TOKENS: usize = 128;
+/// Enough for the deepest statement in an unoptimized build.
+const STACK_BYTES: usize = 64 << 20;
+
+/// Rewrites a query for SQLite.
+///
+/// QUERY_SYNTAX if it is invalid, QUERY_EXECUTION if it would do more than read, INVALID_ARGUMENT
+/// for unsuitable parameters, LIMIT_EXCEEDED, or the catalog's error.
+pub fn plan(sql: &str, params: &[Value], catalog: &mut dyn Catalog) -> Result<Plan, Error> {
+    let statement = Statement::new(sql)?;
+    if statement.tokens.len() <= MAX_INLINE_TOKENS {
+        return rewrite(&statement, params, catalog);
+    }
+    thread::scope(|scope| {
+        let builder = thread::Builder::new().name("kimberlite-sql".into()).stack_size(STACK_BYTES);
+        let worker = builder.spawn_scoped(scope, || rewrite(&statement, params, catalog));
+        let worker = worker.map_err(|error| {
+            Error::new(ErrorCode::QueryExecution, format!("cannot start the SQL parser: {error}"))
+        })?;
+        worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+fn rewrite(
+    statement: &Statement<'_>,
+    params: &[Value],
+    catalog: &mut dyn Catalog,
+) -> Result<Plan, Error> {
+    let arena = Bump::new();
+    let (select, is_explain) = statement.parse(&arena)?;
+    let mut rewriter = Rewriter::new(statement, params, catalog, Hints::default());
+    let mut query = rewriter.select(select, Usage::Result)?;
+    let hints = rewriter.finish_names()?;
+    if hints != Hints::default() {
+        rewriter = Rewriter::new(statement, params, rewriter.catalog, hints);
+        query = rewriter.select(select, Usage::Result)?;
+    }
+    let (given, expected) = (params.len(), statement.parameters);
+    if given != expected {
+        let detail = format!("params holds {given} values; the statement takes {expected}");
+        return Err(Error::invalid(detail));
+    }
+    if is_explain {
+        let sql = format!("EXPLAIN QUERY PLAN {}", query.sql);
+        return Ok(Plan { sql, is_count: false, ..rewriter.plan });
+    }
+    let columns = query.columns.into_iter().map(|column| Column {
+        name: column.name,
+        declared_type: column.value.declared_type.to_string(),
+    });
+    Ok(Plan { sql: query.sql, columns: columns.collect(), ..rewriter.plan })
+}

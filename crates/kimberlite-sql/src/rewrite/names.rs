@@ -1,0 +1,155 @@
+//! Resolves column names.
+//!
+//! SQLite's rules apply: the innermost query comes first, and in it columns before aliases. The
+//! exceptions keep the meaning of statements that were written before streams had attributes.
+
+use std::collections::HashSet;
+
+use kimberlite_wire::Error;
+use sqlite3_parser::ast::Expr;
+
+use super::operand::{NUMBER, Operand};
+use super::state::{Column, Hints, Rank, Reference, Rewriter, Scope};
+use crate::errors::{Result, is_one_of, syntax_error};
+
+fn ambiguous(name: &str, at: usize) -> Error {
+    syntax_error(&format!("ambiguous column name: {name}; qualify it with its table"), Some(at))
+}
+
+/// The indexes of the columns that a name may refer to, by precedence.
+pub(super) fn candidates(columns: &[Column], table: Option<&str>, name: &str) -> Vec<usize> {
+    let matches = |index: &usize| {
+        let column = &columns[*index];
+        column.name.eq_ignore_ascii_case(name)
+            && table.map_or(!column.is_merged, |table| column.table.eq_ignore_ascii_case(table))
+    };
+    let mut found: Vec<usize> = (0..columns.len()).filter(matches).collect();
+    found.sort_by_key(|index| columns[*index].rank);
+    found
+}
+
+/// Whether a name is an alias or an ordinary column.
+fn defines(scope: &Scope, name: &str) -> bool {
+    let columns = scope.columns.iter().filter(|column| column.rank == Rank::Ordinary);
+    let mut names = columns.map(|c| &c.name).chain(scope.aliases.iter().map(|alias| &alias.name));
+    names.any(|defined| defined.eq_ignore_ascii_case(name))
+}
+
+impl Column {
+    pub(super) fn operand(&self, at: usize) -> Result<Operand> {
+        if self.value.sql.is_empty() {
+            let advice = "does not pass through * in this compound query; list it in each SELECT";
+            return Err(syntax_error(&format!("the column {} {advice}", self.name), Some(at)));
+        }
+        Ok(self.value.clone())
+    }
+}
+
+impl<'a> Rewriter<'a> {
+    /// Resolves `name` or `table.name`, and also returns the column's name as it was declared.
+    pub(super) fn column(
+        &mut self,
+        table: Option<&'a str>,
+        name: &'a str,
+    ) -> Result<(Operand, Option<String>)> {
+        let (table, name) = (table.map(|t| self.statement.name(t)), self.statement.name(name));
+        let (at, label) = match &table {
+            Some(table) => (table.at, format!("{}.{}", table.text, name.text)),
+            None => (name.at, name.written.to_string()),
+        };
+        self.first_at.get_or_insert(at);
+        self.charge(self.scopes.iter().map(|s| 1 + s.columns.len() + s.aliases.len()).sum())?;
+        let (table, name) = (table.as_ref().map(|t| &*t.text), name.text.to_ascii_lowercase());
+        for level in (0..self.scopes.len()).rev() {
+            if let Some((value, name)) = self.find(level, table, &name, at)? {
+                self.charge(value.sql.len() + name.len())?;
+                return Ok((Operand { label, at, ..value }, Some(name)));
+            }
+        }
+        if is_one_of(&label, "true false") {
+            return Ok((Operand { is_constant: true, ..Operand::new(name, NUMBER) }, None));
+        }
+        let hint = if label.starts_with('"') { "; strings take single quotes" } else { "" };
+        Err(syntax_error(&format!("no such column: {label}{hint}"), Some(at)))
+    }
+
+    fn find(
+        &mut self,
+        level: usize,
+        table: Option<&str>,
+        name: &str,
+        at: usize,
+    ) -> Result<Option<(Operand, String)>> {
+        let (scope, is_qualified) = (&self.scopes[level], table.is_some());
+        let found = candidates(&scope.columns, table, name);
+        let [column, second] = [0, 1].map(|n| found.get(n).map(|index| &scope.columns[*index]));
+        let is_attribute =
+            column.is_some_and(|c| matches!(c.rank, Rank::Attribute | Rank::Inherited));
+        let mut aliases = scope.aliases.iter().filter(|_| !is_qualified);
+        if let Some(alias) = aliases.find(|alias| alias.name.eq_ignore_ascii_case(name)) {
+            // Nobody filters by a constant label, as in `SELECT 'lab' AS type … WHERE type = ?`.
+            let is_label = scope.is_filtering && alias.value.string.is_some();
+            if column.is_none() || (is_attribute && !alias.reads_attribute && !is_label) {
+                return Ok(Some((alias.value.clone(), alias.name.clone())));
+            }
+        }
+        let Some(column) = column else { return Ok(None) };
+        let is_contested = match is_attribute {
+            true => !is_qualified && self.scopes[..level].iter().any(|outer| defines(outer, name)),
+            false => second.is_some_and(|second| second.rank == Rank::Attribute),
+        };
+        if is_attribute && is_contested && self.hints.outer_names.contains(name) {
+            return Ok(None);
+        }
+        if second.is_some_and(|second| second.rank == column.rank) {
+            return Err(ambiguous(name, at));
+        }
+        let name = name.to_string();
+        self.references.push(Reference {
+            name,
+            at,
+            level,
+            is_qualified,
+            is_attribute,
+            is_contested,
+        });
+        let declared = if column.rank == Rank::RowId { "rowid" } else { &column.name };
+        Ok(Some((column.operand(at)?, column.title.as_deref().unwrap_or(declared).to_string())))
+    }
+
+    /// Rewrites a result column or an operand of AND, and notes how it uses contested names.
+    pub(super) fn term(&mut self, expr: &'a Expr<'a>) -> Result<Operand> {
+        let start = self.references.len();
+        let operand = self.expr(expr)?;
+        let contested = self.references[start..].iter().filter(|r| r.is_contested).count();
+        self.charge((1 + contested) * (self.references.len() - start))?;
+        let (references, level) = (&self.references[start..], self.scopes.len() - 1);
+        for used in references.iter().filter(|r| r.is_contested && r.level == level) {
+            let mut others = references.iter().filter(|other| !other.is_attribute);
+            // In `subject = c.subject`, the two names cannot mean the same column.
+            if others.clone().any(|other| other.is_qualified && other.name == used.name) {
+                if !used.is_attribute {
+                    return Err(ambiguous(&used.name, used.at));
+                }
+            // `data ->> 'type' = type` correlates a subquery with the enclosing query.
+            } else if used.is_attribute && others.any(|other| other.level == level) {
+                self.learned.outer_names.insert(used.name.clone());
+            }
+        }
+        Ok(operand)
+    }
+
+    /// Settles contested names. A statement that needs any attribute does not predate them.
+    pub(super) fn finish_names(&mut self) -> Result<Hints> {
+        let needed = self.references.iter().filter(|r| r.is_attribute && !r.is_contested);
+        let needed: HashSet<&String> = needed.map(|reference| &reference.name).collect();
+        if !needed.is_empty() {
+            self.learned.outer_names.clear();
+            let mut hiding = self.references.iter().filter(|r| r.is_contested && !r.is_attribute);
+            if let Some(reference) = hiding.find(|reference| !needed.contains(&reference.name)) {
+                return Err(ambiguous(&reference.name, reference.at));
+            }
+        }
+        Ok(std::mem::take(&mut self.learned))
+    }
+}

@@ -1,0 +1,134 @@
+//! A rewritten expression, and what is known about its values.
+
+use kimberlite_wire::{Error, ErrorCode};
+
+use crate::time::{ParsedTime, TimeForm};
+
+/// What an expression's values are, unless they are NULL.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) enum Kind {
+    /// Numbers or strings, such as JSON values.
+    #[default]
+    Any,
+    Null,
+    /// A table's integer column.
+    Integer,
+    /// A computed number, or a constant and what it would mean as a time.
+    Number(TimeForm),
+    /// A string attribute, such as `subject`.
+    Label,
+    Bytes,
+    /// Unix time in seconds or nanoseconds.
+    Time {
+        nanos: bool,
+    },
+    /// The result of the function `date`, `time` or `datetime`.
+    Formatted(&'static str),
+    JulianDay,
+    /// Unix time as a string.
+    TimeDigits,
+    /// The result of `->`, in which strings are quoted.
+    Json,
+}
+
+pub(super) const NUMBER: Kind = Kind::Number(TimeForm::Other);
+
+impl Kind {
+    pub(super) fn is_numeric(self) -> bool {
+        matches!(self, Kind::Integer | Kind::Number(_) | Kind::Time { .. } | Kind::JulianDay)
+    }
+
+    /// The kind of a value that comes from either of two expressions.
+    pub(super) fn or(self, other: Kind) -> Kind {
+        match (self, other) {
+            _ if self == other => self,
+            (kind, Kind::Null) | (Kind::Null, kind) => kind,
+            (Kind::Bytes, _) | (_, Kind::Bytes) => Kind::Bytes,
+            (time @ Kind::Time { .. }, NUMBER) | (NUMBER, time @ Kind::Time { .. }) => time,
+            _ if self.is_numeric() && other.is_numeric() => NUMBER,
+            _ => Kind::Any,
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Operand {
+    /// Safe to use with any operator, without parentheses.
+    pub(super) sql: String,
+    pub(super) kind: Kind,
+    /// The type of a table's column or a CAST.
+    pub(super) declared_type: &'static str,
+    pub(super) is_constant: bool,
+    /// The value of a string constant.
+    pub(super) string: Option<String>,
+    /// The collation from a COLLATE clause, and that of a column.
+    pub(super) explicit_collation: Option<&'static str>,
+    pub(super) column_collation: Option<&'static str>,
+    /// The column's name, if this reads a table directly.
+    pub(super) table_column: Option<&'static str>,
+    /// For a table's `data`, the prefix of its columns for JSON paths.
+    pub(super) path_prefix: Option<String>,
+    /// For a time in seconds, the column with the same time in nanoseconds.
+    pub(super) nanos_sql: Option<String>,
+    /// Identifies the result column of a subquery that computed the value.
+    pub(super) origin: Option<usize>,
+    /// The column with the value's join key.
+    pub(super) key_sql: Option<String>,
+    /// The fields of a row value.
+    pub(super) fields: Vec<Operand>,
+    /// How errors refer to it, and its position in the statement.
+    pub(super) label: String,
+    pub(super) at: usize,
+}
+
+impl Operand {
+    pub(super) fn new(sql: String, kind: Kind) -> Operand {
+        Operand { sql, kind, ..Operand::default() }
+    }
+
+    /// An expression that returns one of several others.
+    pub(super) fn one_of<'a>(sql: String, choices: impl Iterator<Item = &'a Operand>) -> Operand {
+        match choices.fold(Kind::Null, |kind, choice| kind.or(choice.kind)) {
+            Kind::Integer | Kind::Number(_) => Operand::new(sql, NUMBER),
+            kind => Operand::new(sql, kind),
+        }
+    }
+
+    /// The time that a string constant spells.
+    pub(super) fn time(&self) -> Option<ParsedTime> {
+        ParsedTime::parse(self.string.as_ref()?.as_bytes())
+    }
+
+    pub(super) fn key(&self) -> String {
+        self.key_sql.clone().unwrap_or_else(|| format!("kimberlite_key({})", self.sql))
+    }
+
+    /// Whether evaluating it twice may give different values.
+    pub(super) fn is_volatile(&self) -> bool {
+        self.sql.contains("*/\"random")
+    }
+
+    /// The error for an operand that cannot be used with `other`. It never quotes a value.
+    pub(super) fn rejected(&self, problem: &str, other: &str, advice: &str) -> Error {
+        let other = if (1..100).contains(&other.len()) { other } else { "the other operand" };
+        let rest = format!("{problem} {other}: {advice}");
+        if let Some(number) = self.sql.strip_prefix('?').and_then(|n| n.parse().ok()) {
+            return Error::invalid(format!("parameter {number} {rest}")).with_value(number);
+        }
+        let detail = format!("the value at byte {} of the statement {rest}", self.at);
+        Error::new(ErrorCode::QuerySyntax, detail).with_value(self.at as u64)
+    }
+}
+
+pub(super) fn comma_separated(operands: &[Operand]) -> String {
+    operands.iter().map(|operand| &*operand.sql).collect::<Vec<_>>().join(", ")
+}
+
+/// Joins terms with AND or OR as a balanced tree, because SQLite limits an expression's depth.
+pub(super) fn balanced(terms: &[String], operator: &str) -> String {
+    match terms.split_at(terms.len() / 2) {
+        ([], []) => u8::from(operator == "AND").to_string(),
+        ([], [only]) => only.clone(),
+        (a, b) => format!("({} {operator} {})", balanced(a, operator), balanced(b, operator)),
+    }
+}

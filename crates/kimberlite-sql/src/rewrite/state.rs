@@ -1,0 +1,202 @@
+//! The state of one walk over a statement.
+
+use std::collections::HashSet;
+
+use kimberlite_wire::{Error, ErrorCode, Value};
+use sqlite3_parser::ast::CommonTableExpr;
+
+use super::operand::Operand;
+use crate::errors::Result;
+use crate::interface::{Catalog, Plan};
+use crate::syntax::{MAX_DEPTH, Statement, quote, too_deep};
+
+/// Bounds time and memory. A unit is one byte copied or one name compared.
+const MAX_WORK: usize = 128 << 20;
+
+/// Where a column comes from. Within one FROM clause, earlier variants take precedence.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rank {
+    #[default]
+    Ordinary,
+    Attribute,
+    /// A hidden column that passed through a subquery's `*`.
+    Inherited,
+    RowId,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Column {
+    pub(super) name: String,
+    /// Its name in results, if a join in parentheses has made that unique.
+    pub(super) title: Option<String>,
+    /// The name that qualifies it.
+    pub(super) table: String,
+    /// The stream that a hidden column belongs to.
+    pub(super) stream: String,
+    /// Its SQL is empty if a compound query could not pass the hidden column on.
+    pub(super) value: Operand,
+    pub(super) rank: Rank,
+    pub(super) is_hidden: bool,
+    /// Whether USING has replaced it, so that only its qualified name refers to it.
+    pub(super) is_merged: bool,
+    /// Its unique name in the generated result list.
+    pub(super) alias: String,
+}
+
+/// A table or a query.
+#[derive(Clone, Default)]
+pub(super) struct Relation {
+    pub(super) sql: String,
+    pub(super) columns: Vec<Column>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Usage {
+    /// The outermost query.
+    Result,
+    /// A subquery in an expression, which must keep its number of columns.
+    Value,
+    /// A subquery in FROM, or the common table expression with this index.
+    Table(Option<usize>),
+}
+
+/// A result column with an explicit name.
+pub(super) struct Alias {
+    pub(super) name: String,
+    pub(super) value: Operand,
+    /// Whether it is computed from the attribute of the same name.
+    pub(super) reads_attribute: bool,
+}
+
+/// The names that one SELECT defines.
+#[derive(Default)]
+pub(super) struct Scope {
+    pub(super) columns: Vec<Column>,
+    pub(super) aliases: Vec<Alias>,
+    /// Whether the walk is in an ON or WHERE clause.
+    pub(super) is_filtering: bool,
+}
+
+/// A resolved use of a column.
+#[derive(Default)]
+pub(super) struct Reference {
+    /// In lower case.
+    pub(super) name: String,
+    pub(super) at: usize,
+    /// The index of the column's scope.
+    pub(super) level: usize,
+    pub(super) is_qualified: bool,
+    pub(super) is_attribute: bool,
+    /// Whether the name matches both an attribute and one of the statement's own names.
+    pub(super) is_contested: bool,
+}
+
+/// A common table expression. As in SQLite, it is resolved when first used.
+pub(super) struct Cte<'a> {
+    pub(super) name: String,
+    pub(super) syntax: &'a CommonTableExpr<'a>,
+    /// How many definitions are visible in it.
+    pub(super) visible: usize,
+    /// Its unique name, once resolving it has begun.
+    pub(super) alias: Option<String>,
+    pub(super) query: Relation,
+}
+
+/// What a walk learns too late to apply. If there is anything, a second walk applies it.
+#[derive(Default, PartialEq)]
+pub(super) struct Hints {
+    /// The origins of subquery columns that are joined by value.
+    pub(super) join_keys: HashSet<usize>,
+    /// Whether a time from a subquery is compared with a fraction of a second.
+    pub(super) needs_nanos: bool,
+    /// Names that mean an enclosing query's column rather than an attribute.
+    pub(super) outer_names: HashSet<String>,
+}
+
+pub(super) struct Rewriter<'a> {
+    pub(super) statement: &'a Statement<'a>,
+    pub(super) params: &'a [Value],
+    pub(super) catalog: &'a mut dyn Catalog,
+    pub(super) hints: Hints,
+    pub(super) learned: Hints,
+    pub(super) plan: Plan,
+    pub(super) scopes: Vec<Scope>,
+    pub(super) ctes: Vec<Cte<'a>>,
+    pub(super) references: Vec<Reference>,
+    /// The position and the explicit collation of the current expression, from its first operands.
+    pub(super) first_at: Option<usize>,
+    pub(super) collation: Option<&'static str>,
+    pub(super) queries: usize,
+    pub(super) table_aliases: HashSet<String>,
+    last_id: usize,
+    depth: usize,
+    work: usize,
+}
+
+impl<'a> Rewriter<'a> {
+    pub(super) fn new(
+        statement: &'a Statement<'a>,
+        params: &'a [Value],
+        catalog: &'a mut dyn Catalog,
+        hints: Hints,
+    ) -> Self {
+        Rewriter {
+            statement,
+            params,
+            catalog,
+            hints,
+            learned: Hints::default(),
+            plan: Plan::default(),
+            scopes: Vec::new(),
+            ctes: Vec::new(),
+            references: Vec::new(),
+            first_at: None,
+            collation: None,
+            queries: 0,
+            table_aliases: HashSet::new(),
+            last_id: 0,
+            depth: 0,
+            work: 0,
+        }
+    }
+
+    pub(super) fn next_id(&mut self) -> usize {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    /// A quoted name that nothing else in the generated statement has.
+    pub(super) fn unique_name(&mut self, name: &str) -> String {
+        quote(&format!("{name:.32}#{}", self.next_id()))
+    }
+
+    pub(super) fn charge(&mut self, work: usize) -> Result<()> {
+        self.work = self.work.saturating_add(work);
+        if self.work > MAX_WORK {
+            let detail = "the statement is too complex; split it into smaller queries";
+            return Err(Error::new(ErrorCode::LimitExceeded, detail));
+        }
+        Ok(())
+    }
+
+    pub(super) fn charge_columns(&mut self, columns: &[Column]) -> Result<()> {
+        let size =
+            |c: &Column| size_of::<Column>() + c.name.len() + c.table.len() + c.value.sql.len();
+        self.charge(columns.iter().map(size).sum())
+    }
+
+    /// Every recursion goes through here.
+    pub(super) fn nested<T>(&mut self, walk: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        if self.depth == MAX_DEPTH {
+            return Err(too_deep(None));
+        }
+        self.depth += 1;
+        let result = walk(self);
+        self.depth -= 1;
+        result
+    }
+
+    pub(super) fn scope(&mut self) -> &mut Scope {
+        self.scopes.last_mut().expect("every expression belongs to a SELECT")
+    }
+}

@@ -1,0 +1,146 @@
+//! Finds the columns of streams, JSON table functions and common table expressions.
+
+use std::collections::HashMap;
+
+use sqlite3_parser::ast::QualifiedName;
+
+use super::operand::{Kind, Operand};
+use super::state::{Column, Rank, Relation, Rewriter, Usage};
+use crate::errors::{Result, is_one_of, syntax_error};
+use crate::interface::ATTRIBUTE_PREFIX;
+use crate::syntax::quote;
+
+const JSON_SCHEMA: &str =
+    "(key, value, type, atom, id, parent, fullkey, path, json HIDDEN, root HIDDEN)";
+
+impl<'a> Rewriter<'a> {
+    /// Resolves a table name. The columns are not qualified yet.
+    pub(super) fn table(&mut self, table: &QualifiedName<'a>) -> Result<Relation> {
+        let name = self.statement.name(table.name.0);
+        let database = table.db_name.as_ref().map(|name| self.statement.name(name.0).text + ".");
+        self.charge(self.ctes.len())?;
+        let cte = self.ctes.iter().rposition(|cte| cte.name.eq_ignore_ascii_case(&name.text));
+        if let Some(index) = cte.filter(|_| database.is_none()) {
+            return self.cte(index, name.at);
+        }
+        let (sql, schema) = match name.text.to_ascii_lowercase() {
+            _ if database.as_ref().is_some_and(|name| !is_one_of(name, "main.")) => {
+                Default::default()
+            }
+            json if is_one_of(&json, "json_each json_tree jsonb_each jsonb_tree") => {
+                (json.replace('b', ""), Some(JSON_SCHEMA))
+            }
+            _ => (format!("main.{}", quote(&name.text)), self.catalog.schema(&name.text, name.at)?),
+        };
+        let Some(schema) = schema else {
+            let message = format!("no such table: {}{}", database.unwrap_or_default(), name.text);
+            return Err(syntax_error(&message, Some(name.at)));
+        };
+        Ok(Relation { sql, columns: self.schema_columns(&name.text, schema) })
+    }
+
+    /// The visible columns of a schema, and the hidden ones that the statement mentions.
+    fn schema_columns(&self, table: &str, schema: &'static str) -> Vec<Column> {
+        let definitions = schema.split(['(', ')']).nth(1).unwrap_or_default().split(',');
+        let row_ids = ["rowid INTEGER HIDDEN", "oid INTEGER HIDDEN", "_rowid_ INTEGER HIDDEN"];
+        let column = |definition: &'static str| {
+            let mut words = definition.split_ascii_whitespace();
+            let stored = words.next()?;
+            let name = stored.strip_prefix(ATTRIBUTE_PREFIX).unwrap_or(stored).trim_matches('"');
+            let is_hidden = definition.contains("HIDDEN");
+            if is_hidden && !self.statement.words.contains_key(name)
+                || name.starts_with("kimberlite_")
+            {
+                return None;
+            }
+            let declared_type = words.find(|word| *word != "HIDDEN").unwrap_or("");
+            let nanos_sql =
+                Some(format!("{stored}_ns")).filter(|n| schema.contains(&format!(" {n} ")));
+            let kind = match declared_type {
+                _ if name.ends_with("_ns") => Kind::Time { nanos: true },
+                _ if nanos_sql.is_some() => Kind::Time { nanos: false },
+                "INTEGER" => Kind::Integer,
+                "TEXT" if name != "text" => Kind::Label,
+                "BLOB" => Kind::Bytes,
+                _ => Kind::Any,
+            };
+            let has_paths = name == "data" && schema.contains("kimberlite_0");
+            let value = Operand {
+                declared_type,
+                nanos_sql,
+                column_collation: Some("BINARY"),
+                table_column: Some(name),
+                path_prefix: has_paths.then(|| "kimberlite_".to_string()),
+                ..Operand::new(stored.to_string(), kind)
+            };
+            let rank = match stored.starts_with(ATTRIBUTE_PREFIX) {
+                true => Rank::Attribute,
+                false if row_ids.contains(&definition) => Rank::RowId,
+                false => Rank::Ordinary,
+            };
+            let (name, stream) = (name.to_string(), table.to_ascii_lowercase());
+            Some(Column { name, stream, value, rank, is_hidden, ..Column::default() })
+        };
+        definitions.chain(row_ids).filter_map(column).collect()
+    }
+
+    fn cte(&mut self, index: usize, at: usize) -> Result<Relation> {
+        let (syntax, name) = (self.ctes[index].syntax, self.ctes[index].name.clone());
+        if self.ctes[index].alias.is_none() {
+            self.ctes[index].alias = Some(self.unique_name(&name));
+            let inner = self.ctes.split_off(self.ctes[index].visible);
+            let query = self.select(syntax.select, Usage::Table(Some(index)));
+            self.ctes.extend(inner);
+            self.ctes[index].query = query?;
+        }
+        let mut columns = self.ctes[index].query.columns.clone();
+        let width = columns.iter().filter(|column| !column.is_hidden).count();
+        let names = syntax.columns.unwrap_or_default();
+        if width == 0 {
+            return Err(syntax_error(&format!("circular reference: {name}"), Some(at)));
+        } else if !names.is_empty() && names.len() != width {
+            let message = format!("table {name} has {width} values for {} columns", names.len());
+            return Err(syntax_error(&message, Some(at)));
+        }
+        for (column, name) in columns.iter_mut().zip(names) {
+            column.name = self.statement.name(name.col_name.0).text;
+        }
+        number_duplicates(&mut columns);
+        Ok(Relation { sql: self.ctes[index].alias.clone().unwrap_or_default(), columns })
+    }
+
+    /// Qualifies a table's columns, and returns its alias. That is the user's name where possible,
+    /// because query plans show it.
+    pub(super) fn qualify(&mut self, columns: &mut [Column], name: Option<&str>) -> Result<String> {
+        let is_plain = |name: &str| name.len() <= 256 && !name.contains('#');
+        let alias = match name.unwrap_or("subquery") {
+            name if is_plain(name) && self.table_aliases.insert(name.to_lowercase()) => quote(name),
+            name => self.unique_name(name),
+        };
+        self.charge(columns.len() * name.map_or(0, str::len))?;
+        for Column { table, value, .. } in columns.iter_mut() {
+            name.inspect(|name| *table = name.to_string());
+            let optional = [&mut value.nanos_sql, &mut value.key_sql, &mut value.path_prefix];
+            for sql in optional.into_iter().flatten().chain([&mut value.sql]) {
+                if !sql.is_empty() {
+                    *sql = format!("{alias}.{sql}");
+                }
+            }
+        }
+        self.charge_columns(columns)?;
+        Ok(alias)
+    }
+}
+
+/// Renames a subquery's repeated columns as SQLite does: `id`, `id:1`, `id:2`.
+pub(super) fn number_duplicates(columns: &mut [Column]) {
+    let mut counts = HashMap::new();
+    for column in columns.iter_mut().filter(|column| !column.is_hidden) {
+        let base = column.name.clone();
+        while let Some(count) = counts.get_mut(&column.name.to_ascii_lowercase()) {
+            *count += 1;
+            column.name = format!("{base}:{count}");
+        }
+        counts.insert(column.name.to_ascii_lowercase(), 0);
+    }
+}

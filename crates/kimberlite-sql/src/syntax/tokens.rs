@@ -1,0 +1,124 @@
+//! A statement's tokens, with their positions and constant values.
+
+use std::collections::HashMap;
+
+use kimberlite_wire::{Error, Value, limit};
+use sqlite3_parser::lexer::Splitter;
+use sqlite3_parser::lexer::sql::TokenType::{self, *};
+use sqlite3_parser::lexer::sql::{self, Tokenizer};
+
+use crate::errors::{Result, dialect_hint, is_one_of, not_allowed, syntax_error};
+use crate::interface::Constant;
+
+const OTHER_STATEMENTS: &str = "ALTER ANALYZE ATTACH BEGIN COMMIT CREATE DELETE DETACH DROP END \
+    INSERT PRAGMA REINDEX RELEASE REPLACE ROLLBACK SAVEPOINT TRUNCATE UPDATE VACUUM";
+
+pub(crate) struct Token<'a> {
+    pub(crate) kind: TokenType,
+    pub(crate) text: &'a str,
+    pub(crate) at: usize,
+    /// The parameter's number, from 1; 0 for other tokens.
+    pub(crate) parameter: u16,
+}
+
+impl Token<'_> {
+    /// The value of a literal or parameter.
+    pub(crate) fn constant(&self) -> Constant {
+        Constant::Literal(match self.kind {
+            TK_VARIABLE => return Constant::Parameter(usize::from(self.parameter) - 1),
+            TK_STRING => Value::String(unquote(self.text)),
+            TK_BLOB => Value::Bytes(Vec::new()),
+            _ => {
+                let digits = self.text.replace('_', "").to_ascii_lowercase();
+                let integer = match digits.strip_prefix("0x") {
+                    Some(hex) => u64::from_str_radix(hex, 16).map(u64::cast_signed),
+                    None => digits.parse(),
+                };
+                integer.map_or(Value::Float64(digits.parse().unwrap_or(f64::MAX)), Value::Int64)
+            }
+        })
+    }
+}
+
+/// Returns the tokens of the only statement in `sql`, and the offset of its end.
+pub(super) fn tokenize(sql: &str) -> Result<(Vec<Token<'_>>, usize)> {
+    let (mut tokens, mut at, mut end) = (Vec::new(), 0, None);
+    while at < sql.len() {
+        let rest = &sql[at..];
+        let (token, length) = match rest.starts_with('\u{feff}') {
+            // Unlike this tokenizer, SQLite skips byte order marks and an unterminated comment.
+            true => (None, 3),
+            false => match Tokenizer::new().split(rest.as_bytes()) {
+                Ok(found) => found,
+                Err(sql::Error::UnterminatedBlockComment(_)) => break,
+                Err(_) => {
+                    let hint = rest.get(..1).and_then(dialect_hint).unwrap_or_default();
+                    let word = rest.split_whitespace().next().unwrap_or(rest);
+                    let message = format!("unrecognized token: \"{word}\"{hint}");
+                    return Err(syntax_error(&message, Some(at)));
+                }
+            },
+        };
+        match token {
+            Some((_, TK_SEMI)) if !tokens.is_empty() => end = end.or(Some(at)),
+            None | Some((_, TK_SEMI)) => {}
+            Some(_) if end.is_some() => {
+                let message = "something follows the statement; a query is one statement";
+                return Err(syntax_error(message, Some(at)));
+            }
+            Some(_)
+                if tokens.len() < 4
+                    && tokens
+                        .iter()
+                        .all(|t: &Token<'_>| is_one_of(t.text, "EXPLAIN QUERY PLAN"))
+                    && is_one_of(&rest[..length], OTHER_STATEMENTS) =>
+            {
+                return Err(not_allowed(&rest[..length].to_ascii_uppercase()));
+            }
+            Some((_, kind)) => tokens.push(Token { kind, text: &rest[..length], at, parameter: 0 }),
+        }
+        at += length;
+    }
+    Ok((tokens, end.unwrap_or(sql.len())))
+}
+
+/// Numbers the parameters as SQLite does, and returns how many the statement takes.
+pub(super) fn number_parameters(tokens: &mut [Token<'_>]) -> Result<usize> {
+    let (mut count, mut named) = (0, HashMap::new());
+    for token in tokens.iter_mut().filter(|token| token.kind == TK_VARIABLE) {
+        token.parameter = match token.text.strip_prefix('?') {
+            Some("") => count + 1,
+            Some(digits) => digits.parse().unwrap_or(0),
+            None => *named.entry(token.text).or_insert(count + 1),
+        };
+        if !(1..=limit::QUERY_PARAMS).contains(&token.parameter.into()) {
+            let message = format!("parameters must be between ?1 and ?{}", limit::QUERY_PARAMS);
+            return Err(syntax_error(&message, Some(token.at)));
+        }
+        // Names are numbered by first appearance, so `$2, $1` would swap two values.
+        if token.text[1..].parse().is_ok_and(|number: u16| number != token.parameter) {
+            let advice = "is out of order; use ?1, ?2 and so on";
+            return Err(Error::invalid(format!("the parameter {:.20} {advice}", token.text)));
+        }
+        count = count.max(token.parameter);
+    }
+    Ok(count.into())
+}
+
+/// Whether two texts differ only in whitespace and comments.
+pub(crate) fn is_same_sql(a: &str, b: &str) -> bool {
+    let (Ok((a, _)), Ok((b, _))) = (tokenize(a), tokenize(b)) else { return false };
+    a.iter().map(|token| token.text).eq(b.iter().map(|token| token.text))
+}
+
+pub(super) fn unquote(text: &str) -> String {
+    match text.get(..1) {
+        Some("[") => text[1..text.len() - 1].to_string(),
+        Some(mark @ ("'" | "\"" | "`")) => text[1..text.len() - 1].replace(&mark.repeat(2), mark),
+        _ => text.to_string(),
+    }
+}
+
+pub(crate) fn quote(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
