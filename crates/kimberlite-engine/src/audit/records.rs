@@ -8,6 +8,7 @@ use kimberlite_wire::{DataClass, Error, ErrorCode, EventBatch, EventFilter, Orig
 use serde_json::{Value, json};
 
 use super::deliveries::{Deliveries, Delivery};
+use crate::sql::EventScope;
 
 pub(super) fn encode_record(by: Origin<'_>, mut fields: Value) -> Result<EventBatch, Error> {
     fields["principal"] = json!(by.written_by);
@@ -182,8 +183,7 @@ pub(crate) struct StatementAccess<'a> {
     pub(crate) streams: &'a [(&'a str, DataClass)],
     /// Whether it reads `_events`, and so can see every stream.
     pub(crate) all_streams: bool,
-    /// Unless empty, it sees only events about these subjects.
-    pub(crate) subjects: &'a [String],
+    pub(crate) scope: &'a EventScope,
     pub(crate) position: u64,
     /// Whether the query asked for that position.
     pub(crate) is_past: bool,
@@ -218,7 +218,7 @@ pub(super) fn query_started(
     statement: &AuditedStatement,
     until_ns: u64,
 ) -> Result<EventBatch, Error> {
-    let StatementAccess { sql, streams, subjects, position, .. } = *access;
+    let StatementAccess { sql, streams, scope, position, .. } = *access;
     let stream =
         |(name, class): &(&str, DataClass)| json!({ "stream": name, "data_class": class.name() });
     let streams: Vec<Value> = streams.iter().map(stream).collect();
@@ -239,7 +239,14 @@ pub(super) fn query_started(
         true => fields["all_streams"] = json!(true),
         false => fields["streams"] = json!(streams),
     }
-    add_list(&mut fields, "subjects", recorded(subjects));
+    add_list(&mut fields, "subjects", recorded(&scope.subjects));
+    add_list(&mut fields, "types", recorded(&scope.types));
+    if scope.offsets.start > 0 {
+        fields["from_offset"] = json!(scope.offsets.start);
+    }
+    if let Ok(end_offset) = i64::try_from(scope.offsets.end) {
+        fields["end_offset"] = json!(end_offset);
+    }
     if access.is_count {
         fields["count_only"] = json!(true);
     }

@@ -21,7 +21,7 @@ use crate::pool::{Pipe, PipeReader, SendOutcome};
 use crate::queue::Deadline;
 use crate::read::{AsOf, TenantSnapshot};
 use crate::response::{EngineResponse, OperationResult, PayloadStream};
-use crate::sql::{PreparedStatement, Snapshot, TableRead};
+use crate::sql::{EventScope, PreparedStatement, Snapshot, TableRead};
 use crate::wait::block_on;
 
 /// How long a query waits for its reader before it is parked.
@@ -127,14 +127,14 @@ impl Query {
         Ok(reads_phi.then(|| AuditedReads {
             tables: tables.to_vec(),
             all_streams,
-            subjects: prepared.subjects().to_vec(),
+            scope: prepared.scope(&self.request.params),
             is_count: prepared.is_count(),
         }))
     }
 
     /// Records a statement that reads health data in the audit.
     async fn record(&self, reads: &AuditedReads) -> Result<(), Error> {
-        let AuditedReads { ref tables, all_streams, ref subjects, is_count } = *reads;
+        let AuditedReads { ref tables, all_streams, ref scope, is_count } = *reads;
         let streams: Vec<(&str, DataClass)> =
             tables.iter().map(|table| (table.name.as_str(), table.data_class)).collect();
         let QueryRequest { sql, params, .. } = &self.request;
@@ -149,7 +149,7 @@ impl Query {
             params,
             streams: &streams,
             all_streams,
-            subjects,
+            scope,
             position,
             is_past,
             newest_ns,
@@ -163,7 +163,7 @@ impl Query {
 struct AuditedReads {
     tables: Vec<TableRead>,
     all_streams: bool,
-    subjects: Vec<String>,
+    scope: EventScope,
     is_count: bool,
 }
 

@@ -28,6 +28,7 @@ pub use resources::temporary_space::TemporarySpace;
 pub use snapshot::{AuditedStreams, EventTable, Snapshot, TableRead};
 pub(crate) use snapshot::{NameRange, PositionedTable, StreamDirectory};
 pub(crate) use statement::cache::StatementCache;
+pub(crate) use statement::conditions::EventScope;
 pub use statement::prepared::{PreparedStatement, prepare};
 
 /// The encoding of every text that SQLite gets.

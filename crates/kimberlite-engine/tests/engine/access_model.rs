@@ -229,7 +229,11 @@ impl History {
         let conditions = [
             "1".to_string(),
             format!("subject = '{subject}'"),
-            format!("subject IN ('{subject}', 'p/0') AND '{event_type}' > ''"),
+            format!("subject IN ('{subject}', 'p/0') AND type = '{event_type}'"),
+            format!("type IN ('{event_type}', 't0') AND id > {offset}"),
+            format!("id IN ({offset}, {})", offset + 1),
+            format!("id BETWEEN 2 AND {offset}"),
+            format!("{offset} > id"),
         ];
         let moments = [(AtKind::Now, 0), (AtKind::Position, *position)];
         let ((name, user), condition, (kind, at)) = match self.below(4) {

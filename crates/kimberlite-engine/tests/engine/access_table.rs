@@ -63,6 +63,7 @@ fn subjects_must_be_exact() {
         ("subject IN ('P/7', 'p/7 ', '')", 0),
         ("subject = NULL", 0),
         ("subject = 1.5", 0),
+        ("subject = '7'", 0),
         ("subject = 'p/7' AND timestamp >= '2020-01-01'", 2),
         ("subject = 'p/7' AND timestamp >= (SELECT min(timestamp) FROM _audit)", 2),
         ("subject = 'p/7' AND timestamp_ns >= (SELECT max(timestamp_ns) FROM _audit)", 1),
@@ -107,6 +108,19 @@ fn roles_and_tenants_are_enforced() {
         .call(Request::ReadLog(ReadLogRequest { from_index: 1, ..Default::default() }))
         .unwrap();
     assert_eq!(root(&engine).count(sql), 4);
+}
+
+/// A cached statement is recorded with each run's offsets, and a stream can supply the subjects.
+#[test]
+fn statements_are_confined_by_their_parameters() {
+    let engine = memory();
+    import(&writer(&engine), "visits");
+    for id in [3, 5, 8] {
+        let (sql, params) = ("SELECT data FROM visits WHERE id = ?".into(), vec![Value::Int64(id)]);
+        writer(&engine).ask(QueryRequest { sql, params, ..Default::default() }).unwrap();
+    }
+    let sql = "SELECT a.subject FROM _access a JOIN visits v ON a.subject = v.subject ORDER BY 1";
+    assert_eq!(run(&root(&engine), sql, &[]), ["p/3", "p/5", "p/8"]);
 }
 
 /// A filter that is too long to record makes its range possible.

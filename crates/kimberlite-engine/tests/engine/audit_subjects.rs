@@ -271,7 +271,8 @@ fn statements_name_their_subjects() {
     ] {
         assert_eq!(subjects_of(sql), "-", "{sql}");
     }
-    assert_eq!(clinic.who_saw("a").len(), clinic.who_saw("b").len() + 3);
+    // Four statements name a, one of them with a type that it lacks, and one names b.
+    assert_eq!(clinic.who_saw("a").len(), clinic.who_saw("b").len() + 2);
 }
 
 /// Records of the released commit have the columns too, and its events have no writer. Statements

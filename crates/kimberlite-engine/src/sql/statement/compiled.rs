@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kimberlite_sql::{Condition, Scalar, TimeForm};
-use kimberlite_wire::{Column, DataClass, Error, Value};
+use kimberlite_wire::{Column, Error, Value};
 
 use super::bound_stream::BoundStream;
 use super::compiler::Compiler;
-use super::conditions::{confining_subjects, key_bounds};
+use super::conditions::key_bounds;
 use super::connection::{SqliteConnection, start_sqlite};
 use super::sqlite_statement::SqliteStatement;
 use crate::sql::running::{QueryScope, QueryState};
@@ -40,11 +40,11 @@ pub(super) struct CompiledStatement {
     pub(super) tables: Vec<TableRead>,
     /// Whether it reads `_events`.
     pub(super) reads_all_streams: bool,
-    /// Unless empty, it sees only events about these subjects.
-    pub(super) subjects: Vec<String>,
+    /// Conditions that hold for every row that it sees.
+    pub(super) conditions: Vec<Condition>,
     streams: Vec<Arc<BoundStream>>,
-    /// Its conditions, if it only counts the rows of one table.
-    counted: Option<Vec<Condition>>,
+    /// Whether it only counts the rows of one table.
+    is_count: bool,
     /// Whether its tables count the rows of each group.
     pub(super) is_grouped: bool,
     /// Whether its last run was short.
@@ -72,9 +72,6 @@ impl CompiledStatement {
         let (statement, plan) = compiler.compile(&connection, sql, params)?;
         let streams = compiler.streams;
         let reads_all_streams = compiler.schemas.contains_key(ALL_EVENTS);
-        let is_audited = reads_all_streams
-            || matches!(&streams[..], [only] if only.data_class() == DataClass::Phi);
-        let subjects = is_audited.then(|| confining_subjects(&plan.conditions, params));
         drop(scope);
         Ok(CompiledStatement {
             sql: sql.to_string(),
@@ -83,9 +80,9 @@ impl CompiledStatement {
             columns: plan.columns,
             tables: tables_of(&streams),
             reads_all_streams,
-            subjects: subjects.unwrap_or_default(),
+            conditions: plan.conditions,
             streams,
-            counted: plan.is_count.then_some(plan.conditions),
+            is_count: plan.is_count,
             is_grouped: state.may_group(),
             is_short: false,
             statement,
@@ -120,8 +117,8 @@ impl CompiledStatement {
 
     /// The stream and the conditions, if the statement only counts the events of one stream.
     pub(super) fn count_of(&self, params: &[Value]) -> Option<(Arc<dyn EventTable>, KeyBounds)> {
-        let stream = self.streams.first()?;
-        let bounds = key_bounds(self.counted.as_ref()?, params)?;
+        let stream = self.streams.first().filter(|_| self.is_count)?;
+        let bounds = key_bounds(&self.conditions, params)?;
         Some((Arc::clone(stream) as Arc<dyn EventTable>, bounds))
     }
 

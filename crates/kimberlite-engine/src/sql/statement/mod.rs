@@ -9,7 +9,7 @@ mod bound_stream;
 pub(super) mod cache;
 mod compiled;
 mod compiler;
-mod conditions;
+pub(super) mod conditions;
 #[allow(unsafe_code)]
 mod connection;
 mod errors;

@@ -11,6 +11,7 @@ use kimberlite_wire::{Column, Error, ErrorCode, Value};
 use rusqlite::ffi;
 
 use super::compiled::{CompiledStatement, SHORT_STEPS};
+use super::conditions::EventScope;
 use super::connection::{RUN_STEPS, SqliteFailure};
 use super::errors;
 use super::idle::IdleStatements;
@@ -85,9 +86,9 @@ impl PreparedStatement {
         self.compiled.reads_all_streams
     }
 
-    /// Unless empty, the statement sees only health data about these subjects.
-    pub(crate) fn subjects(&self) -> &[String] {
-        &self.compiled.subjects
+    /// The events that the statement can see, given the parameters that it was prepared with.
+    pub(crate) fn scope(&self, params: &[Value]) -> EventScope {
+        EventScope::new(&self.compiled.conditions, params)
     }
 
     /// Whether the statement only counts offsets, and reads no event.
