@@ -165,14 +165,12 @@ impl Snapshot for TenantSnapshot {
         if !permissions::may_read_audit(self.role) {
             return Ok(None);
         }
-        let mut all: Vec<Arc<Stream>> =
-            self.applied.catalogue().live(self.tenant_id)?.streams_after(0).cloned().collect();
-        all.retain(|s| {
-            s.identity.data_class == DataClass::Phi && s.identity.created_at <= self.position
-        });
-        let streams =
-            all.iter().filter_map(|s| self.table(s).transpose()).collect::<Result<_, _>>()?;
-        Ok(Some(AuditedStreams { tenant_id: self.tenant_id, streams }))
+        let catalogue = self.applied.catalogue();
+        let all = catalogue.live(self.tenant_id)?.streams_after(0).map(|stream| &stream.identity);
+        let stream_ids =
+            all.filter(|s| s.data_class == DataClass::Phi).map(|s| s.stream_id).collect();
+        let directory = Arc::new(self.clone());
+        Ok(Some(AuditedStreams { tenant_id: self.tenant_id, stream_ids, directory }))
     }
 
     fn directory(&self) -> Result<Option<Arc<dyn StreamDirectory>>, Error> {

@@ -28,6 +28,7 @@ pub trait Snapshot: Send + Sync {
 
     /// The streams that `_access` searches, if the caller may read the audit stream. The caller
     /// need not be allowed to read their events.
+    #[doc(hidden)]
     fn audited_streams(&self) -> Result<Option<AuditedStreams>, Error> {
         Ok(None)
     }
@@ -36,7 +37,8 @@ pub trait Snapshot: Send + Sync {
 /// The streams of a tenant whose reads are audited.
 pub struct AuditedStreams {
     pub(crate) tenant_id: u64,
-    pub(crate) streams: Vec<Arc<dyn EventTable>>,
+    pub(crate) stream_ids: Vec<u64>,
+    pub(crate) directory: Arc<dyn StreamDirectory>,
 }
 
 /// The events of one stream in a [`Snapshot`].

@@ -123,6 +123,16 @@ fn statements_are_confined_by_their_parameters() {
     assert_eq!(run(&root(&engine), sql, &[]), ["p/3", "p/5", "p/8"]);
 }
 
+/// A query of `_events` counts for every stream with the subject, unless it names other subjects.
+#[test]
+fn queries_of_all_streams_are_reported() {
+    let engine = memory();
+    (0..70).for_each(|n| _ = import(&writer(&engine), &format!("s{n}")));
+    run(&writer(&engine), "SELECT data FROM _events WHERE subject = ?", &["p/7"]);
+    let sql = "SELECT subject, count(*) FROM _access WHERE subject IN ('p/7', 'p/8') GROUP BY 1";
+    assert_eq!(run(&auditor(&engine), sql, &[]), ["p/7 70"]);
+}
+
 /// A filter that is too long to record makes its range possible.
 #[test]
 fn unrecorded_filters_are_possible() {

@@ -9,11 +9,13 @@ use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{Attribute, Error, ErrorCode};
 
 use super::memory::ChargedMemory;
-use crate::sql::EventTable;
 use crate::sql::running::QueryState;
+use crate::sql::{AuditedStreams, EventTable};
 
 /// The approximate overhead of an entry in a tree, in bytes.
 const ENTRY_BYTES: usize = 128;
+/// Up to this many streams are searched one by one.
+const FEW_STREAMS: usize = 64;
 
 /// Every field is nondecreasing within a stream.
 pub(super) struct EventPlace {
@@ -72,7 +74,7 @@ impl SubjectEvents {
     /// Searches the streams. `check` fails once the query must stop.
     pub(super) fn find(
         mut subjects: Vec<String>,
-        streams: &[Arc<dyn EventTable>],
+        AuditedStreams { stream_ids, directory, .. }: &AuditedStreams,
         state: &Arc<QueryState>,
         check: &dyn Fn() -> Result<(), Error>,
     ) -> Result<SubjectEvents, Error> {
@@ -83,7 +85,13 @@ impl SubjectEvents {
         let filter = AttributeFilter::new(&[""; 0], &subjects);
         let mut found =
             SubjectEvents { subjects, streams: Vec::new(), memory: ChargedMemory::new(state) };
-        for table in streams.iter().take_while(|_| !filter.allows_all()) {
+        let candidates = match stream_ids.len() {
+            _ if filter.allows_all() => return Ok(found),
+            0..=FEW_STREAMS => None,
+            _ => directory.candidates(stream_ids, &filter, &|| check().is_ok()),
+        };
+        for stream_id in candidates.as_ref().unwrap_or(stream_ids) {
+            let Some(table) = directory.open(*stream_id)? else { continue };
             let (mut events, mut rest) = (StreamEvents::default(), 0..table.count());
             while !rest.is_empty() {
                 check()?;
@@ -91,7 +99,7 @@ impl SubjectEvents {
                 let step = table.candidates(&filter, rest, false)?.ok_or_else(no_index)?;
                 for block in &step.blocks {
                     check()?;
-                    found.add_block(&**table, block, &mut events)?;
+                    found.add_block(&*table, block, &mut events)?;
                 }
                 rest = step.rest;
             }

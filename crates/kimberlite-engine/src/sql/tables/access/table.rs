@@ -138,8 +138,7 @@ impl TableCursor for AccessCursor {
                 none.insert((trail, state.snapshot()?.audited_streams()?.ok_or_else(denied)?))
             }
         };
-        let events =
-            SubjectEvents::find(subjects(plan, operands)?, &audited.streams, state, &check)?;
+        let events = SubjectEvents::find(subjects(plan, operands)?, audited, state, &check)?;
         if events.streams.is_empty() {
             return Ok(());
         }
