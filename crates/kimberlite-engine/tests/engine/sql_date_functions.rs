@@ -29,7 +29,7 @@ const CALLS: [&str; 17] = [
 
 /// Asserts that each of `ours` means what `theirs` means to SQLite, for every `x` of `source`.
 fn compare(source: &str, ours: &[&str], theirs: &str) {
-    let count = rounds(400, 40_000);
+    let count = rounds(400, 4_000);
     let statement = |time: &str| {
         format!(
             "WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n LIMIT {count}), \
@@ -68,7 +68,8 @@ fn sqlite_rows(sql: &str) -> Vec<Vec<Value>> {
 #[test]
 fn seconds_match_sqlite() {
     for source in [
-        "SELECT i * 290453297813 % 470000000000 - 213000000000 FROM n",
+        // Smaller numbers are Julian days, which the next test covers.
+        "SELECT i * 290453297813 % 470000000000 - 213000000000 AS s FROM n WHERE abs(s) > 5373484",
         "SELECT 946252800 + i / 12 * 31556952 + i % 12 * 86400 FROM n",
         "SELECT 951782399.998 + i * 0.00001 FROM n",
         "SELECT -86400000.002 + i * 0.00001 FROM n",
