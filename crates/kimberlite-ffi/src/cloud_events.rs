@@ -35,7 +35,7 @@ pub unsafe extern "C" fn kmb_from_cloud_events(
 /// Writes events as CloudEvents in JSON. It needs no client.
 ///
 /// data, data_len, lens, count, attributes: as for kmb_append_events. first_offset: the offset of
-/// the first event; an event without an id gets its offset. source: source_len bytes of UTF-8, a URI
+/// the first event, from which missing ids are derived. source: source_len bytes of UTF-8, a URI
 /// such as /clinic/visits, for events whose metadata has no source. page_out: receives a page with
 /// one line of JSON as the data of each event; the caller frees it with kmb_page_free.
 #[unsafe(no_mangle)]

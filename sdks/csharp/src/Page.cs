@@ -148,8 +148,8 @@ namespace Kimberlite.Client
         public NewEvent ToNewEvent() =>
             new NewEvent(part.Span(index).ToArray(), Type, Subject, EventId, TimeNs, Metadata);
 
-        /// <summary>Writes the event as a CloudEvent 1.0. Without an id it gets its offset as one,
-        /// and without a type <c>kimberlite.event</c>.</summary>
+        /// <summary>Writes the event as a CloudEvent 1.0. A missing id is derived from its offset,
+        /// and the default type is <c>kimberlite.event</c>.</summary>
         /// <param name="source">A URI for the stream, such as <c>/clinic/visits</c>; a
         /// <c>source</c> in the event's metadata takes precedence.</param>
         /// <returns>One line of JSON.</returns>

@@ -37,7 +37,7 @@ export function fromCloudEvents(json: Data): ParsedEvent[] {
  * Formats an event that was read as a CloudEvent, in one line of JSON.
  *
  * `source` is a URI such as `/clinic/visits`; it is used unless the event's metadata has a
- * `source`. An event without an `eventId` gets its offset as `id`, and one without a `type` gets
+ * `source`. An event without an `eventId` gets an `id` based on its offset. The default `type` is
  * `kimberlite.event`.
  */
 export function toCloudEvent(event: StreamEvent, source: string): string {

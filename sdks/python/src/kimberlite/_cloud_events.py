@@ -29,7 +29,7 @@ def to_cloud_event(event: Event, source: str) -> str:
     """Writes an event that was read as a CloudEvent, in one line of JSON.
 
     ``source`` is a URI such as ``/clinic/visits``; one in the event's metadata takes precedence. An
-    event without an id gets its offset, and one without a type ``kimberlite.event``.
+    event without an id gets one based on its offset. The default type is ``kimberlite.event``.
     """
     if not isinstance(event, Event):
         raise TypeError(f"event must be an Event that was read, not {type(event).__name__}")

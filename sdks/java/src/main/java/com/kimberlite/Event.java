@@ -258,7 +258,7 @@ public final class Event {
     }
 
     /**
-     * The event as a CloudEvent 1.0. Without an id it gets its offset as one, and without a type
+     * The event as a CloudEvent 1.0. A missing id is derived from its offset; the default type is
      * {@code kimberlite.event}.
      *
      * @param source a URI for the stream, such as {@code /clinic/visits}; a {@code source} in the
