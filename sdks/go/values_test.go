@@ -173,3 +173,15 @@ func TestEventsInJSON(t *testing.T) {
 		t.Errorf("%s returned %v: %v", text, back, err)
 	}
 }
+
+// Named arguments bind in any order, and cannot be mixed with positional ones.
+func TestNamedArguments(t *testing.T) {
+	client := kimberlitetest.Open(t)
+	const statement = "SELECT :a || @b || $a"
+	a, b := kimberlite.Named("a", "é"), sql.Named("b", sql.NullInt64{Int64: 7, Valid: true})
+	expect(t, client, "é7é", statement, b, a)
+	refused[string](t, client, `"@b" has no value`, statement, a)
+	refused[string](t, client, "twice", statement, a, b, a)
+	refused[string](t, client, "or none", statement, a, 7)
+	refused[string](t, client, "args[1] is a []int", statement, a, sql.Named("b", []int{7}))
+}

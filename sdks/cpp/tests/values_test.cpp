@@ -47,6 +47,18 @@ class ValuesTest : public testing::Test {
   kimberlite::StreamId stream = client.create_stream("events", kimberlite::DataClass::PHI);
 };
 
+// Named parameters bind in any order and own their names.
+TEST_F(ValuesTest, NamedParameters) {
+  using kimberlite::Param;
+  const std::string sql = "SELECT :a || @b || $a";
+  const Param a = Param::named(std::string("a"), std::string("x"));
+  EXPECT_EQ(one<std::string>(sql, {Param::named("b", 7), a}), "x7x");
+  EXPECT_THAT(refusal([&] { one<std::string>(sql, {a}); }), HasSubstr("\"@b\" has no value"));
+  EXPECT_THAT(refusal([&] { one<std::string>(sql, {a, 7}); }), HasSubstr("or none"));
+  const Param large = Param::named("b", UINT64_MAX);
+  EXPECT_THAT(refusal([&] { one<std::string>(sql, {a, large}); }), HasSubstr("parameter b is"));
+}
+
 // The time columns of an event return its time, and conditions with times find it.
 TEST_F(ValuesTest, TimesMeanTheSameMoment) {
   const Timestamp time = client.append(stream, {"a"}).timestamp;

@@ -33,6 +33,25 @@ namespace Kimberlite.Client.Tests
             Check.Equal(-1L, (await client.QueryAsync<long>("SELECT ?", new object[] { -1L }))[0]);
         }
 
+        /// <summary>Parameters bind by name, and errors name them.</summary>
+        [Test]
+        public async Task ParametersBindByName()
+        {
+            await using KimberliteClient client = await KimberliteClient.ConnectAsync("memory:");
+            const string Sql = "SELECT :c || @b || typeof($a) || :c";
+            var named = new NamedParameters { ["a"] = null, ["@b"] = 7m, ["c"] = "é" };
+            Check.Equal("é7nullé", (await client.QueryAsync<string>(Sql, named))[0]);
+            Check.Equal("é7nullé", (await client.QueryAsync<string>(Sql, named.ToArray()))[0]);
+            Check.Equal(1L, (await client.QueryAsync<long>("SELECT 1", null, default))[0]);
+            named = new NamedParameters(new Dictionary<string, object?> { ["c"] = 1 });
+            Task Query() => client.QueryAsync(Sql, named);
+            var error = await Check.ThrowsAsync<InvalidArgumentException>(Query);
+            Check.Equal("the parameter \"@b\" has no value", error.Detail);
+            named["c"] = new object();
+            error = await Check.ThrowsAsync<InvalidArgumentException>(Query);
+            Check.True(error.Detail.Contains("parameters[c]"), error.Detail);
+        }
+
         /// <summary>If a getter does not match the value, the error names the column and both
         /// types.</summary>
         [Test]

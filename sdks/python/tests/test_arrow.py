@@ -18,6 +18,8 @@ from kimberlite import (
     ClosedError,
     DataClass,
     InvalidArgumentError,
+    NewEvent,
+    QueryExecutionError,
     StreamId,
     _arrow,
 )
@@ -149,6 +151,73 @@ def test_a_stream_as_columns(client: Client, stream: StreamId) -> None:
     assert events.to_arrow().num_rows == table.num_rows + 1
 
 
+def test_attributes_as_columns(client: Client, stream: StreamId) -> None:
+    """Attribute columns are optional, and have the same types in pages that lack them."""
+    full = NewEvent(b"", type="t", subject="é", event_id="1", time_ns=-5, metadata='{"a":1}')
+    client.append(stream, [b"", b"", NewEvent(b"", subject="s", time_ns=0), full])
+    table = client.event_table(stream, attributes=True, page_events=2).to_arrow()
+    table.validate(full=True)
+    assert table.select([0, 1, 2]) == client.event_table(stream).to_arrow()
+    assert table.select([3, 4, 5, 7]).to_pydict() == {
+        "type": [None, None, None, "t"],
+        "subject": [None, None, "s", "é"],
+        "event_id": [None, None, None, "1"],
+        "metadata": [None, None, None, '{"a":1}'],
+    }
+    assert table["time"].type == pa.timestamp("ns", "UTC")
+    assert table["time"].cast(pa.int64()).to_pylist() == [None, None, 0, -5]
+    assert client.event_table(stream, types="t", attributes=True).to_arrow() == table.slice(3)
+    assert client.event_table(stream, 4, attributes=True).to_arrow() == table.slice(4)
+
+
+@pytest.mark.parametrize("rows", [0, 2, 100_000])
+def test_cast_decides_the_type(client: Client, rows: int) -> None:
+    """A CAST fixes a column's type, whether its values come late, are all NULL or are absent."""
+    sql = """
+        WITH RECURSIVE n(i, late) AS (
+            SELECT 1, NULL UNION ALL SELECT i + 1, iif(i = 99999, 1.5, NULL) FROM n LIMIT ?)
+        SELECT * FROM (
+            SELECT CAST(late AS INTEGER) a, CAST(late AS REAL) b, CAST(late AS TEXT) c,
+                CAST(late AS BLOB) d, CAST(coalesce(late, i) AS NUMERIC) e FROM n)"""
+    table = client.query_cursor(sql, [rows]).to_arrow()
+    assert table.schema.types == [pa.int64(), pa.float64(), pa.string(), pa.binary(), pa.float64()]
+    assert table.num_rows == rows
+    assert client.query(sql, [rows]).to_arrow() == table
+
+
+def test_a_schema_consumes_no_rows(client: Client, stream: StreamId) -> None:
+    """Rows and errors that were read ahead for the schema are still delivered."""
+    count = len(filled(client, stream))
+    cursor = client.query_cursor("SELECT id, iif(id > 25000, 'x', NULL) AS late FROM events")
+    for _ in range(2):
+        assert pa.schema(cursor).types == [pa.int64(), pa.string()]
+    assert [row["id"] for row in cursor] == list(range(count))
+    cursor = client.query_cursor("SELECT id, json(iif(id > 25000, '{', NULL)) FROM events")
+    with pytest.raises(QueryExecutionError):
+        pa.schema(cursor)
+    with pytest.raises(QueryExecutionError):
+        list(cursor)
+
+
+def test_duckdb(client: Client, stream: StreamId) -> None:
+    """DuckDB reads every source. A second scan of a cursor fails instead of missing rows."""
+    duckdb = pytest.importorskip("duckdb")
+    count = len(filled(client, stream))
+    sql = 'SELECT id + 0 AS "offset", data FROM events'
+    total = 'SELECT count(*), sum("offset") FROM source'
+    page = client.read(stream, max_events=count)
+    with duckdb.connect() as database:
+        for source in page, client.event_table(stream), client.query(sql), client.query_cursor(sql):
+            database.register("source", source)
+            assert database.sql(total).fetchall() == [(count, sum(range(count)))]
+        with pytest.raises(Exception, match=r"closed|only once"):
+            database.sql(total).fetchall()
+        database.register("source", client.query_cursor(sql))
+        twice = 'SELECT max("offset") FROM source UNION ALL SELECT count(DISTINCT data) FROM source'
+        with pytest.raises(Exception, match=r"closed|only once"):
+            database.sql(twice).fetchall()
+
+
 def test_pandas_and_polars(client: Client, stream: StreamId) -> None:
     """Results, cursors, pages and streams can be converted to data frames with the same values."""
     pytest.importorskip("pandas")
@@ -200,6 +269,8 @@ def test_columns_on_asyncio() -> None:
             assert reading.result()["offset"].to_pylist() == list(range(10, 1000))
             reader = pa.RecordBatchReader._import_from_c_capsule(table.__arrow_c_stream__())
             assert reader.read_all() == reading.result()
+            wide = await client.event_table(stream, attributes=True).to_arrow()
+            assert wide["subject"].null_count == 1000
             cursor = await client.query_cursor("SELECT id FROM events ORDER BY id")
             assert (await cursor.to_arrow())["id"].to_pylist() == list(range(1000))
             for package in ("pandas", "polars"):

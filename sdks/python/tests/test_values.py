@@ -16,7 +16,7 @@ import pandas as pd
 import pytest
 from fastapi.encoders import jsonable_encoder
 
-from kimberlite import Client, InvalidArgumentError, StreamId
+from kimberlite import Client, InvalidArgumentError, Params, StreamId
 
 UTC = datetime.timezone.utc
 
@@ -43,6 +43,24 @@ def test_common_parameters(client: Client, param: Any, expected: Any, kind: str)
     """Common Python values become SQL values of the type that data is compared with."""
     (row,) = client.query("SELECT ?1 AS value, typeof(?1) AS kind", [param])
     assert (row["value"], row["kind"]) == (expected, kind)
+
+
+def test_named_parameters(client: Client) -> None:
+    """A mapping binds by name in every kind of query, and errors name the key."""
+    sql = "SELECT :ward, @none, $größe, :ward || '!'"
+    params: Params = {"größe": b"\0", "none": None, "ward": Ward.NORTH}
+    now = client.query(sql, params)
+    past = client.query_at(sql, params, position=now.position)
+    for rows in now, past, client.query_cursor(sql, params):
+        assert [row.as_tuple() for row in rows] == [("north", None, b"\0", "north!")]
+    assert client.query("SELECT 1", {})[0][0] == 1
+    with pytest.raises(InvalidArgumentError, match='"@none" has no value'):
+        client.query(sql, {"ward": 1})
+    with pytest.raises(InvalidArgumentError, match=r"params\['ward'\]"):
+        client.query(sql, {"ward": 2**63})
+    numbered: Any = {1: 1}
+    with pytest.raises(TypeError, match="a key of params"):
+        client.query(sql, numbered)
 
 
 def test_numbers_of_numpy(client: Client) -> None:

@@ -138,3 +138,17 @@ withStream('accessing a repeated column name is an error', async (client) => {
     assert.throws(() => other['id'], / AS/);
   }
 });
+
+withStream('an object binds parameters by name', async (client) => {
+  const sql = 'SELECT :a || hex(@b) || $a || :n AS joined';
+  const params = { n: 7, b: new Uint8Array([255]), a: 'é' };
+  assert.equal((await client.query(sql, params))[0]?.['joined'], 'éFFé7');
+  const joined = [];
+  for await (const row of await client.queryCursor(sql, params)) {
+    joined.push(row['joined']);
+  }
+  assert.deepEqual(joined, ['éFFé7']);
+  await assert.rejects(client.query(sql, { a: null }), /"@b" has no value/);
+  await assert.rejects(client.query(sql, { a: ['b'] } as never), /params\.a is a list/);
+  await assert.rejects(client.query(sql, new Map() as never), /plain object/);
+});

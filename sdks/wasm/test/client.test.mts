@@ -223,3 +223,15 @@ withClient('an event too large for memory does not affect other calls', async (c
   await assert.rejects(client.append(stream, [huge]), LimitExceededError);
   assert.equal(await client.append(stream, ['small']), 0);
 });
+
+withClient('an object binds parameters by name', async (client) => {
+  const sql = 'SELECT :a || hex(@b) || $a || :n AS joined';
+  const params = { n: 7, b: new Uint8Array([255]), a: 'é' };
+  assert.equal((await client.query(sql, params))[0]?.['joined'], 'éFFé7');
+  const joined = [];
+  for await (const row of await client.queryCursor(sql, params)) {
+    joined.push(row['joined']);
+  }
+  assert.deepEqual(joined, ['éFFé7']);
+  await assert.rejects(client.query(sql, { a: null }), /"@b" has no value/);
+});

@@ -113,6 +113,53 @@ fn arrow_files() {
     let mixed = "SELECT CASE id WHEN 0 THEN 1 ELSE 'x' END AS m FROM s";
     let mixed = home.run(&["query", mixed, "--format", "arrow"]);
     assert!(mixed.code == 2 && mixed.err.contains("CAST(m AS TEXT)"), "{mixed:?}");
+    let large = home.run(&["query", "SELECT 0.5 UNION ALL SELECT 9007199254740993", "-f", "arrow"]);
+    assert!(large.code == 2 && large.err.contains("would round"), "{large:?}");
+}
+
+/// Each statement of a script takes the named parameters that it uses.
+#[test]
+fn named_parameters() {
+    let home = Home::new();
+    home.ok(&["append", "s", "--create", "non-phi", "x"]);
+    let script = "SELECT :n + 1 AS a, @text AS b; SELECT 0 AS c; SELECT typeof($n) AS d";
+    let rows = home.ok(&["query", script, "--bind", "text=x=y", "--bind", ":n=-7", "-f", "csv"]);
+    assert_eq!(rows.lines().collect::<Vec<_>>(), ["a,b", "-6,x=y", "c", "0", "d", "integer"]);
+    for (options, message) in [
+        ("--bind a=1", "\":b\" has no value"),
+        ("--bind a=1 --bind b=2 --bind c=3", "named \"c\""),
+        ("--bind a=1 --bind b=2 --bind a=3", "twice"),
+        ("--bind a", "expected NAME=VALUE"),
+        ("--bind a=1 --param 2", "cannot be used with"),
+        ("--param a=1 --param b=2", "--bind NAME=VALUE"),
+    ] {
+        let ran =
+            home.run(&[vec!["query", "SELECT :a, :b"], options.split(' ').collect()].concat());
+        assert!(ran.code == 2 && ran.err.contains(message), "{ran:?}");
+    }
+}
+
+/// A CAST decides an Arrow column's type, even if its values come late or there are no rows.
+#[test]
+fn cast_types_arrow_columns() {
+    let home = Home::new();
+    home.ok(&["append", "s", "--create", "non-phi", "x"]);
+    for rows in [0, 100_000] {
+        let sql = format!(
+            "WITH RECURSIVE n(i, late) AS (SELECT 1, NULL UNION ALL \
+             SELECT i + 1, iif(i = 99999, 1.5, NULL) FROM n LIMIT {rows}) \
+             SELECT CAST(late AS INTEGER), CAST(late AS REAL), CAST(late AS TEXT), \
+             CAST(late AS BLOB), CAST(coalesce(late, i) AS NUMERIC) FROM n"
+        );
+        let name = format!("{rows}.arrow");
+        home.ok(&["query", &sql, "-o", &name]);
+        let file = std::fs::File::open(home.path(&name)).expect("the file");
+        let reader = arrow_ipc::reader::FileReader::try_new(file, None).expect("an Arrow file");
+        let types: Vec<String> =
+            reader.schema().fields().iter().map(|field| field.data_type().to_string()).collect();
+        assert_eq!(types, ["Int64", "Float64", "Utf8", "Binary", "Float64"]);
+        assert_eq!(reader.map(|batch| batch.expect("a batch").num_rows()).sum::<usize>(), rows);
+    }
 }
 
 /// An output file appears only when complete: after a failure, even halfway, nothing is left, and

@@ -7,6 +7,26 @@ static KmbQueryResult *query(KmbClient *client, const char *sql) {
   return result;
 }
 
+/* A name applies to the value after it, and every value needs one. */
+static void check_named_parameters(KmbClient *client) {
+  const KmbQueryParam a = {KMB_PARAM_NAME, {.bytes = {(const uint8_t *)"a", 1}}};
+  const KmbQueryParam b = {KMB_PARAM_NAME, {.bytes = {(const uint8_t *)"b", 1}}};
+  const KmbQueryParam null = {KMB_PARAM_NAME, {.bytes = {NULL, 1}}};
+  const KmbQueryParam two = {KMB_PARAM_INT64, {.i64 = 2}}, nine = {KMB_PARAM_INT64, {.i64 = 9}};
+  const KmbQueryParam params[] = {b, two, a, nine}, unpaired[] = {a, b, nine, two, null, two};
+  const char *sql = "SELECT :a - @b";
+  KmbQueryResult *r = NULL;
+  int64_t difference = 0;
+  CHECK(kmb_client_query(client, sql, params, 4, &r) == KMB_OK);
+  CHECK(kmb_query_result_get_i64(r, 0, 0, &difference) == KMB_OK && difference == 7);
+  kmb_query_result_free(r);
+  LAST(KMB_ERR_INVALID_ARGUMENT, ":a", kmb_client_query(client, sql, params, 2, &r));
+  LAST(KMB_ERR_INVALID_ARGUMENT, "params[2]", kmb_client_query(client, sql, params, 3, &r));
+  LAST(KMB_ERR_INVALID_ARGUMENT, "or none", kmb_client_query(client, sql, params + 1, 3, &r));
+  LAST(KMB_ERR_INVALID_ARGUMENT, "params[0]", kmb_client_query(client, sql, unpaired, 4, &r));
+  LAST(KMB_ERR_NULL_POINTER, "params[0]", kmb_client_query(client, sql, unpaired + 4, 2, &r));
+}
+
 static void check_parameters(KmbClient *client) {
   KmbQueryParam params[7];
   memset(params, 0xee, sizeof params);
@@ -93,6 +113,7 @@ void test_query(const Backend *backend) {
   uint64_t stream_id = stream_for(client, "query_test");
   append_some(client, stream_id, 3);
   check_parameters(client);
+  check_named_parameters(client);
 
   KmbQueryResult *r = query(client, "SELECT id, data FROM query_test WHERE id >= 1 ORDER BY id");
   CHECK(r->row_count == 2 && r->column_count == 2);

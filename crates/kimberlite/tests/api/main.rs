@@ -6,4 +6,5 @@ mod bad_input;
 mod examples;
 mod friendly;
 mod layers;
+mod named_params;
 mod released;

@@ -58,6 +58,25 @@ class ValuesTest {
         throw new AssertionError("it became " + value);
     }
 
+    private record Joined(String joined) {}
+
+    /** A map binds by name in every kind of query, and errors name the key. */
+    @Test
+    void namedParameters() {
+        String sql = "SELECT :a || @b || $a AS joined";
+        Map<String, ?> params = Map.of("b", Optional.of(7), "a", "é");
+        At at = At.position(client.query(sql, params).position());
+        Joined expected = new Joined("é7é");
+        assertEquals(expected, client.query(sql, params, Joined.class).get(0));
+        assertEquals(expected, client.queryAt(at, sql, params, Joined.class).get(0));
+        assertEquals("é7é", client.async().queryAt(at, sql, params).join().get(0).getString(0));
+        try (RowCursor<Joined> cursor = client.queryCursor(sql, params, Joined.class)) {
+            assertEquals(expected, cursor.iterator().next());
+        }
+        refused("\"@b\" has no value", () -> client.query(sql, Map.of("a", 1)));
+        refused("params[a] is a", () -> client.query(sql, Map.of("a", List.of())));
+    }
+
     private record Visit(Instant timestamp, Instant timestampNs) {}
 
     /** The time columns of an event return its time, and conditions with times find it. */
