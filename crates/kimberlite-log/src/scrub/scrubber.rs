@@ -14,6 +14,7 @@ use super::walk::{self, Gap, SegmentWalk};
 use crate::damage::REPAIR_ADVICE;
 use crate::disk::Preallocation;
 use crate::disk::atomic_write::{unthrottled, write_atomically};
+use crate::errors::storage;
 use crate::format::file_names;
 use crate::format::footer::FooterId;
 use crate::index::segment_index::{CommittedExtent, SegmentIndex, lock};
@@ -252,6 +253,11 @@ impl Scrubber {
         let before = self.index.damage_record(segment);
         let gaps = match walk::open(&self.index, segment)? {
             Some(file) => {
+                if !before.ranges.is_empty() {
+                    // An interrupted repair may have left bytes that are only in the cache.
+                    let synced = file.sync_data();
+                    synced.map_err(|e| storage(format_args!("sync segment {segment}"), &e))?;
+                }
                 let gaps = SegmentWalk::new(extent, &before, file.clone())?.gaps()?;
                 if gaps.is_empty() && extent.summary.is_some() {
                     // Readers may still have the descriptor of a file that was replaced.

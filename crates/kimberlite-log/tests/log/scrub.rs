@@ -182,6 +182,19 @@ fn a_missing_segment_is_rebuilt_despite_power_failures() {
     }
 }
 
+/// A repair can be interrupted between its write and its sync. The damage is forgotten only once
+/// the repaired bytes are durable.
+#[test]
+fn an_interrupted_repair_is_made_durable() {
+    let (member, name) = (Member::new(), segment_file(1));
+    let intact = member.disk.content(&name).unwrap();
+    member.damage(1, |bytes| bytes[member.position(3)] ^= 1);
+    assert_eq!(member.scrubber.check(1).unwrap().len(), 1);
+    member.disk.open(&name).unwrap().write_at(0, &intact).unwrap();
+    assert!(member.scrubber.check(1).unwrap().is_empty());
+    assert!(member.disk.power_cycle(UnsyncedWrites::Lose).content(&name) == Some(intact));
+}
+
 /// Another member may lack exactly the entries that are intact here.
 #[test]
 fn intact_entries_next_to_damage_are_served_and_not_fetched() {
