@@ -1,8 +1,20 @@
 //! The common conversions of SQLite's `strftime`, without allocating.
 
+use std::cell::Cell;
+
 use chrono::{DateTime, Datelike, NaiveDateTime, Timelike, Weekday};
 
 const MAX_BYTES: usize = 64;
+
+/// Formats a date as `2026-01-31`. Consecutive events usually share one, so the last is reused.
+pub(super) fn format_date(unix_ms: i64) -> Option<[u8; 10]> {
+    thread_local!(static LAST: Cell<(i64, [u8; 10])> = const { Cell::new((0, *b"1970-01-01")) });
+    let day = unix_ms.div_euclid(86_400_000);
+    if LAST.get().0 != day {
+        LAST.set((day, FormattedTime::new(b"%Y-%m-%d", unix_ms)?.as_bytes().try_into().ok()?));
+    }
+    Some(LAST.get().1)
+}
 
 /// A formatted time.
 pub(super) struct FormattedTime {

@@ -7,7 +7,7 @@ use rusqlite::ffi;
 
 use super::builtins::{BuiltinArgument, call_builtin};
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
-use super::time_format::FormattedTime;
+use super::time_format::{FormattedTime, format_date};
 
 /// Numbers from here on are not Julian days.
 const AFTER_JULIAN_DAYS: f64 = 5_373_484.5;
@@ -43,7 +43,10 @@ fn date_function(call: &FunctionCall<'_>, name: &str) -> FunctionResult {
     let format: Option<&[u8]> = match name {
         "julianday" => return call.return_real(julian_ms as f64 / MS_PER_DAY),
         "unixepoch" => return FunctionResult::Integer(unix_ms.div_euclid(1_000)),
-        "date" => Some(b"%Y-%m-%d"),
+        "date" => match format_date(unix_ms) {
+            Some(text) => return call.return_text(&text),
+            None => None,
+        },
         "time" => Some(b"%H:%M:%S"),
         "datetime" => Some(b"%Y-%m-%d %H:%M:%S"),
         _ => call.text(0),
