@@ -8,7 +8,7 @@ pub(crate) type Result<T> = std::result::Result<T, Error>;
 const MAX_MESSAGE_CHARS: usize = 220;
 
 /// Words from other SQL dialects, and what to write instead.
-const DIALECT_HINTS: [(&str, &str); 12] = [
+const DIALECT_HINTS: [(&str, &str); 14] = [
     (":", "CAST(x AS INTEGER) or date(x)"),
     ("date timestamp", "a time as a plain string, such as '2026-01-31'"),
     ("interval dateadd date_add date_sub", "datetime(x, '-7 days')"),
@@ -18,6 +18,8 @@ const DIALECT_HINTS: [(&str, &str); 12] = [
     ("to_char date_format", "strftime('%Y-%m', x)"),
     ("now getdate", "datetime('now')"),
     ("ilike", "LIKE, which ignores the case of A to Z"),
+    ("anti semi", "NOT EXISTS or EXISTS"),
+    ("qualify asof", "a subquery with row_number()"),
     ("top fetch", "LIMIT"),
     ("within", "percentile_cont(x, 0.5)"),
     ("greatest least", "max(a, b) or min(a, b)"),

@@ -345,6 +345,14 @@ fn attributes_are_reachable_through_star() {
             "SELECT id FROM (SELECT id, time AS t FROM visits) WHERE t = '2026-01-31 10:30:00.25'",
             "1",
         ),
+        ("SELECT NULL AS type, id FROM visits WHERE type = 'closed'", "- 2; - 4"),
+        ("SELECT id AS type, type AS kind FROM visits WHERE type = 'closed'", "2 closed; 4 closed"),
+        ("SELECT id FROM visits NATURAL JOIN (SELECT subject FROM labs)", "3"),
+        (
+            "SELECT * FROM (SELECT 'z' AS subject) \
+             WHERE subject IN (SELECT coalesce(subject, data ->> 'subject') FROM visits)",
+            "",
+        ),
         ("SELECT 'visit' AS type, id FROM visits WHERE type = 'closed'", "visit 2; visit 4"),
         ("SELECT id FROM visits JOIN (SELECT max(time) AS time FROM visits) USING (time)", "1"),
         ("SELECT id FROM visits WHERE subject IN (SELECT 'P/7' COLLATE NOCASE)", "1; 2"),

@@ -169,11 +169,39 @@ fn other_dialects_get_advice() {
         ("date_trunc('month', timestamp)", "start of month"),
         ("now()", "datetime('now')"),
         ("(text ILIKE 'a')", "write LIKE"),
+        ("TIMESTAMP '2026-01-31'", "plain string"),
+        ("(SELECT 1 FROM a ANTI JOIN b USING (id))", "NOT EXISTS"),
+        ("strftime(timestamp, '%Y')", "first argument"),
+        ("timestamp - '2026-01-31'", "julianday"),
+        ("timestamp > 2026-01-31", "'2026-01-01'"),
         ("TOP 5 id", "LIMIT"),
     ] {
         let error = query(&databases().0, &format!("SELECT {results} FROM a"), &[]).unwrap_err();
         assert_eq!(error.code, ErrorCode::QuerySyntax, "{error}");
         assert!(error.detail.contains(advice), "{results}: {error}");
+    }
+}
+
+/// A date string in an event counts as its year only when it is combined with a year.
+#[test]
+fn event_values_are_not_misread_as_numbers() {
+    let run = |result: &str| {
+        let sql = format!("SELECT {result} FROM (SELECT '[\"1990-05-01\"]' ->> 0 AS born)");
+        query(&databases().0, &sql, &[]).map(|rows| rows[0][0].clone())
+    };
+    for result in ["CURRENT_DATE - born", "max(born) - min(born)", "born + 7", "born < 1995"] {
+        assert!(run(result).unwrap_err().detail.contains("used as a number"), "{result}");
+    }
+    for (result, expected) in [
+        ("2026 - born", 36),
+        ("strftime('%Y', '2026-01-01') - born", 36),
+        ("born + 0", 1990),
+        ("unixepoch(1769853600999)", 1_769_853_600),
+        ("unixepoch(1769853600999999, '+1 second')", 1_769_853_601),
+        ("CAST('true' AS BOOLEAN) + CAST('false' AS BOOLEAN)", 1),
+        ("('[null]' -> 0 > 5) IS NULL", 1),
+    ] {
+        assert_eq!(run(result), Ok(Value::Int64(expected)), "{result}");
     }
 }
 

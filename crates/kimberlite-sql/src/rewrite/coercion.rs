@@ -3,6 +3,7 @@
 //! A typed operand, such as a time or an attribute, converts the other one, which keeps the
 //! comparison usable for indexes. Otherwise, [`Scalar::compare`] decides for each row.
 
+use super::arithmetic::unless_date;
 use super::operand::{Kind, Operand};
 use crate::errors::Result;
 use crate::interface::Comparison;
@@ -115,6 +116,14 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
                 "the result of ->",
                 advice,
             ));
+        }
+        (Kind::Json, Kind::Number(_)) => {
+            Pair { left: format!("({} ->> '$')", typed.sql), ..by_value(other.sql.clone()) }
+        }
+        (Kind::Any | Kind::Formatted(_), Kind::Number(TimeForm::DateDigits))
+            if !comparison.is_equality() =>
+        {
+            Pair { left: unless_date(typed, "0"), ..by_value(other.sql.clone()) }
         }
         (a, b) if a.is_numeric() && b.is_numeric() => unchanged(),
         _ if typed.declared_type == "TEXT" && other.declared_type == "TEXT" => unchanged(),

@@ -5,12 +5,12 @@ use std::fmt;
 use sqlite3_parser::ast::fmt::ToTokens;
 use sqlite3_parser::ast::{Expr, Literal, Operator, Select, SortedColumn, Type, UnaryOperator};
 
+use super::arithmetic::sum;
 use super::operand::{Kind, NUMBER, Operand, balanced, comma_separated};
 use super::state::{Column, Rewriter, Usage};
 use crate::errors::{Result, is_one_of, syntax_error};
 use crate::interface::Comparison;
 use crate::scalar::Scalar;
-use crate::time::TimeForm;
 
 /// Types of other dialects, and what to write instead. SQLite would cast to a number.
 const FOREIGN_TYPES: [(&str, &str); 6] = [
@@ -155,6 +155,8 @@ impl<'a> Rewriter<'a> {
             Expr::InList { lhs, not, rhs } => (self.in_list(lhs, rhs.unwrap_or_default())?, *not),
             Expr::InSelect { lhs, not, rhs } => {
                 let (left, query) = (self.expr(lhs)?, self.select(rhs, Usage::Value)?);
+                // In `subject IN (SELECT … subject …)`, the two names cannot mean the same column.
+                self.learned.outer_names.retain(|name| !left.label.to_lowercase().ends_with(name));
                 (self.in_query(&left, query)?, *not)
             }
             Expr::InTable { lhs, not, rhs, args } => {
@@ -223,7 +225,8 @@ impl<'a> Rewriter<'a> {
             Operator::ArrowRight => Kind::Json,
             Operator::ArrowRightShift | Operator::Concat => Kind::Any,
             Operator::Add | Operator::Subtract => {
-                sum_kind(&left, operator == Operator::Add, &right)?
+                self.charge(if left.kind == NUMBER { 0 } else { left.sql.len() })?;
+                return sum(&left, operator == Operator::Add, &right);
             }
             _ => NUMBER,
         };
@@ -231,7 +234,7 @@ impl<'a> Rewriter<'a> {
     }
 
     fn cast(&mut self, expr: &'a Expr<'a>, target: Option<&'a Type<'a>>) -> Result<Operand> {
-        let inner = self.expr(expr)?;
+        let mut inner = self.expr(expr)?;
         let mut name = String::new();
         for word in target.iter().flat_map(|target| target.name.split(' ')) {
             let word = self.statement.name(word);
@@ -243,6 +246,10 @@ impl<'a> Rewriter<'a> {
             name += &format!("{} ", word.text.to_ascii_uppercase());
         }
         let has = |parts: &str| parts.split(' ').any(|part| name.contains(part));
+        if has("BOOL") && !inner.kind.is_numeric() {
+            self.charge(inner.sql.len())?;
+            inner.sql = format!("iif(lower({0}) IN ('true', 't', 'yes', 'y'), 1, {0})", inner.sql);
+        }
         let is_time = matches!(inner.kind, Kind::Time { .. });
         let number = if is_time { inner.kind } else { NUMBER };
         let (declared_type, kind) = match () {
@@ -290,36 +297,6 @@ fn unary(operator: UnaryOperator, inner: Operand) -> Operand {
         }
         _ => Operand { is_constant: inner.is_constant, ..Operand::new(sql, NUMBER) },
     }
-}
-
-/// The kind of a sum or difference: a time plus or minus a duration is a time.
-fn sum_kind(left: &Operand, is_sum: bool, right: &Operand) -> Result<Kind> {
-    let is_date = |operand: &Operand| {
-        matches!(operand.kind, Kind::Formatted("date" | "datetime"))
-            || operand.time().is_some() && operand.string.iter().any(|text| text.contains('-'))
-    };
-    // Adding 0 and subtracting a year are deliberate uses of a date's year.
-    let is_days =
-        |operand: &Operand| operand.kind == NUMBER && operand.is_constant && operand.sql != "0";
-    if is_date(left) && (is_days(right) || is_date(right))
-        || is_sum && is_days(left) && is_date(right)
-    {
-        let advice =
-            "write date(x, '-7 days'), or julianday(a) - julianday(b) for a number of days";
-        return Err(right.rejected("would be combined with only the year of", "a date", advice));
-    }
-    Ok(match (left.kind, right.kind) {
-        (Kind::Time { nanos: false }, Kind::Number(TimeForm::Seconds)) => NUMBER,
-        (Kind::Time { .. }, Kind::Number(TimeForm::Nanoseconds)) => NUMBER,
-        (time @ (Kind::Time { .. } | Kind::JulianDay), Kind::Number(_))
-            if is_sum || right.is_constant =>
-        {
-            time
-        }
-        (Kind::Number(_), time @ Kind::Time { .. }) if is_sum => time,
-        (Kind::Number(form), NUMBER) if form.unit_ns().is_some() && right.is_constant => left.kind,
-        _ => NUMBER,
-    })
 }
 
 /// Rejects `timestamp LIKE '2026-01%'`.

@@ -139,6 +139,10 @@ fn convert_arguments(name: &str, arguments: &mut Vec<Operand>) -> Result<()> {
         arguments
             .iter_mut()
             .for_each(|value| value.sql = format!("kimberlite_value({})", value.sql));
+    } else if let ("strftime", [_, format]) = (name, &arguments[..])
+        && format.string.iter().any(|text| text.contains('%'))
+    {
+        return Err(format.rejected("must be the first argument of", name, "strftime('%Y', x)"));
     } else if name == "timediff" {
         arguments.iter_mut().for_each(to_moment);
     } else if is_one_of(name, "date time datetime julianday unixepoch strftime")

@@ -97,14 +97,7 @@ impl<'a> Rewriter<'a> {
                     let names = names.iter().map(|name| self.statement.name(name.0));
                     shared.extend(names.map(|name| (name.text, name.at)));
                 }
-                None if kind.contains(JoinType::NATURAL) => {
-                    let is_left = |name| {
-                        candidates(&columns, None, name).iter().any(|i| !columns[*i].is_hidden)
-                    };
-                    let common =
-                        right.iter().filter(|c| !c.is_hidden && !c.is_merged && is_left(&c.name));
-                    shared.extend(common.map(|column| (column.name.clone(), 0)));
-                }
+                None if kind.contains(JoinType::NATURAL) => shared = self.natural(&columns, &right),
                 None => {}
             }
             let using =
@@ -116,6 +109,28 @@ impl<'a> Rewriter<'a> {
             columns.extend(right);
         }
         Ok(columns)
+    }
+
+    /// The columns of a natural join. They include an attribute that one side selects by name.
+    fn natural(&self, left: &[Column], right: &[Column]) -> Vec<(String, usize)> {
+        let is_common = |column: &&Column| {
+            let is_it = |used: &Reference| {
+                used.is_attribute && used.name.eq_ignore_ascii_case(&column.name)
+            };
+            candidates(left, None, &column.name).iter().any(|index| {
+                match (left[*index].is_hidden, column.is_hidden) {
+                    (false, false) => true,
+                    (true, true) => false,
+                    _ => self.references.iter().any(is_it),
+                }
+            })
+        };
+        right
+            .iter()
+            .filter(|c| !c.is_merged)
+            .filter(is_common)
+            .map(|c| (c.name.clone(), 0))
+            .collect()
     }
 
     /// Merges the two columns with this name, and returns the join condition.

@@ -4,6 +4,7 @@
 //! `functions` infer each operand's kind. `comparisons` reduces BETWEEN, IN, CASE and row values to
 //! pairs of operands, and `coercion` decides how each pair is compared.
 
+mod arithmetic;
 mod coercion;
 mod comparisons;
 mod conditions;

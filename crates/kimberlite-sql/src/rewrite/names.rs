@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use kimberlite_wire::Error;
 use sqlite3_parser::ast::Expr;
 
-use super::operand::{NUMBER, Operand};
+use super::operand::{Kind, NUMBER, Operand};
 use super::state::{Column, Hints, Rank, Reference, Rewriter, Scope};
 use crate::errors::{Result, is_one_of, syntax_error};
 
@@ -88,8 +88,11 @@ impl<'a> Rewriter<'a> {
         let mut aliases = scope.aliases.iter().filter(|_| !is_qualified);
         if let Some(alias) = aliases.find(|alias| alias.name.eq_ignore_ascii_case(name)) {
             // Nobody filters by a constant label, as in `SELECT 'lab' AS type … WHERE type = ?`.
-            let is_label = scope.is_filtering && alias.value.string.is_some();
-            if column.is_none() || (is_attribute && !alias.reads_attribute && !is_label) {
+            let is_label = scope.is_filtering
+                && (alias.value.string.is_some() || alias.value.kind == Kind::Null);
+            if column.is_none()
+                || (is_attribute && !scope.selected_attributes.contains(name) && !is_label)
+            {
                 return Ok(Some((alias.value.clone(), alias.name.clone())));
             }
         }

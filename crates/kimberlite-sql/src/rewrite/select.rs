@@ -269,7 +269,7 @@ impl<'a> Rewriter<'a> {
         usage: Usage,
         arm: &mut Arm,
     ) -> Result<()> {
-        let mut aliases = Vec::new();
+        let (mut aliases, start) = (Vec::new(), self.references.len());
         for (result, text) in self.statement.results(results) {
             match result {
                 ResultColumn::Star => self.star(None, arm)?,
@@ -280,12 +280,9 @@ impl<'a> Rewriter<'a> {
                     arm.columns.push(Column { name, value, alias, ..Column::default() });
                 }
                 ResultColumn::Expr(expr, Some(As::As(name) | As::Elided(name))) => {
-                    let (name, start) = (self.statement.name(name.0).text, self.references.len());
+                    let name = self.statement.name(name.0).text;
                     let (value, alias) = (self.term(expr)?, self.unique_name(&name));
-                    let mut used = self.references[start..].iter();
                     aliases.push(Alias {
-                        reads_attribute: used
-                            .any(|used| used.name.eq_ignore_ascii_case(&name) && used.is_attribute),
                         name: name.clone(),
                         value: Operand {
                             sql: alias.clone(),
@@ -299,6 +296,8 @@ impl<'a> Rewriter<'a> {
                 }
             }
         }
+        let selected = self.references[start..].iter().filter(|used| used.is_attribute);
+        self.scope().selected_attributes = selected.map(|used| used.name.clone()).collect();
         self.scope().aliases = aliases;
         Ok(())
     }

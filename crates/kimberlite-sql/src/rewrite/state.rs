@@ -64,8 +64,6 @@ pub(super) enum Usage {
 pub(super) struct Alias {
     pub(super) name: String,
     pub(super) value: Operand,
-    /// Whether it is computed from the attribute of the same name.
-    pub(super) reads_attribute: bool,
 }
 
 /// The names that one SELECT defines.
@@ -73,6 +71,8 @@ pub(super) struct Alias {
 pub(super) struct Scope {
     pub(super) columns: Vec<Column>,
     pub(super) aliases: Vec<Alias>,
+    /// The attributes that its result columns read.
+    pub(super) selected_attributes: HashSet<String>,
     /// Whether the walk is in an ON or WHERE clause.
     pub(super) is_filtering: bool,
 }

@@ -15,6 +15,7 @@ use sqlite3_parser::{Bump, FallibleIterator};
 
 use super::tokens::{Token, number_parameters, tokenize, unquote};
 use crate::errors::{Result, dialect_hint, is_one_of, not_allowed, syntax_error};
+use crate::time::ParsedTime;
 
 /// The maximum nesting of parentheses, expressions and queries.
 pub(crate) const MAX_DEPTH: usize = 1_000;
@@ -71,8 +72,23 @@ impl<'a> Statement<'a> {
         let parameters = number_parameters(&mut tokens)?;
         tokens.push(Token { kind: TK_SEMI, text: ";", at: end, parameter: 0 });
         let mut statement = Statement { tokens, parameters, ..Statement::default() };
+        statement.reject_foreign_keywords()?;
         statement.write_outline(sql)?;
         Ok(statement)
+    }
+
+    /// SQLite would take `a ANTI JOIN b` and `TIMESTAMP '2026-01-31'` for aliases.
+    fn reject_foreign_keywords(&self) -> Result<()> {
+        let foreign = self.tokens.windows(3).find(|near| match (near[0].kind, near[2].kind) {
+            (TK_ID | TK_RP, TK_JOIN | TK_JOIN_KW) => is_one_of(near[1].text, "anti semi asof"),
+            (_, TK_STRING) if is_one_of(near[1].text, "date timestamp") => {
+                ParsedTime::parse(unquote(near[2].text).as_bytes()).is_some()
+            }
+            _ => false,
+        });
+        let Some([_, word, _]) = foreign else { return Ok(()) };
+        let hint = dialect_hint(word.text).unwrap_or_default();
+        Err(syntax_error(&format!("{} is not supported here{hint}", word.text), Some(word.at)))
     }
 
     fn write_outline(&mut self, sql: &'a str) -> Result<()> {
@@ -153,12 +169,10 @@ impl<'a> Statement<'a> {
     fn parse_error(&self, error: ParserError, index: usize) -> Error {
         let token = &self.tokens[index];
         // Another dialect's keyword is parsed as a name, so the error comes a little later.
-        let nearby = self.tokens[index.saturating_sub(3)..=index].iter().rev().enumerate();
-        let mut keywords = nearby.filter(|(distance, near)| match (distance, token.kind) {
-            (1, TK_STRING) => true,
-            _ => is_one_of(near.text, "interval extract ilike top fetch within"),
-        });
-        let hint = keywords.find_map(|(_, near)| dialect_hint(near.text)).unwrap_or_default();
+        let mut nearby = self.tokens[index.saturating_sub(3)..=index].iter().map(|near| near.text);
+        let keyword =
+            nearby.find(|word| is_one_of(word, "interval extract ilike qualify top fetch within"));
+        let hint = keyword.and_then(dialect_hint).unwrap_or_default();
         let message = match error {
             ParserError::Custom(message)
                 if !message.contains("_") && !message.contains("tables") =>

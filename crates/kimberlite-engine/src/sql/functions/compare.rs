@@ -1,11 +1,11 @@
 //! The functions that generated comparisons call. Users' statements cannot name them.
 
-use kimberlite_sql::{ParsedTime, Scalar};
+use kimberlite_sql::{ParsedTime, Scalar, TimeForm};
 use rusqlite::ffi;
 
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
 
-pub(super) const FUNCTIONS: [FunctionDefinition; 7] = [
+pub(super) const FUNCTIONS: [FunctionDefinition; 8] = [
     function(c"kimberlite_order", 2, |call| {
         integer(scalar(call, 0).zip(scalar(call, 1)).map(|(a, b)| a.compare(b) as i64))
     }),
@@ -15,6 +15,7 @@ pub(super) const FUNCTIONS: [FunctionDefinition; 7] = [
     }),
     function(c"kimberlite_key", 1, |call| integer(scalar(call, 0).map(Scalar::key))),
     function(c"kimberlite_collate", 2, collate),
+    function(c"kimberlite_not_date", 2, not_date),
     function(c"kimberlite_time", 2, time),
     function(c"kimberlite_in", -1, |call| is_in_set(call, true)),
     function(c"kimberlite_has", -1, |call| is_in_set(call, false)),
@@ -55,6 +56,21 @@ fn is_in_set(call: &FunctionCall<'_>, may_be_null: bool) -> FunctionResult {
     let last = call.values.len() - 1;
     let row = (0..last).map(|at| scalar(call, at));
     integer(call.state().with_sets(|sets| sets.contains(call.integer(last), row, may_be_null)))
+}
+
+/// Returns the first argument, but fails for a date string unless the second is a year or NULL.
+fn not_date(call: &FunctionCall<'_>) -> FunctionResult {
+    if let Some(Scalar::Text(text)) = scalar(call, 0)
+        && text.get(4) == Some(&b'-')
+        && ParsedTime::parse(text).is_some()
+        && scalar(call, 1).is_some_and(|other| other.time_form() != TimeForm::DateDigits)
+    {
+        return FunctionResult::refused(
+            "a date string is used as a number (write x > '2026-01-31', date(x, '-7 days') or \
+             julianday(a) - julianday(b))",
+        );
+    }
+    call.return_argument(0)
 }
 
 /// Removes from a string what the collation NOCASE or RTRIM ignores.

@@ -1,7 +1,7 @@
 //! The date and time functions.
 //!
 //! SQLite takes a number for a Julian day unless a modifier says otherwise. Here, a number above
-//! every Julian day is Unix time in seconds or nanoseconds.
+//! every Julian day is Unix time in the unit that its size implies.
 
 use rusqlite::ffi;
 
@@ -16,6 +16,10 @@ const AFTER_JULIAN_DAYS: f64 = 5_373_484.5;
 const EPOCH_JULIAN_MS: i64 = 210_866_760_000_000;
 
 const MS_PER_DAY: f64 = 86_400_000.0;
+
+/// The start of 1980. In seconds, these would be after the year 9999.
+const FIRST_MILLIS: f64 = 315_532_800e3;
+const FIRST_MICROS: f64 = 315_532_800e6;
 
 /// Numbers from here on are nanoseconds: from a day in 1973 on. In seconds they would be three
 /// billion years.
@@ -134,7 +138,9 @@ fn seconds_of(call: &FunctionCall<'_>, at: usize) -> Option<f64> {
         ffi::SQLITE_INTEGER | ffi::SQLITE_FLOAT => {
             let number = call.real(at);
             match number.abs() {
-                AFTER_JULIAN_DAYS..FIRST_NANOS => Some(number),
+                AFTER_JULIAN_DAYS..FIRST_MILLIS => Some(number),
+                FIRST_MILLIS..FIRST_MICROS => Some(number.floor() / 1e3),
+                FIRST_MICROS..FIRST_NANOS => Some((number / 1e3).floor() / 1e3),
                 FIRST_NANOS.. => Some(seconds_from_nanos(call, at)),
                 _ => None,
             }
@@ -146,9 +152,9 @@ fn seconds_of(call: &FunctionCall<'_>, at: usize) -> Option<f64> {
     }
 }
 
-/// Whether the first modifier tells SQLite what a number is. It has none for nanoseconds.
+/// Whether the first modifier tells SQLite what a number is. It has none for smaller units.
 fn says_unit(call: &FunctionCall<'_>, at: usize) -> bool {
-    has_unit(call, at + 1) && call.real(at).abs() < FIRST_NANOS
+    has_unit(call, at + 1) && call.real(at).abs() < FIRST_MILLIS
 }
 
 /// Whether the first modifier already says what the number is.
