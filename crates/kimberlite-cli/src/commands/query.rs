@@ -23,7 +23,7 @@ use crate::transfer::encoding::decode_text;
 #[command(after_help = "Examples:
   kimberlite query \"SELECT id, data ->> '$.reason' AS reason FROM visits\"
   kimberlite query 'SELECT count(*) FROM visits WHERE id > ?' --param 100
-  kimberlite query 'SELECT * FROM visits WHERE subject = :who' --bind who=patient/7
+  kimberlite query 'SELECT * FROM visits WHERE subject = :s' --bind s=patient/7
   kimberlite query 'SELECT * FROM visits' --at-time 2026-03-01T00:00:00Z
   kimberlite query 'SELECT id, text FROM visits' --output visits.arrow
   kimberlite query <report.sql")]

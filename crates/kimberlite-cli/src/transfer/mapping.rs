@@ -116,7 +116,7 @@ impl AttributeMapping {
                     format!("--{option} sets a constant, but {text:?} names a {kind} of {file}");
                 return Err(Failure::usage(message).hint(format!(
                     "--{option}-from '{text}' reads the {kind}; --{option}-from '={text}' gives \
-                     every event this text"
+                     every event this text. Names are case-sensitive"
                 )));
             }
         }
