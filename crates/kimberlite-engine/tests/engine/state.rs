@@ -349,7 +349,10 @@ fn assert_missing(disk: &FaultyDisk, segment: usize, about: &str) {
         Ok(_) => panic!("{about}: it opened"),
         Err(error) => {
             assert_eq!(error.code, ErrorCode::Corruption, "{about}: {error}");
-            for words in [format!("segment {segment} "), "FOLDER --from".to_string()] {
+            // A repair needs a segment or a checkpoint to identify the log.
+            let is_lost = ["segment-", "state"].iter().all(|kind| names(disk, kind).is_empty());
+            let advice = if is_lost { "restore BACKUP" } else { "FOLDER --from" };
+            for words in [format!("segment {segment} "), advice.to_string()] {
                 assert!(error.detail.contains(&words), "{about}: {error}");
             }
         }
