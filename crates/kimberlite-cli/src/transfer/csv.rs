@@ -6,9 +6,8 @@ use kimberlite::NewEvent;
 use super::cells::{self, Cell, CellSettings, Decimal};
 use super::file_event::FileEvent;
 use super::line_list::LineList;
-use super::settings::ReadSettings;
 use super::table_footer::FooterGuard;
-use super::table_header::{TableHeader, column_name};
+use super::table_header::{TableHeader, TableLayout, column_name};
 use super::table_rows::{RowReader, TableRow};
 use super::text::PreparedInput;
 use crate::failure::{CliResult, Failure};
@@ -60,17 +59,18 @@ impl TableReader {
     /// Reads the preamble and the header.
     pub(super) fn begin(
         input: &mut PreparedInput,
-        settings: &ReadSettings,
+        separator: Option<&[u8]>,
+        layout: &TableLayout,
+        mut cells: CellSettings,
     ) -> CliResult<TableReader> {
-        let (header, rows) = TableHeader::read(input, settings)?;
-        let mut cells = settings.cells.clone();
+        let (header, rows) = TableHeader::read(input, separator, layout)?;
         for name in cells.numbers.iter_mut().chain(&mut cells.time) {
             *name = column_name(name);
         }
         let named = header.names.iter().rposition(|name| !name.is_empty()).map_or(0, |at| at + 1);
         let column = |name: String| (!name.is_empty()).then(|| TableColumn::new(name));
         let table = TableReader {
-            footer: FooterGuard::new(&header.first_rows, named, settings.layout.skip_footer),
+            footer: FooterGuard::new(&header.first_rows, named, layout.skip_footer),
             columns: header.names.into_iter().map(column).collect(),
             header_line: header.line,
             header_notes: header.notes,

@@ -75,7 +75,12 @@ impl EventReader {
             EventFileFormat::Lines | EventFileFormat::Json => FormatState::Plain,
             EventFileFormat::Exported => FormatState::Exported(JsonLines::default()),
             EventFileFormat::Csv => {
-                let table = TableReader::begin(&mut input, settings)?;
+                let table = TableReader::begin(
+                    &mut input,
+                    settings.separator.as_deref(),
+                    &settings.layout,
+                    settings.cells.clone(),
+                )?;
                 settings.mapping.check_table(&table, &input.name)?;
                 FormatState::Csv(Box::new(table))
             }

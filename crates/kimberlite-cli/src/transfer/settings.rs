@@ -3,6 +3,7 @@
 use super::cells;
 use super::encoding::Encoding;
 use super::mapping::{AttributeMapping, MappedAttribute};
+use super::table_header::TableLayout;
 use super::text::PreparedInput;
 use crate::failure::{CliResult, Failure};
 
@@ -40,15 +41,6 @@ pub(crate) struct ReadSettings {
     pub(crate) cells: cells::CellSettings,
     pub(crate) layout: TableLayout,
     pub(crate) mapping: AttributeMapping,
-}
-
-/// What the user says about the rows around a table's data.
-#[derive(Clone, Debug)]
-pub(crate) struct TableLayout {
-    pub(super) skip_lines: Option<u64>,
-    pub(super) has_header: Option<bool>,
-    pub(super) columns: Vec<String>,
-    pub(super) skip_footer: Option<usize>,
 }
 
 impl ReadSettings {

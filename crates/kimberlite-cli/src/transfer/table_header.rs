@@ -5,7 +5,6 @@ use std::collections::{HashMap, HashSet};
 use kimberlite::limit;
 
 use super::cells::is_value;
-use super::settings::{ReadSettings, TableLayout};
 use super::table_rows::{RowReader, TableRow};
 use super::table_sample::{SampleRow, TableSample};
 use super::text::PreparedInput;
@@ -28,16 +27,25 @@ pub(super) struct TableHeader {
     pub(super) first_rows: Vec<SampleRow>,
 }
 
+/// What the user says about the rows around a table's data.
+#[derive(Clone, Debug)]
+pub(crate) struct TableLayout {
+    pub(super) skip_lines: Option<u64>,
+    pub(super) has_header: Option<bool>,
+    pub(super) columns: Vec<String>,
+    pub(super) skip_footer: Option<usize>,
+}
+
 impl TableHeader {
     /// Consumes everything before the first data row, and returns the reader for the rest.
     pub(super) fn read(
         input: &mut PreparedInput,
-        settings: &ReadSettings,
+        separator: Option<&[u8]>,
+        layout: &TableLayout,
     ) -> CliResult<(TableHeader, RowReader)> {
-        let layout = &settings.layout;
         let declared = separator_line(input)?;
         skip_lines(input, layout.skip_lines.unwrap_or(0))?;
-        let given = settings.separator.as_deref().map(one_byte).transpose()?;
+        let given = separator.map(one_byte).transpose()?;
         let candidates = TableSample::candidates(input, given.or(declared))?;
         if layout.has_header.is_none()
             && let Some(lines) = TableSample::preamble(&candidates)
