@@ -54,12 +54,15 @@ pub fn browser() -> Option<PathBuf> {
 /// Builds the module; returns its path.
 fn build_module(root: &Path, profile: &str) -> Result<PathBuf, String> {
     once(&format!("wasm module {profile}"), || {
-        let arguments = words!("build --locked --package kimberlite-wasm --target {TARGET}");
+        let arguments = words!("rustc --lib --locked --package kimberlite-wasm --target {TARGET}");
         let mut build = cross::cargo(root, TARGET, Vec::new(), arguments)?;
+        build.args(["--profile", profile]);
         if profile == SHIPPED {
+            // Otherwise, the linker pads every index and address to five bytes.
+            build.args(["--", "-Clink-arg=--compress-relocations"]);
             build.env("CARGO_ENCODED_RUSTFLAGS", cross::portable_flags(root).join("\x1f"));
         }
-        run(build.args(["--profile", profile]))
+        run(build)
     })?;
     let built = cross::folder(root).join(TARGET).join(cross::profile_folder(profile));
     Ok(built.join("kimberlite_wasm.wasm"))

@@ -2,11 +2,12 @@ use super::*;
 
 /// Where the present number may stand without being the version of a package: the start of a path,
 /// and a part of the line.
-const UNRELATED: [(&str, &str); 9] = [
+const UNRELATED: [(&str, &str); 10] = [
     // An example of the form.
     ("", "such as"),
     // Released data.
     ("", "test-fixtures/data/"),
+    ("crates/kimberlite-engine/tests/", "-eb70ed3e"),
     ("crates/kimberlite-engine/src/state/checkpoint.rs", "// Version"),
     // The bytes of a recorded exchange.
     ("crates/kimberlite-wire/tests/", ""),
