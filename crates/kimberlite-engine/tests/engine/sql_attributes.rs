@@ -345,6 +345,11 @@ fn attributes_are_reachable_through_star() {
             "SELECT id FROM (SELECT id, time AS t FROM visits) WHERE t = '2026-01-31 10:30:00.25'",
             "1",
         ),
+        (
+            "WITH early AS (SELECT id FROM visits WHERE time < timestamp) \
+             SELECT (SELECT count(*) FROM early) FROM (SELECT 0 AS time)",
+            "2",
+        ),
         ("SELECT NULL AS type, id FROM visits WHERE type = 'closed'", "- 2; - 4"),
         ("SELECT id AS type, type AS kind FROM visits WHERE type = 'closed'", "2 closed; 4 closed"),
         ("SELECT id FROM visits NATURAL JOIN (SELECT subject FROM labs)", "3"),

@@ -28,11 +28,12 @@ pub(super) fn candidates(columns: &[Column], table: Option<&str>, name: &str) ->
     found
 }
 
-/// Whether a name is an alias or an ordinary column.
+/// Whether a name is an alias or an ordinary column. A query that merely uses a common table
+/// expression hides none of its attributes.
 fn defines(scope: &Scope, name: &str) -> bool {
     let columns = scope.columns.iter().filter(|column| column.rank == Rank::Ordinary);
     let mut names = columns.map(|c| &c.name).chain(scope.aliases.iter().map(|alias| &alias.name));
-    names.any(|defined| defined.eq_ignore_ascii_case(name))
+    scope.outside_ctes == 0 && names.any(|defined| defined.eq_ignore_ascii_case(name))
 }
 
 impl Column {

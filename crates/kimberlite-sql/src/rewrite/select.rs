@@ -37,7 +37,8 @@ impl<'a> Rewriter<'a> {
                 return Err(syntax_error(&message, Some(name.at)));
             }
             let (visible, query) = (start + definitions.len(), Relation::default());
-            self.ctes.push(Cte { name: name.text, syntax, visible, alias: None, query });
+            let depth = self.scopes.len();
+            self.ctes.push(Cte { name: name.text, syntax, visible, depth, alias: None, query });
         }
         let mut query = self.nested(|rewriter| rewriter.compound(select, usage))?;
         query.sql += &select.limit.map_or(Ok(String::new()), |limit| self.limit(limit))?;

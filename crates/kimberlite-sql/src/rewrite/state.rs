@@ -73,6 +73,8 @@ pub(super) struct Scope {
     pub(super) aliases: Vec<Alias>,
     /// The attributes that its result columns read.
     pub(super) selected_attributes: HashSet<String>,
+    /// How many of the common table expressions being resolved are defined outside this SELECT.
+    pub(super) outside_ctes: usize,
     /// Whether the walk is in an ON or WHERE clause.
     pub(super) is_filtering: bool,
 }
@@ -97,6 +99,8 @@ pub(super) struct Cte<'a> {
     pub(super) syntax: &'a CommonTableExpr<'a>,
     /// How many definitions are visible in it.
     pub(super) visible: usize,
+    /// How many scopes enclose its definition.
+    pub(super) depth: usize,
     /// Its unique name, once resolving it has begun.
     pub(super) alias: Option<String>,
     pub(super) query: Relation,

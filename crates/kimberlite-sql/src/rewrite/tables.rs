@@ -89,7 +89,10 @@ impl<'a> Rewriter<'a> {
         if self.ctes[index].alias.is_none() {
             self.ctes[index].alias = Some(self.unique_name(&name));
             let inner = self.ctes.split_off(self.ctes[index].visible);
+            let users = self.ctes[index].depth..self.scopes.len();
+            self.scopes[users.clone()].iter_mut().for_each(|scope| scope.outside_ctes += 1);
             let query = self.select(syntax.select, Usage::Table(Some(index)));
+            self.scopes[users].iter_mut().for_each(|scope| scope.outside_ctes -= 1);
             self.ctes.extend(inner);
             self.ctes[index].query = query?;
         }
