@@ -165,7 +165,7 @@ struct ArrowArrayStream {
 #define KMB_COMPLETION_CREATE_STREAM 2
 
 /**
- * kmb_submit_append and kmb_submit_append_with_key; values: first offset, position, timestamp_ns.
+ * kmb_submit_stream_append; values: first offset, position, timestamp_ns.
  */
 #define KMB_COMPLETION_APPEND 3
 
@@ -221,7 +221,7 @@ struct ArrowArrayStream {
 #define KMB_COMPLETION_LIST_TENANTS 13
 
 /**
- * kmb_submit_transact; result: KmbTransacted.
+ * kmb_submit_transact_with; result: KmbTransacted.
  */
 #define KMB_COMPLETION_TRANSACT 17
 
@@ -311,12 +311,27 @@ struct ArrowArrayStream {
 #define KMB_CALL_STALE 1
 
 /**
+ * KmbAppendOptions flag: the first event must get expected_offset.
+ */
+#define KMB_APPEND_EXPECT_OFFSET 1
+
+/**
+ * KmbAppendOptions flag: if the events' ids were already appended, return the original result.
+ */
+#define KMB_APPEND_IDEMPOTENT 2
+
+/**
+ * KmbAppendOptions flag: key_producer_id and key_sequence are set.
+ */
+#define KMB_APPEND_WITH_KEY 4
+
+/**
  * KmbDetail flag: a retry may succeed and cannot create duplicates.
  */
 #define KMB_DETAIL_RETRYABLE 1
 
 /**
- * KmbDetail flag: the append was sent and may have committed. Retry with kmb_append_with_key,
+ * KmbDetail flag: the append was sent and may have committed. Retry with KMB_APPEND_WITH_KEY,
  * passing the detail's key and the same events.
  */
 #define KMB_DETAIL_OUTCOME_UNKNOWN 2
@@ -395,6 +410,16 @@ struct ArrowArrayStream {
  * events.
  */
 #define KMB_LIMIT_TRANSACTION_STREAMS 256
+
+/**
+ * Subject conditions in one append or transaction.
+ */
+#define KMB_LIMIT_SUBJECT_CONDITIONS 256
+
+/**
+ * The number of a stream's newest events whose ids an idempotent append is compared with.
+ */
+#define KMB_LIMIT_IDEMPOTENCY_WINDOW_EVENTS 100000
 
 /**
  * Event types in one filter; also applies to subjects.
@@ -641,7 +666,8 @@ typedef struct {
   uint32_t reserved;
   /**
    * By error: the actual next offset (OFFSET_MISMATCH, OFFSET_OUT_OF_RANGE), the byte in the
-   * statement (QUERY_SYNTAX), the bound (LIMIT_EXCEEDED), the offset (CORRUPTION); else 0.
+   * statement (QUERY_SYNTAX), the bound (LIMIT_EXCEEDED), the offset (CORRUPTION,
+   * EVENT_ID_CONFLICT); else 0.
    */
   uint64_t value;
   /**
@@ -1261,6 +1287,72 @@ typedef struct {
 } KmbReadInto;
 
 /**
+ * Requires that a stream has no event with a subject at or after an offset.
+ */
+typedef struct {
+  /**
+   * The stream. In an append, 0 means the stream that is appended to.
+   */
+  uint64_t stream_id;
+  /**
+   * The end_offset of the page that the decision is based on; 0 if the subject must be new.
+   */
+  uint64_t since_offset;
+  /**
+   * The subject, in UTF-8.
+   */
+  const char *subject;
+  /**
+   * The length of the subject in bytes.
+   */
+  size_t subject_len;
+} KmbSubjectCondition;
+
+/**
+ * Options of an append or a transaction. Zeros select the defaults, as does a NULL pointer to the
+ * struct. Functions copy it, and all that it points to, before they return.
+ */
+typedef struct {
+  /**
+   * sizeof(KmbAppendOptions).
+   */
+  uint32_t size;
+  /**
+   * `KMB_APPEND_*`, or-ed together.
+   */
+  uint32_t flags;
+  /**
+   * With KMB_APPEND_EXPECT_OFFSET, the offset that the first event must get; otherwise 0. Not
+   * for transactions.
+   */
+  uint64_t expected_offset;
+  /**
+   * With KMB_APPEND_WITH_KEY, the producer from a KmbDetail or kmb_open_producer; otherwise 0.
+   */
+  uint64_t key_producer_id;
+  /**
+   * With KMB_APPEND_WITH_KEY, the key's sequence number; otherwise 0.
+   */
+  uint64_t key_sequence;
+  /**
+   * Conditions that must all hold; otherwise the error is OFFSET_MISMATCH.
+   */
+  const KmbSubjectCondition *conditions;
+  /**
+   * The number of conditions.
+   */
+  size_t condition_count;
+  /**
+   * The attributes that have a column in data and lens, each as the bit 1 << KMB_ATTRIBUTE_….
+   */
+  uint32_t attributes;
+  /**
+   * 0.
+   */
+  uint32_t reserved;
+} KmbAppendOptions;
+
+/**
  * Called when a queue becomes non-empty; NULL for none. It runs on a thread of the library, one
  * call at a time for each queue, and must not block or call anything that does: kmb_queue_poll
  * with a timeout of 0, kmb_submit_*, kmb_cancel and every `_free` are fine. It is not called again
@@ -1499,6 +1591,11 @@ typedef struct {
  * The named reader has another owner, or was deleted.
  */
 #define KMB_ERR_READER_TAKEN 30
+
+/**
+ * An idempotent append reuses an event id, but does not repeat the original append.
+ */
+#define KMB_ERR_EVENT_ID_CONFLICT 31
 
 /**
  * A signed 64-bit integer.
@@ -1877,6 +1974,13 @@ KmbError kmb_delete_tenant(KmbClient *client,
 void kmb_detail_free(KmbDetail *detail);
 
 /**
+ * The stream of an OFFSET_MISMATCH or EVENT_ID_CONFLICT; 0 for other errors and for NULL.
+ *
+ * detail: a pointer that the library returned, not a pointer to a copy of the struct.
+ */
+uint64_t kmb_detail_stream_id(const KmbDetail *detail);
+
+/**
  * Whether a fresh call may succeed later and cannot duplicate, for any operation.
  */
 bool kmb_error_is_retryable(KmbError error);
@@ -2016,7 +2120,7 @@ KmbError kmb_named_reader_open(KmbClient *client,
                                KmbDetail **detail_out);
 
 /**
- * Opens a producer, whose appends the caller numbers itself, from 1, with kmb_append_with_key.
+ * Opens a producer, whose appends the caller numbers itself, from 1, with KMB_APPEND_WITH_KEY.
  * Only callers that must settle an append after a crash of their own need one; the library numbers
  * plain appends.
  *
@@ -2521,6 +2625,26 @@ KmbError kmb_reader_next(KmbReader *reader, KmbPage **page_out, KmbDetail **deta
 KmbError kmb_shutdown(uint64_t timeout_ms, KmbDetail **detail_out);
 
 /**
+ * Appends events atomically, and returns when they are durable.
+ *
+ * data, lens: the data of the count events, concatenated, and the length of each. Both continue
+ * with count values for each column in options.attributes, in the order of the attributes'
+ * numbers; a length of 0 means that the event lacks the attribute. The lengths add up to data_len.
+ * options: may be NULL. appended_out: receives the result. TIMEOUT, CANCELLED and CLOSED may leave
+ * the outcome unknown: see KMB_DETAIL_OUTCOME_UNKNOWN.
+ */
+KmbError kmb_stream_append(KmbClient *client,
+                           uint64_t stream_id,
+                           const uint8_t *data,
+                           size_t data_len,
+                           const uint32_t *lens,
+                           size_t count,
+                           const KmbAppendOptions *options,
+                           const KmbCallOptions *call,
+                           KmbAppended *appended_out,
+                           KmbDetail **detail_out);
+
+/**
  * Describes the stream with a name, as a list of one. Case does not matter for ASCII letters.
  * STREAM_NOT_FOUND if there is none.
  *
@@ -2873,6 +2997,24 @@ KmbError kmb_submit_reader_next(KmbReader *reader,
                                 KmbDetail **detail_out);
 
 /**
+ * Submits kmb_stream_append. The data is copied before this returns, and one thread's appends to a
+ * stream commit in submission order. The completion's values: first offset, position, commit time
+ * in nanoseconds.
+ */
+KmbError kmb_submit_stream_append(KmbClient *client,
+                                  KmbQueue *queue,
+                                  uint64_t stream_id,
+                                  const uint8_t *data,
+                                  size_t data_len,
+                                  const uint32_t *lens,
+                                  size_t count,
+                                  const KmbAppendOptions *options,
+                                  const KmbCallOptions *call,
+                                  uint64_t tag,
+                                  uint64_t *operation_out,
+                                  KmbDetail **detail_out);
+
+/**
  * Submits kmb_stream_by_name. The completion's result: the KmbStreamList of one.
  */
 KmbError kmb_submit_stream_by_name(KmbClient *client,
@@ -2949,6 +3091,23 @@ KmbError kmb_submit_transact(KmbClient *client,
                              uint64_t tag,
                              uint64_t *operation_out,
                              KmbDetail **detail_out);
+
+/**
+ * Submits kmb_transact_with. The completion's result: the KmbTransacted.
+ */
+KmbError kmb_submit_transact_with(KmbClient *client,
+                                  KmbQueue *queue,
+                                  const KmbStreamPart *parts,
+                                  size_t append_count,
+                                  size_t unchanged_count,
+                                  const uint8_t *data,
+                                  size_t data_len,
+                                  const uint32_t *lens,
+                                  const KmbAppendOptions *options,
+                                  const KmbCallOptions *call,
+                                  uint64_t tag,
+                                  uint64_t *operation_out,
+                                  KmbDetail **detail_out);
 
 /**
  * Submits kmb_verify. The completion's result: a KmbVerification, to be freed.
@@ -3082,6 +3241,26 @@ KmbError kmb_transact(KmbClient *client,
                       const KmbCallOptions *call,
                       KmbTransacted **transacted_out,
                       KmbDetail **detail_out);
+
+/**
+ * Appends to several streams atomically if all conditions hold, at a position of its own.
+ * Otherwise the error is OFFSET_MISMATCH, and kmb_detail_stream_id returns the stream.
+ *
+ * parts: append_count appends to distinct streams, then unchanged_count conditions. data,
+ * data_len, lens: the events of all appends in order, as for one call of kmb_stream_append.
+ * options: may be NULL. transacted_out: receives the result; free it with kmb_transacted_free.
+ */
+KmbError kmb_transact_with(KmbClient *client,
+                           const KmbStreamPart *parts,
+                           size_t append_count,
+                           size_t unchanged_count,
+                           const uint8_t *data,
+                           size_t data_len,
+                           const uint32_t *lens,
+                           const KmbAppendOptions *options,
+                           const KmbCallOptions *call,
+                           KmbTransacted **transacted_out,
+                           KmbDetail **detail_out);
 
 /**
  * Frees the result of a transaction once; NULL is harmless.

@@ -118,6 +118,9 @@ const (
 	// ErrReaderTaken: The named reader has another owner, or was deleted. Reopen the reader. The
 	// call waits until the other owner closes it or is unresponsive for a few seconds.
 	ErrReaderTaken ErrorCode = 30
+	// ErrEventIDConflict: An idempotent append reuses an event id, but does not repeat the original
+	// append. Retry with exactly the original events, or give new events new ids.
+	ErrEventIDConflict ErrorCode = 31
 )
 
 // text gives an error's name in the contract and what it means.
@@ -183,6 +186,8 @@ func (c ErrorCode) text() (name, message string) {
 		return "PRODUCER_EXPIRED", "The producer of this append has expired, so the outcome can no longer be determined."
 	case ErrReaderTaken:
 		return "READER_TAKEN", "The named reader has another owner, or was deleted."
+	case ErrEventIDConflict:
+		return "EVENT_ID_CONFLICT", "An idempotent append reuses an event id, but does not repeat the original append."
 	}
 	return ErrUnknown.text()
 }
@@ -203,6 +208,10 @@ const (
 	// Appends and conditions in one transaction. The limits of one append apply to its combined
 	// events.
 	LimitTransactionStreams = 256
+	// Subject conditions in one append or transaction.
+	LimitSubjectConditions = 256
+	// The number of a stream's newest events whose ids an idempotent append is compared with.
+	LimitIdempotencyWindowEvents = 100000
 	// Event types in one filter; also applies to subjects.
 	LimitFilterValues = 256
 	// Named readers per tenant.

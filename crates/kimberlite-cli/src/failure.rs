@@ -161,9 +161,10 @@ fn code_of(code: ErrorCode) -> u8 {
         | ErrorCode::ClusterUnavailable
         | ErrorCode::Overloaded
         | ErrorCode::Timeout => exit::UNAVAILABLE,
-        ErrorCode::OffsetMismatch | ErrorCode::StreamExists | ErrorCode::ReaderTaken => {
-            exit::CONFLICT
-        }
+        ErrorCode::OffsetMismatch
+        | ErrorCode::EventIdConflict
+        | ErrorCode::StreamExists
+        | ErrorCode::ReaderTaken => exit::CONFLICT,
         ErrorCode::Corruption => exit::NOT_VERIFIED,
         _ => exit::FAILED,
     }

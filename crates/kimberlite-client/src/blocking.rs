@@ -8,6 +8,8 @@ use kimberlite_wire::{
     Place, ReaderInfo, StreamInfo, Value, VerifyResponse,
 };
 
+use crate::append_options::AppendOptions;
+use crate::cancellation::Stop;
 use crate::config::{At, CallOptions, Config, ExpectedOffset};
 use crate::query::result::QueryResult;
 use crate::read::blocks::Blocks;
@@ -63,6 +65,27 @@ impl Client {
         options: &CallOptions,
     ) -> Result<Appended, Error> {
         block_on(self.inner.append(stream, expected, events, options))
+    }
+
+    /// See [`crate::Client::append_with`].
+    pub fn append_with(
+        &self,
+        stream: StreamId,
+        events: EventBatch,
+        append: &AppendOptions,
+        options: &CallOptions,
+    ) -> Result<Appended, Error> {
+        block_on(self.inner.append_with(&Stop::default(), stream, events, append, options))
+    }
+
+    /// See [`crate::Client::transact_with`].
+    pub fn transact_with(
+        &self,
+        transaction: Transaction,
+        append: &AppendOptions,
+        options: &CallOptions,
+    ) -> Result<Transacted, Error> {
+        block_on(self.inner.transact_with(&Stop::default(), transaction, append, options))
     }
 
     /// See [`crate::Client::append_with_key`].

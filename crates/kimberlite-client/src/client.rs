@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kimberlite_wire::codec::Reader;
 use kimberlite_wire::{
-    Actor, AppendKey, AppendRequest, AppendResponse, ChangeClusterRequest, ClusterChange,
+    Actor, AppendIfResponse, AppendKey, AppendResponse, ChangeClusterRequest, ClusterChange,
     ClusterStatusRequest, ClusterStatusResponse, CreateStreamRequest, CreateTenantRequest,
     DataClass, DeleteReaderRequest, DeleteTenantRequest, Error, EventBatch, EventFilter,
     ListReadersRequest, ListStreamsRequest, ListTenantsRequest, OpenProducerRequest, Place,
@@ -15,6 +15,7 @@ use kimberlite_wire::{
     VerifyRequest, VerifyResponse,
 };
 
+use crate::append_options::AppendOptions;
 use crate::backend::Backend;
 use crate::cancellation::Stop;
 use crate::config::{At, CallOptions, Config, ExpectedOffset};
@@ -133,19 +134,30 @@ impl Client {
         events: EventBatch,
         options: &CallOptions,
     ) -> Result<Appended, Error> {
-        let AppendKey { producer_id, sequence } = checked_key(key)?;
-        let request = Request::Append(AppendRequest {
-            stream_id: stream.0,
-            expected_offset: expected.checked()?,
-            producer_id,
-            sequence,
-            // The backend sets it, because it knows which appends are settled.
-            acked_below: 0,
-            count: events.count(),
-            payload_crc: events.crc(),
-        });
+        let expected_offset = (expected != ExpectedOffset::Any).then_some(expected.number());
+        let append = AppendOptions { expected_offset, key, ..AppendOptions::default() };
+        self.append_with(stop, stream, events, &append, options).await
+    }
+
+    /// Appends a batch atomically, and returns when it is durable. `stop` can cancel the call. If
+    /// the outcome is unknown, the error carries the key for a retry.
+    pub async fn append_with(
+        &self,
+        stop: &Stop,
+        stream: StreamId,
+        events: EventBatch,
+        append: &AppendOptions,
+        options: &CallOptions,
+    ) -> Result<Appended, Error> {
+        let request = append.append_request(stream.0, &events)?;
         match self.backend.call(request, events.payload().clone(), options, Some(stop)).await?.body
         {
+            Response::AppendIf(body) if body.first_offsets.len() == 1 => Ok(Appended {
+                first_offset: body.first_offsets[0],
+                count: events.count(),
+                timestamp_ns: body.timestamp_ns,
+                position: body.position,
+            }),
             Response::Append(AppendResponse { first_offset, count, timestamp_ns, position }) => {
                 Ok(Appended { first_offset, count, timestamp_ns, position })
             }
@@ -173,11 +185,23 @@ impl Client {
         transaction: Transaction,
         options: &CallOptions,
     ) -> Result<Transacted, Error> {
+        let append = AppendOptions { key, ..AppendOptions::default() };
+        self.transact_with(stop, transaction, &append, options).await
+    }
+
+    /// [`Client::append_with`] for a transaction.
+    pub async fn transact_with(
+        &self,
+        stop: &Stop,
+        transaction: Transaction,
+        append: &AppendOptions,
+        options: &CallOptions,
+    ) -> Result<Transacted, Error> {
         let (request, payload) = transaction.into_request()?;
-        let mut request = Request::Transact(request);
-        request.set_append_key(checked_key(key)?, 0);
+        let request = append.transact_request(request)?;
         match self.backend.call(request, payload, options, Some(stop)).await?.body {
-            Response::Transact(TransactResponse { first_offsets, timestamp_ns, position }) => {
+            Response::Transact(TransactResponse { first_offsets, timestamp_ns, position })
+            | Response::AppendIf(AppendIfResponse { first_offsets, timestamp_ns, position }) => {
                 Ok(Transacted { first_offsets, timestamp_ns, position })
             }
             other => Err(unexpected_response(&other)),
@@ -602,20 +626,6 @@ fn query_request(sql: &str, params: &[Value], at: At, options: &CallOptions) -> 
         min_position: options.min_position,
         stale: options.stale,
     })
-}
-
-/// The numbers of a key; zeros for a new number.
-fn checked_key(key: Option<AppendKey>) -> Result<AppendKey, Error> {
-    match key {
-        // Producer 0 would append events again that are there already.
-        Some(AppendKey { producer_id: 0, .. }) => {
-            Err(Error::invalid("key.producer_id is 0; a producer's id is at least 1"))
-        }
-        Some(AppendKey { sequence: 0, .. }) => {
-            Err(Error::invalid("key.sequence is 0; a producer counts its appends from 1"))
-        }
-        _ => Ok(key.unwrap_or(AppendKey { producer_id: 0, sequence: 0 })),
-    }
 }
 
 fn no_stream() -> Error {

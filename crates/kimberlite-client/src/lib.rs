@@ -8,6 +8,7 @@
 //! The crate `kimberlite` adds conveniences for Rust, and `kimberlite-ffi` the C ABI.
 
 mod address;
+mod append_options;
 mod backend;
 #[cfg(not(target_family = "wasm"))]
 pub mod blocking;
@@ -34,6 +35,7 @@ mod transaction;
 mod types;
 mod wait;
 
+pub use append_options::AppendOptions;
 pub use cancellation::Stop;
 pub use client::Client;
 pub use cloud_events::format::to_cloud_event;
@@ -44,8 +46,8 @@ pub use kimberlite_wire::rows::{RowBatch, ValueRef};
 pub use kimberlite_wire::{
     AppendKey, AsEvent, Attribute, Attributes, ClientOptions, ClusterChange, ClusterStatusResponse,
     Column, DataClass, Error, ErrorCode, EventBatch, EventFilter, MemberStatus, NewEvent, Place,
-    ReaderInfo, Role, StreamAppend, StreamInfo, StreamOffset, Value, ValueType, VerifyResponse,
-    constant, limit,
+    ReaderInfo, Role, StreamAppend, StreamInfo, StreamOffset, SubjectCondition, Value, ValueType,
+    VerifyResponse, constant, limit,
 };
 pub use log_subscriber::LogSubscriber;
 pub use query::cursor::RowCursor;

@@ -201,7 +201,7 @@ impl Member {
         let (node, caller) = (&self.node, caller.clone());
         let is_direct = match &request {
             // The committer confirms the state on which it decides.
-            Request::Append(_) | Request::Transact(_) => true,
+            Request::Append(_) | Request::Transact(_) | Request::AppendIf(_) => true,
             Request::CreateStream(_) | Request::OpenProducer(_) => true,
             Request::ClaimReader(_) | Request::CommitReader(_) => true,
             Request::ListReaders(_) | Request::DeleteReader(_) => true,

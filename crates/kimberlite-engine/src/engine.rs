@@ -373,6 +373,7 @@ impl Engine {
                 let done = write(checks::transact(applied, caller, &request, payload));
                 Box::pin(read::with_first_offsets(reads.clone(), caller.clone(), request, done))
             }
+            Request::AppendIf(_) => ready(Err(Error::protocol("append_if is not supported yet"))),
             Request::ClaimReader(request) => change_reader(ReaderChange::Claim(request)),
             Request::CommitReader(request) => change_reader(ReaderChange::Commit(request)),
             Request::DeleteReader(request) => {

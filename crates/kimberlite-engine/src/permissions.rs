@@ -25,9 +25,9 @@ pub(crate) fn check(
 
 /// Whether the caller names a person, if its token demands one for this operation.
 pub(crate) fn check_actor(caller: &Caller, operation: Operation) -> Result<(), Error> {
-    use Operation::{Append, ClaimReader, Follow, Query, Read, ReadFiltered, ReadLog, Subscribe};
-    let concerns_events = operation == Operation::Transact
-        || matches!(operation, Append | Read | ReadFiltered | Subscribe | Follow)
+    use Operation::{ClaimReader, Follow, Query, Read, ReadFiltered, ReadLog, Subscribe};
+    let concerns_events = operation.has_events()
+        || matches!(operation, Read | ReadFiltered | Subscribe | Follow)
         || matches!(operation, Query | ReadLog | ClaimReader);
     if !concerns_events || !caller.requires_actor() || caller.actor().is_some() {
         return Ok(());
@@ -211,7 +211,10 @@ pub(crate) fn check_role(
         return Ok(());
     }
     // Clients open a producer by themselves before the first append, which is what users know of.
-    let named = if operation == Operation::OpenProducer { Operation::Append } else { operation };
+    let named = match operation {
+        Operation::OpenProducer | Operation::AppendIf => Operation::Append,
+        other => other,
+    };
     let detail = format!(
         "{} needs the role {} on tenant {tenant_id}; {:?} has {}",
         named.name(),

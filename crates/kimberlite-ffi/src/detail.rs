@@ -25,7 +25,8 @@ pub struct KmbDetail {
     /// 0.
     pub reserved: u32,
     /// By error: the actual next offset (OFFSET_MISMATCH, OFFSET_OUT_OF_RANGE), the byte in the
-    /// statement (QUERY_SYNTAX), the bound (LIMIT_EXCEEDED), the offset (CORRUPTION); else 0.
+    /// statement (QUERY_SYNTAX), the bound (LIMIT_EXCEEDED), the offset (CORRUPTION,
+    /// EVENT_ID_CONFLICT); else 0.
     pub value: u64,
     /// If the outcome is unknown: the key's producer; else 0.
     pub key_producer_id: u64,
@@ -38,7 +39,8 @@ pub struct KmbDetail {
     pub message_len: usize,
 }
 
-pub(crate) type OwnedDetail = OwnedResult<KmbDetail, CString>;
+/// Owns the message and the stream id, for which the released struct has no field.
+pub(crate) type OwnedDetail = OwnedResult<KmbDetail, (CString, u64)>;
 
 /// The number that C gets for an error. An error's fields are public, so its number can be 0; a
 /// failure must not look like a success, whose outputs the caller would read.
@@ -47,7 +49,7 @@ pub(crate) fn number(e: &Error) -> KmbError {
 }
 
 fn owned(e: Error) -> Box<OwnedDetail> {
-    let code = number(&e);
+    let (code, stream_id) = (number(&e), e.stream_id().unwrap_or(0));
     let message = c_string(e.detail);
     let mut flags = 0;
     if e.code.is_retryable() {
@@ -67,7 +69,7 @@ fn owned(e: Error) -> Box<OwnedDetail> {
         message: message.as_ptr(),
         message_len: message.as_bytes().len(),
     };
-    OwnedResult::new(public, message)
+    OwnedResult::new(public, (message, stream_id))
 }
 
 /// A text for C; a NUL inside it, which only a faulty server sends, becomes a space.

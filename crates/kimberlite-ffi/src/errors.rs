@@ -20,10 +20,19 @@ use crate::numbers::KmbError;
 #[unsafe(no_mangle)]
 pub extern "C" fn kmb_last_error_detail() -> *const KmbDetail {
     let last = LAST.try_with(|last| match last.borrow().as_deref() {
-        Some(detail) => &raw const detail.public,
+        Some(detail) => std::ptr::from_ref(detail).cast::<KmbDetail>(),
         None => std::ptr::null(),
     });
     last.unwrap_or(std::ptr::null())
+}
+
+/// The stream of an OFFSET_MISMATCH or EVENT_ID_CONFLICT; 0 for other errors and for NULL.
+///
+/// detail: a pointer that the library returned, not a pointer to a copy of the struct.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_detail_stream_id(detail: *const KmbDetail) -> u64 {
+    // SAFETY: every detail from the library is the first field of an `OwnedDetail`.
+    unsafe { detail.cast::<OwnedDetail>().as_ref() }.map_or(0, |detail| detail.memory.1)
 }
 
 /// Frees a detail that a `detail_out` or a completion gave, once; NULL is harmless.

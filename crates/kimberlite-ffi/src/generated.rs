@@ -100,6 +100,9 @@ pub const KMB_ERR_PRODUCER_EXPIRED: KmbError = 29;
 /// The named reader has another owner, or was deleted.
 pub const KMB_ERR_READER_TAKEN: KmbError = 30;
 
+/// An idempotent append reuses an event id, but does not repeat the original append.
+pub const KMB_ERR_EVENT_ID_CONFLICT: KmbError = 31;
+
 /// Protected health information: every read and query is audited.
 pub const KMB_DATA_CLASS_PHI: u8 = 0;
 
@@ -173,7 +176,7 @@ pub const KMB_COMPLETION_CONNECT: u32 = 1;
 /// kmb_submit_create_stream; values: stream id.
 pub const KMB_COMPLETION_CREATE_STREAM: u32 = 2;
 
-/// kmb_submit_append and kmb_submit_append_with_key; values: first offset, position, timestamp_ns.
+/// kmb_submit_stream_append; values: first offset, position, timestamp_ns.
 pub const KMB_COMPLETION_APPEND: u32 = 3;
 
 /// kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage.
@@ -207,7 +210,7 @@ pub const KMB_COMPLETION_DELETE_TENANT: u32 = 12;
 /// kmb_submit_list_tenants; result: KmbTenantList.
 pub const KMB_COMPLETION_LIST_TENANTS: u32 = 13;
 
-/// kmb_submit_transact; result: KmbTransacted.
+/// kmb_submit_transact_with; result: KmbTransacted.
 pub const KMB_COMPLETION_TRANSACT: u32 = 17;
 
 /// kmb_submit_named_reader_commit.
@@ -261,10 +264,19 @@ pub const KMB_HASH_BYTES: usize = 32;
 /// KmbCallOptions flag: a lagging member may serve the read or query.
 pub const KMB_CALL_STALE: u32 = 1;
 
+/// KmbAppendOptions flag: the first event must get expected_offset.
+pub const KMB_APPEND_EXPECT_OFFSET: u32 = 1;
+
+/// KmbAppendOptions flag: if the events' ids were already appended, return the original result.
+pub const KMB_APPEND_IDEMPOTENT: u32 = 2;
+
+/// KmbAppendOptions flag: key_producer_id and key_sequence are set.
+pub const KMB_APPEND_WITH_KEY: u32 = 4;
+
 /// KmbDetail flag: a retry may succeed and cannot create duplicates.
 pub const KMB_DETAIL_RETRYABLE: u32 = 1;
 
-/// KmbDetail flag: the append was sent and may have committed. Retry with kmb_append_with_key,
+/// KmbDetail flag: the append was sent and may have committed. Retry with KMB_APPEND_WITH_KEY,
 /// passing the detail's key and the same events.
 pub const KMB_DETAIL_OUTCOME_UNKNOWN: u32 = 2;
 
@@ -322,6 +334,12 @@ pub const KMB_LIMIT_METADATA_BYTES: u64 = 16384;
 /// Appends and conditions in one transaction. The limits of one append apply to its combined
 /// events.
 pub const KMB_LIMIT_TRANSACTION_STREAMS: u64 = 256;
+
+/// Subject conditions in one append or transaction.
+pub const KMB_LIMIT_SUBJECT_CONDITIONS: u64 = 256;
+
+/// The number of a stream's newest events whose ids an idempotent append is compared with.
+pub const KMB_LIMIT_IDEMPOTENCY_WINDOW_EVENTS: u64 = 100000;
 
 /// Event types in one filter; also applies to subjects.
 pub const KMB_LIMIT_FILTER_VALUES: u64 = 256;

@@ -25,9 +25,15 @@ pub mod constant {
     pub const HASH_BYTES: usize = 32;
     /// KmbCallOptions flag: a lagging member may serve the read or query.
     pub const CALL_STALE: u32 = 1;
+    /// KmbAppendOptions flag: the first event must get expected_offset.
+    pub const APPEND_EXPECT_OFFSET: u32 = 1;
+    /// KmbAppendOptions flag: if the events' ids were already appended, return the original result.
+    pub const APPEND_IDEMPOTENT: u32 = 2;
+    /// KmbAppendOptions flag: key_producer_id and key_sequence are set.
+    pub const APPEND_WITH_KEY: u32 = 4;
     /// KmbDetail flag: a retry may succeed and cannot create duplicates.
     pub const DETAIL_RETRYABLE: u32 = 1;
-    /// KmbDetail flag: the append was sent and may have committed. Retry with kmb_append_with_key, passing the detail's key and the same events.
+    /// KmbDetail flag: the append was sent and may have committed. Retry with KMB_APPEND_WITH_KEY, passing the detail's key and the same events.
     pub const DETAIL_OUTCOME_UNKNOWN: u32 = 2;
     /// A string parameter with an explicit length, in value.bytes, which may contain NUL. Cells never have this type: string cells are KMB_PARAM_STRING.
     pub const PARAM_TEXT: u32 = 64;
@@ -93,6 +99,10 @@ pub mod limit {
     pub const METADATA_BYTES: u64 = 16384;
     /// Appends and conditions in one transaction. The limits of one append apply to its combined events.
     pub const TRANSACTION_STREAMS: u64 = 256;
+    /// Subject conditions in one append or transaction.
+    pub const SUBJECT_CONDITIONS: u64 = 256;
+    /// The number of a stream's newest events whose ids an idempotent append is compared with.
+    pub const IDEMPOTENCY_WINDOW_EVENTS: u64 = 100000;
     /// Event types in one filter; also applies to subjects.
     pub const FILTER_VALUES: u64 = 256;
     /// Named readers per tenant.
@@ -539,7 +549,7 @@ pub enum CompletionKind {
     Connect = 1,
     /// kmb_submit_create_stream; values: stream id.
     CreateStream = 2,
-    /// kmb_submit_append and kmb_submit_append_with_key; values: first offset, position, timestamp_ns.
+    /// kmb_submit_stream_append; values: first offset, position, timestamp_ns.
     Append = 3,
     /// kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage.
     ReadPage = 4,
@@ -561,7 +571,7 @@ pub enum CompletionKind {
     DeleteTenant = 12,
     /// kmb_submit_list_tenants; result: KmbTenantList.
     ListTenants = 13,
-    /// kmb_submit_transact; result: KmbTransacted.
+    /// kmb_submit_transact_with; result: KmbTransacted.
     Transact = 17,
     /// kmb_submit_named_reader_commit.
     CommitReader = 21,
@@ -749,11 +759,13 @@ pub enum ErrorCode {
     ProducerExpired = 29,
     /// The named reader has another owner, or was deleted. Reopen the reader. The call waits until the other owner closes it or is unresponsive for a few seconds.
     ReaderTaken = 30,
+    /// An idempotent append reuses an event id, but does not repeat the original append. Retry with exactly the original events, or give new events new ids.
+    EventIdConflict = 31,
 }
 
 impl ErrorCode {
     /// Every error, in the contract's order.
-    pub const ALL: [ErrorCode; 31] = [
+    pub const ALL: [ErrorCode; 32] = [
         ErrorCode::Ok,
         ErrorCode::NullPointer,
         ErrorCode::InvalidUtf8,
@@ -785,6 +797,7 @@ impl ErrorCode {
         ErrorCode::Corruption,
         ErrorCode::ProducerExpired,
         ErrorCode::ReaderTaken,
+        ErrorCode::EventIdConflict,
     ];
 
     /// The error with this number, if this version knows it.
@@ -821,6 +834,7 @@ impl ErrorCode {
             28 => Some(ErrorCode::Corruption),
             29 => Some(ErrorCode::ProducerExpired),
             30 => Some(ErrorCode::ReaderTaken),
+            31 => Some(ErrorCode::EventIdConflict),
             _ => None,
         }
     }
@@ -864,6 +878,7 @@ impl ErrorCode {
             ErrorCode::Corruption => "CORRUPTION",
             ErrorCode::ProducerExpired => "PRODUCER_EXPIRED",
             ErrorCode::ReaderTaken => "READER_TAKEN",
+            ErrorCode::EventIdConflict => "EVENT_ID_CONFLICT",
         }
     }
 
@@ -909,6 +924,9 @@ impl ErrorCode {
                 "The producer of this append has expired, so the outcome can no longer be determined."
             }
             ErrorCode::ReaderTaken => "The named reader has another owner, or was deleted.",
+            ErrorCode::EventIdConflict => {
+                "An idempotent append reuses an event id, but does not repeat the original append."
+            }
         }
     }
 
@@ -978,6 +996,9 @@ impl ErrorCode {
             ErrorCode::ReaderTaken => {
                 "Reopen the reader. The call waits until the other owner closes it or is unresponsive for a few seconds."
             }
+            ErrorCode::EventIdConflict => {
+                "Retry with exactly the original events, or give new events new ids."
+            }
         }
     }
 
@@ -1015,6 +1036,7 @@ impl ErrorCode {
             ErrorCode::Corruption => false,
             ErrorCode::ProducerExpired => false,
             ErrorCode::ReaderTaken => false,
+            ErrorCode::EventIdConflict => false,
         }
     }
 }
@@ -1069,6 +1091,8 @@ pub enum Operation {
     ListReaders = 22,
     /// Deletes a named reader if it exists. Deleting another principal's reader requires the admin role.
     DeleteReader = 23,
+    /// An append or a transaction that is idempotent by event id, or has subject conditions.
+    AppendIf = 26,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1086,7 +1110,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 23] = [
+    pub const ALL: [Operation; 24] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1110,6 +1134,7 @@ impl Operation {
         Operation::CommitReader,
         Operation::ListReaders,
         Operation::DeleteReader,
+        Operation::AppendIf,
     ];
 
     /// The operation with this number, if there is one.
@@ -1138,6 +1163,7 @@ impl Operation {
             21 => Some(Operation::CommitReader),
             22 => Some(Operation::ListReaders),
             23 => Some(Operation::DeleteReader),
+            26 => Some(Operation::AppendIf),
             _ => None,
         }
     }
@@ -1173,6 +1199,7 @@ impl Operation {
             Operation::CommitReader => "commit_reader",
             Operation::ListReaders => "list_readers",
             Operation::DeleteReader => "delete_reader",
+            Operation::AppendIf => "append_if",
         }
     }
 
@@ -1202,6 +1229,7 @@ impl Operation {
             Operation::CommitReader => Role::Reader,
             Operation::ListReaders => Role::Reader,
             Operation::DeleteReader => Role::Reader,
+            Operation::AppendIf => Role::Writer,
         }
     }
 
@@ -1231,6 +1259,7 @@ impl Operation {
             Operation::CommitReader => SentTwice::Same,
             Operation::ListReaders => SentTwice::Same,
             Operation::DeleteReader => SentTwice::Same,
+            Operation::AppendIf => SentTwice::Producer,
         }
     }
 }

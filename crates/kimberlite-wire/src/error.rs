@@ -6,6 +6,11 @@ use crate::codec::DecodeError;
 use crate::contract::ErrorCode;
 use crate::messages::ErrorBody;
 
+/// Precedes the stream id in the detail of a conflict. This is part of the protocol, and every
+/// released server writes it. `Error` and `ErrorBody` cannot gain a field, because programs
+/// construct them with literals.
+const STREAM_MARKER: &str = " of stream ";
+
 /// Settles an append whose outcome is unknown: append the same events again with this key. They are
 /// never appended twice, and the result is that of the one append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -83,6 +88,24 @@ impl Error {
     /// Whether another call may succeed later, without the risk of a duplicate.
     pub const fn is_retryable(&self) -> bool {
         self.code.is_retryable()
+    }
+
+    /// The stream of an OFFSET_MISMATCH or EVENT_ID_CONFLICT.
+    pub fn stream_id(&self) -> Option<u64> {
+        if !matches!(self.code, ErrorCode::OffsetMismatch | ErrorCode::EventIdConflict) {
+            return None;
+        }
+        let (detail, marker) = (self.detail.as_bytes(), STREAM_MARKER.as_bytes());
+        let start = detail.windows(marker.len()).position(|bytes| bytes == marker)? + marker.len();
+        let mut digits = detail.iter().skip(start).take_while(|byte| byte.is_ascii_digit());
+        let id = digits.try_fold(0u64, |id, d| id.checked_mul(10)?.checked_add((d - b'0').into()));
+        id.filter(|id| *id != 0)
+    }
+
+    /// An error with a [`Error::stream_id`]. Its detail is "`what` of stream N `rest`", so `what`
+    /// must not contain user text.
+    pub fn conflict(code: ErrorCode, what: &str, stream_id: u64, rest: &str) -> Error {
+        Error::new(code, format!("{what}{STREAM_MARKER}{stream_id} {rest}"))
     }
 
     /// INVALID_ARGUMENT.

@@ -4,6 +4,7 @@
 //! under tokio, in a browser and in a seeded simulation. docs/PROTOCOL.md describes the bytes.
 #![forbid(unsafe_code)]
 
+mod append_if;
 pub mod attributes;
 pub mod block;
 pub mod codec;

@@ -214,6 +214,47 @@ impl Field for StreamOffset {
     }
 }
 
+/// Requires that a stream has no event with a subject at or after an offset.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SubjectCondition {
+    /// The stream. In an append, 0 means the stream that is appended to.
+    pub stream_id: u64,
+    /// The first offset to check; at most the stream's next offset.
+    pub since_offset: u64,
+    /// The subject, compared byte for byte.
+    pub subject: String,
+}
+
+impl SubjectCondition {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.since_offset.put(out);
+        self.subject.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<SubjectCondition, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(SubjectCondition {
+            stream_id: reader.required("stream_id")?,
+            since_offset: reader.required("since_offset")?,
+            subject: reader.required("subject")?,
+        })
+    }
+}
+
+impl Field for SubjectCondition {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<SubjectCondition, DecodeError> {
+        SubjectCondition::decode(reader.take_bytes()?)
+    }
+}
+
 /// Selects events that meet all four conditions. An empty condition matches every event.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct EventFilter {
@@ -1895,6 +1936,96 @@ impl DeleteReaderResponse {
     }
 }
 
+/// An append or a transaction that is idempotent by event id, or has subject conditions.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct AppendIfRequest {
+    /// As in transact.
+    pub appends: Vec<StreamAppend>,
+    /// As in transact.
+    pub unchanged: Vec<StreamOffset>,
+    /// Subjects that must have no new events.
+    pub conditions: Vec<SubjectCondition>,
+    /// Returns the original result if the events' ids were already appended.
+    pub idempotent: bool,
+    /// If false, this is an append: `appends` has one element and `unchanged` is empty.
+    pub is_transaction: bool,
+    /// As in append.
+    pub producer_id: u64,
+    /// As in append.
+    pub sequence: u64,
+    /// As in append.
+    pub acked_below: u64,
+    /// The number of events in the payload.
+    pub count: u32,
+    /// CRC-32C of the payload.
+    pub payload_crc: u32,
+}
+
+impl AppendIfRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.appends.put(out);
+        self.unchanged.put(out);
+        self.conditions.put(out);
+        self.idempotent.put(out);
+        self.is_transaction.put(out);
+        self.producer_id.put(out);
+        self.sequence.put(out);
+        self.acked_below.put(out);
+        self.count.put(out);
+        self.payload_crc.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<AppendIfRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(AppendIfRequest {
+            appends: reader.field("appends")?,
+            unchanged: reader.field("unchanged")?,
+            conditions: reader.field("conditions")?,
+            idempotent: reader.field("idempotent")?,
+            is_transaction: reader.field("is_transaction")?,
+            producer_id: reader.field("producer_id")?,
+            sequence: reader.field("sequence")?,
+            acked_below: reader.field("acked_below")?,
+            count: reader.field("count")?,
+            payload_crc: reader.field("payload_crc")?,
+        })
+    }
+}
+
+/// The answer to [`AppendIfRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct AppendIfResponse {
+    /// For each append, the offset of its first event.
+    pub first_offsets: Vec<u64>,
+    /// The commit time, in nanoseconds since the Unix epoch.
+    pub timestamp_ns: u64,
+    /// The position of the events.
+    pub position: u64,
+}
+
+impl AppendIfResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.first_offsets.put(out);
+        self.timestamp_ns.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<AppendIfResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(AppendIfResponse {
+            first_offsets: reader.required("first_offsets")?,
+            timestamp_ns: reader.required("timestamp_ns")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
 /// A request's body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -1944,6 +2075,8 @@ pub enum Request {
     ListReaders(ListReadersRequest),
     /// Deletes a named reader if it exists. Deleting another principal's reader requires the admin role.
     DeleteReader(DeleteReaderRequest),
+    /// An append or a transaction that is idempotent by event id, or has subject conditions.
+    AppendIf(AppendIfRequest),
 }
 
 impl Request {
@@ -1973,6 +2106,7 @@ impl Request {
             Request::CommitReader(_) => Operation::CommitReader,
             Request::ListReaders(_) => Operation::ListReaders,
             Request::DeleteReader(_) => Operation::DeleteReader,
+            Request::AppendIf(_) => Operation::AppendIf,
         }
     }
 
@@ -2002,6 +2136,7 @@ impl Request {
             Request::CommitReader(body) => body.encode(out),
             Request::ListReaders(body) => body.encode(out),
             Request::DeleteReader(body) => body.encode(out),
+            Request::AppendIf(body) => body.encode(out),
         }
     }
 
@@ -2031,6 +2166,7 @@ impl Request {
             Operation::CommitReader => Request::CommitReader(CommitReaderRequest::decode(body)?),
             Operation::ListReaders => Request::ListReaders(ListReadersRequest::decode(body)?),
             Operation::DeleteReader => Request::DeleteReader(DeleteReaderRequest::decode(body)?),
+            Operation::AppendIf => Request::AppendIf(AppendIfRequest::decode(body)?),
         })
     }
 }
@@ -2084,6 +2220,8 @@ pub enum Response {
     ListReaders(ListReadersResponse),
     /// Deletes a named reader if it exists. Deleting another principal's reader requires the admin role.
     DeleteReader(DeleteReaderResponse),
+    /// An append or a transaction that is idempotent by event id, or has subject conditions.
+    AppendIf(AppendIfResponse),
 }
 
 impl Response {
@@ -2113,6 +2251,7 @@ impl Response {
             Response::CommitReader(_) => Operation::CommitReader,
             Response::ListReaders(_) => Operation::ListReaders,
             Response::DeleteReader(_) => Operation::DeleteReader,
+            Response::AppendIf(_) => Operation::AppendIf,
         }
     }
 
@@ -2142,6 +2281,7 @@ impl Response {
             Response::CommitReader(body) => body.encode(out),
             Response::ListReaders(body) => body.encode(out),
             Response::DeleteReader(body) => body.encode(out),
+            Response::AppendIf(body) => body.encode(out),
         }
     }
 
@@ -2175,6 +2315,7 @@ impl Response {
             Operation::CommitReader => Response::CommitReader(CommitReaderResponse::decode(body)?),
             Operation::ListReaders => Response::ListReaders(ListReadersResponse::decode(body)?),
             Operation::DeleteReader => Response::DeleteReader(DeleteReaderResponse::decode(body)?),
+            Operation::AppendIf => Response::AppendIf(AppendIfResponse::decode(body)?),
         })
     }
 }

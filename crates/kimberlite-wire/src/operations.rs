@@ -6,7 +6,7 @@ use crate::messages::Request;
 impl Operation {
     /// Whether its request has events as its payload, and its producer's numbers.
     pub const fn has_events(self) -> bool {
-        matches!(self, Operation::Append | Operation::Transact)
+        matches!(self, Operation::Append | Operation::Transact | Operation::AppendIf)
     }
 
     /// Whether its response goes on until it is cancelled.

@@ -17,6 +17,7 @@ impl Request {
         let (producer_id, sequence) = match self {
             Request::Append(append) => (append.producer_id, append.sequence),
             Request::Transact(transact) => (transact.producer_id, transact.sequence),
+            Request::AppendIf(append) => (append.producer_id, append.sequence),
             _ => return None,
         };
         if producer_id == 0 { None } else { Some(AppendKey { producer_id, sequence }) }
@@ -28,6 +29,7 @@ impl Request {
         match self {
             Request::Append(r) => (r.producer_id, r.sequence, r.acked_below) = numbers,
             Request::Transact(r) => (r.producer_id, r.sequence, r.acked_below) = numbers,
+            Request::AppendIf(r) => (r.producer_id, r.sequence, r.acked_below) = numbers,
             _ => {}
         }
     }

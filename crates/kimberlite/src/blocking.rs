@@ -2,9 +2,9 @@
 //! so that they also work on a runtime's thread.
 
 use kimberlite_client::{
-    AppendKey, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse, Config, DataClass,
-    Error, EventFilter, FromRow, LogEntries, Page, Place, QueryResult, ReaderInfo, StreamId,
-    StreamInfo, Transacted, Transaction, VerifyResponse, block_on,
+    AppendKey, AppendOptions, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse,
+    Config, DataClass, Error, EventFilter, FromRow, LogEntries, Page, Place, QueryResult,
+    ReaderInfo, StreamId, StreamInfo, Transacted, Transaction, VerifyResponse, block_on,
 };
 
 use crate::params::{Params, bound};
@@ -68,6 +68,29 @@ impl Client {
         I::Item: AsEvent,
     {
         block_on(self.inner.append(stream, events))
+    }
+
+    /// See [`crate::Client::append_with`].
+    pub fn append_with<I>(
+        &self,
+        stream: StreamId,
+        events: I,
+        options: &AppendOptions,
+    ) -> Result<Appended, Error>
+    where
+        I: IntoIterator,
+        I::Item: AsEvent,
+    {
+        block_on(self.inner.append_with(stream, events, options))
+    }
+
+    /// See [`crate::Client::transact_with`].
+    pub fn transact_with(
+        &self,
+        transaction: Transaction,
+        options: &AppendOptions,
+    ) -> Result<Transacted, Error> {
+        block_on(self.inner.transact_with(transaction, options))
     }
 
     /// See [`crate::Client::append_at`].

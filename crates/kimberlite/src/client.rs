@@ -2,10 +2,10 @@
 
 use kimberlite_client::constant::CLOSE_TIMEOUT_MS;
 use kimberlite_client::{
-    AppendKey, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse, Config, DataClass,
-    Error, EventBatch, EventFilter, ExpectedOffset, FromRow, LogEntries, Page, Pages, Place,
-    QueryResult, ReaderInfo, RowCursor, Stop, StreamId, StreamInfo, Subscription, Transacted,
-    Transaction, VerifyResponse,
+    AppendKey, AppendOptions, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse,
+    Config, DataClass, Error, EventBatch, EventFilter, ExpectedOffset, FromRow, LogEntries, Page,
+    Pages, Place, QueryResult, ReaderInfo, RowCursor, Stop, StreamId, StreamInfo, Subscription,
+    Transacted, Transaction, VerifyResponse,
 };
 
 use crate::params::{Params, bound};
@@ -80,6 +80,21 @@ impl Client {
         self.append_batch(stream, ExpectedOffset::Any, batch).await
     }
 
+    /// [`Client::append`] with an expected offset, a key, idempotency or subject conditions.
+    pub async fn append_with<I>(
+        &self,
+        stream: StreamId,
+        events: I,
+        options: &AppendOptions,
+    ) -> Result<Appended, Error>
+    where
+        I: IntoIterator,
+        I::Item: AsEvent,
+    {
+        let (stop, batch) = (Stop::default(), EventBatch::from_events(events)?);
+        Ok(self.core.append_with(&stop, stream, batch, options, &self.options).await?.into())
+    }
+
     /// Appends events only if the first one gets the offset `expected`. Otherwise it fails with
     /// OFFSET_MISMATCH, whose `value` is the stream's next offset.
     pub async fn append_at<I>(
@@ -147,6 +162,15 @@ impl Client {
     /// OFFSET_MISMATCH, which names a stream.
     pub async fn transact(&self, transaction: Transaction) -> Result<Transacted, Error> {
         self.core.transact(transaction, &self.options).await
+    }
+
+    /// [`Client::transact`] with a key, idempotency or subject conditions.
+    pub async fn transact_with(
+        &self,
+        transaction: Transaction,
+        options: &AppendOptions,
+    ) -> Result<Transacted, Error> {
+        self.core.transact_with(&Stop::default(), transaction, options, &self.options).await
     }
 
     /// Resolves a transaction whose outcome is unknown, as [`Client::append_with_key`] an append.

@@ -47,13 +47,13 @@ mod types;
 pub use client::Client;
 pub use kimberlite_client::constant::FROM_NOW;
 pub use kimberlite_client::{
-    AppendKey, AsEvent, At, Attributes, BlockView, Blocks, CallOptions, ClientOptions,
-    ClusterChange, ClusterStatusResponse, Column, ColumnRef, Config, DataClass, Error, ErrorCode,
-    Event, EventBatch, EventFilter, EventSource, FromCell, FromRow, Hash, LogEntries, MemberStatus,
-    NewEvent, Page, Pages, Place, QueryResult, ReaderInfo, Role, Row, RowBatch, RowCursor,
-    StreamId, StreamInfo, Subscription, Transacted, Transaction, Value, ValueRef, ValueType,
-    VerifiedHead, VerifyResponse, from_cloud_events, genesis_of, limit, to_cloud_event,
-    verify_blocks,
+    AppendKey, AppendOptions, AsEvent, At, Attributes, BlockView, Blocks, CallOptions,
+    ClientOptions, ClusterChange, ClusterStatusResponse, Column, ColumnRef, Config, DataClass,
+    Error, ErrorCode, Event, EventBatch, EventFilter, EventSource, FromCell, FromRow, Hash,
+    LogEntries, MemberStatus, NewEvent, Page, Pages, Place, QueryResult, ReaderInfo, Role, Row,
+    RowBatch, RowCursor, StreamId, StreamInfo, SubjectCondition, Subscription, Transacted,
+    Transaction, Value, ValueRef, ValueType, VerifiedHead, VerifyResponse, from_cloud_events,
+    genesis_of, limit, to_cloud_event, verify_blocks,
 };
 pub use params::{NamedParams, Param, Params};
 pub use types::{Appended, Offset};

@@ -9,6 +9,7 @@ import {
   ClusterUnavailableError,
   ConnectionFailedError,
   CorruptionError,
+  EventIdConflictError,
   ForkedError,
   InternalError,
   InvalidArgumentError,
@@ -59,10 +60,19 @@ export const HASH_BYTES = 32;
 /** KmbCallOptions flag: a lagging member may serve the read or query. */
 export const CALL_STALE = 1;
 
+/** KmbAppendOptions flag: the first event must get expected_offset. */
+export const APPEND_EXPECT_OFFSET = 1;
+
+/** KmbAppendOptions flag: if the events' ids were already appended, return the original result. */
+export const APPEND_IDEMPOTENT = 2;
+
+/** KmbAppendOptions flag: key_producer_id and key_sequence are set. */
+export const APPEND_WITH_KEY = 4;
+
 /** KmbDetail flag: a retry may succeed and cannot create duplicates. */
 export const DETAIL_RETRYABLE = 1;
 
-/** KmbDetail flag: the append was sent and may have committed. Retry with kmb_append_with_key, passing the detail's key and the same events. */
+/** KmbDetail flag: the append was sent and may have committed. Retry with KMB_APPEND_WITH_KEY, passing the detail's key and the same events. */
 export const DETAIL_OUTCOME_UNKNOWN = 2;
 
 /** A string parameter with an explicit length, in value.bytes, which may contain NUL. Cells never have this type: string cells are KMB_PARAM_STRING. */
@@ -131,7 +141,7 @@ export const CompletionKind = {
   Connect: 1,
   /** kmb_submit_create_stream; values: stream id. */
   CreateStream: 2,
-  /** kmb_submit_append and kmb_submit_append_with_key; values: first offset, position, timestamp_ns. */
+  /** kmb_submit_stream_append; values: first offset, position, timestamp_ns. */
   Append: 3,
   /** kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage. */
   ReadPage: 4,
@@ -153,7 +163,7 @@ export const CompletionKind = {
   DeleteTenant: 12,
   /** kmb_submit_list_tenants; result: KmbTenantList. */
   ListTenants: 13,
-  /** kmb_submit_transact; result: KmbTransacted. */
+  /** kmb_submit_transact_with; result: KmbTransacted. */
   Transact: 17,
   /** kmb_submit_named_reader_commit. */
   CommitReader: 21,
@@ -214,6 +224,7 @@ export const ERROR_CLASSES: ReadonlyMap<number, ErrorClass> = new Map<number, Er
   [28, CorruptionError],
   [29, ProducerExpiredError],
   [30, ReaderTakenError],
+  [31, EventIdConflictError],
 ]);
 
 /** Each option's name in the contract. */

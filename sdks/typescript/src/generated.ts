@@ -617,6 +617,24 @@ export class ReaderTakenError extends KimberliteError {
   }
 }
 
+/** An idempotent append reuses an event id, but does not repeat the original append. Retry with exactly the original events, or give new events new ids. */
+export class EventIdConflictError extends KimberliteError {
+  declare readonly code: 'EVENT_ID_CONFLICT';
+
+  /** Made by the library, and by tests. */
+  constructor(detail = '', facts: ErrorFacts = {}) {
+    const kind = {
+      name: 'EventIdConflictError',
+      code: 'EVENT_ID_CONFLICT',
+      number: 31,
+      meaning: "An idempotent append reuses an event id, but does not repeat the original append.",
+      retryable: false,
+      helpUrl: `${ERROR_PAGES}EVENT_ID_CONFLICT.html`,
+    };
+    super(kind, detail, facts);
+  }
+}
+
 /** The name of an error in the contract. */
 export type ErrorCode =
   | 'NULL_POINTER'
@@ -648,7 +666,8 @@ export type ErrorCode =
   | 'VERSION_MISMATCH'
   | 'CORRUPTION'
   | 'PRODUCER_EXPIRED'
-  | 'READER_TAKEN';
+  | 'READER_TAKEN'
+  | 'EVENT_ID_CONFLICT';
 
 /** The limits of the contract. */
 export const Limit = {
@@ -664,6 +683,10 @@ export const Limit = {
   METADATA_BYTES: 16384,
   /** Appends and conditions in one transaction. The limits of one append apply to its combined events. */
   TRANSACTION_STREAMS: 256,
+  /** Subject conditions in one append or transaction. */
+  SUBJECT_CONDITIONS: 256,
+  /** The number of a stream's newest events whose ids an idempotent append is compared with. */
+  IDEMPOTENCY_WINDOW_EVENTS: 100000,
   /** Event types in one filter; also applies to subjects. */
   FILTER_VALUES: 256,
   /** Named readers per tenant. */

@@ -32,6 +32,7 @@ impl Attempt {
     pub(crate) fn of(request: &Request) -> Attempt {
         let (stream_id, tenant_id) = match request {
             Request::Append(request) => (request.stream_id, 0),
+            Request::AppendIf(request) => (request.stream_id(), 0),
             Request::Read(request) => (request.stream_id, 0),
             Request::ReadFiltered(request) => (request.stream_id, 0),
             Request::Subscribe(request) => (request.stream_id, 0),

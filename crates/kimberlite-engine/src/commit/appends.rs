@@ -142,9 +142,7 @@ fn check_offset(what: &str, stream_id: u64, expected: u64, next_offset: u64) -> 
     if expected == next_offset {
         return Ok(());
     }
-    let detail = format!(
-        "{what} is {expected}, but the next offset of stream {stream_id} is {next_offset}; read \
-         what the stream holds now, and decide again"
-    );
-    Err(Error::new(ErrorCode::OffsetMismatch, detail).with_value(next_offset))
+    let what = format!("{what} is {expected}, but the next offset");
+    let rest = format!("is {next_offset}; read what the stream holds now, and decide again");
+    Err(Error::conflict(ErrorCode::OffsetMismatch, &what, stream_id, &rest).with_value(next_offset))
 }

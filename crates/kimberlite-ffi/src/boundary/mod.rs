@@ -5,6 +5,7 @@
 
 pub(crate) mod arguments;
 pub(crate) mod handles;
+pub(crate) mod sized;
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};

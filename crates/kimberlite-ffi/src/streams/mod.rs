@@ -1,7 +1,8 @@
 //! Streams: creating and listing them, appending to them, and proving what they hold.
 
 mod append;
-mod append_events;
+mod append_compatibility;
+mod append_options;
 mod blocks;
 mod transact;
 mod verification;
@@ -12,7 +13,8 @@ use kimberlite_client::StreamId;
 use kimberlite_wire::{CompletionKind, DataClass, Error, ErrorCode};
 
 pub use append::*;
-pub use append_events::*;
+pub use append_compatibility::*;
+pub use append_options::*;
 pub use blocks::*;
 pub use transact::*;
 pub use verification::*;

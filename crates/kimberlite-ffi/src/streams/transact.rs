@@ -1,11 +1,10 @@
 //! Appending to several streams, all or nothing.
 
-use kimberlite_client::{Stop, Transaction};
-use kimberlite_wire::{
-    AppendKey, CompletionKind, Error, StreamAppend, StreamOffset, TransactRequest, limit,
-};
+use kimberlite_client::{AppendOptions, Stop, Transaction};
+use kimberlite_wire::{CompletionKind, Error, StreamAppend, StreamOffset, TransactRequest, limit};
 
 use super::append::packed_batch;
+use super::append_options::{KmbAppendOptions, read_append_options};
 use crate::boundary::arguments::{OutParam, bounded, slice};
 use crate::boundary::boundary;
 use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
@@ -29,8 +28,8 @@ pub struct KmbStreamPart {
 }
 
 /// # Safety
-/// As kmb_transact says.
-unsafe fn transaction_of(
+/// As kmb_transact_with says.
+pub(super) unsafe fn transaction_of(
     (parts, append_count, unchanged_count): (*const KmbStreamPart, usize, usize),
     data: *const u8,
     data_len: usize,
@@ -68,67 +67,61 @@ unsafe fn transaction_of(
     Ok(Transaction::from_parts(request.appends, request.unchanged, events))
 }
 
-fn transact(
+pub(super) fn transact(
     mut call: impl Call<ResultPointer<KmbTransacted>>,
     client: *mut KmbClient,
-    key: AppendKey,
+    append: AppendOptions,
     transaction: Transaction,
 ) -> Result<(), Error> {
-    let key = Some(key).filter(|key| (key.producer_id, key.sequence) != (0, 0));
     let stop = call.cancelled_by_stop();
     call.run(client::get(client)?, async move |client, options| {
         let never = Stop::default();
         let stop = stop.as_deref().unwrap_or(&never);
-        client.transact_until(stop, key, transaction, &options).await.map(transacted_pointer)
+        client.transact_with(stop, transaction, &append, &options).await.map(transacted_pointer)
     })
 }
 
-/// Appends to several streams if all conditions hold, all or nothing, exactly once, at a position
-/// of its own. Otherwise OFFSET_MISMATCH names a stream, whose next offset is the detail's value.
+/// Appends to several streams atomically if all conditions hold, at a position of its own.
+/// Otherwise the error is OFFSET_MISMATCH, and kmb_detail_stream_id returns the stream.
 ///
-/// key_producer_id, key_sequence: both 0, or a key as for kmb_append_with_key. parts: append_count
-/// appends, each to another stream, then unchanged_count conditions. data, data_len, lens,
-/// attributes: the events of all appends in turn, as for one call of kmb_append_events.
-/// transacted_out: receives the result; the caller frees it with kmb_transacted_free.
+/// parts: append_count appends to distinct streams, then unchanged_count conditions. data,
+/// data_len, lens: the events of all appends in order, as for one call of kmb_stream_append.
+/// options: may be NULL. transacted_out: receives the result; free it with kmb_transacted_free.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_transact(
+pub unsafe extern "C" fn kmb_transact_with(
     client: *mut KmbClient,
-    key_producer_id: u64,
-    key_sequence: u64,
     parts: *const KmbStreamPart,
     append_count: usize,
     unchanged_count: usize,
     data: *const u8,
     data_len: usize,
     lens: *const u32,
-    attributes: u32,
+    options: *const KmbAppendOptions,
     call: *const KmbCallOptions,
     transacted_out: *mut *mut KmbTransacted,
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::new("transacted_out", transacted_out)?)
-            .with_options(call)?;
-        let key = AppendKey { producer_id: key_producer_id, sequence: key_sequence };
+        let transacted_out = OutParam::new("transacted_out", transacted_out)?;
+        let call = BlockingCall::new(transacted_out).with_options(call)?;
+        let (options, attributes) = read_append_options(options)?;
         let parts = (parts, append_count, unchanged_count);
-        transact(call, client, key, transaction_of(parts, data, data_len, lens, attributes)?)
+        transact(call, client, options, transaction_of(parts, data, data_len, lens, attributes)?)
     })
 }
 
-/// Submits kmb_transact. The completion's result: the KmbTransacted.
+/// Submits kmb_transact_with. The completion's result: the KmbTransacted.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_submit_transact(
+pub unsafe extern "C" fn kmb_submit_transact_with(
     client: *mut KmbClient,
     queue: *mut KmbQueue,
-    key_producer_id: u64,
-    key_sequence: u64,
     parts: *const KmbStreamPart,
     append_count: usize,
     unchanged_count: usize,
     data: *const u8,
     data_len: usize,
     lens: *const u32,
-    attributes: u32,
+    options: *const KmbAppendOptions,
     call: *const KmbCallOptions,
     tag: u64,
     operation_out: *mut u64,
@@ -137,8 +130,8 @@ pub unsafe extern "C" fn kmb_submit_transact(
     boundary!(detail_out, {
         let kind = CompletionKind::Transact;
         let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
-        let key = AppendKey { producer_id: key_producer_id, sequence: key_sequence };
+        let (options, attributes) = read_append_options(options)?;
         let parts = (parts, append_count, unchanged_count);
-        transact(call, client, key, transaction_of(parts, data, data_len, lens, attributes)?)
+        transact(call, client, options, transaction_of(parts, data, data_len, lens, attributes)?)
     })
 }

@@ -107,6 +107,7 @@ impl CallState {
         match &self.request {
             Request::Append(append) => Some(append.stream_id),
             Request::Transact(_) => Some(0),
+            Request::AppendIf(append) => Some(append.stream_id()),
             _ => None,
         }
     }
@@ -146,7 +147,7 @@ const fn settles_earlier_copies(request: &Request, error: &Error) -> bool {
         Request::Append(append) => {
             matches!(error.code, ErrorCode::OffsetMismatch) && error.value > append.expected_offset
         }
-        Request::Transact(_) => TransactRequest::is_refused_for_good(error),
+        Request::Transact(_) | Request::AppendIf(_) => TransactRequest::is_refused_for_good(error),
         _ => false,
     }
 }

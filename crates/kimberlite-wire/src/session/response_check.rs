@@ -6,7 +6,7 @@ use crate::contract::{DataClass, Operation};
 use crate::error::Error;
 use crate::messages::{
     AppendRequest, AppendResponse, ListStreamsRequest, ListStreamsResponse, Request, Response,
-    StreamInfo, StreamInfoRequest, TransactRequest, TransactResponse, VerifyResponse,
+    StreamAppend, StreamInfo, StreamInfoRequest, VerifyResponse,
 };
 
 /// Checks the body of a response against its request. `is_repeat` means that an append repeats an
@@ -29,7 +29,11 @@ pub(super) fn check(request: &Request, response: &Response, is_repeat: bool) -> 
             check_end("subscribe", request.from_offset, body.next_offset)
         }
         (Request::Transact(request), Response::Transact(body)) => {
-            check_transaction(request, body, is_repeat)
+            check_offsets("transact", &request.appends, &body.first_offsets, is_repeat)
+        }
+        (Request::AppendIf(request), Response::AppendIf(body)) => {
+            let is_repeat = is_repeat || request.idempotent;
+            check_offsets("append_if", &request.appends, &body.first_offsets, is_repeat)
         }
         (Request::ReadFiltered(request), Response::ReadFiltered(body)) => {
             check_end("read_filtered", request.from_offset, body.next_offset)
@@ -86,18 +90,19 @@ fn check_append(
     Ok(())
 }
 
-fn check_transaction(
-    request: &TransactRequest,
-    body: &TransactResponse,
+fn check_offsets(
+    operation: &str,
+    appends: &[StreamAppend],
+    first_offsets: &[u64],
     is_repeat: bool,
 ) -> Result<(), Error> {
-    let mut offsets = request.appends.iter().zip(&body.first_offsets);
-    let fits = body.first_offsets.len() == request.appends.len()
+    let mut offsets = appends.iter().zip(first_offsets);
+    let fits = first_offsets.len() == appends.len()
         && offsets.all(|(append, first)| {
             (is_repeat || [ANY_OFFSET, *first].contains(&append.expected_offset))
                 && *first < ANY_OFFSET - u64::from(append.count)
         });
-    if fits { Ok(()) } else { Err(invalid("transact", "first_offsets do not fit the appends")) }
+    if fits { Ok(()) } else { Err(invalid(operation, "first_offsets do not fit the appends")) }
 }
 
 /// A response must not end before its request begins.

@@ -239,6 +239,14 @@ class ReaderTakenError final : public Error {
   explicit ReaderTakenError(Error error) : Error(std::move(error)) {}
 };
 
+/// An idempotent append reuses an event id, but does not repeat the original append. Retry with
+/// exactly the original events, or give new events new ids.
+class EventIdConflictError final : public Error {
+ public:
+  /// Made by the library, and by tests.
+  explicit EventIdConflictError(Error error) : Error(std::move(error)) {}
+};
+
 /// Throws an error as the class of its code; one that this version does not know as an Error.
 [[noreturn]] inline void raise(Error error) {
   switch (error.code()) {
@@ -272,6 +280,7 @@ class ReaderTakenError final : public Error {
     case ErrorCode::Corruption: throw CorruptionError(std::move(error));
     case ErrorCode::ProducerExpired: throw ProducerExpiredError(std::move(error));
     case ErrorCode::ReaderTaken: throw ReaderTakenError(std::move(error));
+    case ErrorCode::EventIdConflict: throw EventIdConflictError(std::move(error));
   }
   throw error;
 }

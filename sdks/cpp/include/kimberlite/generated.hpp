@@ -178,6 +178,9 @@ enum class ErrorCode : std::uint32_t {
   /// The named reader has another owner, or was deleted. Reopen the reader. The call waits until
   /// the other owner closes it or is unresponsive for a few seconds.
   ReaderTaken = 30,
+  /// An idempotent append reuses an event id, but does not repeat the original append. Retry with
+  /// exactly the original events, or give new events new ids.
+  EventIdConflict = 31,
 };
 
 /// The limits of every database.
@@ -197,6 +200,10 @@ inline constexpr std::uint64_t metadata_bytes = 16384;
 /// Appends and conditions in one transaction. The limits of one append apply to its combined
 /// events.
 inline constexpr std::uint64_t transaction_streams = 256;
+/// Subject conditions in one append or transaction.
+inline constexpr std::uint64_t subject_conditions = 256;
+/// The number of a stream's newest events whose ids an idempotent append is compared with.
+inline constexpr std::uint64_t idempotency_window_events = 100000;
 /// Event types in one filter; also applies to subjects.
 inline constexpr std::uint64_t filter_values = 256;
 /// Named readers per tenant.

@@ -476,6 +476,22 @@ namespace Kimberlite.Client
             "The named reader has another owner, or was deleted.";
     }
 
+    /// <summary>An idempotent append reuses an event id, but does not repeat the original append.
+    /// Retry with exactly the original events, or give new events new ids.</summary>
+    public sealed class EventIdConflictException : KimberliteException
+    {
+        /// <summary>Makes one, for tests of programs that handle it.</summary>
+        /// <param name="detail">What was wrong with which field or bound.</param>
+        public EventIdConflictException(string detail)
+            : this(Failure.Of(31, false, detail)) { }
+
+        internal EventIdConflictException(Failure failure)
+            : base(failure, "EVENT_ID_CONFLICT", Meaning) { }
+
+        private const string Meaning =
+            "An idempotent append reuses an event id, but does not repeat the original append.";
+    }
+
     /// <summary>The exceptions by their numbers.</summary>
     internal static class Failures
     {
@@ -512,6 +528,7 @@ namespace Kimberlite.Client
                 case 28: return new CorruptionException(failure);
                 case 29: return new ProducerExpiredException(failure);
                 case 30: return new ReaderTakenException(failure);
+                case 31: return new EventIdConflictException(failure);
                 default: return new UnknownException(failure);
             }
         }

@@ -37,11 +37,21 @@ namespace Kimberlite.Client
         /// <summary>KmbCallOptions flag: a lagging member may serve the read or query.</summary>
         internal const uint CallStale = 1;
 
+        /// <summary>KmbAppendOptions flag: the first event must get expected_offset.</summary>
+        internal const uint AppendExpectOffset = 1;
+
+        /// <summary>KmbAppendOptions flag: if the events' ids were already appended, return the
+        /// original result.</summary>
+        internal const uint AppendIdempotent = 2;
+
+        /// <summary>KmbAppendOptions flag: key_producer_id and key_sequence are set.</summary>
+        internal const uint AppendWithKey = 4;
+
         /// <summary>KmbDetail flag: a retry may succeed and cannot create duplicates.</summary>
         internal const uint DetailRetryable = 1;
 
         /// <summary>KmbDetail flag: the append was sent and may have committed. Retry with
-        /// kmb_append_with_key, passing the detail's key and the same events.</summary>
+        /// KMB_APPEND_WITH_KEY, passing the detail's key and the same events.</summary>
         internal const uint DetailOutcomeUnknown = 2;
 
         /// <summary>A string parameter with an explicit length, in value.bytes, which may contain
@@ -161,8 +171,8 @@ namespace Kimberlite.Client
         /// <summary>kmb_submit_create_stream; values: stream id.</summary>
         internal const uint CompletionCreateStream = 2;
 
-        /// <summary>kmb_submit_append and kmb_submit_append_with_key; values: first offset,
-        /// position, timestamp_ns.</summary>
+        /// <summary>kmb_submit_stream_append; values: first offset, position,
+        /// timestamp_ns.</summary>
         internal const uint CompletionAppend = 3;
 
         /// <summary>kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage.</summary>
@@ -198,7 +208,7 @@ namespace Kimberlite.Client
         /// <summary>kmb_submit_list_tenants; result: KmbTenantList.</summary>
         internal const uint CompletionListTenants = 13;
 
-        /// <summary>kmb_submit_transact; result: KmbTransacted.</summary>
+        /// <summary>kmb_submit_transact_with; result: KmbTransacted.</summary>
         internal const uint CompletionTransact = 17;
 
         /// <summary>kmb_submit_named_reader_commit.</summary>
@@ -230,6 +240,26 @@ namespace Kimberlite.Client
 
         /// <summary>kmb_submit_close.</summary>
         internal const uint CompletionClose = 70;
+    }
+
+    /// <summary>Options of an append or a transaction. Zeros select the defaults, as does a NULL
+    /// pointer to the struct. Functions copy it, and all that it points to, before they
+    /// return.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbAppendOptions
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 56;
+
+        internal uint Size;
+        internal uint Flags;
+        internal ulong ExpectedOffset;
+        internal ulong KeyProducerId;
+        internal ulong KeySequence;
+        internal KmbSubjectCondition* Conditions;
+        internal UIntPtr ConditionCount;
+        internal uint Attributes;
+        internal uint Reserved;
     }
 
     /// <summary>Where an append landed.</summary>
@@ -582,6 +612,19 @@ namespace Kimberlite.Client
         internal ulong Count;
     }
 
+    /// <summary>Requires that a stream has no event with a subject at or after an offset.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbSubjectCondition
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 32;
+
+        internal ulong StreamId;
+        internal ulong SinceOffset;
+        internal byte* Subject;
+        internal UIntPtr SubjectLen;
+    }
+
     /// <summary>Tenants by id.</summary>
     [StructLayout(LayoutKind.Sequential)]
     internal unsafe struct KmbTenantList
@@ -696,6 +739,12 @@ namespace Kimberlite.Client
         /// harmless.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern void kmb_detail_free(
+            KmbDetail* @detail);
+
+        /// <summary>The stream of an OFFSET_MISMATCH or EVENT_ID_CONFLICT; 0 for other errors and
+        /// for NULL.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern ulong kmb_detail_stream_id(
             KmbDetail* @detail);
 
         /// <summary>Whether a fresh call may succeed later and cannot duplicate, for any
@@ -1361,6 +1410,24 @@ namespace Kimberlite.Client
             ulong* @operationOut,
             KmbDetail** @detailOut);
 
+        /// <summary>Submits kmb_stream_append. The data is copied before this returns, and one
+        /// thread's appends to a stream commit in submission order. The completion's values: first
+        /// offset, position, commit time in nanoseconds.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_stream_append(
+            IntPtr @client,
+            IntPtr @queue,
+            ulong @streamId,
+            byte* @data,
+            UIntPtr @dataLen,
+            uint* @lens,
+            UIntPtr @count,
+            KmbAppendOptions* @options,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
         /// <summary>Submits kmb_stream_by_name. The completion's result: the KmbStreamList of
         /// one.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
@@ -1437,6 +1504,24 @@ namespace Kimberlite.Client
             UIntPtr @dataLen,
             uint* @lens,
             uint @attributes,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Submits kmb_transact_with. The completion's result: the
+        /// KmbTransacted.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_transact_with(
+            IntPtr @client,
+            IntPtr @queue,
+            KmbStreamPart* @parts,
+            UIntPtr @appendCount,
+            UIntPtr @unchangedCount,
+            byte* @data,
+            UIntPtr @dataLen,
+            uint* @lens,
+            KmbAppendOptions* @options,
             KmbCallOptions* @call,
             ulong @tag,
             ulong* @operationOut,

@@ -51,6 +51,13 @@ namespace Kimberlite.Client
         /// its combined events.</summary>
         public const int TransactionStreams = 256;
 
+        /// <summary>Subject conditions in one append or transaction.</summary>
+        public const int SubjectConditions = 256;
+
+        /// <summary>The number of a stream's newest events whose ids an idempotent append is
+        /// compared with.</summary>
+        public const int IdempotencyWindowEvents = 100000;
+
         /// <summary>Event types in one filter; also applies to subjects.</summary>
         public const int FilterValues = 256;
 

@@ -27,9 +27,15 @@ const (
 	HashBytes = 0x20
 	// KmbCallOptions flag: a lagging member may serve the read or query.
 	CallStale = 0x1
+	// KmbAppendOptions flag: the first event must get expected_offset.
+	AppendExpectOffset = 0x1
+	// KmbAppendOptions flag: if the events' ids were already appended, return the original result.
+	AppendIdempotent = 0x2
+	// KmbAppendOptions flag: key_producer_id and key_sequence are set.
+	AppendWithKey = 0x4
 	// KmbDetail flag: a retry may succeed and cannot create duplicates.
 	DetailRetryable = 0x1
-	// KmbDetail flag: the append was sent and may have committed. Retry with kmb_append_with_key, passing the detail's key and the same events.
+	// KmbDetail flag: the append was sent and may have committed. Retry with KMB_APPEND_WITH_KEY, passing the detail's key and the same events.
 	DetailOutcomeUnknown = 0x2
 	// A string parameter with an explicit length, in value.bytes, which may contain NUL. Cells never have this type: string cells are KMB_PARAM_STRING.
 	ParamText = 0x40
@@ -115,7 +121,7 @@ const (
 	CompletionConnect = 1
 	// kmb_submit_create_stream; values: stream id.
 	CompletionCreateStream = 2
-	// kmb_submit_append and kmb_submit_append_with_key; values: first offset, position, timestamp_ns.
+	// kmb_submit_stream_append; values: first offset, position, timestamp_ns.
 	CompletionAppend = 3
 	// kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage.
 	CompletionReadPage = 4
@@ -137,7 +143,7 @@ const (
 	CompletionDeleteTenant = 12
 	// kmb_submit_list_tenants; result: KmbTenantList.
 	CompletionListTenants = 13
-	// kmb_submit_transact; result: KmbTransacted.
+	// kmb_submit_transact_with; result: KmbTransacted.
 	CompletionTransact = 17
 	// kmb_submit_named_reader_commit.
 	CompletionCommitReader = 21
@@ -160,6 +166,19 @@ const (
 	// kmb_submit_close.
 	CompletionClose = 70
 )
+
+// AppendOptions is KmbAppendOptions: Options of an append or a transaction. Zeros select the defaults, as does a NULL pointer to the struct. Functions copy it, and all that it points to, before they return.
+type AppendOptions struct {
+	Size           uint32
+	Flags          uint32
+	ExpectedOffset uint64
+	KeyProducerID  uint64
+	KeySequence    uint64
+	Conditions     uintptr
+	ConditionCount uintptr
+	Attributes     uint32
+	Reserved       uint32
+}
 
 // Attributes is KmbAttributes: The attributes of a page's events. With n events in the page, the value of event i in column c ends before `data[ends[c * n + i]]` and begins where the value before it ends, or at 0. It is empty if the event lacks the attribute, and otherwise valid UTF-8, or a time, which may be unaligned. The pointers are valid as long as the page.
 type Attributes struct {
@@ -334,6 +353,14 @@ type StreamPart struct {
 	Count    uint64
 }
 
+// SubjectCondition is KmbSubjectCondition: Requires that a stream has no event with a subject at or after an offset.
+type SubjectCondition struct {
+	StreamID    uint64
+	SinceOffset uint64
+	Subject     uintptr
+	SubjectLen  uintptr
+}
+
 // TenantList is KmbTenantList: Tenants by id.
 type TenantList struct {
 	TenantIDs uintptr
@@ -369,6 +396,7 @@ const (
 	inCursorClose
 	inCursorSchema
 	inDetailFree
+	inDetailStreamID
 	inErrorIsRetryable
 	inErrorMessage
 	inErrorName
@@ -434,12 +462,14 @@ const (
 	inSubmitReadFiltered
 	inSubmitReadPage
 	inSubmitReaderNext
+	inSubmitStreamAppend
 	inSubmitStreamByName
 	inSubmitStreamInfo
 	inSubmitSubscribe
 	inSubmitSubscribeFiltered
 	inSubmitSubscriptionNext
 	inSubmitTransact
+	inSubmitTransactWith
 	inSubmitVerify
 	inSubmitVerifyLocally
 	inSubscriptionClose
@@ -464,6 +494,7 @@ var symbols = [...]string{
 	"kmb_cursor_close",
 	"kmb_cursor_schema",
 	"kmb_detail_free",
+	"kmb_detail_stream_id",
 	"kmb_error_is_retryable",
 	"kmb_error_message",
 	"kmb_error_name",
@@ -529,12 +560,14 @@ var symbols = [...]string{
 	"kmb_submit_read_filtered",
 	"kmb_submit_read_page",
 	"kmb_submit_reader_next",
+	"kmb_submit_stream_append",
 	"kmb_submit_stream_by_name",
 	"kmb_submit_stream_info",
 	"kmb_submit_subscribe",
 	"kmb_submit_subscribe_filtered",
 	"kmb_submit_subscription_next",
 	"kmb_submit_transact",
+	"kmb_submit_transact_with",
 	"kmb_submit_verify",
 	"kmb_submit_verify_locally",
 	"kmb_subscription_close",
@@ -600,6 +633,12 @@ func CursorSchema(cursor uintptr, resultOut *uintptr, detailOut *uintptr) uint32
 // DetailFree is kmb_detail_free: Frees a detail that a `detail_out` or a completion gave, once; NULL is harmless.
 func DetailFree(detail uintptr) {
 	purego.SyscallN(addresses[inDetailFree], detail)
+}
+
+// DetailStreamID is kmb_detail_stream_id: The stream of an OFFSET_MISMATCH or EVENT_ID_CONFLICT; 0 for other errors and for NULL.
+func DetailStreamID(detail uintptr) uint64 {
+	r, _, _ := purego.SyscallN(addresses[inDetailStreamID], detail)
+	return uint64(r)
 }
 
 // ErrorIsRetryable is kmb_error_is_retryable: Whether a fresh call may succeed later and cannot duplicate, for any operation.
@@ -987,6 +1026,12 @@ func SubmitReaderNext(reader uintptr, queue uintptr, tag uint64, operationOut *u
 	return uint32(r)
 }
 
+// SubmitStreamAppend is kmb_submit_stream_append: Submits kmb_stream_append. The data is copied before this returns, and one thread's appends to a stream commit in submission order. The completion's values: first offset, position, commit time in nanoseconds.
+func SubmitStreamAppend(client uintptr, queue uintptr, streamID uint64, data *byte, dataLen uintptr, lens *uint32, count uintptr, options uintptr, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitStreamAppend], client, queue, uintptr(streamID), uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, options, uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
 // SubmitStreamByName is kmb_submit_stream_by_name: Submits kmb_stream_by_name. The completion's result: the KmbStreamList of one.
 func SubmitStreamByName(client uintptr, queue uintptr, name *byte, nameLen uintptr, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitStreamByName], client, queue, uintptr(unsafe.Pointer(name)), nameLen, uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
@@ -1020,6 +1065,12 @@ func SubmitSubscriptionNext(subscription uintptr, queue uintptr, timeoutMS uint6
 // SubmitTransact is kmb_submit_transact: Submits kmb_transact. The completion's result: the KmbTransacted.
 func SubmitTransact(client uintptr, queue uintptr, keyProducerID uint64, keySequence uint64, parts *StreamPart, appendCount uintptr, unchangedCount uintptr, data *byte, dataLen uintptr, lens *uint32, attributes uint32, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitTransact], client, queue, uintptr(keyProducerID), uintptr(keySequence), uintptr(unsafe.Pointer(parts)), appendCount, unchangedCount, uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), uintptr(attributes), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// SubmitTransactWith is kmb_submit_transact_with: Submits kmb_transact_with. The completion's result: the KmbTransacted.
+func SubmitTransactWith(client uintptr, queue uintptr, parts *StreamPart, appendCount uintptr, unchangedCount uintptr, data *byte, dataLen uintptr, lens *uint32, options uintptr, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitTransactWith], client, queue, uintptr(unsafe.Pointer(parts)), appendCount, unchangedCount, uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), options, uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 

@@ -24,10 +24,16 @@ HASH_BYTES: Final = 32
 """The size of a hash in bytes."""
 CALL_STALE: Final = 1
 """KmbCallOptions flag: a lagging member may serve the read or query."""
+APPEND_EXPECT_OFFSET: Final = 1
+"""KmbAppendOptions flag: the first event must get expected_offset."""
+APPEND_IDEMPOTENT: Final = 2
+"""KmbAppendOptions flag: if the events' ids were already appended, return the original result."""
+APPEND_WITH_KEY: Final = 4
+"""KmbAppendOptions flag: key_producer_id and key_sequence are set."""
 DETAIL_RETRYABLE: Final = 1
 """KmbDetail flag: a retry may succeed and cannot create duplicates."""
 DETAIL_OUTCOME_UNKNOWN: Final = 2
-"""KmbDetail flag: the append was sent and may have committed. Retry with kmb_append_with_key, passing the detail's key and the same events."""
+"""KmbDetail flag: the append was sent and may have committed. Retry with KMB_APPEND_WITH_KEY, passing the detail's key and the same events."""
 PARAM_TEXT: Final = 64
 """A string parameter with an explicit length, in value.bytes, which may contain NUL. Cells never have this type: string cells are KMB_PARAM_STRING."""
 PARAM_NAME: Final = 65
@@ -48,6 +54,8 @@ READ_EVENTS: Final = 1000
 """The default number of events per read in the SDKs."""
 PAGE_EVENTS: Final = 10000
 """The default number of events per page in SDK iterators."""
+APPEND_OPTIONS: Final = Struct("=IIQQQQQII")
+"""KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved."""
 APPENDED: Final = Struct("=QQQII")
 """KmbAppended: first_offset, position, timestamp_ns, count, reserved."""
 ATTRIBUTES: Final = Struct("=IIQQQ")
@@ -100,6 +108,8 @@ STREAM_LIST: Final = Struct("=QQ")
 """KmbStreamList: streams, count."""
 STREAM_PART: Final = Struct("=QQQ")
 """KmbStreamPart: stream_id, offset, count."""
+SUBJECT_CONDITION: Final = Struct("=QQQQ")
+"""KmbSubjectCondition: stream_id, since_offset, subject, subject_len."""
 TENANT_LIST: Final = Struct("=QQ")
 """KmbTenantList: tenant_ids, count."""
 TRANSACTED: Final = Struct("=QQQQ")
@@ -232,6 +242,7 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ("kmb_delete_reader", c_uint32, (c_void_p, c_void_p, c_size_t, c_void_p, c_void_p)),
     ("kmb_delete_tenant", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p)),
     ("kmb_detail_free", None, (c_void_p,)),
+    ("kmb_detail_stream_id", c_uint64, (c_void_p,)),
     ("kmb_error_is_retryable", c_bool, (c_uint32,)),
     ("kmb_error_message", c_char_p, (c_uint32,)),
     ("kmb_error_name", c_char_p, (c_uint32,)),
@@ -366,6 +377,22 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ),
     ("kmb_reader_next", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_shutdown", c_uint32, (c_uint64, c_void_p)),
+    (
+        "kmb_stream_append",
+        c_uint32,
+        (
+            c_void_p,
+            c_uint64,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_void_p,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
     ("kmb_stream_by_name", c_uint32, (c_void_p, c_void_p, c_size_t, c_void_p, c_void_p, c_void_p)),
     ("kmb_stream_info", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p, c_void_p)),
     ("kmb_stream_list_free", None, (c_void_p,)),
@@ -604,6 +631,24 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ),
     ("kmb_submit_reader_next", c_uint32, (c_void_p, c_void_p, c_uint64, c_void_p, c_void_p)),
     (
+        "kmb_submit_stream_append",
+        c_uint32,
+        (
+            c_void_p,
+            c_void_p,
+            c_uint64,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_void_p,
+            c_uint64,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
+    (
         "kmb_submit_stream_by_name",
         c_uint32,
         (c_void_p, c_void_p, c_void_p, c_size_t, c_void_p, c_uint64, c_void_p, c_void_p),
@@ -643,6 +688,25 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
             c_size_t,
             c_void_p,
             c_uint32,
+            c_void_p,
+            c_uint64,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
+    (
+        "kmb_submit_transact_with",
+        c_uint32,
+        (
+            c_void_p,
+            c_void_p,
+            c_void_p,
+            c_size_t,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_void_p,
             c_void_p,
             c_uint64,
             c_void_p,
@@ -700,6 +764,23 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
             c_size_t,
             c_void_p,
             c_uint32,
+            c_void_p,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
+    (
+        "kmb_transact_with",
+        c_uint32,
+        (
+            c_void_p,
+            c_void_p,
+            c_size_t,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_void_p,
             c_void_p,
             c_void_p,
             c_void_p,

@@ -148,7 +148,7 @@ class CompletionKind(enum.IntEnum):
     """kmb_submit_create_stream; values: stream id."""
 
     APPEND = 3
-    """kmb_submit_append and kmb_submit_append_with_key; values: first offset, position, timestamp_ns."""
+    """kmb_submit_stream_append; values: first offset, position, timestamp_ns."""
 
     READ_PAGE = 4
     """kmb_submit_read_page and kmb_submit_read_filtered; result: KmbPage."""
@@ -181,7 +181,7 @@ class CompletionKind(enum.IntEnum):
     """kmb_submit_list_tenants; result: KmbTenantList."""
 
     TRANSACT = 17
-    """kmb_submit_transact; result: KmbTransacted."""
+    """kmb_submit_transact_with; result: KmbTransacted."""
 
     COMMIT_READER = 21
     """kmb_submit_named_reader_commit."""
@@ -574,6 +574,18 @@ class ReaderTakenError(KimberliteError):
     retryable = False
 
 
+class EventIdConflictError(KimberliteError):
+    """An idempotent append reuses an event id, but does not repeat the original append.
+
+    Retry with exactly the original events, or give new events new ids.
+    """
+
+    code = 31
+    name = "EVENT_ID_CONFLICT"
+    message = "An idempotent append reuses an event id, but does not repeat the original append."
+    retryable = False
+
+
 ERROR_CLASSES: Final[dict[int, type[KimberliteError]]] = {
     1: NullPointerError,
     2: InvalidUtf8Error,
@@ -605,6 +617,7 @@ ERROR_CLASSES: Final[dict[int, type[KimberliteError]]] = {
     28: CorruptionError,
     29: ProducerExpiredError,
     30: ReaderTakenError,
+    31: EventIdConflictError,
 }
 
 
@@ -628,6 +641,12 @@ class Limit:
 
     TRANSACTION_STREAMS: Final = 256
     """Appends and conditions in one transaction. The limits of one append apply to its combined events."""
+
+    SUBJECT_CONDITIONS: Final = 256
+    """Subject conditions in one append or transaction."""
+
+    IDEMPOTENCY_WINDOW_EVENTS: Final = 100000
+    """The number of a stream's newest events whose ids an idempotent append is compared with."""
 
     FILTER_VALUES: Final = 256
     """Event types in one filter; also applies to subjects."""
@@ -758,6 +777,7 @@ __all__ = [
     "ConnectionFailedError",
     "CorruptionError",
     "DataClass",
+    "EventIdConflictError",
     "ForkedError",
     "FrameKind",
     "InternalError",

@@ -285,6 +285,11 @@ class Functions:
         detail: Any,
         /,
     ) -> None: ...
+    def kmb_detail_stream_id(
+        self,
+        detail: Any,
+        /,
+    ) -> int: ...
     def kmb_error_is_retryable(
         self,
         error: int,
@@ -775,6 +780,20 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_stream_append(
+        self,
+        client: Any,
+        stream_id: int,
+        data: Any,
+        data_len: int,
+        lens: Any,
+        count: int,
+        options: Any,
+        call: Any,
+        appended_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_stream_by_name(
         self,
         client: Any,
@@ -1113,6 +1132,22 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_submit_stream_append(
+        self,
+        client: Any,
+        queue: Any,
+        stream_id: int,
+        data: Any,
+        data_len: int,
+        lens: Any,
+        count: int,
+        options: Any,
+        call: Any,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_submit_stream_by_name(
         self,
         client: Any,
@@ -1184,6 +1219,23 @@ class Functions:
         data_len: int,
         lens: Any,
         attributes: int,
+        call: Any,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_submit_transact_with(
+        self,
+        client: Any,
+        queue: Any,
+        parts: Any,
+        append_count: int,
+        unchanged_count: int,
+        data: Any,
+        data_len: int,
+        lens: Any,
+        options: Any,
         call: Any,
         tag: int,
         operation_out: Any,
@@ -1294,6 +1346,21 @@ class Functions:
         data_len: int,
         lens: Any,
         attributes: int,
+        call: Any,
+        transacted_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_transact_with(
+        self,
+        client: Any,
+        parts: Any,
+        append_count: int,
+        unchanged_count: int,
+        data: Any,
+        data_len: int,
+        lens: Any,
+        options: Any,
         call: Any,
         transacted_out: Any,
         detail_out: Any,

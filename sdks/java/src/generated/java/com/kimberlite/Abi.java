@@ -51,12 +51,27 @@ final class Abi {
     static final int CALL_STALE = 1;
 
     /**
+     * KmbAppendOptions flag: the first event must get expected_offset.
+     */
+    static final int APPEND_EXPECT_OFFSET = 1;
+
+    /**
+     * KmbAppendOptions flag: if the events' ids were already appended, return the original result.
+     */
+    static final int APPEND_IDEMPOTENT = 2;
+
+    /**
+     * KmbAppendOptions flag: key_producer_id and key_sequence are set.
+     */
+    static final int APPEND_WITH_KEY = 4;
+
+    /**
      * KmbDetail flag: a retry may succeed and cannot create duplicates.
      */
     static final int DETAIL_RETRYABLE = 1;
 
     /**
-     * KmbDetail flag: the append was sent and may have committed. Retry with kmb_append_with_key,
+     * KmbDetail flag: the append was sent and may have committed. Retry with KMB_APPEND_WITH_KEY,
      * passing the detail's key and the same events.
      */
     static final int DETAIL_OUTCOME_UNKNOWN = 2;
@@ -238,8 +253,7 @@ final class Abi {
     static final int COMPLETION_CREATE_STREAM = 2;
 
     /**
-     * kmb_submit_append and kmb_submit_append_with_key; values: first offset, position,
-     * timestamp_ns.
+     * kmb_submit_stream_append; values: first offset, position, timestamp_ns.
      */
     static final int COMPLETION_APPEND = 3;
 
@@ -295,7 +309,7 @@ final class Abi {
     static final int COMPLETION_LIST_TENANTS = 13;
 
     /**
-     * kmb_submit_transact; result: KmbTransacted.
+     * kmb_submit_transact_with; result: KmbTransacted.
      */
     static final int COMPLETION_TRANSACT = 17;
 

@@ -36,6 +36,7 @@ final class Failures {
             case 28 -> new CorruptionException(failure);
             case 29 -> new ProducerExpiredException(failure);
             case 30 -> new ReaderTakenException(failure);
+            case 31 -> new EventIdConflictException(failure);
             default -> new UnknownException(failure);
         };
     }

@@ -38,6 +38,16 @@ public final class Limits {
     public static final int TRANSACTION_STREAMS = 256;
 
     /**
+     * Subject conditions in one append or transaction.
+     */
+    public static final int SUBJECT_CONDITIONS = 256;
+
+    /**
+     * The number of a stream's newest events whose ids an idempotent append is compared with.
+     */
+    public static final int IDEMPOTENCY_WINDOW_EVENTS = 100000;
+
+    /**
      * Event types in one filter; also applies to subjects.
      */
     public static final int FILTER_VALUES = 256;

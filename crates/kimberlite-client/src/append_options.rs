@@ -1,0 +1,124 @@
+//! The options of appends and transactions, and the requests that carry them.
+
+use kimberlite_wire::{
+    AppendIfRequest, AppendKey, AppendRequest, Error, EventBatch, Request, StreamAppend,
+    SubjectCondition, TransactRequest,
+};
+
+use crate::config::ExpectedOffset;
+
+/// Options of an append or a transaction.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AppendOptions {
+    /// The offset that the first event must get; otherwise OFFSET_MISMATCH. Not for transactions,
+    /// whose appends each have their own.
+    pub expected_offset: Option<u64>,
+    /// Retries the append whose error carried this key, or numbers a producer's append.
+    pub key: Option<AppendKey>,
+    /// Every event needs an event id. If the stream's last `limit::IDEMPOTENCY_WINDOW_EVENTS`
+    /// events include these events, the original result is returned. If they include one of the ids
+    /// in any other way, the error is EVENT_ID_CONFLICT.
+    pub idempotent: bool,
+    /// Subjects that must have no new events; otherwise OFFSET_MISMATCH.
+    pub conditions: Vec<SubjectCondition>,
+}
+
+impl AppendOptions {
+    /// Sets the expected offset.
+    pub fn expected_offset(self, offset: impl Into<u64>) -> AppendOptions {
+        AppendOptions { expected_offset: Some(offset.into()), ..self }
+    }
+
+    /// Sets the key.
+    pub fn key(self, key: AppendKey) -> AppendOptions {
+        AppendOptions { key: Some(key), ..self }
+    }
+
+    /// Deduplicates the append by its event ids.
+    pub fn idempotent(self) -> AppendOptions {
+        AppendOptions { idempotent: true, ..self }
+    }
+
+    /// Adds a subject condition.
+    pub fn condition(mut self, condition: SubjectCondition) -> AppendOptions {
+        self.conditions.push(condition);
+        self
+    }
+
+    pub(crate) fn append_request(
+        &self,
+        stream_id: u64,
+        events: &EventBatch,
+    ) -> Result<Request, Error> {
+        let expected_offset =
+            self.expected_offset.map_or(ExpectedOffset::Any, ExpectedOffset::Exact).checked()?;
+        let (count, payload_crc) = (events.count(), events.crc());
+        if self.is_plain() {
+            let request = AppendRequest {
+                stream_id,
+                expected_offset,
+                count,
+                payload_crc,
+                ..Default::default()
+            };
+            return self.keyed(Request::Append(request));
+        }
+        let appends = vec![StreamAppend { stream_id, expected_offset, count }];
+        self.append_if(TransactRequest { appends, count, payload_crc, ..Default::default() }, false)
+    }
+
+    pub(crate) fn transact_request(&self, request: TransactRequest) -> Result<Request, Error> {
+        if self.expected_offset.is_some() {
+            return Err(Error::invalid(
+                "expected_offset is set; in a transaction, set it per append",
+            ));
+        }
+        if self.is_plain() {
+            self.keyed(Request::Transact(request))
+        } else {
+            self.append_if(request, true)
+        }
+    }
+
+    /// Other requests use `append_if`, because an older server rejects an unknown operation but
+    /// would ignore an unknown field.
+    fn is_plain(&self) -> bool {
+        !self.idempotent && self.conditions.is_empty()
+    }
+
+    fn append_if(&self, request: TransactRequest, is_transaction: bool) -> Result<Request, Error> {
+        let request = AppendIfRequest {
+            appends: request.appends,
+            unchanged: request.unchanged,
+            conditions: self.conditions.clone(),
+            idempotent: self.idempotent,
+            is_transaction,
+            count: request.count,
+            payload_crc: request.payload_crc,
+            ..AppendIfRequest::default()
+        };
+        request.check_conditions()?;
+        self.keyed(Request::AppendIf(request))
+    }
+
+    fn keyed(&self, mut request: Request) -> Result<Request, Error> {
+        // The backend sets `acked_below`, because it knows which outcomes have arrived.
+        request.set_append_key(checked_key(self.key)?, 0);
+        Ok(request)
+    }
+}
+
+/// The numbers of a key; zeros for a new number.
+fn checked_key(key: Option<AppendKey>) -> Result<AppendKey, Error> {
+    match key {
+        // Producer 0 would append events again that are there already.
+        Some(AppendKey { producer_id: 0, .. }) => {
+            Err(Error::invalid("key.producer_id is 0; a producer's id is at least 1"))
+        }
+        Some(AppendKey { sequence: 0, .. }) => {
+            Err(Error::invalid("key.sequence is 0; a producer counts its appends from 1"))
+        }
+        _ => Ok(key.unwrap_or(AppendKey { producer_id: 0, sequence: 0 })),
+    }
+}

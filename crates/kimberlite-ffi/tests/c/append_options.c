@@ -1,0 +1,106 @@
+/* KmbAppendOptions: expected offsets, keys, idempotency and subject conditions. */
+#include "ways.h"
+
+#define SUBJECT_AND_ID (1u << KMB_ATTRIBUTE_SUBJECT | 1u << KMB_ATTRIBUTE_EVENT_ID)
+
+static const uint32_t ones[] = {1, 1, 1};
+static const KmbAppendOptions defaults = {.size = sizeof defaults, .attributes = SUBJECT_AND_ID};
+
+/* The offset that the last successful call returned. */
+static uint64_t offset;
+
+static KmbError completed(Way w, KmbError submitted, KmbDetail **detail) {
+  if (submitted != KMB_OK) return submitted;
+  KmbCompletion done = completion_of(w.queue, 1);
+  KmbTransacted *transacted = done.result;
+  offset = transacted != NULL ? transacted->first_offsets[0] : done.values[0];
+  kmb_transacted_free(transacted);
+  *detail = done.detail;
+  return done.error;
+}
+
+/* Appends one event, given as one letter each for its data, subject and id. */
+static KmbError append(Way w, uint64_t stream, const char *event, const KmbAppendOptions *options,
+                       KmbDetail **detail) {
+  const uint8_t *data = (const uint8_t *)event;
+  size_t len = strlen(event);
+  if (w.is_submitted) {
+    KmbError error = kmb_submit_stream_append(w.client, w.queue, stream, data, len, ones, 1,
+                                              options, NULL, 1, NULL, detail);
+    return completed(w, error, detail);
+  }
+  KmbAppended done = {0};
+  KmbError error =
+      kmb_stream_append(w.client, stream, data, len, ones, 1, options, NULL, &done, detail);
+  offset = done.first_offset;
+  return error;
+}
+
+static KmbError transact_one(Way w, uint64_t stream, const char *event,
+                             const KmbAppendOptions *options, KmbDetail **detail) {
+  const uint8_t *data = (const uint8_t *)event;
+  size_t len = strlen(event);
+  KmbStreamPart part = {stream, KMB_ANY_OFFSET, 1};
+  if (w.is_submitted) {
+    KmbError error = kmb_submit_transact_with(w.client, w.queue, &part, 1, 0, data, len, ones,
+                                              options, NULL, 1, NULL, detail);
+    return completed(w, error, detail);
+  }
+  KmbTransacted *done = NULL;
+  KmbError error =
+      kmb_transact_with(w.client, &part, 1, 0, data, len, ones, options, NULL, &done, detail);
+  if (done != NULL) offset = done->first_offsets[0];
+  kmb_transacted_free(done);
+  return error;
+}
+
+static void offsets_and_keys(Way w) {
+  uint64_t s = stream_for(w.client, own_name(w, "options"));
+  CHECK(OK(append(w, s, "a", NULL, DETAIL)) && offset == 0);
+  CHECK(OK(transact_one(w, s, "b", NULL, DETAIL)) && offset == 1);
+  KmbAppendOptions options = defaults;
+  options.flags = KMB_APPEND_EXPECT_OFFSET;
+  EXPECT(KMB_ERR_OFFSET_MISMATCH, append(w, s, "cs1", &options, DETAIL));
+  CHECK(kmb_detail_stream_id(last_detail) == s && kmb_detail_stream_id(NULL) == 0);
+  options.flags |= KMB_APPEND_WITH_KEY;
+  options.expected_offset = 2;
+  options.key_sequence = 1;
+  OK(kmb_open_producer(w.client, NULL, &options.key_producer_id, DETAIL));
+  for (int i = 0; i < 2; i++) CHECK(OK(append(w, s, "cs1", &options, DETAIL)) && offset == 2);
+}
+
+#define REJECTED(number, argument, function, change)                                               \
+  do {                                                                                             \
+    KmbSubjectCondition condition = {s, 0, TEXT("s")};                                             \
+    KmbAppendOptions options = defaults;                                                           \
+    options.conditions = &condition;                                                               \
+    options.condition_count = 1;                                                                   \
+    change;                                                                                        \
+    NAMES(KMB_ERR_##number, argument, function(w, s, "as1", &options, DETAIL));                    \
+    CHECK(kmb_detail_stream_id(last_detail) == 0);                                                 \
+  } while (0)
+
+static void bad_options(Way w) {
+  uint64_t s = stream_for(w.client, own_name(w, "bad options"));
+  REJECTED(INVALID_ARGUMENT, "size", append, options.size = 0);
+  REJECTED(INVALID_ARGUMENT, "flags", append, options.flags = 8);
+  REJECTED(INVALID_ARGUMENT, "reserved", append, options.reserved = 1);
+  REJECTED(INVALID_ARGUMENT, "KMB_APPEND_EXPECT_OFFSET", append, options.expected_offset = 1);
+  REJECTED(INVALID_ARGUMENT, "KMB_APPEND_WITH_KEY", append, options.key_sequence = 1);
+  REJECTED(INVALID_ARGUMENT, "producer_id", append, options.flags = KMB_APPEND_WITH_KEY);
+  REJECTED(NULL_POINTER, "conditions", append, options.conditions = NULL);
+  REJECTED(LIMIT_EXCEEDED, "conditions", append, options.condition_count = SIZE_MAX);
+  REJECTED(NULL_POINTER, "subject", append, condition.subject = NULL);
+  REJECTED(INVALID_UTF8, "subject", append, condition.subject = "\xff");
+  REJECTED(INVALID_ARGUMENT, "subject", append, condition.subject_len = 0);
+  REJECTED(LIMIT_EXCEEDED, "subject", append, condition.subject_len = SIZE_MAX);
+  REJECTED(INVALID_ARGUMENT, "stream", transact_one, condition.stream_id = 0);
+  REJECTED(INVALID_ARGUMENT, "expected", transact_one, options.flags = KMB_APPEND_EXPECT_OFFSET);
+  CHECK(OK(append(w, s, "a", NULL, DETAIL)) && offset == 0);
+}
+
+/* Each option takes effect, and invalid options append nothing. */
+void test_append_options(const Backend *backend) {
+  both_ways(backend, offsets_and_keys);
+  both_ways(backend, bad_options);
+}
