@@ -114,6 +114,13 @@ scenarios:
       - create_stream: {name: mole, data_class: NonPHI}
       - list_streams: {expected_count: 3, expected_names: [zebra, ant, mole]}
 
+  - name: exact_stream_name
+    setup: [{create_stream: {name: patient-aB3, data_class: NonPHI, exact_name: true, save_stream_id: s}}]
+    steps:
+      - create_stream: {name: patient-aB3, data_class: NonPHI, exact_name: true, expected_stream_id: $s}
+      - create_stream: {name: patient-Ab3, data_class: NonPHI, exact_name: true, expected_error: STREAM_EXISTS, expected_error_detail_contains: patient-aB3}
+      - create_stream: {name: patient-Ab3, data_class: NonPHI, expected_stream_id: $s}
+
   # --- Append ---------------------------------------------------------------------------------------
   - name: append_tells_where_and_when
     setup: [{create_stream: {name: s, data_class: NonPHI}}]
@@ -296,6 +303,28 @@ scenarios:
       - query: {client: other, sql: "SELECT COUNT(*) FROM s", min_position: $p, expected_values: [[1]]}
       - read: {stream: s, min_position: $p+1000000, timeout_ms: 200, expected_error: TIMEOUT}
       - query: {sql: "SELECT 1", min_position: $p+1000000, timeout_ms: 200, expected_error: TIMEOUT}
+
+  - name: page_offsets_mean_the_same_everywhere
+    setup: [{create_stream: {name: s, data_class: NonPHI}}, {append: {stream: s, events: [a, b, c, d, e], types: [t, t]}}]
+    steps:
+      - read: {stream: s, from_offset: 1, max_events: 2, expected_resume_offset: 3, expected_stream_end_offset: 5}
+      - read_filtered: {stream: s, with_types: [t], max_events: 1, expected_resume_offset: 1, expected_stream_end_offset: 5}
+
+  - name: read_backwards
+    setup: [{create_stream: {name: s, data_class: PHI}}]
+    steps:
+      - read: {stream: s, backwards: true, expected_count: 0}
+      - append: {stream: s, events: [a, bb, ""], subjects: [zoë, bob, zoë]}
+      - append: {stream: s, events: [def, e], subjects: [null, bob]}
+      - read: {stream: s, backwards: true, max_events: 3, expected_events: [e, def, ""], expected_offsets: [4, 3, 2], expected_subjects: [bob, null, zoë], expected_resume_offset: 2, expected_stream_end_offset: 5}
+      - read: {stream: s, backwards: true, before_offset: 2, expected_offsets: [1, 0], expected_resume_offset: 0}
+      - read: {stream: s, backwards: true, before_offset: 0, expected_count: 0}
+      - read_filtered: {stream: s, backwards: true, with_subjects: [zoë], max_events: 1, expected_offsets: [2]}
+      - read_all: {stream: s, backwards: true, page_events: 2, expected_offsets: [4, 3, 2, 1, 0]}
+      - read_all: {stream: s, backwards: true, before_offset: 4, with_subjects: [bob], expected_events: [bb]}
+      - read: {stream: s, backwards: true, before_offset: 6, expected_error: OFFSET_OUT_OF_RANGE}
+      - read: {stream: s, backwards: true, from_offset: 1, expected_error: INVALID_ARGUMENT}
+      - read: {stream: s, before_offset: 1, expected_error: INVALID_ARGUMENT}
 
   # --- Subscriptions --------------------------------------------------------------------------------
   - name: subscribe_from_the_start
@@ -597,6 +626,57 @@ scenarios:
       - transact: {producer_id: $id, sequence: 1, streams: [b, a], counts: [1, 1], events: [y, z], expected_error: INVALID_ARGUMENT}
       - read: {stream: a, expected_events: [y, later]}
 
+  # --- Idempotent appends and subject conditions ----------------------------------------------------
+  - name: idempotent_append
+    doc: A repeat from any client returns the first result, and any other use of an id is a conflict.
+    setup:
+      - connect: {client: other}
+      - create_stream: {name: s, data_class: NonPHI, save_stream_id: s}
+      - create_stream: {name: t, data_class: NonPHI}
+      - append: {stream: s, events: [x]}
+    steps:
+      - append: {stream: s, events: [a, b], event_ids: [e1, e2], idempotent: true, expected_offset: 1, save_position: p, save_timestamp_ns: at}
+      - append: {client: other, stream: s, events: [a, b], event_ids: [e1, e2], idempotent: true, expected_offset: 1, expected_first_offset: 1, expected_count: 2, expected_position: $p, expected_timestamp_ns: $at}
+      - append: {stream: s, events: [a, c], event_ids: [e1, e2], idempotent: true, expected_error: EVENT_ID_CONFLICT, expected_error_retryable: false, expected_error_stream_id: $s}
+      - append: {stream: s, events: [b, c], event_ids: [e2, e3], idempotent: true, expected_error: EVENT_ID_CONFLICT}
+      - append: {stream: s, events: [c], idempotent: true, expected_error: INVALID_ARGUMENT, expected_error_stream_id: 0}
+      - append: {stream: s, events: [c, c], event_ids: [e3, e3], idempotent: true, expected_error: INVALID_ARGUMENT}
+      - append: {stream: t, events: [c], event_ids: [e1], idempotent: true, expected_first_offset: 0}
+      - append: {stream: s, events: [a], event_ids: [e1], expected_first_offset: 3}
+      - read: {stream: s, expected_events: [x, a, b, a]}
+
+  - name: subject_conditions
+    doc: Only a newer event of the same subject is a conflict, and a retry ignores stale conditions.
+    setup:
+      - create_stream: {name: s, data_class: PHI, save_stream_id: s}
+      - open_producer: {save_producer_id: producer}
+    steps:
+      - append: {stream: s, events: [a], subjects: [zoë], condition_subjects: [zoë], condition_offsets: [0]}
+      - append: {stream: s, events: [b], subjects: [bob], condition_subjects: [bob], condition_offsets: [0]}
+      - append: {stream: s, events: [x], condition_subjects: [cy, zoë], condition_offsets: [0, 0], expected_error: OFFSET_MISMATCH, expected_error_stream_id: $s}
+      - append_with_key: {producer_id: $producer, sequence: 1, stream: s, events: [c], subjects: [zoë], condition_subjects: [zoë], condition_offsets: [1], expected_first_offset: 2}
+      - append_with_key: {producer_id: $producer, sequence: 1, stream: s, events: [c], subjects: [zoë], condition_subjects: [zoë], condition_offsets: [1], expected_first_offset: 2}
+      - append_with_key: {producer_id: $producer, sequence: 2, stream: s, events: [x], condition_subjects: [zoë], condition_offsets: [1], expected_error: OFFSET_MISMATCH}
+      - append: {stream: s, events: [x], condition_subjects: [zoë], condition_offsets: [4], expected_error: OFFSET_OUT_OF_RANGE}
+      - append: {stream: s, events: [x], condition_subjects: [""], condition_offsets: [0], expected_error: INVALID_ARGUMENT}
+      - append: {stream: s, events: [x], expected_offset: 0, expected_error: OFFSET_MISMATCH, expected_error_stream_id: $s}
+      - read: {stream: s, expected_events: [a, b, c]}
+
+  - name: idempotent_and_conditional_transaction
+    doc: A condition may name a stream that is not written, and a repeat succeeds after it has become stale.
+    setup:
+      - create_stream: {name: a, data_class: NonPHI}
+      - create_stream: {name: b, data_class: NonPHI, save_stream_id: b}
+      - create_stream: {name: holds, data_class: NonPHI, save_stream_id: holds}
+      - append: {stream: b, events: [x]}
+    steps:
+      - transact: {streams: [a, b], counts: [1, 1], events: [out, in], event_ids: [t1, t1], idempotent: true, condition_streams: [holds], condition_subjects: [ann], condition_offsets: [0], expected_first_offsets: [0, 1], save_position: p}
+      - append: {stream: holds, events: [frozen], subjects: [ann]}
+      - transact: {streams: [a, b], counts: [1, 1], events: [out, in], event_ids: [t1, t1], idempotent: true, condition_streams: [holds], condition_subjects: [ann], condition_offsets: [0], expected_first_offsets: [0, 1], expected_position: $p}
+      - transact: {streams: [a, b], counts: [1, 1], events: [out, in], condition_streams: [holds], condition_subjects: [ann], condition_offsets: [0], expected_error: OFFSET_MISMATCH, expected_error_stream_id: $holds}
+      - transact: {streams: [a, b], counts: [1, 1], events: [out, in], event_ids: [t2, t1], idempotent: true, expected_error: EVENT_ID_CONFLICT, expected_error_stream_id: $b}
+      - read: {stream: a, expected_events: [out]}
+
   # --- Following --------------------------------------------------------------------------------------
 
   - name: follow_in_one_order
@@ -679,6 +759,78 @@ scenarios:
       - delete_reader: {client: w, name: billing, expected_error: PERMISSION_DENIED}
       - delete_reader: {name: billing}
       - transact: {client: r, streams: [1], counts: [1], events: [a], expected_error: PERMISSION_DENIED}
+
+  # --- The consumer contract --------------------------------------------------------------------------
+  - name: pages_hold_whole_transactions
+    doc: The transaction is larger than both a page and the flow control window.
+    setup:
+      - connect: {client: small, options: {subscription_buffer_bytes: 262144}}
+      - create_stream: {name: a, data_class: NonPHI}
+      - create_stream: {name: b, data_class: NonPHI}
+      - transact: {streams: [a, b], counts: [1, 1], events: [{repeat: x, times: 1100000}, {repeat: y, times: 300000}]}
+    steps:
+      - follow: {client: small}
+      - next: {expected_streams: [a, b]}
+
+  - name: loops_see_transaction_ends
+    setup:
+      - create_stream: {name: a, data_class: NonPHI}
+      - create_stream: {name: b, data_class: NonPHI}
+      - transact: {streams: [a, b], counts: [2, 1], events: [a0, a1, b0]}
+      - transact: {streams: [a, b], counts: [1, 1], events: [a2, b1]}
+    steps:
+      - follow: {}
+      - take: {wanted: 2, expected_events: [a0, a1], expected_transaction_ends: [false, false]}
+      - take: {wanted: 3, expected_events: [b0, a2, b1], expected_transaction_ends: [true, false, true]}
+
+  - name: caught_up_after_the_last_old_event
+    setup: [{create_stream: {name: s, data_class: NonPHI}}, {append: {stream: s, events: [a, b, c]}}]
+    steps:
+      - subscribe: {stream: s}
+      - take: {wanted: 2, expected_state: CatchingUp}
+      - take: {expected_offsets: [2], expected_state: CaughtUp}
+      - subscribe: {stream: s, from_offset: 3, subscription: idle}
+      - next: {subscription: idle, timeout_ms: 10, expected_count: 0, expected_state: CaughtUp}
+
+  - name: buffered_events_end_with_close
+    setup: [{create_stream: {name: s, data_class: NonPHI}}, {append: {stream: s, events: [a, b, c]}}]
+    steps:
+      - reader: {name: worker}
+      - take: {expected_events: [a]}
+      - close: {subscription: sub}
+      - take: {expected_error: CLOSED}
+      - subscribe: {stream: s, subscription: second}
+      - take: {subscription: second, expected_events: [a]}
+      - close: {client: main}
+      - take: {subscription: second, expected_error: CLOSED}
+
+  - name: buffered_events_end_with_the_lease
+    setup: [{create_stream: {name: s, data_class: NonPHI}}, {append: {stream: s, events: [a]}}]
+    steps:
+      - reader: {name: worker}
+      - next: {expected_events: [a]}
+      - append: {stream: s, events: [b, c]}
+      - take: {expected_events: [b]}
+      - delete_reader: {name: worker}
+      - commit: {event: 0, expected_error: READER_TAKEN}
+      - take: {expected_error: READER_TAKEN}
+
+  - name: another_filter_keeps_the_backlog
+    doc: Even the second attempt with the same typo does not move the reader.
+    setup: [{create_stream: {name: order-1, data_class: NonPHI}}, {append: {stream: order-1, events: [a, b]}}]
+    steps:
+      - reader: {name: billing, prefix: order-}
+      - next: {wanted: 2}
+      - commit: {event: 0}
+      - close: {subscription: sub}
+      - reader: {name: billing, prefix: orders-, subscription: typo}
+      - next: {subscription: typo, timeout_ms: 50, expected_count: 0}
+      - close: {subscription: typo}
+      - reader: {name: billing, prefix: orders-, subscription: again}
+      - next: {subscription: again, timeout_ms: 50, expected_count: 0}
+      - close: {subscription: again}
+      - reader: {name: billing, prefix: order-, subscription: fixed}
+      - next: {subscription: fixed, expected_events: [b]}
 
   # --- SQL ------------------------------------------------------------------------------------------
   - name: query_with_params
@@ -1229,3 +1381,18 @@ scenarios:
       - commit: {event: 0}
       - list_readers: {expected_names: [billing], expected_lag_events: [1]}
       - cluster: {do: restart}
+
+  - name: failover_keeps_event_ids_and_subjects
+    doc: A new leader recognizes a new client's repeat, and checks conditions against earlier events.
+    backends: [cluster]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI, save_stream_id: s}
+      - append: {stream: s, events: [a], event_ids: [e1], subjects: [ann], idempotent: true, save_position: p}
+    steps:
+      - cluster: {do: kill_before_answer}
+      - append: {stream: s, events: [{repeat: x, times: 4000}], subjects: [bob], condition_subjects: [bob], condition_offsets: [0], expected_first_offset: 1}
+      - connect: {client: other}
+      - append: {client: other, stream: s, events: [a], event_ids: [e1], subjects: [ann], idempotent: true, expected_first_offset: 0, expected_position: $p}
+      - append: {stream: s, events: [b], condition_subjects: [ann], condition_offsets: [0], expected_error: OFFSET_MISMATCH, expected_error_stream_id: $s}
+      - cluster: {do: restart}
+      - stream_info: {stream: s, expected_next_offset: 2}

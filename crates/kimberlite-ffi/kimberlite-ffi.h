@@ -89,6 +89,46 @@ struct ArrowArrayStream {
 #define KMB_DATA_CLASS_DEIDENTIFIED 2
 
 /**
+ * Delivering events that were committed before it connected.
+ */
+#define KMB_SUBSCRIPTION_CATCHING_UP 0
+
+/**
+ * Has delivered every event that was committed before it connected.
+ */
+#define KMB_SUBSCRIPTION_CAUGHT_UP 1
+
+/**
+ * Reconnecting, or waiting to renew its lease. It resumes automatically.
+ */
+#define KMB_SUBSCRIPTION_DISCONNECTED 2
+
+/**
+ * Closed, or ended by an error.
+ */
+#define KMB_SUBSCRIPTION_CLOSED 3
+
+/**
+ * Wait with the ticket, then poll again.
+ */
+#define KMB_DELIVERY_WAIT 0
+
+/**
+ * Deliver the returned page. The state applies after its last event.
+ */
+#define KMB_DELIVERY_PAGE 1
+
+/**
+ * Report the new state, then poll again.
+ */
+#define KMB_DELIVERY_STATE 2
+
+/**
+ * Continue to deliver the buffered events.
+ */
+#define KMB_DELIVERY_RESUME 3
+
+/**
  * The event type: UTF-8 without control characters.
  */
 #define KMB_ATTRIBUTE_TYPE 1
@@ -299,6 +339,31 @@ struct ArrowArrayStream {
  * How long a named reader's owner may be unresponsive before another can take over.
  */
 #define KMB_READER_LEASE_MS 4000
+
+/**
+ * KmbReadOptions flag: returns the newest events first.
+ */
+#define KMB_READ_BACKWARDS 1
+
+/**
+ * KmbReadOptions flag: before_offset is set.
+ */
+#define KMB_READ_BEFORE_OFFSET 2
+
+/**
+ * KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
+ */
+#define KMB_SUBSCRIBE_ALL_STREAMS 1
+
+/**
+ * kmb_subscription_poll flag: the caller still has undelivered events.
+ */
+#define KMB_POLL_BUFFERED 1
+
+/**
+ * kmb_stream_create flag: rejects an existing stream whose name differs in case.
+ */
+#define KMB_CREATE_EXACT_NAME 1
 
 /**
  * The size of a hash in bytes.
@@ -576,8 +641,8 @@ typedef struct KmbReader KmbReader;
 /**
  * Gives every event of a stream from an offset on, then each new one as it is committed.
  *
- * Ownership: made by kmb_subscribe, kmb_subscribe_filtered, kmb_follow, kmb_named_reader_open or
- * their submitted forms, closed by kmb_subscription_close. Threads: safe from every thread.
+ * Ownership: created by kmb_subscription_open, closed by kmb_subscription_close. Threads: safe
+ * from every thread.
  */
 typedef struct KmbSubscription KmbSubscription;
 
@@ -928,8 +993,8 @@ typedef struct {
 
 /**
  * A packed page of events. The data of event i are the `lens[i]` bytes that end before
- * `data[ends[i]]`. It is at offset first_offset + i, unless the page is from a filter or a
- * follower: then kmb_page_origins says where.
+ * `data[ends[i]]`. It is at offset first_offset + i, unless the page is filtered, backward
+ * or from all streams: then kmb_page_origins says where.
  *
  * Ownership: freed once by kmb_page_free; every pointer is valid until then. Threads: it never
  * changes, so any thread may read it.
@@ -964,15 +1029,16 @@ typedef struct {
    */
   const uint64_t *timestamps;
   /**
-   * Where to read on: after the last event, and after those behind it that a filter left out.
+   * The resume offset: the next read's from_offset, or before_offset when reading backwards.
    */
   uint64_t next_offset;
   /**
-   * The stream's next offset when the page was read.
+   * The stream end offset: the offset after the stream's last event when the page was read.
    */
   uint64_t end_offset;
   /**
-   * The position that the page reflects; 0 for a page of a subscription.
+   * The position that the page reflects. For a subscription, this is the position of the last
+   * event, or 0 if the page has no origins.
    */
   uint64_t position;
 } KmbPage;
@@ -1287,6 +1353,41 @@ typedef struct {
 } KmbReadInto;
 
 /**
+ * Selects the events of a read. Zero the struct and set size and max_events. A NULL pointer
+ * selects the first 1,000 events. It is copied before the call returns.
+ */
+typedef struct {
+  /**
+   * The size of this struct, which later versions may extend.
+   */
+  uint32_t size;
+  /**
+   * A combination of KMB_READ_BACKWARDS and KMB_READ_BEFORE_OFFSET.
+   */
+  uint32_t flags;
+  /**
+   * The first offset of a forward read.
+   */
+  uint64_t from_offset;
+  /**
+   * With KMB_READ_BEFORE_OFFSET, the exclusive upper bound of a backward read.
+   */
+  uint64_t before_offset;
+  /**
+   * The maximum number of events in a page; at least 1.
+   */
+  uint64_t max_events;
+  /**
+   * The approximate maximum size of a page; 0 for the limit.
+   */
+  uint64_t max_bytes;
+  /**
+   * The types and subjects to match, or NULL. Filtered and backward pages have origins.
+   */
+  const KmbFilter *filter;
+} KmbReadOptions;
+
+/**
  * Requires that a stream has no event with a subject at or after an offset.
  */
 typedef struct {
@@ -1361,6 +1462,46 @@ typedef struct {
 typedef void (*KmbWakeCallback)(void *user_data);
 
 /**
+ * Selects the events of a subscription. Zero the struct and set size. It is copied before the call
+ * returns.
+ */
+typedef struct {
+  /**
+   * The size of this struct, which later versions may extend.
+   */
+  uint32_t size;
+  /**
+   * 0 or KMB_SUBSCRIBE_ALL_STREAMS.
+   */
+  uint32_t flags;
+  /**
+   * For one stream: its id.
+   */
+  uint64_t stream_id;
+  /**
+   * For one stream: the first offset.
+   */
+  uint64_t from_offset;
+  /**
+   * For all streams: where to start, or NULL for the beginning. The position KMB_FROM_NOW selects
+   * new events. A named reader takes only a position, and uses it only when it is created.
+   */
+  const KmbPlace *from;
+  /**
+   * The events to match, or NULL. Pages have origins, except those of one unfiltered stream.
+   */
+  const KmbFilter *filter;
+  /**
+   * For all streams: the UTF-8 name of a named reader, or NULL.
+   */
+  const char *name;
+  /**
+   * The length of name in bytes.
+   */
+  size_t name_len;
+} KmbSubscribeOptions;
+
+/**
  * An append or a condition of a transaction.
  */
 typedef struct {
@@ -1377,6 +1518,41 @@ typedef struct {
    */
   uint64_t count;
 } KmbStreamPart;
+
+/**
+ * The result of kmb_subscription_poll.
+ */
+typedef struct {
+  /**
+   * What to do next: `KMB_DELIVERY_*`.
+   */
+  uint32_t action;
+  /**
+   * The state after the page, or the current state if there is none: `KMB_SUBSCRIPTION_*`.
+   */
+  uint32_t state;
+  /**
+   * The argument for kmb_subscription_wait.
+   */
+  uint64_t ticket;
+  /**
+   * How long buffered events may be delivered without another poll, counted from before this
+   * one. It is KMB_FOREVER unless the subscription is a named reader.
+   */
+  uint64_t valid_ms;
+  /**
+   * The position of the place after all returned pages.
+   */
+  uint64_t position;
+  /**
+   * The stream of that place.
+   */
+  uint64_t stream_id;
+  /**
+   * The offset of that place.
+   */
+  uint64_t offset;
+} KmbDelivery;
 
 /**
  * Where a transaction landed.
@@ -2617,6 +2793,19 @@ KmbError kmb_reader_new_filtered(KmbClient *client,
 KmbError kmb_reader_next(KmbReader *reader, KmbPage **page_out, KmbDetail **detail_out);
 
 /**
+ * Creates a reader that returns a stream page by page. It sends no request yet, so the first page
+ * reports an invalid stream or offset. The size limits and the call options apply to each page.
+ *
+ * reader_out: receives the reader; the caller closes it with kmb_reader_close.
+ */
+KmbError kmb_reader_open(KmbClient *client,
+                         uint64_t stream_id,
+                         const KmbReadOptions *options,
+                         const KmbCallOptions *call,
+                         KmbReader **reader_out,
+                         KmbDetail **detail_out);
+
+/**
  * Closes every client within timeout_ms, and every queue, reader, cursor, subscription and options
  * builder; removes the log callback; and frees the memory that the library keeps for reuse.
  * Results stay valid until they are freed. The library can be used again afterwards. TIMEOUT if a
@@ -2659,6 +2848,22 @@ KmbError kmb_stream_by_name(KmbClient *client,
                             KmbDetail **detail_out);
 
 /**
+ * Creates a stream, or returns the one with the same name and data class. STREAM_EXISTS if that
+ * stream has another class. Names ignore ASCII case; a match that differs in case logs a warning.
+ *
+ * name: UTF-8 of name_len bytes. data_class: `KMB_DATA_CLASS_*`. flags: KMB_CREATE_EXACT_NAME
+ * turns the warning into STREAM_EXISTS. stream_id_out: receives the stream's id.
+ */
+KmbError kmb_stream_create(KmbClient *client,
+                           const char *name,
+                           size_t name_len,
+                           uint8_t data_class,
+                           uint32_t flags,
+                           const KmbCallOptions *call,
+                           uint64_t *stream_id_out,
+                           KmbDetail **detail_out);
+
+/**
  * Describes the stream with an id, as a list of one. STREAM_NOT_FOUND if there is none.
  *
  * list_out: receives the list; the caller frees it with kmb_stream_list_free.
@@ -2673,6 +2878,19 @@ KmbError kmb_stream_info(KmbClient *client,
  * Frees a list of streams once; NULL is harmless.
  */
 void kmb_stream_list_free(KmbStreamList *list);
+
+/**
+ * Reads one page, forwards or backwards. It is empty only if no matching event remains. Continue
+ * at the page's next_offset. An offset beyond the end of the stream is OFFSET_OUT_OF_RANGE.
+ *
+ * page_out: receives the page; the caller frees it with kmb_page_free.
+ */
+KmbError kmb_stream_read(KmbClient *client,
+                         uint64_t stream_id,
+                         const KmbReadOptions *options,
+                         const KmbCallOptions *call,
+                         KmbPage **page_out,
+                         KmbDetail **detail_out);
 
 /**
  * Submits kmb_append. The data is copied before this returns, and one thread's appends to a stream
@@ -3027,11 +3245,37 @@ KmbError kmb_submit_stream_by_name(KmbClient *client,
                                    KmbDetail **detail_out);
 
 /**
+ * Submits kmb_stream_create. The completion's values: the stream's id.
+ */
+KmbError kmb_submit_stream_create(KmbClient *client,
+                                  KmbQueue *queue,
+                                  const char *name,
+                                  size_t name_len,
+                                  uint8_t data_class,
+                                  uint32_t flags,
+                                  const KmbCallOptions *call,
+                                  uint64_t tag,
+                                  uint64_t *operation_out,
+                                  KmbDetail **detail_out);
+
+/**
  * Submits kmb_stream_info. The completion's result: the KmbStreamList of one.
  */
 KmbError kmb_submit_stream_info(KmbClient *client,
                                 KmbQueue *queue,
                                 uint64_t stream_id,
+                                const KmbCallOptions *call,
+                                uint64_t tag,
+                                uint64_t *operation_out,
+                                KmbDetail **detail_out);
+
+/**
+ * Submits kmb_stream_read. The completion's result: the KmbPage.
+ */
+KmbError kmb_submit_stream_read(KmbClient *client,
+                                KmbQueue *queue,
+                                uint64_t stream_id,
+                                const KmbReadOptions *options,
                                 const KmbCallOptions *call,
                                 uint64_t tag,
                                 uint64_t *operation_out,
@@ -3068,6 +3312,28 @@ KmbError kmb_submit_subscribe_filtered(KmbClient *client,
  */
 KmbError kmb_submit_subscription_next(KmbSubscription *subscription,
                                       KmbQueue *queue,
+                                      uint64_t timeout_ms,
+                                      uint64_t tag,
+                                      uint64_t *operation_out,
+                                      KmbDetail **detail_out);
+
+/**
+ * Submits kmb_subscription_open. The completion's result: the KmbSubscription.
+ */
+KmbError kmb_submit_subscription_open(KmbClient *client,
+                                      KmbQueue *queue,
+                                      const KmbSubscribeOptions *options,
+                                      const KmbCallOptions *call,
+                                      uint64_t tag,
+                                      uint64_t *operation_out,
+                                      KmbDetail **detail_out);
+
+/**
+ * Submits kmb_subscription_wait. The completion's result is NULL.
+ */
+KmbError kmb_submit_subscription_wait(KmbSubscription *subscription,
+                                      KmbQueue *queue,
+                                      uint64_t ticket,
                                       uint64_t timeout_ms,
                                       uint64_t tag,
                                       uint64_t *operation_out,
@@ -3175,12 +3441,52 @@ KmbError kmb_subscription_next(KmbSubscription *subscription,
                                KmbDetail **detail_out);
 
 /**
- * The place after the last page that was taken, from which kmb_follow can go on. While a call
+ * Subscribes to one stream or to all of them, or opens a named reader. After a lost connection, it
+ * resumes without gaps or duplicates. The call's deadline bounds only the opening.
+ *
+ * A named reader has one owner at a time. This waits until another owner has closed it or has been
+ * unresponsive for KMB_READER_LEASE_MS, and fails with READER_TAKEN at the deadline.
+ *
+ * subscription_out: receives the subscription; the caller closes it with kmb_subscription_close.
+ */
+KmbError kmb_subscription_open(KmbClient *client,
+                               const KmbSubscribeOptions *options,
+                               const KmbCallOptions *call,
+                               KmbSubscription **subscription_out,
+                               KmbDetail **detail_out);
+
+/**
+ * The place after the last page that was taken, where a subscription can resume. While a call
  * waits for a page, it moves past events that do not pass. Of one stream only the offset counts.
  */
 KmbError kmb_subscription_place(KmbSubscription *subscription,
                                 KmbPlace *place_out,
                                 KmbDetail **detail_out);
+
+/**
+ * Takes the next page or state change, without waiting for events. Any error ends the
+ * subscription; discard its undelivered events. A page never ends inside a transaction.
+ *
+ * flags: KMB_POLL_BUFFERED if the caller still has undelivered events and only asks whether it may
+ * deliver them. page_out: receives a page for KMB_DELIVERY_PAGE, and otherwise NULL; the caller
+ * frees it with kmb_page_free.
+ */
+KmbError kmb_subscription_poll(KmbSubscription *subscription,
+                               uint32_t flags,
+                               KmbDelivery *delivery_out,
+                               KmbPage **page_out,
+                               KmbDetail **detail_out);
+
+/**
+ * Waits until kmb_subscription_poll has a result, or has given one to another caller since the
+ * ticket was issued. It consumes nothing, so it can be cancelled safely. A timeout also returns OK.
+ *
+ * ticket: from the last KmbDelivery. timeout_ms: KMB_FOREVER waits without a limit.
+ */
+KmbError kmb_subscription_wait(KmbSubscription *subscription,
+                               uint64_t ticket,
+                               uint64_t timeout_ms,
+                               KmbDetail **detail_out);
 
 /**
  * Watches a subscription: posts a KMB_COMPLETION_SUBSCRIPTION_READY to the queue when it has pages

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kimberlite_wire::{
     AppendKey, ClusterChange, ClusterStatusResponse, DataClass, Error, EventBatch, EventFilter,
-    Place, ReaderInfo, StreamInfo, Value, VerifyResponse,
+    Place, ReaderInfo, StreamInfo, SubscriptionState, Value, VerifyResponse,
 };
 
 use crate::append_options::AppendOptions;
@@ -13,7 +13,9 @@ use crate::cancellation::Stop;
 use crate::config::{At, CallOptions, Config, ExpectedOffset};
 use crate::query::result::QueryResult;
 use crate::read::blocks::Blocks;
+use crate::read::options::ReadOptions;
 use crate::read::page::Page;
+use crate::subscription::options::SubscribeOptions;
 use crate::transaction::{Transacted, Transaction};
 use crate::types::{Appended, LogEntries, StreamId};
 use crate::wait::block_on::block_on;
@@ -177,6 +179,30 @@ impl Client {
             max_bytes,
             options,
         ))
+    }
+
+    /// See [`crate::Client::read_with`].
+    pub fn read_with(
+        &self,
+        stream: StreamId,
+        read: &ReadOptions,
+        options: &CallOptions,
+    ) -> Result<Page, Error> {
+        block_on(self.inner.read_with(stream, read, options))
+    }
+
+    /// See [`crate::Client::pages_with`].
+    pub fn pages_with(&self, stream: StreamId, read: ReadOptions) -> Pages {
+        Pages { inner: self.inner.pages_with(stream, read) }
+    }
+
+    /// See [`crate::Client::subscribe_with`].
+    pub fn subscribe_with(
+        &self,
+        subscribe: SubscribeOptions,
+        options: &CallOptions,
+    ) -> Result<Subscription, Error> {
+        block_on(self.inner.subscribe_with(subscribe, options)).map(|inner| Subscription { inner })
     }
 
     /// See [`crate::Client::subscribe_filtered`].
@@ -390,6 +416,11 @@ impl Subscription {
     /// See [`crate::Subscription::try_next`].
     pub fn try_next(&self) -> Result<Option<Page>, Error> {
         self.inner.try_next()
+    }
+
+    /// See [`crate::Subscription::state`].
+    pub fn state(&self) -> SubscriptionState {
+        self.inner.state()
     }
 
     /// See [`crate::Subscription::stream`].

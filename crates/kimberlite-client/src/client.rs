@@ -8,11 +8,10 @@ use kimberlite_wire::codec::Reader;
 use kimberlite_wire::{
     Actor, AppendIfResponse, AppendKey, AppendResponse, ChangeClusterRequest, ClusterChange,
     ClusterStatusRequest, ClusterStatusResponse, CreateStreamRequest, CreateTenantRequest,
-    DataClass, DeleteReaderRequest, DeleteTenantRequest, Error, EventBatch, EventFilter,
+    DataClass, DeleteReaderRequest, DeleteTenantRequest, Error, ErrorCode, EventBatch, EventFilter,
     ListReadersRequest, ListStreamsRequest, ListTenantsRequest, OpenProducerRequest, Place,
-    QueryRequest, ReadFilteredRequest, ReadLogRequest, ReadLogResponse, ReaderInfo, Request,
-    Response, StreamInfo, StreamInfoRequest, StreamInfoResponse, TransactResponse, Value,
-    VerifyRequest, VerifyResponse,
+    QueryRequest, ReadLogRequest, ReadLogResponse, ReaderInfo, Request, Response, StreamInfo,
+    StreamInfoRequest, StreamInfoResponse, TransactResponse, Value, VerifyRequest, VerifyResponse,
 };
 
 use crate::append_options::AppendOptions;
@@ -22,15 +21,16 @@ use crate::config::{At, CallOptions, Config, ExpectedOffset};
 use crate::query::cursor::RowCursor;
 use crate::query::result::QueryResult;
 use crate::read::blocks::Blocks;
-use crate::read::filtered::read_filtered;
+use crate::read::options::ReadOptions;
 use crate::read::page::Page;
 use crate::read::pages::Pages;
 use crate::read::verify::{ChainWalk, genesis_of};
 use crate::subscription::Subscription;
-use crate::subscription::feed::{BlockFeed, RunFeed};
-use crate::subscription::lease::{Leases, ReaderLease};
+use crate::subscription::lease::Leases;
+use crate::subscription::options::SubscribeOptions;
 use crate::transaction::{Transacted, Transaction};
 use crate::types::{Appended, LogEntries, StreamId, unexpected_response};
+use crate::wait::background::now_ms;
 
 /// A client of one database and tenant. Clones share everything; it is safe from every thread and
 /// works under any executor. Dropping a call's future cancels the call. Dropping the last clone
@@ -88,11 +88,41 @@ impl Client {
         class: DataClass,
         options: &CallOptions,
     ) -> Result<(StreamId, bool), Error> {
+        self.create_stream_with(name, class, false, options).await
+    }
+
+    /// Like [`Client::create_or_find_stream`]. If the existing stream's name differs in case, this
+    /// fails with STREAM_EXISTS if `exact_name` is set, and logs a warning otherwise.
+    pub async fn create_stream_with(
+        &self,
+        name: &str,
+        class: DataClass,
+        exact_name: bool,
+        options: &CallOptions,
+    ) -> Result<(StreamId, bool), Error> {
+        let deadline_ms = now_ms() + self.backend.timeout_ms(options)?;
         let request = CreateStreamRequest { name: name.to_string(), data_class: class.number() };
-        match self.request(Request::CreateStream(request), options).await? {
-            Response::CreateStream(body) => Ok((StreamId(body.stream_id), body.created)),
-            other => Err(unexpected_response(&other)),
+        let stream = match self.request(Request::CreateStream(request), options).await? {
+            Response::CreateStream(body) if body.created => {
+                return Ok((StreamId(body.stream_id), true));
+            }
+            Response::CreateStream(body) => StreamId(body.stream_id),
+            other => return Err(unexpected_response(&other)),
+        };
+        let options = CallOptions::timeout_ms(deadline_ms.saturating_sub(now_ms()).max(1));
+        match self.stream_info(stream, &options).await {
+            Ok(StreamInfo { name: found, .. }) if found != name => {
+                let detail =
+                    format!("stream names ignore case, so {name:?} is the existing {found:?}");
+                if exact_name {
+                    return Err(Error::new(ErrorCode::StreamExists, detail));
+                }
+                tracing::warn!("{detail}; set exact_name to reject this");
+            }
+            Err(error) if exact_name => return Err(error),
+            _ => {}
         }
+        Ok((stream, false))
     }
 
     /// Appends a batch, all or none, and returns when it is durable. If the outcome is unknown
@@ -249,15 +279,18 @@ impl Client {
         max_bytes: u64,
         options: &CallOptions,
     ) -> Result<Page, Error> {
-        let request = ReadFilteredRequest {
-            stream_id: stream.0,
-            from_offset,
-            filter,
-            max_events,
-            max_bytes,
-            ..Default::default()
-        };
-        read_filtered(&self.backend, request, options).await
+        let read = ReadOptions { max_events, max_bytes, ..ReadOptions::from_offset(from_offset) };
+        self.read_with(stream, &read.filter(filter), options).await
+    }
+
+    /// Reads one page, forwards or backwards. It is empty only if no matching event remains.
+    pub async fn read_with(
+        &self,
+        stream: StreamId,
+        read: &ReadOptions,
+        options: &CallOptions,
+    ) -> Result<Page, Error> {
+        read.read(&self.backend, stream, options).await
     }
 
     /// Reads like [`Client::read`], but returns the stored blocks that contain the events, with
@@ -277,7 +310,21 @@ impl Client {
     /// Reads a stream page by page, each with at most `page_events` events, up to the end that the
     /// stream has by then.
     pub fn pages(&self, stream: StreamId, from_offset: u64, page_events: u64) -> Pages {
-        Pages::new(Arc::clone(&self.backend), stream, from_offset, page_events)
+        self.pages_with(stream, ReadOptions::from_offset(from_offset).max_events(page_events))
+    }
+
+    /// Reads page by page until no matching event remains. The size limits apply to each page.
+    pub fn pages_with(&self, stream: StreamId, read: ReadOptions) -> Pages {
+        Pages::new(Arc::clone(&self.backend), stream, read)
+    }
+
+    /// Opens any kind of subscription. The deadline bounds this call, not the subscription.
+    pub async fn subscribe_with(
+        &self,
+        subscribe: SubscribeOptions,
+        options: &CallOptions,
+    ) -> Result<Subscription, Error> {
+        Subscription::open(&self.backend, &self.leases, subscribe, options).await
     }
 
     /// Subscribes to a stream: all events from an offset on, then every event as it is committed.
@@ -288,8 +335,7 @@ impl Client {
         from_offset: u64,
         options: &CallOptions,
     ) -> Result<Subscription, Error> {
-        let feed = Box::new(BlockFeed::new(stream, from_offset));
-        Subscription::open(&self.backend, stream, feed, None, options).await
+        self.subscribe_with(SubscribeOptions::stream(stream, from_offset), options).await
     }
 
     /// [`Client::subscribe`] for the events that pass a filter of types and subjects.
@@ -300,13 +346,8 @@ impl Client {
         filter: EventFilter,
         options: &CallOptions,
     ) -> Result<Subscription, Error> {
-        filter.check(true)?;
-        if stream.0 == 0 {
-            return Err(no_stream());
-        }
-        let from = Place { position: 0, stream_id: stream.0, offset: from_offset };
-        let feed = Box::new(RunFeed::new(stream.0, from, filter));
-        Subscription::open(&self.backend, stream, feed, None, options).await
+        self.subscribe_with(SubscribeOptions::stream(stream, from_offset).filter(filter), options)
+            .await
     }
 
     /// Follows all streams of the tenant that pass a filter, also those that are created later. The
@@ -318,9 +359,7 @@ impl Client {
         filter: EventFilter,
         options: &CallOptions,
     ) -> Result<Subscription, Error> {
-        filter.check(false)?;
-        let feed = Box::new(RunFeed::new(0, from.into(), filter));
-        Subscription::open(&self.backend, StreamId(0), feed, None, options).await
+        self.subscribe_with(SubscribeOptions::all_streams(from).filter(filter), options).await
     }
 
     /// Follows from the place that the database keeps under a name, which
@@ -334,12 +373,8 @@ impl Client {
         filter: EventFilter,
         options: &CallOptions,
     ) -> Result<Subscription, Error> {
-        filter.check(false)?;
-        let (lease, place) =
-            ReaderLease::claim(&self.backend, name, from_position, &filter, options).await?;
-        self.leases.add(&lease);
-        let feed = Box::new(RunFeed::new(0, place, filter));
-        Subscription::open(&self.backend, StreamId(0), feed, Some(lease), options).await
+        self.subscribe_with(SubscribeOptions::reader(name, from_position).filter(filter), options)
+            .await
     }
 
     /// Lists the tenant's named readers by name, with how far each is behind.

@@ -45,9 +45,9 @@ pub use kimberlite_wire::block::{BlockView, Hash};
 pub use kimberlite_wire::rows::{RowBatch, ValueRef};
 pub use kimberlite_wire::{
     AppendKey, AsEvent, Attribute, Attributes, ClientOptions, ClusterChange, ClusterStatusResponse,
-    Column, DataClass, Error, ErrorCode, EventBatch, EventFilter, MemberStatus, NewEvent, Place,
-    ReaderInfo, Role, StreamAppend, StreamInfo, StreamOffset, SubjectCondition, Value, ValueType,
-    VerifyResponse, constant, limit,
+    Column, DataClass, DeliveryAction, Error, ErrorCode, EventBatch, EventFilter, MemberStatus,
+    NewEvent, Place, ReaderInfo, Role, StreamAppend, StreamInfo, StreamOffset, SubjectCondition,
+    SubscriptionState, Value, ValueType, VerifyResponse, constant, limit,
 };
 pub use log_subscriber::LogSubscriber;
 pub use query::cursor::RowCursor;
@@ -57,12 +57,15 @@ pub use query::params::{bind_params, param_names};
 pub use query::result::QueryResult;
 pub use query::row::Row;
 pub use read::blocks::Blocks;
+pub use read::options::ReadOptions;
 pub use read::page::{Event, Page, trim_page_pool};
 pub use read::page_attributes::AttributeColumns;
 pub use read::page_origins::{EventSource, OriginColumns};
 pub use read::pages::Pages;
 pub use read::verify::{VerifiedHead, genesis_of, verify_blocks};
 pub use subscription::Subscription;
+pub use subscription::options::SubscribeOptions;
+pub use subscription::shared::Delivery;
 pub use transaction::{Transacted, Transaction};
 pub use types::{Appended, LogEntries, StreamId};
 #[cfg(not(target_family = "wasm"))]

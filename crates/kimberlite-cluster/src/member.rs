@@ -206,6 +206,7 @@ impl Member {
             Request::ClaimReader(_) | Request::CommitReader(_) => true,
             Request::ListReaders(_) | Request::DeleteReader(_) => true,
             Request::ReadFiltered(read) => read.stale,
+            Request::ReadBackwards(read) => read.stale,
             Request::Read(read) => read.stale,
             Request::Query(query) => query.stale,
             _ => false,

@@ -383,6 +383,10 @@ impl Engine {
             Request::ReadFiltered(request) => {
                 Box::pin(read::read_filtered(reads.clone(), caller.clone(), request, deadline))
             }
+            Request::ReadBackwards(request) => {
+                Box::pin(read::read_backwards(reads.clone(), caller.clone(), request, deadline))
+            }
+            Request::CheckReader(request) => ready(read::check_reader(reads, caller, &request)),
             Request::Follow(request) => ready(read::follow(reads.clone(), caller.clone(), request)),
             Request::Append(request) => write(checks::append(applied, caller, &request, payload)),
             Request::CreateStream(request) => {

@@ -27,7 +27,7 @@ pub(crate) fn check(
 pub(crate) fn check_actor(caller: &Caller, operation: Operation) -> Result<(), Error> {
     use Operation::{ClaimReader, Follow, Query, Read, ReadFiltered, ReadLog, Subscribe};
     let concerns_events = operation.has_events()
-        || matches!(operation, Read | ReadFiltered | Subscribe | Follow)
+        || matches!(operation, Read | ReadFiltered | Operation::ReadBackwards | Subscribe | Follow)
         || matches!(operation, Query | ReadLog | ClaimReader);
     if !concerns_events || !caller.requires_actor() || caller.actor().is_some() {
         return Ok(());

@@ -130,6 +130,30 @@ pub const KMB_PARAM_NULL: KmbParamType = 4;
 /// A 64-bit floating-point number.
 pub const KMB_PARAM_FLOAT64: KmbParamType = 5;
 
+/// Delivering events that were committed before it connected.
+pub const KMB_SUBSCRIPTION_CATCHING_UP: u32 = 0;
+
+/// Has delivered every event that was committed before it connected.
+pub const KMB_SUBSCRIPTION_CAUGHT_UP: u32 = 1;
+
+/// Reconnecting, or waiting to renew its lease. It resumes automatically.
+pub const KMB_SUBSCRIPTION_DISCONNECTED: u32 = 2;
+
+/// Closed, or ended by an error.
+pub const KMB_SUBSCRIPTION_CLOSED: u32 = 3;
+
+/// Wait with the ticket, then poll again.
+pub const KMB_DELIVERY_WAIT: u32 = 0;
+
+/// Deliver the returned page. The state applies after its last event.
+pub const KMB_DELIVERY_PAGE: u32 = 1;
+
+/// Report the new state, then poll again.
+pub const KMB_DELIVERY_STATE: u32 = 2;
+
+/// Continue to deliver the buffered events.
+pub const KMB_DELIVERY_RESUME: u32 = 3;
+
 /// The event type: UTF-8 without control characters.
 pub const KMB_ATTRIBUTE_TYPE: u32 = 1;
 
@@ -257,6 +281,21 @@ pub const KMB_FROM_NOW: u64 = u64::MAX;
 
 /// How long a named reader's owner may be unresponsive before another can take over.
 pub const KMB_READER_LEASE_MS: u64 = 4000;
+
+/// KmbReadOptions flag: returns the newest events first.
+pub const KMB_READ_BACKWARDS: u32 = 1;
+
+/// KmbReadOptions flag: before_offset is set.
+pub const KMB_READ_BEFORE_OFFSET: u32 = 2;
+
+/// KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
+pub const KMB_SUBSCRIBE_ALL_STREAMS: u32 = 1;
+
+/// kmb_subscription_poll flag: the caller still has undelivered events.
+pub const KMB_POLL_BUFFERED: u32 = 1;
+
+/// kmb_stream_create flag: rejects an existing stream whose name differs in case.
+pub const KMB_CREATE_EXACT_NAME: u32 = 1;
 
 /// The size of a hash in bytes.
 pub const KMB_HASH_BYTES: usize = 32;

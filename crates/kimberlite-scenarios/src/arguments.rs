@@ -1,7 +1,9 @@
 //! The arguments of a step, and why a step fails.
 
 use kimberlite_client::constant::FROM_NOW;
-use kimberlite_client::{AppendKey, CallOptions, DataClass, Error, EventFilter, NewEvent};
+use kimberlite_client::{
+    AppendKey, CallOptions, DataClass, Error, EventFilter, NewEvent, ReadOptions,
+};
 use serde_json::Value as Json;
 
 use crate::values::{as_integer, bytes};
@@ -35,7 +37,7 @@ pub struct Arguments<'a>(pub &'a Json);
 const OPERATIONS: &[(&str, &[&str])] = &[
     ("connect", &["tenant", "token", "addresses", "options"]),
     ("close", &["subscription"]),
-    ("create_stream", &["name", "data_class"]),
+    ("create_stream", &["name", "data_class", "exact_name"]),
     (
         "append",
         &[
@@ -47,6 +49,9 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "times",
             "metadata",
             "expected_offset",
+            "idempotent",
+            "condition_subjects",
+            "condition_offsets",
         ],
     ),
     ("open_producer", &[]),
@@ -63,11 +68,37 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "expected_offset",
             "producer_id",
             "sequence",
+            "idempotent",
+            "condition_subjects",
+            "condition_offsets",
         ],
     ),
-    ("read", &["stream", "from_offset", "max_events", "max_bytes", "min_position"]),
-    ("read_all", &["stream", "from_offset", "page_events", "with_types", "with_subjects"]),
+    (
+        "read",
+        &[
+            "stream",
+            "from_offset",
+            "max_events",
+            "max_bytes",
+            "min_position",
+            "backwards",
+            "before_offset",
+        ],
+    ),
+    (
+        "read_all",
+        &[
+            "stream",
+            "from_offset",
+            "page_events",
+            "with_types",
+            "with_subjects",
+            "backwards",
+            "before_offset",
+        ],
+    ),
     ("subscribe", &["stream", "from_offset", "subscription", "with_types", "with_subjects"]),
+    ("take", &["subscription", "wanted"]),
     ("next", &["subscription", "wanted"]),
     ("query", &["sql", "params", "times", "at_position", "at_timestamp_ns", "min_position"]),
     ("verify", &["stream"]),
@@ -92,9 +123,25 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "unchanged_offsets",
             "producer_id",
             "sequence",
+            "idempotent",
+            "condition_subjects",
+            "condition_offsets",
+            "condition_streams",
+            "event_ids",
         ],
     ),
-    ("read_filtered", &["stream", "from_offset", "max_events", "with_types", "with_subjects"]),
+    (
+        "read_filtered",
+        &[
+            "stream",
+            "from_offset",
+            "max_events",
+            "with_types",
+            "with_subjects",
+            "backwards",
+            "before_offset",
+        ],
+    ),
     (
         "follow",
         &[
@@ -188,12 +235,25 @@ impl<'a> Arguments<'a> {
         Ok((filter != EventFilter::default()).then_some(filter))
     }
 
+    pub fn optional(&self, key: &str) -> Result<Option<u64>> {
+        self.0.get(key).map(|value| self.number(value)).transpose()
+    }
+
+    /// `limit` names the argument that limits a page's events.
+    pub fn read_options(&self, limit: &str) -> Result<ReadOptions> {
+        let mut read = ReadOptions::from_offset(self.u64("from_offset", 0)?);
+        (read.max_events, read.max_bytes) = (self.u64(limit, 1000)?, self.u64("max_bytes", 0)?);
+        (read.backwards, read.filter) = (self.0["backwards"] == true, self.filter()?);
+        read.before_offset = self.optional("before_offset")?;
+        Ok(read)
+    }
+
     pub fn start_position(&self) -> Result<u64> {
         if self.0["from_now"] == true { Ok(FROM_NOW) } else { self.u64("from_position", 0) }
     }
 
     pub fn options(&self) -> Result<CallOptions> {
-        let timeout_ms = self.0.get("timeout_ms").map(|value| self.number(value)).transpose()?;
+        let timeout_ms = self.optional("timeout_ms")?;
         Ok(CallOptions { timeout_ms, min_position: self.u64("min_position", 0)?, stale: false })
     }
 }

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use kimberlite_client::blocking::{Client, Subscription};
 use kimberlite_client::{
-    AppendKey, Appended, At, ClientOptions, Config, DataClass, Error, ErrorCode, EventBatch,
-    ExpectedOffset, Page, Place, ReaderInfo, Stop, StreamId, StreamInfo, Transaction, Value,
-    block_on, from_cloud_events, to_cloud_event,
+    AppendKey, AppendOptions, At, ClientOptions, Config, DataClass, Error, ErrorCode, EventBatch,
+    Page, Place, ReaderInfo, Stop, StreamId, StreamInfo, SubjectCondition, SubscriptionState,
+    Transaction, Value, block_on, from_cloud_events, to_cloud_event,
 };
 use serde_json::{Map, Value as Json, json};
 
@@ -27,6 +27,8 @@ pub struct ScenarioState {
     streams: HashMap<String, u64>,
     /// By subscription: the places after the events of its last `next`.
     places: HashMap<String, Vec<Place>>,
+    /// By subscription: the page in which `take` stopped, and the index of its next event.
+    buffers: HashMap<String, (Page, usize)>,
 }
 
 impl ScenarioState {
@@ -42,6 +44,7 @@ impl ScenarioState {
                 "error": error.code.name(),
                 "error_detail": error.detail,
                 "error_retryable": error.is_retryable(),
+                "error_stream_id": integer(error.stream_id().unwrap_or(0)),
             }),
             Err(Failure::Scenario(mistake)) => return Err(mistake),
         };
@@ -71,10 +74,11 @@ impl ScenarioState {
                 let producer_id = self.client(a)?.open_producer(&a.options()?)?;
                 Ok(json!({ "producer_id": integer(producer_id) }))
             }
-            "read" => self.read(a),
+            "read" | "read_filtered" => self.read(a, operation != "read"),
             "read_all" => self.read_all(a),
             "subscribe" => self.subscribe(a),
             "next" => self.next(a),
+            "take" => self.take(a),
             "from_cloud_events" => from_json(a),
             "to_cloud_events" => self.to_json(a),
             "query" => self.query(a),
@@ -110,7 +114,6 @@ impl ScenarioState {
                 Ok(json!({}))
             }
             "transact" => self.transact(a),
-            "read_filtered" => self.read_filtered(a),
             "follow" | "reader" => self.follow(a, operation == "reader"),
             "place" => {
                 let Place { position, stream_id, offset } = self.subscription(a)?.place();
@@ -205,19 +208,32 @@ impl ScenarioState {
                 })?
             }
         };
-        let StreamId(id) = self.client(a)?.create_stream(name, class, &a.options()?)?;
+        let (client, exact) = (self.client(a)?.to_async(), a.0["exact_name"] == true);
+        let (StreamId(id), _) =
+            block_on(client.create_stream_with(name, class, exact, &a.options()?))?;
         self.streams.insert(name.to_string(), id);
         Ok(json!({ "stream_id": integer(id) }))
     }
 
+    fn append_options(&self, a: &Arguments<'_>, key: Option<AppendKey>) -> Result<AppendOptions> {
+        let mut options = AppendOptions::default();
+        (options.key, options.idempotent) = (key, a.0["idempotent"] == true);
+        options.expected_offset = a.optional("expected_offset")?;
+        for (index, subject) in a.list("condition_subjects").iter().enumerate() {
+            options.conditions.push(SubjectCondition {
+                stream_id: self.stream_of(a, a.list("condition_streams").get(index))?.0,
+                since_offset: a.number(&a.0["condition_offsets"][index])?,
+                subject: subject.as_str().unwrap_or_default().to_string(),
+            });
+        }
+        Ok(options)
+    }
+
     fn append(&self, a: &Arguments<'_>, key: Option<AppendKey>) -> Result<Json> {
         let events = EventBatch::from_events(new_events(a)?)?;
-        let expected = ExpectedOffset::from_number(a.u64("expected_offset", u64::MAX)?);
-        let (client, stream, options) = (self.client(a)?, self.stream(a)?, a.options()?);
-        let appended: Appended = match key {
-            None => client.append(stream, expected, events, &options)?,
-            Some(key) => client.append_with_key(key, stream, expected, events, &options)?,
-        };
+        let (client, stream, options) = (self.client(a)?.to_async(), self.stream(a)?, a.options()?);
+        let (never, append) = (Stop::default(), self.append_options(a, key)?);
+        let appended = block_on(client.append_with(&never, stream, events, &append, &options))?;
         Ok(json!({
             "first_offset": integer(appended.first_offset),
             "count": appended.count,
@@ -243,24 +259,13 @@ impl ScenarioState {
         }
         let key = Some(a.key()?).filter(|key| key.producer_id != 0);
         let (client, never, options) = (self.client(a)?.to_async(), Stop::default(), a.options()?);
-        let done = block_on(client.transact_until(&never, key, transaction, &options))?;
+        let append = self.append_options(a, key)?;
+        let done = block_on(client.transact_with(&never, transaction, &append, &options))?;
         Ok(json!({
             "first_offsets": done.first_offsets.into_iter().map(integer).collect::<Json>(),
             "timestamp_ns": integer(done.timestamp_ns),
             "position": integer(done.position),
         }))
-    }
-
-    fn read_filtered(&self, a: &Arguments<'_>) -> Result<Json> {
-        let (from, max_events) = (a.u64("from_offset", 0)?, a.u64("max_events", 1000)?);
-        let (stream, filter) = (self.stream(a)?, a.filter()?.unwrap_or_default());
-        let page =
-            self.client(a)?.read_filtered(stream, from, filter, max_events, 0, &a.options()?)?;
-        let mut events = Events::default();
-        events.add(&page);
-        let mut result = events.json();
-        result["next_offset"] = integer(page.next_offset());
-        Ok(result)
     }
 
     fn follow(&mut self, a: &Arguments<'_>, is_named: bool) -> Result<Json> {
@@ -277,25 +282,25 @@ impl ScenarioState {
         Ok(json!({}))
     }
 
-    fn read(&self, a: &Arguments<'_>) -> Result<Json> {
-        let (from, max_events) = (a.u64("from_offset", 0)?, a.u64("max_events", 1000)?);
-        let max_bytes = a.u64("max_bytes", 0)?;
-        let client = self.client(a)?;
-        let page = client.read(self.stream(a)?, from, max_events, max_bytes, &a.options()?)?;
+    fn read(&self, a: &Arguments<'_>, is_filtered: bool) -> Result<Json> {
+        let mut read = a.read_options("max_events")?;
+        if is_filtered {
+            read.filter.get_or_insert_default();
+        }
+        let page = self.client(a)?.read_with(self.stream(a)?, &read, &a.options()?)?;
         let timestamps: Vec<Json> = page.timestamps().iter().map(|t| integer(*t)).collect();
         let mut result = Events::default();
         result.add(&page);
         let mut result = result.json();
         result["timestamps"] = timestamps.into();
+        result["next_offset"] = integer(page.next_offset());
+        result["resume_offset"] = integer(page.resume_offset());
+        result["stream_end_offset"] = integer(page.stream_end_offset());
         Ok(result)
     }
 
     fn read_all(&self, a: &Arguments<'_>) -> Result<Json> {
-        let (from, page_events) = (a.u64("from_offset", 0)?, a.u64("page_events", 1000)?);
-        let mut pages = self.client(a)?.pages(self.stream(a)?, from, page_events);
-        if let Some(filter) = a.filter()? {
-            pages = pages.with_filter(filter);
-        }
+        let pages = self.client(a)?.pages_with(self.stream(a)?, a.read_options("page_events")?);
         let mut events = Events::default();
         for page in pages.with_options(a.options()?) {
             events.add(&page?);
@@ -341,8 +346,41 @@ impl ScenarioState {
                 None => {}
             }
         }
-        self.places.insert(a.text("subscription", "sub").to_string(), events.places.clone());
-        Ok(events.json())
+        let (places, mut result) = (events.places.clone(), events.json());
+        result["state"] = subscription.state().name().into();
+        self.places.insert(a.text("subscription", "sub").to_string(), places);
+        Ok(result)
+    }
+
+    /// Rust delivers whole pages, so a per-event loop checks the state between events.
+    fn take(&mut self, a: &Arguments<'_>) -> Result<Json> {
+        let name = a.text("subscription", "sub");
+        let mut buffer = self.buffers.remove(name);
+        let subscription = self.subscription(a)?;
+        let (mut offsets, mut events, mut ends) = (Vec::new(), Vec::new(), Vec::new());
+        for _ in 0..a.u64("wanted", 1)? {
+            let (page, index) = match buffer {
+                Some(buffer) if subscription.state() != SubscriptionState::Closed => buffer,
+                _ => {
+                    let page = subscription.next(Some(Duration::from_secs(10)))?;
+                    (page.ok_or("no event arrived".to_string())?, 0)
+                }
+            };
+            offsets.extend(page.events().nth(index).map(|event| integer(event.offset)));
+            events.extend(page.event(index).map(hex));
+            ends.push(page.ends_transaction(index));
+            buffer = (index + 1 < page.count()).then_some((page, index + 1));
+        }
+        let state =
+            if buffer.is_some() { SubscriptionState::CatchingUp } else { subscription.state() };
+        self.buffers.extend(buffer.map(|buffer| (name.to_string(), buffer)));
+        Ok(json!({
+            "count": offsets.len(),
+            "offsets": offsets,
+            "events": events,
+            "transaction_ends": ends,
+            "state": state.name(),
+        }))
     }
 
     fn query(&self, a: &Arguments<'_>) -> Result<Json> {

@@ -21,6 +21,16 @@ pub mod constant {
     pub const FROM_NOW: u64 = u64::MAX;
     /// How long a named reader's owner may be unresponsive before another can take over.
     pub const READER_LEASE_MS: u64 = 4000;
+    /// KmbReadOptions flag: returns the newest events first.
+    pub const READ_BACKWARDS: u32 = 1;
+    /// KmbReadOptions flag: before_offset is set.
+    pub const READ_BEFORE_OFFSET: u32 = 2;
+    /// KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
+    pub const SUBSCRIBE_ALL_STREAMS: u32 = 1;
+    /// kmb_subscription_poll flag: the caller still has undelivered events.
+    pub const POLL_BUFFERED: u32 = 1;
+    /// kmb_stream_create flag: rejects an existing stream whose name differs in case.
+    pub const CREATE_EXACT_NAME: u32 = 1;
     /// The size of a hash in bytes.
     pub const HASH_BYTES: usize = 32;
     /// KmbCallOptions flag: a lagging member may serve the read or query.
@@ -289,6 +299,102 @@ impl ValueType {
             ValueType::Bool => "Bool",
             ValueType::Null => "Null",
             ValueType::Float64 => "Float64",
+        }
+    }
+}
+
+/// How current a subscription is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[repr(u8)]
+pub enum SubscriptionState {
+    /// Delivering events that were committed before it connected.
+    CatchingUp = 0,
+    /// Has delivered every event that was committed before it connected.
+    CaughtUp = 1,
+    /// Reconnecting, or waiting to renew its lease. It resumes automatically.
+    Disconnected = 2,
+    /// Closed, or ended by an error.
+    Closed = 3,
+}
+
+impl SubscriptionState {
+    /// Every value, by number.
+    pub const ALL: [SubscriptionState; 4] = [
+        SubscriptionState::CatchingUp,
+        SubscriptionState::CaughtUp,
+        SubscriptionState::Disconnected,
+        SubscriptionState::Closed,
+    ];
+
+    /// The value with this number, if there is one.
+    pub const fn from_number(number: u8) -> Option<SubscriptionState> {
+        match number {
+            0 => Some(SubscriptionState::CatchingUp),
+            1 => Some(SubscriptionState::CaughtUp),
+            2 => Some(SubscriptionState::Disconnected),
+            3 => Some(SubscriptionState::Closed),
+            _ => None,
+        }
+    }
+
+    /// Its number.
+    pub const fn number(self) -> u8 {
+        self as u8
+    }
+
+    /// Its name in the contract.
+    pub const fn name(self) -> &'static str {
+        match self {
+            SubscriptionState::CatchingUp => "CatchingUp",
+            SubscriptionState::CaughtUp => "CaughtUp",
+            SubscriptionState::Disconnected => "Disconnected",
+            SubscriptionState::Closed => "Closed",
+        }
+    }
+}
+
+/// What the consumer does after polling a subscription.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[repr(u8)]
+pub enum DeliveryAction {
+    /// Wait with the ticket, then poll again.
+    Wait = 0,
+    /// Deliver the returned page. The state applies after its last event.
+    Page = 1,
+    /// Report the new state, then poll again.
+    State = 2,
+    /// Continue to deliver the buffered events.
+    Resume = 3,
+}
+
+impl DeliveryAction {
+    /// Every value, by number.
+    pub const ALL: [DeliveryAction; 4] =
+        [DeliveryAction::Wait, DeliveryAction::Page, DeliveryAction::State, DeliveryAction::Resume];
+
+    /// The value with this number, if there is one.
+    pub const fn from_number(number: u8) -> Option<DeliveryAction> {
+        match number {
+            0 => Some(DeliveryAction::Wait),
+            1 => Some(DeliveryAction::Page),
+            2 => Some(DeliveryAction::State),
+            3 => Some(DeliveryAction::Resume),
+            _ => None,
+        }
+    }
+
+    /// Its number.
+    pub const fn number(self) -> u8 {
+        self as u8
+    }
+
+    /// Its name in the contract.
+    pub const fn name(self) -> &'static str {
+        match self {
+            DeliveryAction::Wait => "Wait",
+            DeliveryAction::Page => "Page",
+            DeliveryAction::State => "State",
+            DeliveryAction::Resume => "Resume",
         }
     }
 }
@@ -1091,6 +1197,10 @@ pub enum Operation {
     ListReaders = 22,
     /// Deletes a named reader if it exists. Deleting another principal's reader requires the admin role.
     DeleteReader = 23,
+    /// Reads the last events before an offset that match a filter. Runs are sent newest first; the events within a run ascend.
+    ReadBackwards = 24,
+    /// Reports whether a named reader's owner may skip unmatched events without an explicit commit.
+    CheckReader = 25,
     /// An append or a transaction that is idempotent by event id, or has subject conditions.
     AppendIf = 26,
 }
@@ -1110,7 +1220,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 24] = [
+    pub const ALL: [Operation; 26] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1134,6 +1244,8 @@ impl Operation {
         Operation::CommitReader,
         Operation::ListReaders,
         Operation::DeleteReader,
+        Operation::ReadBackwards,
+        Operation::CheckReader,
         Operation::AppendIf,
     ];
 
@@ -1163,6 +1275,8 @@ impl Operation {
             21 => Some(Operation::CommitReader),
             22 => Some(Operation::ListReaders),
             23 => Some(Operation::DeleteReader),
+            24 => Some(Operation::ReadBackwards),
+            25 => Some(Operation::CheckReader),
             26 => Some(Operation::AppendIf),
             _ => None,
         }
@@ -1199,6 +1313,8 @@ impl Operation {
             Operation::CommitReader => "commit_reader",
             Operation::ListReaders => "list_readers",
             Operation::DeleteReader => "delete_reader",
+            Operation::ReadBackwards => "read_backwards",
+            Operation::CheckReader => "check_reader",
             Operation::AppendIf => "append_if",
         }
     }
@@ -1229,6 +1345,8 @@ impl Operation {
             Operation::CommitReader => Role::Reader,
             Operation::ListReaders => Role::Reader,
             Operation::DeleteReader => Role::Reader,
+            Operation::ReadBackwards => Role::Reader,
+            Operation::CheckReader => Role::Reader,
             Operation::AppendIf => Role::Writer,
         }
     }
@@ -1259,6 +1377,8 @@ impl Operation {
             Operation::CommitReader => SentTwice::Same,
             Operation::ListReaders => SentTwice::Same,
             Operation::DeleteReader => SentTwice::Same,
+            Operation::ReadBackwards => SentTwice::Read,
+            Operation::CheckReader => SentTwice::Read,
             Operation::AppendIf => SentTwice::Producer,
         }
     }

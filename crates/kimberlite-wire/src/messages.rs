@@ -1936,6 +1936,125 @@ impl DeleteReaderResponse {
     }
 }
 
+/// Reads the last events before an offset that match a filter. Runs are sent newest first; the events within a run ascend.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ReadBackwardsRequest {
+    /// The stream.
+    pub stream_id: u64,
+    /// The exclusive upper bound: at most the stream's next offset, or 2^64 - 1 for the end.
+    pub before_offset: u64,
+    /// The event types and subjects to match.
+    pub filter: EventFilter,
+    /// The maximum number of events; at least 1.
+    pub max_events: u64,
+    /// The approximate maximum size; 0 for the limit. The newest event may exceed it.
+    pub max_bytes: u64,
+    /// The response reflects at least this position.
+    pub min_position: u64,
+    /// Allows any member to respond, possibly with stale data.
+    pub stale: bool,
+}
+
+impl ReadBackwardsRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.before_offset.put(out);
+        self.filter.put(out);
+        self.max_events.put(out);
+        self.max_bytes.put(out);
+        self.min_position.put(out);
+        self.stale.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ReadBackwardsRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ReadBackwardsRequest {
+            stream_id: reader.field("stream_id")?,
+            before_offset: reader.field("before_offset")?,
+            filter: reader.field("filter")?,
+            max_events: reader.field("max_events")?,
+            max_bytes: reader.field("max_bytes")?,
+            min_position: reader.field("min_position")?,
+            stale: reader.field("stale")?,
+        })
+    }
+}
+
+/// The answer to [`ReadBackwardsRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ReadBackwardsResponse {
+    /// The stream's next offset when it was read.
+    pub next_offset: u64,
+    /// The position that the response reflects.
+    pub position: u64,
+}
+
+impl ReadBackwardsResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.next_offset.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ReadBackwardsResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ReadBackwardsResponse {
+            next_offset: reader.required("next_offset")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Reports whether a named reader's owner may skip unmatched events without an explicit commit.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CheckReaderRequest {
+    /// The reader.
+    pub name: String,
+    /// The number from claim_reader.
+    pub owner: u64,
+}
+
+impl CheckReaderRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.name.put(out);
+        self.owner.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<CheckReaderRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(CheckReaderRequest { name: reader.field("name")?, owner: reader.field("owner")? })
+    }
+}
+
+/// The answer to [`CheckReaderRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CheckReaderResponse {
+    /// Whether this owner's filter is the one with which the reader was created or last advanced.
+    pub same_filter: bool,
+}
+
+impl CheckReaderResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.same_filter.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<CheckReaderResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(CheckReaderResponse { same_filter: reader.required("same_filter")? })
+    }
+}
+
 /// An append or a transaction that is idempotent by event id, or has subject conditions.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AppendIfRequest {
@@ -2075,6 +2194,10 @@ pub enum Request {
     ListReaders(ListReadersRequest),
     /// Deletes a named reader if it exists. Deleting another principal's reader requires the admin role.
     DeleteReader(DeleteReaderRequest),
+    /// Reads the last events before an offset that match a filter. Runs are sent newest first; the events within a run ascend.
+    ReadBackwards(ReadBackwardsRequest),
+    /// Reports whether a named reader's owner may skip unmatched events without an explicit commit.
+    CheckReader(CheckReaderRequest),
     /// An append or a transaction that is idempotent by event id, or has subject conditions.
     AppendIf(AppendIfRequest),
 }
@@ -2106,6 +2229,8 @@ impl Request {
             Request::CommitReader(_) => Operation::CommitReader,
             Request::ListReaders(_) => Operation::ListReaders,
             Request::DeleteReader(_) => Operation::DeleteReader,
+            Request::ReadBackwards(_) => Operation::ReadBackwards,
+            Request::CheckReader(_) => Operation::CheckReader,
             Request::AppendIf(_) => Operation::AppendIf,
         }
     }
@@ -2136,6 +2261,8 @@ impl Request {
             Request::CommitReader(body) => body.encode(out),
             Request::ListReaders(body) => body.encode(out),
             Request::DeleteReader(body) => body.encode(out),
+            Request::ReadBackwards(body) => body.encode(out),
+            Request::CheckReader(body) => body.encode(out),
             Request::AppendIf(body) => body.encode(out),
         }
     }
@@ -2166,6 +2293,8 @@ impl Request {
             Operation::CommitReader => Request::CommitReader(CommitReaderRequest::decode(body)?),
             Operation::ListReaders => Request::ListReaders(ListReadersRequest::decode(body)?),
             Operation::DeleteReader => Request::DeleteReader(DeleteReaderRequest::decode(body)?),
+            Operation::ReadBackwards => Request::ReadBackwards(ReadBackwardsRequest::decode(body)?),
+            Operation::CheckReader => Request::CheckReader(CheckReaderRequest::decode(body)?),
             Operation::AppendIf => Request::AppendIf(AppendIfRequest::decode(body)?),
         })
     }
@@ -2220,6 +2349,10 @@ pub enum Response {
     ListReaders(ListReadersResponse),
     /// Deletes a named reader if it exists. Deleting another principal's reader requires the admin role.
     DeleteReader(DeleteReaderResponse),
+    /// Reads the last events before an offset that match a filter. Runs are sent newest first; the events within a run ascend.
+    ReadBackwards(ReadBackwardsResponse),
+    /// Reports whether a named reader's owner may skip unmatched events without an explicit commit.
+    CheckReader(CheckReaderResponse),
     /// An append or a transaction that is idempotent by event id, or has subject conditions.
     AppendIf(AppendIfResponse),
 }
@@ -2251,6 +2384,8 @@ impl Response {
             Response::CommitReader(_) => Operation::CommitReader,
             Response::ListReaders(_) => Operation::ListReaders,
             Response::DeleteReader(_) => Operation::DeleteReader,
+            Response::ReadBackwards(_) => Operation::ReadBackwards,
+            Response::CheckReader(_) => Operation::CheckReader,
             Response::AppendIf(_) => Operation::AppendIf,
         }
     }
@@ -2281,6 +2416,8 @@ impl Response {
             Response::CommitReader(body) => body.encode(out),
             Response::ListReaders(body) => body.encode(out),
             Response::DeleteReader(body) => body.encode(out),
+            Response::ReadBackwards(body) => body.encode(out),
+            Response::CheckReader(body) => body.encode(out),
             Response::AppendIf(body) => body.encode(out),
         }
     }
@@ -2315,6 +2452,10 @@ impl Response {
             Operation::CommitReader => Response::CommitReader(CommitReaderResponse::decode(body)?),
             Operation::ListReaders => Response::ListReaders(ListReadersResponse::decode(body)?),
             Operation::DeleteReader => Response::DeleteReader(DeleteReaderResponse::decode(body)?),
+            Operation::ReadBackwards => {
+                Response::ReadBackwards(ReadBackwardsResponse::decode(body)?)
+            }
+            Operation::CheckReader => Response::CheckReader(CheckReaderResponse::decode(body)?),
             Operation::AppendIf => Response::AppendIf(AppendIfResponse::decode(body)?),
         })
     }

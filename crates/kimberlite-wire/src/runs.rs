@@ -105,6 +105,20 @@ impl<'a> RunView<'a> {
         if is_bounded { Ok(head_len + body_len) } else { Err(malformed("has impossible lengths")) }
     }
 
+    /// The position and event count in a run's header, which are not validated yet.
+    pub fn peek(bytes: &[u8]) -> Option<(u64, u32)> {
+        let header: &[u8; RUN_HEADER_BYTES] = bytes.first_chunk()?;
+        Some((u64::from_le_bytes(header.as_chunks().0[3]), half(header, 4)))
+    }
+
+    /// Validates the header of a complete run, without the cost of validating its events.
+    pub fn check_header(run: &[u8]) -> Result<(), Error> {
+        let is_valid = run.first_chunk().is_some_and(|header| {
+            run.get(4..half(header, 1) as usize).map(crc32c::crc32c) == Some(half(header, 0))
+        });
+        if is_valid { Ok(()) } else { Err(malformed("does not fit its checksums")) }
+    }
+
     /// Reads the run at the start of `bytes` and returns its length too; `None` if more bytes are
     /// needed. PROTOCOL if it is damaged, VERSION_MISMATCH for attributes that may not be skipped.
     pub fn parse(bytes: &'a [u8]) -> Result<Option<(RunView<'a>, usize)>, Error> {

@@ -4,7 +4,8 @@
 use kimberlite_client::{
     AppendKey, AppendOptions, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse,
     Config, DataClass, Error, EventFilter, FromRow, LogEntries, Page, Place, QueryResult,
-    ReaderInfo, StreamId, StreamInfo, Transacted, Transaction, VerifyResponse, block_on,
+    ReadOptions, ReaderInfo, StreamId, StreamInfo, SubscribeOptions, Transacted, Transaction,
+    VerifyResponse, block_on,
 };
 
 use crate::params::{Params, bound};
@@ -59,6 +60,11 @@ impl Client {
     /// See [`crate::Client::create_stream`].
     pub fn create_stream(&self, name: &str, class: DataClass) -> Result<StreamId, Error> {
         block_on(self.inner.create_stream(name, class))
+    }
+
+    /// See [`crate::Client::create_stream_exact`].
+    pub fn create_stream_exact(&self, name: &str, class: DataClass) -> Result<StreamId, Error> {
+        block_on(self.inner.create_stream_exact(name, class))
     }
 
     /// See [`crate::Client::append`].
@@ -129,6 +135,21 @@ impl Client {
     /// See [`crate::Client::pages`]; an iterator of pages.
     pub fn pages(&self, stream: StreamId, from: Offset, page_events: u64) -> Pages {
         self.to_core().pages(stream, from.0, page_events).with_options(self.options)
+    }
+
+    /// See [`crate::Client::read_with`].
+    pub fn read_with(&self, stream: StreamId, read: ReadOptions) -> Result<Page, Error> {
+        block_on(self.inner.read_with(stream, read))
+    }
+
+    /// See [`crate::Client::pages_with`].
+    pub fn pages_with(&self, stream: StreamId, read: ReadOptions) -> Pages {
+        self.to_core().pages_with(stream, read).with_options(self.options)
+    }
+
+    /// See [`crate::Client::subscribe_with`].
+    pub fn subscribe_with(&self, subscribe: SubscribeOptions) -> Result<Subscription, Error> {
+        self.to_core().subscribe_with(subscribe, &self.options)
     }
 
     /// See [`crate::Client::subscribe`].

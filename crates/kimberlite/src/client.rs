@@ -4,8 +4,8 @@ use kimberlite_client::constant::CLOSE_TIMEOUT_MS;
 use kimberlite_client::{
     AppendKey, AppendOptions, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse,
     Config, DataClass, Error, EventBatch, EventFilter, ExpectedOffset, FromRow, LogEntries, Page,
-    Pages, Place, QueryResult, ReaderInfo, RowCursor, Stop, StreamId, StreamInfo, Subscription,
-    Transacted, Transaction, VerifyResponse,
+    Pages, Place, QueryResult, ReadOptions, ReaderInfo, RowCursor, Stop, StreamId, StreamInfo,
+    SubscribeOptions, Subscription, Transacted, Transaction, VerifyResponse,
 };
 
 use crate::params::{Params, bound};
@@ -63,6 +63,16 @@ impl Client {
     /// STREAM_EXISTS if the name belongs to a stream of another class.
     pub async fn create_stream(&self, name: &str, class: DataClass) -> Result<StreamId, Error> {
         self.core.create_stream(name, class, &self.options).await
+    }
+
+    /// Like [`Client::create_stream`], but also fails with STREAM_EXISTS if the existing stream's
+    /// name differs in case.
+    pub async fn create_stream_exact(
+        &self,
+        name: &str,
+        class: DataClass,
+    ) -> Result<StreamId, Error> {
+        Ok(self.core.create_stream_with(name, class, true, &self.options).await?.0)
     }
 
     /// Appends events to the end of the stream, all or none, and returns once they are durable.
@@ -150,6 +160,21 @@ impl Client {
     /// Reads a stream page by page to its end; each page holds at most `page_events` events.
     pub fn pages(&self, stream: StreamId, from: Offset, page_events: u64) -> Pages {
         self.core.pages(stream, from.0, page_events).with_options(self.options)
+    }
+
+    /// Reads one page, forwards or backwards. It is empty only if no matching event remains.
+    pub async fn read_with(&self, stream: StreamId, read: ReadOptions) -> Result<Page, Error> {
+        self.core.read_with(stream, &read, &self.options).await
+    }
+
+    /// Reads page by page until no matching event remains. The size limits apply to each page.
+    pub fn pages_with(&self, stream: StreamId, read: ReadOptions) -> Pages {
+        self.core.pages_with(stream, read).with_options(self.options)
+    }
+
+    /// Subscribes to one stream or to all of them, or opens a named reader.
+    pub async fn subscribe_with(&self, subscribe: SubscribeOptions) -> Result<Subscription, Error> {
+        self.core.subscribe_with(subscribe, &self.options).await
     }
 
     /// Delivers every event from an offset on, then new events as they are committed. It survives

@@ -49,11 +49,12 @@ pub use kimberlite_client::constant::FROM_NOW;
 pub use kimberlite_client::{
     AppendKey, AppendOptions, AsEvent, At, Attributes, BlockView, Blocks, CallOptions,
     ClientOptions, ClusterChange, ClusterStatusResponse, Column, ColumnRef, Config, DataClass,
-    Error, ErrorCode, Event, EventBatch, EventFilter, EventSource, FromCell, FromRow, Hash,
-    LogEntries, MemberStatus, NewEvent, Page, Pages, Place, QueryResult, ReaderInfo, Role, Row,
-    RowBatch, RowCursor, StreamId, StreamInfo, SubjectCondition, Subscription, Transacted,
-    Transaction, Value, ValueRef, ValueType, VerifiedHead, VerifyResponse, from_cloud_events,
-    genesis_of, limit, to_cloud_event, verify_blocks,
+    Delivery, DeliveryAction, Error, ErrorCode, Event, EventBatch, EventFilter, EventSource,
+    FromCell, FromRow, Hash, LogEntries, MemberStatus, NewEvent, Page, Pages, Place, QueryResult,
+    ReadOptions, ReaderInfo, Role, Row, RowBatch, RowCursor, StreamId, StreamInfo,
+    SubjectCondition, SubscribeOptions, Subscription, SubscriptionState, Transacted, Transaction,
+    Value, ValueRef, ValueType, VerifiedHead, VerifyResponse, from_cloud_events, genesis_of, limit,
+    to_cloud_event, verify_blocks,
 };
 pub use params::{NamedParams, Param, Params};
 pub use types::{Appended, Offset};

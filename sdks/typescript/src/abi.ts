@@ -54,6 +54,21 @@ export const FROM_NOW = 18446744073709551615n;
 /** How long a named reader's owner may be unresponsive before another can take over. */
 export const READER_LEASE_MS = 4000;
 
+/** KmbReadOptions flag: returns the newest events first. */
+export const READ_BACKWARDS = 1;
+
+/** KmbReadOptions flag: before_offset is set. */
+export const READ_BEFORE_OFFSET = 2;
+
+/** KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter. */
+export const SUBSCRIBE_ALL_STREAMS = 1;
+
+/** kmb_subscription_poll flag: the caller still has undelivered events. */
+export const POLL_BUFFERED = 1;
+
+/** kmb_stream_create flag: rejects an existing stream whose name differs in case. */
+export const CREATE_EXACT_NAME = 1;
+
 /** The size of a hash in bytes. */
 export const HASH_BYTES = 32;
 
@@ -104,6 +119,21 @@ export const READ_EVENTS = 1000;
 
 /** The default number of events per page in SDK iterators. */
 export const PAGE_EVENTS = 10000;
+
+/** What the consumer does after polling a subscription. */
+export const DeliveryAction = {
+  /** Wait with the ticket, then poll again. */
+  Wait: 0,
+  /** Deliver the returned page. The state applies after its last event. */
+  Page: 1,
+  /** Report the new state, then poll again. */
+  State: 2,
+  /** Continue to deliver the buffered events. */
+  Resume: 3,
+} as const;
+
+/** What the consumer does after polling a subscription. */
+export type DeliveryAction = (typeof DeliveryAction)[keyof typeof DeliveryAction];
 
 /** An optional event attribute. A set of attributes is a bit mask of 1 << number. */
 export const Attribute = {

@@ -60,6 +60,21 @@ export const ValueType = {
 /** The type of an SQL value or parameter. */
 export type ValueType = (typeof ValueType)[keyof typeof ValueType];
 
+/** How current a subscription is. */
+export const SubscriptionState = {
+  /** Delivering events that were committed before it connected. */
+  CatchingUp: 0,
+  /** Has delivered every event that was committed before it connected. */
+  CaughtUp: 1,
+  /** Reconnecting, or waiting to renew its lease. It resumes automatically. */
+  Disconnected: 2,
+  /** Closed, or ended by an error. */
+  Closed: 3,
+} as const;
+
+/** How current a subscription is. */
+export type SubscriptionState = (typeof SubscriptionState)[keyof typeof SubscriptionState];
+
 /** The severity of a log message. */
 export const LogLevel = {
   /** A failure without recovery. */

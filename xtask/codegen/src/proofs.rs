@@ -7,6 +7,7 @@ use serde_yaml_ng::Value as Yaml;
 use xtask::contract::{Contract, ErrorSpec};
 use xtask::files;
 use xtask::scenario::file;
+use xtask::scenario::language::SHOWN_BY_ARGUMENT;
 
 use super::spelling::error_in;
 
@@ -17,6 +18,11 @@ pub fn check(root: &Path, contract: &Contract) -> Result<(), String> {
     let mut expected = HashSet::new();
     for step in scenarios.iter().flat_map(|scenario| &scenario.steps) {
         shown.insert(step.shape.shows.to_string());
+        for (name, argument, operation) in SHOWN_BY_ARGUMENT {
+            if step.shape.name == *name && step.keys.iter().any(|(key, _)| key == argument) {
+                shown.insert(operation.to_string());
+            }
+        }
         let error = step.keys.iter().find(|(key, _)| key == "expected_error");
         expected.extend(error.and_then(|(_, value)| Yaml::as_str(value)).map(String::from));
     }

@@ -77,7 +77,11 @@ pub fn go_type(kind: &CType) -> Result<&'static str, String> {
 
 /// Memory of the library is an address; memory of the caller is a pointer, which keeps it in place.
 fn go_pointer(abi: &Abi, target: &str) -> Result<String, String> {
-    const OF_THE_CALLER: [&str; 9] = [
+    const OF_THE_CALLER: &[&str] = &[
+        "KmbAppendOptions",
+        "KmbReadOptions",
+        "KmbSubscribeOptions",
+        "KmbDelivery",
         "KmbCallOptions",
         "KmbQueryParam",
         "KmbCompletion",

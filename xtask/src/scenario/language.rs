@@ -51,7 +51,12 @@ const TENANTS: Kind = List(&Tenant);
 pub const COMMON: &[Key] = &[("client", Text), ("timeout_ms", Number)];
 
 /// Result fields of a step that failed.
-pub const FAILURE: &[Key] = &[("error", Text), ("error_detail", Text), ("error_retryable", Bool)];
+pub const FAILURE: &[Key] = &[
+    ("error", Text),
+    ("error_detail", Text),
+    ("error_retryable", Bool),
+    ("error_stream_id", Number),
+];
 
 const APPENDED: &[Key] =
     &[("first_offset", Number), ("count", Number), ("timestamp_ns", Number), ("position", Number)];
@@ -84,6 +89,17 @@ const SOURCED_PAGE: &[Key] = &[
     ("purposes", VALUES),
     // Only of `read_filtered`.
     ("next_offset", Number),
+    ("resume_offset", Number),
+    ("stream_end_offset", Number),
+    // Only of `next`.
+    ("state", Text),
+];
+
+/// The operations of the contract that a step shows when it has a certain argument.
+pub const SHOWN_BY_ARGUMENT: &[(&str, &str, &str)] = &[
+    ("append", "idempotent", "append_if"),
+    ("read", "backwards", "read_backwards"),
+    ("reader", "prefix", "check_reader"),
 ];
 
 /// Every operation.
@@ -103,7 +119,7 @@ pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "create_stream",
         shows: "create_stream",
-        arguments: &[("name", Text), ("data_class", DataClass)],
+        arguments: &[("name", Text), ("data_class", DataClass), ("exact_name", Bool)],
         results: &[("stream_id", Number)],
     },
     Shape {
@@ -118,6 +134,9 @@ pub const OPERATIONS: &[Shape] = &[
             ("times", VALUES),
             ("metadata", VALUES),
             ("expected_offset", Number),
+            ("idempotent", Bool),
+            ("condition_subjects", TEXTS),
+            ("condition_offsets", NUMBERS),
         ],
         results: APPENDED,
     },
@@ -141,6 +160,9 @@ pub const OPERATIONS: &[Shape] = &[
             ("expected_offset", Number),
             ("producer_id", Number),
             ("sequence", Number),
+            ("idempotent", Bool),
+            ("condition_subjects", TEXTS),
+            ("condition_offsets", NUMBERS),
         ],
         results: APPENDED,
     },
@@ -153,6 +175,8 @@ pub const OPERATIONS: &[Shape] = &[
             ("max_events", Number),
             ("max_bytes", Number),
             ("min_position", Number),
+            ("backwards", Bool),
+            ("before_offset", Number),
         ],
         results: &[
             ("count", Number),
@@ -164,6 +188,8 @@ pub const OPERATIONS: &[Shape] = &[
             ("times", VALUES),
             ("metadata", VALUES),
             ("timestamps", NUMBERS),
+            ("resume_offset", Number),
+            ("stream_end_offset", Number),
         ],
     },
     Shape {
@@ -175,6 +201,8 @@ pub const OPERATIONS: &[Shape] = &[
             ("page_events", Number),
             ("with_types", TEXTS),
             ("with_subjects", TEXTS),
+            ("backwards", Bool),
+            ("before_offset", Number),
         ],
         results: SOURCED_PAGE,
     },
@@ -195,6 +223,18 @@ pub const OPERATIONS: &[Shape] = &[
         shows: "subscribe",
         arguments: &[("subscription", Text), ("wanted", Number)],
         results: SOURCED_PAGE,
+    },
+    Shape {
+        name: "take",
+        shows: "subscribe",
+        arguments: &[("subscription", Text), ("wanted", Number)],
+        results: &[
+            ("count", Number),
+            ("offsets", NUMBERS),
+            ("events", EVENTS),
+            ("transaction_ends", List(&Bool)),
+            ("state", Text),
+        ],
     },
     Shape {
         name: "query",
@@ -287,6 +327,11 @@ pub const OPERATIONS: &[Shape] = &[
             ("unchanged_offsets", NUMBERS),
             ("producer_id", Number),
             ("sequence", Number),
+            ("idempotent", Bool),
+            ("condition_subjects", TEXTS),
+            ("condition_offsets", NUMBERS),
+            ("condition_streams", List(&Stream)),
+            ("event_ids", VALUES),
         ],
         results: &[("first_offsets", NUMBERS), ("timestamp_ns", Number), ("position", Number)],
     },
@@ -299,6 +344,8 @@ pub const OPERATIONS: &[Shape] = &[
             ("max_events", Number),
             ("with_types", TEXTS),
             ("with_subjects", TEXTS),
+            ("backwards", Bool),
+            ("before_offset", Number),
         ],
         results: SOURCED_PAGE,
     },

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::options::ReadOptions;
 use super::page::Page;
 use crate::backend::Backend;
 use crate::config::CallOptions;
@@ -18,8 +19,7 @@ impl ReadAhead {
     pub(super) fn start(
         _backend: &Arc<Backend>,
         _stream: StreamId,
-        _from_offset: u64,
-        _max_events: u64,
+        _next: &ReadOptions,
         _options: &CallOptions,
     ) -> Option<ReadAhead> {
         None

@@ -1,43 +1,95 @@
-//! Reads the events of a stream that pass a filter.
+//! Filtered and backward reads, whose responses consist of runs.
 
 use bytes::Bytes;
-use kimberlite_wire::{Error, Place, ReadFilteredRequest, Request, Response, limit};
+use kimberlite_wire::runs::RunView;
+use kimberlite_wire::{
+    Error, Place, ReadBackwardsRequest, ReadFilteredRequest, Request, Response, limit,
+};
 
+use super::options::ReadOptions;
 use super::page::{Page, PageBuilder};
 use super::run_assembler::RunAssembler;
 use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::types::{StreamId, unexpected_response};
 
-/// See [`crate::Client::read_filtered`]. `options` replace those in the request.
-pub(crate) async fn read_filtered(
+pub(super) async fn read_runs(
     backend: &Backend,
-    request: ReadFilteredRequest,
-    options: &CallOptions,
+    stream: StreamId,
+    options: &ReadOptions,
+    call: &CallOptions,
 ) -> Result<Page, Error> {
-    request.filter.check(true)?;
-    let ReadFilteredRequest { stream_id, from_offset, max_events, max_bytes, .. } = request;
-    // The last block may exceed the bound, and a response of runs is of no use without its end.
-    let bound = (backend.options().max_response_bytes / 4).min(limit::READ_BYTES);
-    let max_bytes = if max_bytes == 0 { bound } else { max_bytes.min(bound) };
-    let CallOptions { min_position, stale, .. } = *options;
-    let request = ReadFilteredRequest { max_bytes, min_position, stale, ..request };
-    let answer = backend.call(Request::ReadFiltered(request), Bytes::new(), options, None).await?;
-    let Response::ReadFiltered(body) = &answer.body else {
-        return Err(unexpected_response(&answer.body));
+    let ReadOptions { from_offset, max_events, backwards, .. } = *options;
+    let request = request(backend, stream.0, options, call)?;
+    let answer = backend.call(request, Bytes::new(), call, None).await?;
+    let (end, position, chunks) = match &answer.body {
+        Response::ReadFiltered(body) => (body.next_offset, body.position, answer.payload),
+        Response::ReadBackwards(body) => {
+            (body.next_offset, body.position, ascending(answer.payload.concat().into())?)
+        }
+        other => return Err(unexpected_response(other)),
     };
-    let mut page = PageBuilder::unbounded(backend.tenant_id(), StreamId(stream_id), from_offset);
-    let from = Place { position: 0, stream_id, offset: from_offset };
-    let mut runs = RunAssembler::new(stream_id, from);
-    answer.payload.iter().try_for_each(|chunk| runs.feed(chunk, &mut page))?;
+    let mut page = PageBuilder::unbounded(backend.tenant_id(), stream, from_offset);
+    let from = Place { position: 0, stream_id: stream.0, offset: from_offset };
+    let mut runs = RunAssembler::new(stream.0, from);
+    chunks.iter().try_for_each(|chunk| runs.feed(chunk, &mut page))?;
     runs.finish()?;
-    let (count, next_offset, end) = (page.count() as u64, runs.place.offset, body.next_offset);
+    let (count, next_offset) = (page.count() as u64, runs.place().offset);
     // A page without events means the end of the stream.
-    if count > max_events || next_offset > end || (count == 0 && next_offset < end) {
+    let stops_early = count == 0 && next_offset < end && !backwards;
+    let bound = options.before_offset.unwrap_or(end).min(end);
+    if count > max_events || next_offset > bound || stops_early {
         return Err(Error::protocol(format!(
             "the response has {count} events and ends at offset {next_offset} of {end}, but at most \
              {max_events} were requested"
         )));
     }
-    Ok(page.ending_at(next_offset).build(body.position, end, None))
+    let page = page.ending_at(next_offset).build(position, end, None);
+    Ok(if backwards { page.reversed() } else { page })
+}
+
+fn request(
+    backend: &Backend,
+    stream_id: u64,
+    options: &ReadOptions,
+    call: &CallOptions,
+) -> Result<Request, Error> {
+    let ReadOptions { from_offset, max_events, max_bytes, .. } = *options;
+    let CallOptions { min_position, stale, .. } = *call;
+    let filter = options.filter.clone().unwrap_or_default();
+    filter.check(true)?;
+    // The last block may exceed the bound, and a response of runs is of no use without its end.
+    let bound = (backend.options().max_response_bytes / 4).min(limit::READ_BYTES);
+    let max_bytes = if max_bytes == 0 { bound } else { max_bytes.min(bound) };
+    let before_offset = options.before_offset.unwrap_or(u64::MAX);
+    Ok(match options.backwards {
+        true => Request::ReadBackwards(ReadBackwardsRequest {
+            stream_id,
+            before_offset,
+            filter,
+            max_events,
+            max_bytes,
+            min_position,
+            stale,
+        }),
+        false => Request::ReadFiltered(ReadFilteredRequest {
+            stream_id,
+            from_offset,
+            filter,
+            max_events,
+            max_bytes,
+            min_position,
+            stale,
+        }),
+    })
+}
+
+/// Puts the runs of a backward read in the order in which they are validated.
+fn ascending(mut payload: Bytes) -> Result<Vec<Bytes>, Error> {
+    let mut runs = Vec::new();
+    while !payload.is_empty() {
+        runs.push(payload.split_to(RunView::min_len(&payload)?.min(payload.len())));
+    }
+    runs.reverse();
+    Ok(runs)
 }

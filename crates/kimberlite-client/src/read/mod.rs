@@ -5,7 +5,8 @@
 
 pub(crate) mod block_assembler;
 pub(crate) mod blocks;
-pub(crate) mod filtered;
+mod filtered;
+pub(crate) mod options;
 pub(crate) mod page;
 pub(crate) mod page_attributes;
 pub(crate) mod page_origins;

@@ -10,7 +10,7 @@ use kimberlite_wire::runs::RunView;
 use kimberlite_wire::{Attributes, Error, EventBatch, limit};
 
 use super::block_assembler::check_stream;
-use super::page_attributes::{AttributeColumns, ColumnsBuilder};
+use super::page_attributes::{AttributeColumns, ColumnsBuilder, reverse_values};
 use super::page_origins::{EventSource, OriginColumns, OriginsBuilder};
 use super::request::RequestedEvents;
 use crate::backend::Backend;
@@ -60,19 +60,50 @@ impl Page {
         self.first_offset
     }
 
-    /// Where the next read begins: after the last event and, with a filter, after those behind it
-    /// that were found not to pass.
-    pub fn next_offset(&self) -> u64 {
+    /// Where the next read continues: its `from_offset`, or `before_offset` when reading backwards.
+    /// A filter may move it past events that did not match.
+    pub fn resume_offset(&self) -> u64 {
         self.next_offset
     }
 
-    /// The stream's next offset at the time of the read. For a page of a subscription, that at its
-    /// start or the end of the page, whichever is larger.
-    pub fn end_offset(&self) -> u64 {
-        self.end_offset.max(self.next_offset())
+    /// The offset after the stream's last event at the time of the read. For a subscription, this
+    /// is the end when it connected or the end of the page, whichever is larger.
+    pub fn stream_end_offset(&self) -> u64 {
+        self.end_offset.max(self.next_offset)
     }
 
-    /// The position that the page reflects; 0 for a page of a subscription.
+    /// Deprecated name of [`Page::resume_offset`].
+    pub fn next_offset(&self) -> u64 {
+        self.resume_offset()
+    }
+
+    /// Deprecated name of [`Page::stream_end_offset`].
+    pub fn end_offset(&self) -> u64 {
+        self.stream_end_offset()
+    }
+
+    /// Whether no transaction or append continues after this event of a subscription's page.
+    pub fn ends_transaction(&self, index: usize) -> bool {
+        let positions = self.origins.positions();
+        let commits = if positions.is_empty() { self.timestamps() } else { positions };
+        commits.get(index) != commits.get(index.saturating_add(1))
+    }
+
+    /// The same page of runs, newest event first.
+    pub(super) fn reversed(mut self) -> Page {
+        let PageBuffers { data, ends, lens, timestamps } = &mut self.buffers;
+        reverse_values(data, ends, 0);
+        lens.reverse();
+        timestamps.reverse();
+        self.attributes.reverse(lens.len());
+        self.origins.reverse();
+        self.first_offset = self.origins.offsets().first().copied().unwrap_or(0);
+        self.next_offset = self.origins.offsets().last().copied().unwrap_or(0);
+        self
+    }
+
+    /// The position that the page reflects. For a subscription, this is the position of the last
+    /// event, or 0 for an unfiltered single stream, whose events have no positions.
     pub fn position(&self) -> u64 {
         self.position
     }
@@ -327,6 +358,11 @@ impl PageBuilder {
         Ok(())
     }
 
+    /// Drops the events, after an error that makes the page unusable.
+    pub(super) fn discard(&mut self) {
+        *self = PageBuilder::unbounded(self.tenant_id, self.stream, self.from_offset);
+    }
+
     /// A page of runs, after which reading goes on at this offset.
     pub(crate) fn ending_at(mut self, next_offset: u64) -> PageBuilder {
         self.from_offset = self.origins.first_offset().unwrap_or(next_offset);
@@ -373,9 +409,11 @@ impl PageBuilder {
     }
 
     pub(crate) fn build(self, position: u64, end_offset: u64, credit: Option<PageCredit>) -> Page {
+        let origins = self.origins.build();
+        let position = position.max(origins.positions().last().copied().unwrap_or(0));
         Page {
             attributes: self.attributes.build(self.buffers.ends.len()),
-            origins: self.origins.build(),
+            origins,
             buffers: self.buffers,
             first_offset: self.from_offset,
             next_offset: self.next_offset,

@@ -32,6 +32,14 @@ impl AttributeColumns {
         &self.ends
     }
 
+    /// Reverses the order of the events, of which there are `count`.
+    pub(super) fn reverse(&mut self, count: usize) {
+        let mut start = 0;
+        for ends in self.ends.chunks_mut(count.max(1)) {
+            start = reverse_values(&mut self.data, ends, start);
+        }
+    }
+
     /// Those of an event that the page has.
     pub(super) fn of(&self, index: usize) -> Attributes<'_> {
         if self.set == 0 {
@@ -47,6 +55,18 @@ impl AttributeColumns {
             &self.data[start as usize..self.ends[at] as usize]
         })
     }
+}
+
+/// Reverses the order of consecutive values that begin at `start`, in place. Returns their end.
+pub(super) fn reverse_values(data: &mut [u8], ends: &mut [u32], start: u32) -> u32 {
+    let (mut from, end) = (start, ends.last().copied().unwrap_or(start));
+    for value_end in ends.iter_mut() {
+        data[from as usize..*value_end as usize].reverse();
+        from = std::mem::replace(value_end, start + (end - from));
+    }
+    data[start as usize..end as usize].reverse();
+    ends.reverse();
+    end
 }
 
 /// Collects the columns block by block.

@@ -73,6 +73,12 @@ impl OriginColumns {
         &self.text_ends
     }
 
+    pub(super) fn reverse(&mut self) {
+        self.offsets.reverse();
+        self.positions.reverse();
+        self.sources.reverse();
+    }
+
     fn texts(&self, source: u32) -> [&str; TEXTS_OF_A_SOURCE] {
         std::array::from_fn(|number| {
             let at = source as usize * TEXTS_OF_A_SOURCE + number;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kimberlite_wire::{Error, EventFilter, ReadFilteredRequest};
+use kimberlite_wire::{Error, EventFilter};
 
-use super::filtered::read_filtered;
+use super::options::ReadOptions;
 use super::page::Page;
 use super::read_ahead::{self, ReadAhead};
 use crate::backend::Backend;
@@ -19,10 +19,9 @@ use crate::types::StreamId;
 pub struct Pages {
     backend: Arc<Backend>,
     stream: StreamId,
-    next_offset: u64,
-    page_events: u64,
+    /// Selects the next page.
+    next: ReadOptions,
     options: CallOptions,
-    filter: Option<EventFilter>,
     ended: bool,
     read_ahead: Option<ReadAhead>,
     /// When the caller got the last page.
@@ -30,19 +29,12 @@ pub struct Pages {
 }
 
 impl Pages {
-    pub(crate) fn new(
-        backend: Arc<Backend>,
-        stream: StreamId,
-        from_offset: u64,
-        page_events: u64,
-    ) -> Pages {
+    pub(crate) fn new(backend: Arc<Backend>, stream: StreamId, next: ReadOptions) -> Pages {
         Pages {
             backend,
             stream,
-            next_offset: from_offset,
-            page_events,
+            next,
             options: CallOptions::default(),
-            filter: None,
             ended: false,
             read_ahead: None,
             returned_at: None,
@@ -57,13 +49,16 @@ impl Pages {
 
     /// Reads only the events that pass a filter; see [`crate::Client::read_filtered`].
     pub fn with_filter(mut self, filter: EventFilter) -> Pages {
-        (self.filter, self.read_ahead) = (Some(filter), None);
+        (self.next.filter, self.read_ahead) = (Some(filter), None);
         self
     }
 
-    /// The offset at which the next page begins.
+    /// The offset at which the next page begins; when reading backwards, its `before_offset`.
     pub fn next_offset(&self) -> u64 {
-        self.next_offset
+        match self.next.backwards {
+            true => self.next.before_offset.unwrap_or(u64::MAX),
+            false => self.next.from_offset,
+        }
     }
 
     /// The next page; `None` at the end of the stream and from then on. After an error, the next
@@ -72,20 +67,23 @@ impl Pages {
         if self.ended {
             return Ok(None);
         }
-        if self.page_events == 0 {
+        if self.next.max_events == 0 {
             return Err(Error::invalid("page_events is 0; ask for at least 1 event a page"));
         }
         self.backend.closed().check()?;
         let worked = self.returned_at.take().map(|at| at.elapsed());
         let page = self.read().await?;
-        self.next_offset = page.next_offset();
+        match self.next.backwards {
+            true => self.next.before_offset = Some(page.resume_offset()),
+            false => self.next.from_offset = page.resume_offset(),
+        }
         self.ended = page.is_empty();
         // A page that reaches the end is not followed by a read-ahead: events may come until the
         // next call, which must return them.
         let is_slow = worked.is_some_and(|worked| worked >= read_ahead::MIN_WORK);
-        if page.next_offset() < page.end_offset() && is_slow && self.filter.is_none() {
-            let (stream, from, max) = (self.stream, self.next_offset, self.page_events);
-            self.read_ahead = ReadAhead::start(&self.backend, stream, from, max, &self.options);
+        if page.next_offset() < page.end_offset() && is_slow && self.next.is_plain() {
+            self.read_ahead =
+                ReadAhead::start(&self.backend, self.stream, &self.next, &self.options);
         }
         self.returned_at = read_ahead::now();
         Ok((!self.ended).then_some(page))
@@ -107,20 +105,7 @@ impl Pages {
             let left = timeout.saturating_sub(started.elapsed()).as_millis();
             options.timeout_ms = Some(u64::try_from(left).unwrap_or(u64::MAX).max(1));
         }
-        let (stream, from_offset) = (self.stream, self.next_offset);
-        let max_events = self.page_events;
-        let Some(filter) = self.filter.clone() else {
-            return Page::read(&self.backend, stream, from_offset, max_events, 0, &options).await;
-        };
-        let stream_id = stream.0;
-        let request = ReadFilteredRequest {
-            stream_id,
-            from_offset,
-            filter,
-            max_events,
-            ..Default::default()
-        };
-        read_filtered(&self.backend, request, &options).await
+        self.next.read(&self.backend, self.stream, &options).await
     }
 
     /// Ends the iteration.

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use kimberlite_wire::Error;
 use tokio::task::JoinHandle;
 
+use super::options::ReadOptions;
 use super::page::Page;
 use crate::backend::Backend;
 use crate::config::CallOptions;
@@ -38,15 +39,13 @@ impl ReadAhead {
     pub(super) fn start(
         backend: &Arc<Backend>,
         stream: StreamId,
-        from_offset: u64,
-        max_events: u64,
+        next: &ReadOptions,
         options: &CallOptions,
     ) -> Option<ReadAhead> {
         let runtime = runtime::handle().ok()?;
-        let (backend, options) = (Arc::clone(backend), *options);
+        let (backend, next, options) = (Arc::clone(backend), next.clone(), *options);
         let waits_for_disk = backend.is_embedded();
-        let read =
-            async move { Page::read(&backend, stream, from_offset, max_events, 0, &options).await };
+        let read = async move { next.read(&backend, stream, &options).await };
         let task = if waits_for_disk {
             // The two threads that serve all clients must not wait for a disk.
             runtime.spawn_blocking(move || block_on(read))

@@ -7,41 +7,94 @@ use kimberlite_wire::{Error, Place};
 use super::page::PageBuilder;
 use crate::chunks::ChunkAssembler;
 
-/// Reads the runs of one response.
+/// More than the runs of any log entry take.
+const MAX_WITHHELD_BYTES: usize = 1 << 29;
+
+/// Reads the runs of one response. Events reach the page in whole transactions.
 pub(crate) struct RunAssembler {
     chunks: ChunkAssembler,
+    order: RunOrder,
+}
+
+struct RunOrder {
     /// The one stream that was requested; 0 for all.
     stream_id: u64,
-    /// Nothing from before this place may follow. Within one stream its position is 0.
-    pub(crate) place: Place,
+    /// The place after the events that were added to pages. Within one stream its position is 0.
+    place: Place,
+    /// The runs of the newest position. More of them may follow until a later position arrives.
+    withheld: Vec<Bytes>,
+    withheld_position: u64,
+    withheld_bytes: usize,
+}
+
+impl RunOrder {
+    fn receive(&mut self, run: Bytes, page: &mut PageBuilder) -> Result<(), Error> {
+        let (position, count) = RunView::peek(&run).unwrap_or_default();
+        if position != self.withheld_position && !self.withheld.is_empty() {
+            RunView::check_header(&run)?;
+            let mut complete = std::mem::take(&mut self.withheld);
+            // A malformed run must not leave half of its transaction in the page.
+            complete
+                .drain(..)
+                .try_for_each(|run| self.add(&run, page))
+                .inspect_err(|_| page.discard())?;
+            (self.withheld, self.withheld_bytes) = (complete, 0);
+        }
+        // Within one stream, an append never spans runs.
+        if self.stream_id != 0 || (count == 0 && self.withheld.is_empty()) {
+            return self.add(&run, page);
+        }
+        self.withheld_position = position;
+        self.withheld_bytes += run.len();
+        self.withheld.push(run);
+        if self.withheld_bytes > MAX_WITHHELD_BYTES {
+            return Err(Error::protocol("a transaction in the response is too large"));
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, run: &[u8], page: &mut PageBuilder) -> Result<(), Error> {
+        let Some((run, _)) = RunView::parse(run)? else { return Ok(()) };
+        let position = if self.stream_id == 0 { run.place.position } else { 0 };
+        let at = |offset: Option<u64>| Place {
+            position,
+            offset: offset.unwrap_or(run.place.offset),
+            ..run.place
+        };
+        let (first, place) = (at(run.offsets().next()), self.place);
+        if first < place || ![0, first.stream_id].contains(&self.stream_id) {
+            let detail = format!("the response goes on at {first:?}, but it was at {place:?}");
+            return Err(Error::protocol(detail));
+        }
+        if run.events.count() > 0 {
+            page.add_run(&run)?;
+        }
+        self.place = at(run.offsets().next_back().map(|last| last + 1));
+        Ok(())
+    }
 }
 
 impl RunAssembler {
     pub(crate) fn new(stream_id: u64, place: Place) -> RunAssembler {
-        RunAssembler { chunks: ChunkAssembler::default(), stream_id, place }
+        let withheld = Vec::new();
+        let order =
+            RunOrder { stream_id, place, withheld, withheld_position: 0, withheld_bytes: 0 };
+        RunAssembler { chunks: ChunkAssembler::default(), order }
     }
 
-    /// Adds the events of each run that is complete now to a page. An error is final.
+    /// The place after the events that were added to pages.
+    pub(crate) fn place(&self) -> Place {
+        self.order.place
+    }
+
+    /// Adds the events that are complete with this chunk to a page. An error is final.
     pub(crate) fn feed(&mut self, chunk: &Bytes, page: &mut PageBuilder) -> Result<(), Error> {
-        let RunAssembler { chunks, stream_id, place } = self;
-        chunks.feed(chunk, RunView::min_len, |bytes, at| {
-            let Some((run, len)) = RunView::parse(&bytes[at..])? else { return Ok(None) };
-            let position = if *stream_id == 0 { run.place.position } else { 0 };
-            let at = |offset: Option<u64>| Place {
-                position,
-                offset: offset.unwrap_or(run.place.offset),
-                ..run.place
-            };
-            let first = at(run.offsets().next());
-            if first < *place || ![0, first.stream_id].contains(stream_id) {
-                let detail = format!("the response goes on at {first:?}, but it was at {place:?}");
-                return Err(Error::protocol(detail));
+        self.chunks.feed(chunk, RunView::min_len, |bytes, at| {
+            let len = RunView::min_len(&bytes[at..])?;
+            if len > bytes.len() - at {
+                return Ok(None);
             }
-            if run.events.count() > 0 {
-                page.add_run(&run)?;
-            }
-            *place = at(run.offsets().next_back().map(|last| last + 1));
-            Ok(Some(len))
+            self.order.receive(bytes.slice(at..at + len), page).map(|()| Some(len))
         })
     }
 

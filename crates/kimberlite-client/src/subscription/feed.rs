@@ -17,8 +17,8 @@ pub(crate) trait Feed: Send {
     /// The request for all that follows what it has received.
     fn request(&self, credit_bytes: u32) -> Request;
 
-    /// Begins a response. Returns the stream's next offset; 0 for many streams.
-    fn opened(&mut self, body: &Response) -> Result<u64, Error>;
+    /// Begins a response. Returns the place at which the subscription has caught up.
+    fn opened(&mut self, body: &Response) -> Result<Place, Error>;
 
     /// Adds the events that are complete with this chunk to a page.
     fn receive(&mut self, chunk: &Bytes, page: &mut PageBuilder) -> Result<(), Error>;
@@ -69,10 +69,10 @@ impl Feed for BlockFeed {
         Request::Subscribe(SubscribeRequest { stream_id: self.stream.0, from_offset, credit_bytes })
     }
 
-    fn opened(&mut self, body: &Response) -> Result<u64, Error> {
+    fn opened(&mut self, body: &Response) -> Result<Place, Error> {
         let Response::Subscribe(opened) = body else { return Err(unexpected_response(body)) };
         (self.blocks, self.expected) = (BlockAssembler::default(), self.last_block);
-        Ok(opened.next_offset)
+        Ok(Place { offset: opened.next_offset, ..self.place() })
     }
 
     fn receive(&mut self, chunk: &Bytes, page: &mut PageBuilder) -> Result<(), Error> {
@@ -121,14 +121,15 @@ impl Feed for RunFeed {
         Request::Follow(FollowRequest { stream_id, from: self.place(), filter, credit_bytes })
     }
 
-    fn opened(&mut self, body: &Response) -> Result<u64, Error> {
+    fn opened(&mut self, body: &Response) -> Result<Place, Error> {
         let Response::Follow(opened) = body else { return Err(unexpected_response(body)) };
+        let now = Place::before(opened.position.saturating_add(1));
         let from = match self.place() {
-            Place { position: FROM_NOW, .. } => Place::before(opened.position.saturating_add(1)),
+            Place { position: FROM_NOW, .. } => now,
             place => place,
         };
         self.runs = RunAssembler::new(self.stream_id, from);
-        Ok(opened.next_offset)
+        Ok(if self.stream_id == 0 { now } else { Place { offset: opened.next_offset, ..from } })
     }
 
     fn receive(&mut self, chunk: &Bytes, page: &mut PageBuilder) -> Result<(), Error> {
@@ -136,7 +137,7 @@ impl Feed for RunFeed {
     }
 
     fn place(&self) -> Place {
-        self.runs.place
+        self.runs.place()
     }
 
     fn finish(&self, page: PageBuilder) -> PageBuilder {

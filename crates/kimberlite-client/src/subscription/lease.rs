@@ -3,15 +3,16 @@
 //! An owner that cannot renew its lease delivers nothing from the moment at which another could
 //! take over. It counts from when it sent the last renewal, and the server from when that came.
 
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, Weak};
-use std::task::{Context, Poll, Waker};
+use std::task::Waker;
 use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_wire::constant::READER_LEASE_MS;
 use kimberlite_wire::{
-    ClaimReaderRequest, CommitReaderRequest, Error, ErrorCode, EventFilter, Place, Request,
-    Response,
+    CheckReaderRequest, ClaimReaderRequest, CommitReaderRequest, Error, ErrorCode, EventFilter,
+    Place, Request, Response,
 };
 
 use crate::backend::Backend;
@@ -26,6 +27,8 @@ const RENEWAL_INTERVAL: Duration = Duration::from_millis(READER_LEASE_MS / 4);
 const CLAIM_PAUSE_MS: u64 = 100;
 /// How long a release may take. Without it the lease ends by itself.
 const RELEASE_TIMEOUT_MS: u64 = 1_000;
+/// How often a release checks whether earlier commits have finished.
+const COMMIT_POLL: Duration = Duration::from_millis(2);
 
 pub(crate) struct ReaderLease {
     backend: Arc<Backend>,
@@ -34,6 +37,7 @@ pub(crate) struct ReaderLease {
     state: Mutex<LeaseState>,
 }
 
+#[derive(Default)]
 struct LeaseState {
     ends_ms: u64,
     committed: Place,
@@ -41,30 +45,65 @@ struct LeaseState {
     last_event: Place,
     /// That, or beyond it where no event has passed.
     received: Place,
+    /// Whether the reader may advance past unmatched events. After a change of filter, those may
+    /// be the old filter's backlog, so this waits for an explicit commit.
+    skips_unmatched: bool,
+    pending_commits: usize,
+    is_closing: bool,
     /// Why it is over.
     ended: Option<Error>,
     waker: Option<Waker>,
 }
 
-impl ReaderLease {
-    /// Becomes the reader's owner, as soon as it has no other; returns its place too. READER_TAKEN
-    /// if that takes longer than the call may.
-    pub(crate) async fn claim(
+type Claim = Pin<Box<dyn Future<Output = Result<Response, Error>> + Send>>;
+
+/// Releases a lease when it is dropped, even if that interrupts the claim.
+pub(super) struct LeaseGuard {
+    pub(super) lease: Arc<ReaderLease>,
+    /// The claim in progress, which the release must not overtake.
+    claim: Option<Claim>,
+    may_own: bool,
+}
+
+impl Drop for LeaseGuard {
+    fn drop(&mut self) {
+        if !self.may_own || crate::process::is_forked() {
+            return;
+        }
+        let (lease, claim) = (Arc::clone(&self.lease), self.claim.take());
+        // If no task can run, the lease expires.
+        let _ = spawn(async move {
+            if let Some(claim) = claim {
+                let _ = claim.await;
+            }
+            lease.release(u64::MAX).await;
+        });
+    }
+}
+
+impl LeaseGuard {
+    /// Takes ownership of a reader as soon as it is free, and returns its place. READER_TAKEN if it
+    /// is not free by the deadline.
+    pub(super) async fn claim(
         backend: &Arc<Backend>,
         name: &str,
         from_position: u64,
         filter: &EventFilter,
         options: &CallOptions,
-    ) -> Result<(Arc<ReaderLease>, Place), Error> {
+    ) -> Result<(LeaseGuard, Place), Error> {
         let (name, owner) = (name.to_string(), random().max(1));
         let claim =
             ClaimReaderRequest { name: name.clone(), owner, from_position, filter: filter.clone() };
         let (deadline_ms, mut refusal) = (now_ms() + backend.timeout_ms(options)?, None);
+        let state = Mutex::default();
+        let lease = Arc::new(ReaderLease { backend: Arc::clone(backend), name, owner, state });
+        let mut guard = LeaseGuard { lease: Arc::clone(&lease), claim: None, may_own: false };
         let (sent_ms, place) = loop {
-            let sent_ms = now_ms();
-            let options = CallOptions::timeout_ms(deadline_ms.saturating_sub(sent_ms).max(1));
-            let request = Request::ClaimReader(claim.clone());
-            match backend.call(request, Bytes::new(), &options, None).await.map(|a| a.body) {
+            let (sent_ms, request) = (now_ms(), Request::ClaimReader(claim.clone()));
+            guard.may_own = true;
+            let result = guard.claim.insert(lease.request(request, deadline_ms)).await;
+            (guard.claim, guard.may_own) = (None, !result.as_ref().is_err_and(Error::is_refusal));
+            match result {
                 Ok(Response::ClaimReader(claimed)) => break (sent_ms, claimed.place),
                 Ok(other) => return Err(unexpected_response(&other)),
                 Err(e) if e.code == ErrorCode::ReaderTaken => refusal = Some(e),
@@ -76,27 +115,78 @@ impl ReaderLease {
             }
             sleep(Duration::from_millis(CLAIM_PAUSE_MS)).await?;
         };
-        let state = Mutex::new(LeaseState {
+        let skips_unmatched = lease.has_same_filter(deadline_ms).await;
+        *lock(&lease.state) = LeaseState {
             ends_ms: sent_ms + READER_LEASE_MS,
             committed: place,
             last_event: place,
             received: place,
-            ended: None,
-            waker: None,
-        });
-        let lease = Arc::new(ReaderLease { backend: Arc::clone(backend), name, owner, state });
+            skips_unmatched,
+            ..LeaseState::default()
+        };
         spawn(renew_until_ended(Arc::downgrade(&lease)))?;
-        Ok((lease, place))
+        Ok((guard, place))
+    }
+}
+
+/// A commit in progress. The lease is not released until it has finished.
+pub(super) struct PendingCommit(Arc<ReaderLease>);
+
+impl PendingCommit {
+    pub(super) fn new(lease: &Weak<ReaderLease>) -> Result<PendingCommit, Error> {
+        let lease = lease.upgrade().ok_or_else(reader_closed)?;
+        match &mut *lock(&lease.state) {
+            state if state.is_closing => return Err(reader_closed()),
+            state => state.pending_commits += 1,
+        }
+        Ok(PendingCommit(lease))
     }
 
-    /// Ready while the lease lasts, and with an error once it is over for good.
-    pub(super) fn poll_held(&self, context: &Context<'_>) -> Poll<Result<(), Error>> {
+    pub(super) async fn send(self, place: Place, options: &CallOptions) -> Result<(), Error> {
+        self.0.send(place, false, options).await?;
+        lock(&self.0.state).skips_unmatched = true;
+        Ok(())
+    }
+}
+
+impl Drop for PendingCommit {
+    fn drop(&mut self) {
+        lock(&self.0.state).pending_commits -= 1;
+    }
+}
+
+fn reader_closed() -> Error {
+    Error::new(ErrorCode::Closed, "the reader is closed")
+}
+
+impl ReaderLease {
+    fn request(&self, request: Request, deadline_ms: u64) -> Claim {
+        let backend = Arc::clone(&self.backend);
+        let options = CallOptions::timeout_ms(deadline_ms.saturating_sub(now_ms()).max(1));
+        Box::pin(async move { Ok(backend.call(request, Bytes::new(), &options, None).await?.body) })
+    }
+
+    /// False if in doubt, as with a server that predates the operation.
+    async fn has_same_filter(&self, deadline_ms: u64) -> bool {
+        let check = CheckReaderRequest { name: self.name.clone(), owner: self.owner };
+        let response = self.request(Request::CheckReader(check), deadline_ms).await;
+        let Ok(Response::CheckReader(checked)) = response else { return false };
+        if !checked.same_filter {
+            let reader = self.name.as_str();
+            tracing::warn!(reader, "new filter: the reader does not advance until you commit");
+        }
+        checked.same_filter
+    }
+
+    /// How much longer the lease lasts: 0 while it awaits renewal, and an error once it is lost.
+    /// The waker is called when either changes.
+    pub(super) fn remaining_ms(&self, waker: &Waker) -> Result<u64, Error> {
         let mut state = lock(&self.state);
-        state.waker = Some(context.waker().clone());
+        state.waker = Some(waker.clone());
         match &state.ended {
-            Some(error) => Poll::Ready(Err(error.clone())),
-            None if now_ms() < state.ends_ms => Poll::Ready(Ok(())),
-            None => Poll::Pending,
+            Some(error) => Err(error.clone()),
+            None if state.is_closing => Err(reader_closed()),
+            None => Ok(state.ends_ms.saturating_sub(now_ms())),
         }
     }
 
@@ -106,14 +196,10 @@ impl ReaderLease {
         (state.last_event, state.received) = (last_event.unwrap_or(state.last_event), received);
     }
 
-    pub(super) async fn commit(&self, place: Place, options: &CallOptions) -> Result<(), Error> {
-        self.send(place, false, options).await
-    }
-
     /// Where the reader may go on: beyond events that did not pass, if none is left to handle.
     fn handled(&self) -> Place {
         let state = lock(&self.state);
-        if state.committed >= state.last_event {
+        if state.skips_unmatched && state.committed >= state.last_event {
             state.received.max(state.committed)
         } else {
             state.committed
@@ -127,9 +213,7 @@ impl ReaderLease {
         let mut state = lock(&self.state);
         let was_held = now_ms() < state.ends_ms;
         match &result {
-            Ok(()) if release => {
-                state.ended = Some(Error::new(ErrorCode::Closed, "the reader is closed"))
-            }
+            Ok(()) if release => state.ended = Some(reader_closed()),
             Ok(()) => {
                 state.ends_ms = state.ends_ms.max(sent_ms + READER_LEASE_MS);
                 state.committed = state.committed.max(place);
@@ -148,20 +232,20 @@ impl ReaderLease {
         lock(&self.state).ended.is_some()
     }
 
-    /// Lets the next owner begin at once.
-    pub(crate) async fn release(&self, timeout_ms: u64) {
-        if self.has_ended() {
+    /// Waits for pending commits, then lets the next owner begin.
+    async fn release(&self, deadline_ms: u64) {
+        lock(&self.state).is_closing = true;
+        while lock(&self.state).pending_commits > 0 {
+            if now_ms() >= deadline_ms || sleep(COMMIT_POLL).await.is_err() {
+                return;
+            }
+        }
+        let timeout_ms = deadline_ms.saturating_sub(now_ms());
+        if self.has_ended() || timeout_ms == 0 {
             return;
         }
-        let options = CallOptions::timeout_ms(timeout_ms.clamp(1, RELEASE_TIMEOUT_MS));
+        let options = CallOptions::timeout_ms(timeout_ms.min(RELEASE_TIMEOUT_MS));
         if let Err(cause) = self.send(self.handled(), true, &options).await {
-            tracing::debug!(%cause, "a reader was not released");
-        }
-    }
-
-    pub(super) fn release_in_background(self: &Arc<ReaderLease>) {
-        let lease = Arc::clone(self);
-        if let Err(cause) = spawn(async move { lease.release(RELEASE_TIMEOUT_MS).await }) {
             tracing::debug!(%cause, "a reader was not released");
         }
     }
@@ -200,9 +284,7 @@ impl Leases {
         let leases = std::mem::take(&mut *lock(&self.0));
         let deadline_ms = now_ms() + timeout_ms.min(RELEASE_TIMEOUT_MS);
         for lease in leases.iter().filter_map(Weak::upgrade) {
-            if let left_ms @ 1.. = deadline_ms.saturating_sub(now_ms()) {
-                lease.release(left_ms).await;
-            }
+            lease.release(deadline_ms).await;
         }
     }
 }

@@ -6,14 +6,14 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use kimberlite_wire::{Error, ErrorCode, Place, Response};
+use kimberlite_wire::{Error, ErrorCode, Place, Response, SubscriptionState};
 
-use super::PageSource;
 use super::feed::Feed;
-use super::lease::ReaderLease;
+use super::lease::LeaseGuard;
+use super::shared::PageSource;
 use crate::backend::{Backend, ResponseStream};
 use crate::config::CallOptions;
 use crate::flow_control::{CreditWindow, PageCredit};
@@ -37,12 +37,13 @@ pub(super) struct SubscriptionReceiver {
     backend: Arc<Backend>,
     feed: Box<dyn Feed>,
     /// That of a named reader, which is released when the receiver is dropped.
-    lease: Option<Arc<ReaderLease>>,
+    lease: Option<LeaseGuard>,
     options: CallOptions,
     credit: Arc<CreditWindow>,
     /// After the last page, or beyond it where no event has passed.
     place: Place,
-    end_offset: u64,
+    /// The end of the events that existed when it last connected.
+    backlog_end: Place,
     state: ReceiverState,
     /// Attempts to resume since the last progress.
     failures: u32,
@@ -69,7 +70,7 @@ impl SubscriptionReceiver {
     pub(super) fn new(
         backend: Arc<Backend>,
         feed: Box<dyn Feed>,
-        lease: Option<Arc<ReaderLease>>,
+        lease: Option<LeaseGuard>,
         options: CallOptions,
     ) -> SubscriptionReceiver {
         SubscriptionReceiver {
@@ -81,7 +82,7 @@ impl SubscriptionReceiver {
             lease,
             // The caller's deadline is for the first response, which it waits for.
             options: CallOptions { timeout_ms: None, ..options },
-            end_offset: 0,
+            backlog_end: Place::default(),
             failures: 0,
             lagging: 0,
         }
@@ -99,7 +100,7 @@ impl SubscriptionReceiver {
     }
 
     fn opened(&mut self, body: Response, response: ResponseStream) -> Result<(), Error> {
-        self.end_offset = self.end_offset.max(self.feed.opened(&body)?);
+        self.backlog_end = self.backlog_end.max(self.feed.opened(&body)?);
         (self.place, self.lagging) = (self.feed.place(), 0);
         self.credit.restart(Some(response.flow_control()));
         let open = OpenSubscription { response, builder: self.next_builder(), page_bytes: 0 };
@@ -188,7 +189,7 @@ impl SubscriptionReceiver {
             std::mem::swap(&mut open.page_bytes, &mut bytes);
         }
         let credit = PageCredit { window: Arc::downgrade(&self.credit), bytes };
-        self.feed.finish(builder).build(0, self.end_offset, Some(credit))
+        self.feed.finish(builder).build(0, self.backlog_end.offset, Some(credit))
     }
 
     fn poll_resuming(&mut self, context: &mut Context<'_>) -> Poll<Result<Page, Error>> {
@@ -232,23 +233,22 @@ impl PageSource for SubscriptionReceiver {
         self.place
     }
 
-    fn poll_page(&mut self, context: &mut Context<'_>) -> Poll<Result<Page, Error>> {
-        if let Some(lease) = &self.lease {
-            ready!(lease.poll_held(context))?;
+    fn state(&self) -> SubscriptionState {
+        match self.state {
+            ReceiverState::Opening(_) => SubscriptionState::Disconnected,
+            _ if self.place < self.backlog_end => SubscriptionState::CatchingUp,
+            _ => SubscriptionState::CaughtUp,
         }
+    }
+
+    fn poll_page(&mut self, context: &mut Context<'_>) -> Poll<Result<Page, Error>> {
         let polled = self.poll_resuming(context);
-        if let Some(lease) = &self.lease {
+        if let Some(LeaseGuard { lease, .. }) = &self.lease {
             let page = if let Poll::Ready(Ok(page)) = &polled { Some(page) } else { None };
             let last = page.and_then(|page| page.origin_columns().place_after(page.count() - 1));
             lease.note_received(last, self.place);
         }
         polled
-    }
-}
-
-impl Drop for SubscriptionReceiver {
-    fn drop(&mut self) {
-        self.lease.iter().for_each(|lease| lease.release_in_background());
     }
 }
 

@@ -32,6 +32,13 @@ impl PageSource for TestPages {
         Poll::Ready(Ok(page(self.next_offset - 1)))
     }
 
+    fn state(&self) -> SubscriptionState {
+        match self.next_offset {
+            0 => SubscriptionState::CatchingUp,
+            _ => SubscriptionState::CaughtUp,
+        }
+    }
+
     fn place(&self) -> Place {
         Place { offset: self.next_offset, ..Place::default() }
     }
@@ -53,7 +60,7 @@ fn subscription() -> (Arc<SharedSubscription<TestPages>>, JoinHandle<()>) {
             waker.into_iter().for_each(Waker::wake);
         }
     });
-    (Arc::new(SharedSubscription::new(pages, ClosedFlag::default())), sender)
+    (Arc::new(SharedSubscription::new(pages, ClosedFlag::default(), None)), sender)
 }
 
 fn next(shared: &Arc<SharedSubscription<TestPages>>) -> Result<Page, Error> {
@@ -71,12 +78,12 @@ fn waiting_for_readiness_takes_no_page() {
         let watch = thread::spawn(move || {
             for _ in 0..PAGES {
                 let mut waiter = Waiter::new(&watched);
-                block_on(poll_fn(|context| waiter.poll_ready(context)));
+                block_on(poll_fn(|context| waiter.poll_ready(context, None)));
             }
         });
         for offset in 0..PAGES {
             assert_eq!(next(&shared).map(|page| page.first_offset()), Ok(offset));
-            assert!(shared.state().place.offset > offset);
+            assert!(shared.progress().place.offset > offset);
         }
         shared.close();
         watch.join().unwrap();
@@ -124,7 +131,7 @@ fn a_close_ends_every_wait() {
         let watches = thread::spawn(move || {
             for _ in 0..2 {
                 let mut waiter = Waiter::new(&second);
-                block_on(poll_fn(|context| waiter.poll_ready(context)));
+                block_on(poll_fn(|context| waiter.poll_ready(context, None)));
             }
         });
         shared.close();
@@ -132,6 +139,38 @@ fn a_close_ends_every_wait() {
         // If one close did not end both waits, this would wait forever.
         watches.join().unwrap();
         sender.join().unwrap();
-        assert!(shared.state().source.is_none() && shared.state().page.is_none());
+        assert!(shared.progress().source.is_none() && shared.progress().next.is_none());
+    });
+}
+
+/// Consumers share one buffer, as in the SDKs. Whichever of them takes a page, none keeps waiting
+/// while the buffer has an event for it.
+#[test]
+fn no_consumer_waits_while_events_are_buffered() {
+    const EVENTS_IN_A_PAGE: u64 = 2;
+    explore(|| {
+        let (shared, sender) = subscription();
+        let buffered = Arc::new(Mutex::new(0));
+        let consume = move || {
+            let mut wanted = PAGES * EVENTS_IN_A_PAGE / 2;
+            while wanted > 0 {
+                let mut buffer = buffered.lock().unwrap();
+                let delivery = shared.poll(*buffer > 0).unwrap();
+                match delivery.action {
+                    DeliveryAction::Page => *buffer = EVENTS_IN_A_PAGE,
+                    DeliveryAction::Resume => (*buffer, wanted) = (*buffer - 1, wanted - 1),
+                    DeliveryAction::State => assert_eq!(*buffer, 0),
+                    DeliveryAction::Wait => {
+                        drop(buffer);
+                        let mut waiter = Waiter::new(&shared);
+                        block_on(poll_fn(|cx| waiter.poll_ready(cx, Some(delivery.ticket))));
+                    }
+                }
+            }
+        };
+        let other = thread::spawn(consume.clone());
+        consume();
+        other.join().unwrap();
+        sender.join().unwrap();
     });
 }

@@ -34,6 +34,7 @@ impl Attempt {
             Request::Append(request) => (request.stream_id, 0),
             Request::AppendIf(request) => (request.stream_id(), 0),
             Request::Read(request) => (request.stream_id, 0),
+            Request::ReadBackwards(request) => (request.stream_id, 0),
             Request::ReadFiltered(request) => (request.stream_id, 0),
             Request::Subscribe(request) => (request.stream_id, 0),
             Request::Follow(request) => (request.stream_id, 0),

@@ -11,7 +11,7 @@ use crate::audit::records;
 use crate::caller::Caller;
 use crate::permissions;
 use crate::queue::{CommitResult, ReaderChange};
-use crate::state::{Command, ReaderRecord, check_position};
+use crate::state::{Command, FilterDigests, ReaderRecord, check_position};
 
 impl CommitGroup<'_> {
     pub(super) fn change_reader(&mut self, caller: &Caller, change: &ReaderChange) -> CommitResult {
@@ -30,7 +30,9 @@ impl CommitGroup<'_> {
         request: &ClaimReaderRequest,
     ) -> Result<Response, Error> {
         let ClaimReaderRequest { name, owner, from_position, filter } = request;
-        let place = match self.reader(caller, Operation::ClaimReader, name)? {
+        let found = self.reader(caller, Operation::ClaimReader, name)?;
+        let before = found.as_ref().map(|(record, _)| record.filters);
+        let place = match found {
             Some((record, true)) if record.owner != *owner => {
                 let detail = format!(
                     "reader {name:?} is open elsewhere; it is free once that closes it or is \
@@ -49,7 +51,8 @@ impl CommitGroup<'_> {
         self.check_space()?;
         let streams = EventFilter { types: Vec::new(), subjects: Vec::new(), ..filter.clone() };
         let principal = caller.principal().to_string();
-        let record = ReaderRecord { principal, owner: *owner, place, streams };
+        let filters = FilterDigests::claimed(before, filter);
+        let record = ReaderRecord { principal, owner: *owner, place, streams, filters };
         let position = self.set_reader(caller, name, Some(record));
         Ok(Response::ClaimReader(ClaimReaderResponse { place, position }))
     }
@@ -70,7 +73,9 @@ impl CommitGroup<'_> {
         if *release || *place > record.place {
             self.check_space()?;
             let (owner, place) = (if *release { 0 } else { *owner }, record.place.max(*place));
-            self.set_reader(caller, name, Some(ReaderRecord { owner, place, ..record }));
+            let filters =
+                if place > record.place { record.filters.advanced() } else { record.filters };
+            self.set_reader(caller, name, Some(ReaderRecord { owner, place, filters, ..record }));
         } else if let Some(tenant) = self.catalogue.tenant(caller.tenant_id()) {
             tenant.readers.get(name).into_iter().for_each(|reader| reader.renew_lease());
         }

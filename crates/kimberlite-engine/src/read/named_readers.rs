@@ -1,8 +1,11 @@
-//! The operation `list_readers`: a tenant's named readers, and how far each is behind.
+//! Reports on named readers: their lag, and whether an owner has changed the filter.
 
 use std::sync::Arc;
 
-use kimberlite_wire::{Error, EventFilter, ListReadersResponse, ReaderInfo, Response};
+use kimberlite_wire::{
+    CheckReaderRequest, CheckReaderResponse, Error, EventFilter, ListReadersResponse, Operation,
+    ReaderInfo, Response,
+};
 
 use super::read_path::ReadPath;
 use crate::caller::Caller;
@@ -15,6 +18,20 @@ use crate::state::{Stream, StreamChanges};
 /// A list counts lags in this many streams. Each reader gets an equal share of what those before it
 /// have left, so that many readers far behind in many streams are still listed in time.
 const COUNTED_STREAMS: usize = 1 << 18;
+
+pub(crate) fn check_reader(
+    reads: &ReadPath,
+    caller: &Caller,
+    request: &CheckReaderRequest,
+) -> OperationResult {
+    reads.check(caller, Operation::CheckReader)?;
+    let catalogue = reads.applied.catalogue();
+    let reader = catalogue.live(caller.tenant_id())?.readers.get(&request.name);
+    let same_filter = reader
+        .map(|reader| &reader.record)
+        .is_some_and(|record| record.owner == request.owner && record.filters.is_unchanged());
+    Ok(EngineResponse::new(Response::CheckReader(CheckReaderResponse { same_filter })))
+}
 
 /// The caller's role was checked. `now_ns` is the time from which lags are counted.
 pub(crate) async fn list_readers(

@@ -32,7 +32,7 @@ pub use self::cluster_history::ClusterHistory;
 pub(crate) use self::cluster_history::SINGLE_NODE_TERM;
 pub(crate) use self::command::Command;
 pub(crate) use self::machine::{EngineStateMachine, EntryToApply};
-pub(crate) use self::named_reader::ReaderRecord;
+pub(crate) use self::named_reader::{FilterDigests, ReaderRecord};
 pub(crate) use self::producers::{AppendOutcome, Producers};
 #[cfg(test)]
 pub(crate) use self::producers::{IDLE_EXPIRY, SETTLING_TIME};

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use kimberlite_wire::codec::{DecodeError, Field, Reader};
+use kimberlite_wire::block::content_hash;
+use kimberlite_wire::codec::{DecodeError, Field, Reader, put_nested};
 use kimberlite_wire::constant::READER_LEASE_MS;
 use kimberlite_wire::{EventFilter, Place};
 
@@ -17,6 +18,40 @@ pub(crate) struct ReaderRecord {
     pub(crate) place: Place,
     /// The streams that it follows, without types and subjects.
     pub(crate) streams: EventFilter,
+    pub(crate) filters: FilterDigests,
+}
+
+/// Digests keep records small and subjects out of them. Zero means unknown.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct FilterDigests {
+    /// The filter of the last claim.
+    claimed: u64,
+    /// The filter with which the reader was created or last advanced.
+    committed: u64,
+}
+
+impl FilterDigests {
+    /// The digests after a claim. `before` is `None` for a new reader.
+    pub(crate) fn claimed(before: Option<FilterDigests>, filter: &EventFilter) -> FilterDigests {
+        let (mut filter, mut bytes) = (filter.clone(), Vec::new());
+        filter.stream_prefix.make_ascii_lowercase();
+        for values in [&mut filter.types, &mut filter.subjects] {
+            values.sort_unstable();
+            values.dedup();
+        }
+        filter.encode(&mut bytes);
+        let claimed = u64::from_le_bytes(content_hash(&bytes).as_chunks().0[0]).max(1);
+        FilterDigests { claimed, committed: before.map_or(claimed, |before| before.committed) }
+    }
+
+    /// The digests after the reader has advanced.
+    pub(crate) fn advanced(self) -> FilterDigests {
+        FilterDigests { committed: self.claimed, ..self }
+    }
+
+    pub(crate) fn is_unchanged(self) -> bool {
+        self.claimed != 0 && self.claimed == self.committed
+    }
 }
 
 impl Field for ReaderRecord {
@@ -24,16 +59,31 @@ impl Field for ReaderRecord {
         self.principal.put(out);
         self.owner.put(out);
         self.place.put(out);
-        self.streams.put(out);
+        // Older versions skip additional fields of the nested filter, but not of the record.
+        put_nested(out, |out| {
+            self.streams.encode(out);
+            if self.filters != FilterDigests::default() {
+                self.filters.claimed.put(out);
+                self.filters.committed.put(out);
+            }
+        });
     }
 
     fn take(reader: &mut Reader<'_>) -> Result<ReaderRecord, DecodeError> {
-        Ok(ReaderRecord {
-            principal: String::take(reader)?,
-            owner: u64::take(reader)?,
-            place: Place::take(reader)?,
-            streams: EventFilter::take(reader)?,
-        })
+        let (principal, owner) = (String::take(reader)?, u64::take(reader)?);
+        let place = Place::take(reader)?;
+        let nested = &mut Reader::new(reader.take_bytes()?);
+        let streams = EventFilter {
+            stream_prefix: nested.required("stream_prefix")?,
+            data_classes: nested.required("data_classes")?,
+            types: nested.required("types")?,
+            subjects: nested.required("subjects")?,
+        };
+        let filters = FilterDigests {
+            claimed: nested.field("claimed")?,
+            committed: nested.field("committed")?,
+        };
+        Ok(ReaderRecord { principal, owner, place, streams, filters })
     }
 }
 

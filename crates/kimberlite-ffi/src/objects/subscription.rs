@@ -1,11 +1,14 @@
 //! A subscription behind its handle, and what its watch needs to know of it.
 
-use std::sync::Arc;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Waker};
 use std::time::Duration;
 
-use kimberlite_client::{Page, Subscription};
+use kimberlite_client::{Delivery, Page, Subscription, runtime};
 use kimberlite_wire::Error;
+use kimberlite_wire::SubscriptionState::CatchingUp;
 use tokio::sync::Notify;
 
 use super::client::ClientState;
@@ -14,8 +17,8 @@ use crate::generated::KMB_FOREVER;
 
 /// Gives every event of a stream from an offset on, then each new one as it is committed.
 ///
-/// Ownership: made by kmb_subscribe, kmb_subscribe_filtered, kmb_follow, kmb_named_reader_open or
-/// their submitted forms, closed by kmb_subscription_close. Threads: safe from every thread.
+/// Ownership: created by kmb_subscription_open, closed by kmb_subscription_close. Threads: safe
+/// from every thread.
 pub struct KmbSubscription {
     _private: [u8; 0],
 }
@@ -28,6 +31,8 @@ pub(crate) struct SubscriptionState {
     pub(crate) client: Arc<ClientState>,
     pub(crate) subscription: Subscription,
     pub(crate) readiness: Readiness,
+    /// Held while the next page is assembled in the background.
+    read_ahead: Mutex<()>,
 }
 
 impl SubscriptionState {
@@ -35,6 +40,25 @@ impl SubscriptionState {
     pub(crate) async fn next(&self, timeout_ms: u64) -> Result<Option<Page>, Error> {
         let timeout = (timeout_ms != KMB_FOREVER).then(|| Duration::from_millis(timeout_ms));
         self.rearmed(self.subscription.next(timeout).await)
+    }
+
+    /// Polls the subscription. During catch-up, the next page is assembled while the caller works.
+    pub(crate) fn poll(self: Arc<Self>, buffered: bool) -> Result<Delivery, Error> {
+        // Without this, a poll during the read-ahead would report that no events are available.
+        let turn = (!buffered).then(|| self.read_ahead.lock());
+        let delivery = self.subscription.poll(buffered)?;
+        drop(turn);
+        if delivery.page.is_some()
+            && delivery.state == CatchingUp
+            && let Ok(runtime) = runtime::handle()
+        {
+            drop(runtime.spawn_blocking(move || {
+                let _turn = self.read_ahead.lock();
+                let _ =
+                    pin!(self.subscription.ready()).poll(&mut Context::from_waker(Waker::noop()));
+            }));
+        }
+        Ok(delivery)
     }
 
     /// Lets the watch look for pages again once a call got none.
@@ -57,7 +81,12 @@ pub(crate) fn insert(
     subscription: Subscription,
 ) -> Result<*mut KmbSubscription, Error> {
     let readiness = Readiness::default();
-    SUBSCRIPTIONS.insert(Arc::new(SubscriptionState { client, subscription, readiness }))
+    SUBSCRIPTIONS.insert(Arc::new(SubscriptionState {
+        client,
+        subscription,
+        readiness,
+        read_ahead: Mutex::default(),
+    }))
 }
 
 pub(crate) fn get(subscription: *const KmbSubscription) -> Result<Arc<SubscriptionState>, Error> {

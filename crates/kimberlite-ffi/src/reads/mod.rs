@@ -1,9 +1,11 @@
 //! Reading events: by page, into the caller's memory, with a reader to the stream's end, or with a
 //! subscription as the stream grows. Only the exports are used from outside.
 
+mod compatibility;
+mod delivery;
 mod filter;
-mod filtered;
 mod named_readers;
+mod options;
 mod page;
 mod read_into;
 mod read_result;
@@ -11,9 +13,11 @@ mod reader;
 mod subscription;
 mod subscription_watch;
 
+pub use compatibility::*;
+pub use delivery::*;
 pub use filter::{KmbFilter, KmbPlace};
-pub use filtered::*;
 pub use named_readers::*;
+pub use options::{KmbReadOptions, KmbSubscribeOptions};
 pub use page::*;
 pub use read_into::*;
 pub use read_result::*;

@@ -2,9 +2,9 @@
 
 use std::ffi::c_char;
 
-use kimberlite_wire::{CompletionKind, Error, EventFilter, Place};
+use kimberlite_wire::{CompletionKind, Error, Place};
 
-use super::filter::{KmbFilter, KmbPlace, read_filter, read_place};
+use super::filter::{KmbPlace, read_place};
 use crate::boundary::arguments::{OutParam, text};
 use crate::boundary::boundary;
 use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
@@ -15,20 +15,6 @@ use crate::objects::subscription::{self, KmbSubscription};
 use crate::owned::ResultPointer;
 use crate::queue::KmbQueue;
 use crate::results::{KmbReaderList, reader_list_pointer};
-
-fn open(
-    call: impl Call<ResultPointer<KmbSubscription>>,
-    client: *mut KmbClient,
-    name: &str,
-    from_position: u64,
-    filter: EventFilter,
-) -> Result<(), Error> {
-    let name = name.to_string();
-    call.run(client::get(client)?, async move |client, options| {
-        let opened = client.reader(&name, from_position, filter, &options).await?;
-        subscription::insert(client, opened).map(ResultPointer)
-    })
-}
 
 fn commit(call: impl Call<()>, reader: *mut KmbSubscription, place: Place) -> Result<(), Error> {
     call.run(subscription::get(reader)?, async move |reader, options| {
@@ -49,51 +35,6 @@ fn delete(call: impl Call<()>, client: *mut KmbClient, name: &str) -> Result<(),
     let name = name.to_string();
     call.run(client::get(client)?, async move |client, options| {
         client.delete_reader(&name, &options).await
-    })
-}
-
-/// kmb_follow from the place that the database keeps under a name. A reader has one owner at a time:
-/// this waits until another has closed it or is silent for KMB_READER_LEASE_MS, and fails with
-/// READER_TAKEN at the deadline. The library renews the lease until the subscription is closed.
-///
-/// name: UTF-8 by pointer and length, copied. from_position: where a new reader begins: 0, a
-/// position, or KMB_FROM_NOW.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_named_reader_open(
-    client: *mut KmbClient,
-    name: *const c_char,
-    name_len: usize,
-    from_position: u64,
-    filter: *const KmbFilter,
-    call: *const KmbCallOptions,
-    subscription_out: *mut *mut KmbSubscription,
-    detail_out: *mut *mut KmbDetail,
-) -> KmbError {
-    boundary!(detail_out, {
-        let call = BlockingCall::new(OutParam::new("subscription_out", subscription_out)?)
-            .with_options(call)?;
-        open(call, client, text("name", name, name_len)?, from_position, read_filter(filter)?)
-    })
-}
-
-/// Submits kmb_named_reader_open. The completion's result: the KmbSubscription.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_submit_named_reader_open(
-    client: *mut KmbClient,
-    queue: *mut KmbQueue,
-    name: *const c_char,
-    name_len: usize,
-    from_position: u64,
-    filter: *const KmbFilter,
-    call: *const KmbCallOptions,
-    tag: u64,
-    operation_out: *mut u64,
-    detail_out: *mut *mut KmbDetail,
-) -> KmbError {
-    boundary!(detail_out, {
-        let kind = CompletionKind::Subscribe;
-        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
-        open(call, client, text("name", name, name_len)?, from_position, read_filter(filter)?)
     })
 }
 

@@ -1,8 +1,9 @@
 //! Reading one page of events.
 
-use kimberlite_client::StreamId;
+use kimberlite_client::{ReadOptions, StreamId};
 use kimberlite_wire::{CompletionKind, Error};
 
+use super::options::{KmbReadOptions, read_selection};
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
 use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
@@ -13,52 +14,43 @@ use crate::owned::ResultPointer;
 use crate::queue::KmbQueue;
 use crate::results::{KmbPage, page_pointer};
 
-fn read_page(
+pub(super) fn read(
     call: impl Call<ResultPointer<KmbPage>>,
     client: *mut KmbClient,
     stream_id: u64,
-    from_offset: u64,
-    max_events: u64,
-    max_bytes: u64,
+    read: ReadOptions,
 ) -> Result<(), Error> {
-    let stream = StreamId(stream_id);
     call.run(client::get(client)?, async move |client, options| {
-        let page = client.read(stream, from_offset, max_events, max_bytes, &options).await?;
-        Ok(page_pointer(Some(page)))
+        Ok(page_pointer(Some(client.read_with(StreamId(stream_id), &read, &options).await?)))
     })
 }
 
-/// Reads a page of events in order, as many as the bounds allow. At the end of the stream the page
-/// is empty; beyond it, OFFSET_OUT_OF_RANGE.
+/// Reads one page, forwards or backwards. It is empty only if no matching event remains. Continue
+/// at the page's next_offset. An offset beyond the end of the stream is OFFSET_OUT_OF_RANGE.
 ///
-/// max_events: at least 1. max_bytes: at most about this many bytes of data, but at least one
-/// event; 0 for the limit. page_out: receives the page; the caller frees it with kmb_page_free.
+/// page_out: receives the page; the caller frees it with kmb_page_free.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_read_page(
+pub unsafe extern "C" fn kmb_stream_read(
     client: *mut KmbClient,
     stream_id: u64,
-    from_offset: u64,
-    max_events: u64,
-    max_bytes: u64,
+    options: *const KmbReadOptions,
     call: *const KmbCallOptions,
     page_out: *mut *mut KmbPage,
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
         let call = BlockingCall::new(OutParam::new("page_out", page_out)?).with_options(call)?;
-        read_page(call, client, stream_id, from_offset, max_events, max_bytes)
+        read(call, client, stream_id, read_selection(options)?)
     })
 }
 
-/// Submits kmb_read_page. The completion's result: the KmbPage.
+/// Submits kmb_stream_read. The completion's result: the KmbPage.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_submit_read_page(
+pub unsafe extern "C" fn kmb_submit_stream_read(
     client: *mut KmbClient,
     queue: *mut KmbQueue,
     stream_id: u64,
-    from_offset: u64,
-    max_events: u64,
-    max_bytes: u64,
+    options: *const KmbReadOptions,
     call: *const KmbCallOptions,
     tag: u64,
     operation_out: *mut u64,
@@ -67,6 +59,6 @@ pub unsafe extern "C" fn kmb_submit_read_page(
     boundary!(detail_out, {
         let kind = CompletionKind::ReadPage;
         let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
-        read_page(call, client, stream_id, from_offset, max_events, max_bytes)
+        read(call, client, stream_id, read_selection(options)?)
     })
 }

@@ -2,84 +2,62 @@
 
 use std::sync::Arc;
 
-use kimberlite_client::{CallOptions, Pages, StreamId};
+use kimberlite_client::{ReadOptions, StreamId};
 use kimberlite_wire::{CompletionKind, Error};
 
-use super::filter::{KmbFilter, read_filter};
+use super::options::{KmbReadOptions, read_selection};
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
 use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall, read_options};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
-use crate::objects::client::{self, ClientState, KmbClient};
+use crate::objects::client::{self, KmbClient};
 use crate::objects::closable::Closable;
 use crate::objects::reader::{KmbReader, READERS, ReaderState, close, get};
 use crate::owned::ResultPointer;
 use crate::queue::KmbQueue;
 use crate::results::{KmbPage, page_pointer};
 
-fn pages(
-    client: &ClientState,
+/// # Safety
+/// The pointers must be valid as kmb_reader_open describes.
+pub(super) unsafe fn open_reader(
+    client: *mut KmbClient,
     stream_id: u64,
-    from_offset: u64,
-    page_events: u64,
-    options: CallOptions,
-) -> Result<Pages, Error> {
-    if page_events == 0 {
+    read: ReadOptions,
+    call: *const KmbCallOptions,
+    reader_out: *mut *mut KmbReader,
+) -> Result<(), Error> {
+    let client = client::get(client)?;
+    // SAFETY: guaranteed by the caller.
+    let (reader_out, call) =
+        unsafe { (OutParam::new("reader_out", reader_out)?, read_options(call)?) };
+    if read.max_events == 0 {
         return Err(Error::invalid("page_events is 0; ask for at least 1 event"));
     }
-    Ok(client.pages(StreamId(stream_id), from_offset, page_events).with_options(options))
-}
-
-fn insert(client: Arc<ClientState>, pages: Pages) -> Result<*mut KmbReader, Error> {
-    READERS.insert(Arc::new(ReaderState { client, pages: Closable::new("reader", pages) }))
+    let pages = client.pages_with(StreamId(stream_id), read).with_options(call);
+    let reader = ReaderState { client, pages: Closable::new("reader", pages) };
+    READERS.insert(Arc::new(reader)).map(|reader| reader_out.write(reader))
 }
 
 fn next_page(call: impl Call<ResultPointer<KmbPage>>, reader: *mut KmbReader) -> Result<(), Error> {
     call.run(get(reader)?, async move |reader, _| Ok(page_pointer(reader.next().await?)))
 }
 
-/// Makes a reader of a stream. This sends no request yet, so an error about the stream or the
-/// offset comes with the first page.
+/// Creates a reader that returns a stream page by page. It sends no request yet, so the first page
+/// reports an invalid stream or offset. The size limits and the call options apply to each page.
 ///
-/// page_events: at most this many events a page, at least 1. call: holds for each page.
 /// reader_out: receives the reader; the caller closes it with kmb_reader_close.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_reader_new(
+pub unsafe extern "C" fn kmb_reader_open(
     client: *mut KmbClient,
     stream_id: u64,
-    from_offset: u64,
-    page_events: u64,
+    options: *const KmbReadOptions,
     call: *const KmbCallOptions,
     reader_out: *mut *mut KmbReader,
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let client = client::get(client)?;
-        let reader_out = OutParam::new("reader_out", reader_out)?;
-        let pages = pages(&client, stream_id, from_offset, page_events, read_options(call)?)?;
-        insert(client, pages).map(|reader| reader_out.write(reader))
-    })
-}
-
-/// kmb_reader_new for the events that pass a filter, whose pages are those of kmb_read_filtered.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_reader_new_filtered(
-    client: *mut KmbClient,
-    stream_id: u64,
-    from_offset: u64,
-    filter: *const KmbFilter,
-    page_events: u64,
-    call: *const KmbCallOptions,
-    reader_out: *mut *mut KmbReader,
-    detail_out: *mut *mut KmbDetail,
-) -> KmbError {
-    boundary!(detail_out, {
-        let client = client::get(client)?;
-        let reader_out = OutParam::new("reader_out", reader_out)?;
-        let pages = pages(&client, stream_id, from_offset, page_events, read_options(call)?)?;
-        insert(client, pages.with_filter(read_filter(filter)?))
-            .map(|reader| reader_out.write(reader))
+        open_reader(client, stream_id, read_selection(options)?, call, reader_out)
     })
 }
 

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
-use kimberlite_client::StreamId;
-use kimberlite_wire::{CompletionKind, Error};
+use kimberlite_client::SubscribeOptions;
+use kimberlite_wire::{CompletionKind, Error, Place};
 
+use super::filter::KmbPlace;
+use super::options::{KmbSubscribeOptions, subscribe_selection};
 use super::subscription_watch;
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
@@ -17,14 +19,13 @@ use crate::owned::ResultPointer;
 use crate::queue::{self, KmbQueue};
 use crate::results::{KmbPage, page_pointer};
 
-fn subscribe(
+pub(super) fn open(
     call: impl Call<ResultPointer<KmbSubscription>>,
     client: *mut KmbClient,
-    stream_id: u64,
-    from_offset: u64,
+    selection: SubscribeOptions,
 ) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
-        let subscription = client.subscribe(StreamId(stream_id), from_offset, &options).await?;
+        let subscription = client.subscribe_with(selection, &options).await?;
         insert(client, subscription).map(ResultPointer)
     })
 }
@@ -39,33 +40,34 @@ fn next_page(
     })
 }
 
-/// Subscribes to a stream. After a lost connection the subscription resumes by itself at the next
-/// offset: it skips and repeats nothing. The call's deadline bounds only the subscribing itself.
+/// Subscribes to one stream or to all of them, or opens a named reader. After a lost connection, it
+/// resumes without gaps or duplicates. The call's deadline bounds only the opening.
+///
+/// A named reader has one owner at a time. This waits until another owner has closed it or has been
+/// unresponsive for KMB_READER_LEASE_MS, and fails with READER_TAKEN at the deadline.
 ///
 /// subscription_out: receives the subscription; the caller closes it with kmb_subscription_close.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_subscribe(
+pub unsafe extern "C" fn kmb_subscription_open(
     client: *mut KmbClient,
-    stream_id: u64,
-    from_offset: u64,
+    options: *const KmbSubscribeOptions,
     call: *const KmbCallOptions,
     subscription_out: *mut *mut KmbSubscription,
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let subscription_out = OutParam::new("subscription_out", subscription_out)?;
-        let call = BlockingCall::new(subscription_out).with_options(call)?;
-        subscribe(call, client, stream_id, from_offset)
+        let call = BlockingCall::new(OutParam::new("subscription_out", subscription_out)?)
+            .with_options(call)?;
+        open(call, client, subscribe_selection(options)?)
     })
 }
 
-/// Submits kmb_subscribe. The completion's result: the KmbSubscription.
+/// Submits kmb_subscription_open. The completion's result: the KmbSubscription.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_submit_subscribe(
+pub unsafe extern "C" fn kmb_submit_subscription_open(
     client: *mut KmbClient,
     queue: *mut KmbQueue,
-    stream_id: u64,
-    from_offset: u64,
+    options: *const KmbSubscribeOptions,
     call: *const KmbCallOptions,
     tag: u64,
     operation_out: *mut u64,
@@ -74,7 +76,23 @@ pub unsafe extern "C" fn kmb_submit_subscribe(
     boundary!(detail_out, {
         let kind = CompletionKind::Subscribe;
         let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
-        subscribe(call, client, stream_id, from_offset)
+        open(call, client, subscribe_selection(options)?)
+    })
+}
+
+/// The place after the last page that was taken, where a subscription can resume. While a call
+/// waits for a page, it moves past events that do not pass. Of one stream only the offset counts.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_subscription_place(
+    subscription: *mut KmbSubscription,
+    place_out: *mut KmbPlace,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let place_out = OutParam::new("place_out", place_out)?;
+        let Place { position, stream_id, offset } = get(subscription)?.subscription.place();
+        place_out.write(KmbPlace { position, stream_id, offset });
+        Ok(())
     })
 }
 

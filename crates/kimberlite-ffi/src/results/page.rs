@@ -9,8 +9,8 @@ use crate::numbers::KmbError;
 use crate::owned::{OwnedResult, ResultPointer};
 
 /// A packed page of events. The data of event i are the `lens[i]` bytes that end before
-/// `data[ends[i]]`. It is at offset first_offset + i, unless the page is from a filter or a
-/// follower: then kmb_page_origins says where.
+/// `data[ends[i]]`. It is at offset first_offset + i, unless the page is filtered, backward
+/// or from all streams: then kmb_page_origins says where.
 ///
 /// Ownership: freed once by kmb_page_free; every pointer is valid until then. Threads: it never
 /// changes, so any thread may read it.
@@ -30,11 +30,12 @@ pub struct KmbPage {
     pub lens: *const u32,
     /// For each event, when it was committed, in nanoseconds since the Unix epoch.
     pub timestamps: *const u64,
-    /// Where to read on: after the last event, and after those behind it that a filter left out.
+    /// The resume offset: the next read's from_offset, or before_offset when reading backwards.
     pub next_offset: u64,
-    /// The stream's next offset when the page was read.
+    /// The stream end offset: the offset after the stream's last event when the page was read.
     pub end_offset: u64,
-    /// The position that the page reflects; 0 for a page of a subscription.
+    /// The position that the page reflects. For a subscription, this is the position of the last
+    /// event, or 0 if the page has no origins.
     pub position: u64,
 }
 

@@ -23,6 +23,7 @@ use crate::boundary::arguments::{OutParam, c_text, text};
 use crate::boundary::boundary;
 use crate::calls::{BlockingCall, Call, KmbCallOptions, SubmittedCall};
 use crate::detail::KmbDetail;
+use crate::generated::KMB_CREATE_EXACT_NAME;
 use crate::numbers::KmbError;
 use crate::objects::client::{self, KmbClient};
 use crate::owned::ResultPointer;
@@ -43,10 +44,15 @@ fn create_stream(
     client: *mut KmbClient,
     name: &str,
     data_class: u8,
+    flags: u32,
 ) -> Result<(), Error> {
+    if flags & !KMB_CREATE_EXACT_NAME != 0 {
+        return Err(Error::invalid("flags must be 0 or KMB_CREATE_EXACT_NAME"));
+    }
     let (name, class) = (name.to_string(), self::data_class(data_class)?);
     call.run(client::get(client)?, async move |client, options| {
-        Ok(client.create_stream(&name, class, &options).await?.0)
+        let (stream, _) = client.create_stream_with(&name, class, flags != 0, &options).await?;
+        Ok(stream.0)
     })
 }
 
@@ -80,6 +86,50 @@ fn stream_by_name(
     })
 }
 
+/// Creates a stream, or returns the one with the same name and data class. STREAM_EXISTS if that
+/// stream has another class. Names ignore ASCII case; a match that differs in case logs a warning.
+///
+/// name: UTF-8 of name_len bytes. data_class: `KMB_DATA_CLASS_*`. flags: KMB_CREATE_EXACT_NAME
+/// turns the warning into STREAM_EXISTS. stream_id_out: receives the stream's id.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_stream_create(
+    client: *mut KmbClient,
+    name: *const c_char,
+    name_len: usize,
+    data_class: u8,
+    flags: u32,
+    call: *const KmbCallOptions,
+    stream_id_out: *mut u64,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let call =
+            BlockingCall::new(OutParam::new("stream_id_out", stream_id_out)?).with_options(call)?;
+        create_stream(call, client, text("name", name, name_len)?, data_class, flags)
+    })
+}
+
+/// Submits kmb_stream_create. The completion's values: the stream's id.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_submit_stream_create(
+    client: *mut KmbClient,
+    queue: *mut KmbQueue,
+    name: *const c_char,
+    name_len: usize,
+    data_class: u8,
+    flags: u32,
+    call: *const KmbCallOptions,
+    tag: u64,
+    operation_out: *mut u64,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let kind = CompletionKind::CreateStream;
+        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        create_stream(call, client, text("name", name, name_len)?, data_class, flags)
+    })
+}
+
 /// Creates a stream, or gives the one with the same name and data class. STREAM_EXISTS if the
 /// stream of that name has another class.
 ///
@@ -94,7 +144,7 @@ pub unsafe extern "C" fn kmb_client_create_stream(
 ) -> KmbError {
     boundary!({
         let call = BlockingCall::new(OutParam::new("stream_id_out", stream_id_out)?);
-        create_stream(call, client, c_text("name", name)?, data_class)
+        create_stream(call, client, c_text("name", name)?, data_class, 0)
     })
 }
 
@@ -116,7 +166,7 @@ pub unsafe extern "C" fn kmb_create_stream(
     boundary!(detail_out, {
         let stream_id_out = OutParam::new("stream_id_out", stream_id_out)?;
         let call = BlockingCall::new(stream_id_out).with_options(call)?;
-        create_stream(call, client, text("name", name, name_len)?, data_class)
+        create_stream(call, client, text("name", name, name_len)?, data_class, 0)
     })
 }
 
@@ -136,7 +186,7 @@ pub unsafe extern "C" fn kmb_submit_create_stream(
     boundary!(detail_out, {
         let kind = CompletionKind::CreateStream;
         let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
-        create_stream(call, client, text("name", name, name_len)?, data_class)
+        create_stream(call, client, text("name", name, name_len)?, data_class, 0)
     })
 }
 

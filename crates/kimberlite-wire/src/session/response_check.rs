@@ -55,8 +55,8 @@ pub(super) fn check(request: &Request, response: &Response, is_repeat: bool) -> 
 
 /// Whether the response to an operation may have a payload.
 pub(super) const fn has_payload(operation: Operation) -> bool {
-    use Operation::{Follow, Query, Read, ReadFiltered, ReadLog, Subscribe};
-    matches!(operation, Read | ReadFiltered | Subscribe | Follow | Query | ReadLog)
+    use Operation::{Follow, Query, Read, ReadBackwards, ReadFiltered, ReadLog, Subscribe};
+    matches!(operation, Read | ReadFiltered | ReadBackwards | Subscribe | Follow | Query | ReadLog)
 }
 
 /// PROTOCOL.

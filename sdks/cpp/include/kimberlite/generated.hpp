@@ -71,6 +71,29 @@ constexpr const char *name(ValueType value) noexcept {
   return "unknown";
 }
 
+/// How current a subscription is.
+enum class SubscriptionState : std::uint32_t {
+  /// Delivering events that were committed before it connected.
+  CatchingUp = 0,
+  /// Has delivered every event that was committed before it connected.
+  CaughtUp = 1,
+  /// Reconnecting, or waiting to renew its lease. It resumes automatically.
+  Disconnected = 2,
+  /// Closed, or ended by an error.
+  Closed = 3,
+};
+
+/// The name in the contract, the same in every language.
+constexpr const char *name(SubscriptionState value) noexcept {
+  switch (value) {
+    case SubscriptionState::CatchingUp: return "CatchingUp";
+    case SubscriptionState::CaughtUp: return "CaughtUp";
+    case SubscriptionState::Disconnected: return "Disconnected";
+    case SubscriptionState::Closed: return "Closed";
+  }
+  return "unknown";
+}
+
 /// The severity of a log message.
 enum class LogLevel : std::uint32_t {
   /// A failure without recovery.

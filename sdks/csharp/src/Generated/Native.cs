@@ -31,6 +31,23 @@ namespace Kimberlite.Client
         /// over.</summary>
         internal const ulong ReaderLeaseMs = 4000;
 
+        /// <summary>KmbReadOptions flag: returns the newest events first.</summary>
+        internal const uint ReadBackwards = 1;
+
+        /// <summary>KmbReadOptions flag: before_offset is set.</summary>
+        internal const uint ReadBeforeOffset = 2;
+
+        /// <summary>KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match
+        /// the filter.</summary>
+        internal const uint SubscribeAllStreams = 1;
+
+        /// <summary>kmb_subscription_poll flag: the caller still has undelivered events.</summary>
+        internal const uint PollBuffered = 1;
+
+        /// <summary>kmb_stream_create flag: rejects an existing stream whose name differs in
+        /// case.</summary>
+        internal const uint CreateExactName = 1;
+
         /// <summary>The size of a hash in bytes.</summary>
         internal const int HashBytes = 32;
 
@@ -124,6 +141,31 @@ namespace Kimberlite.Client
 
         /// <summary>A 64-bit floating-point number.</summary>
         internal const uint ParamFloat64 = 5;
+
+        /// <summary>Delivering events that were committed before it connected.</summary>
+        internal const uint SubscriptionCatchingUp = 0;
+
+        /// <summary>Has delivered every event that was committed before it connected.</summary>
+        internal const uint SubscriptionCaughtUp = 1;
+
+        /// <summary>Reconnecting, or waiting to renew its lease. It resumes
+        /// automatically.</summary>
+        internal const uint SubscriptionDisconnected = 2;
+
+        /// <summary>Closed, or ended by an error.</summary>
+        internal const uint SubscriptionClosed = 3;
+
+        /// <summary>Wait with the ticket, then poll again.</summary>
+        internal const uint DeliveryWait = 0;
+
+        /// <summary>Deliver the returned page. The state applies after its last event.</summary>
+        internal const uint DeliveryPage = 1;
+
+        /// <summary>Report the new state, then poll again.</summary>
+        internal const uint DeliveryState = 2;
+
+        /// <summary>Continue to deliver the buffered events.</summary>
+        internal const uint DeliveryResume = 3;
 
         /// <summary>The event type: UTF-8 without control characters.</summary>
         internal const uint AttributeType = 1;
@@ -365,6 +407,22 @@ namespace Kimberlite.Client
         internal fixed ulong Values[3];
     }
 
+    /// <summary>The result of kmb_subscription_poll.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbDelivery
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 48;
+
+        internal uint Action;
+        internal uint State;
+        internal ulong Ticket;
+        internal ulong ValidMs;
+        internal ulong Position;
+        internal ulong StreamId;
+        internal ulong Offset;
+    }
+
     /// <summary>What went wrong in one call.</summary>
     [StructLayout(LayoutKind.Sequential)]
     internal unsafe struct KmbDetail
@@ -432,8 +490,8 @@ namespace Kimberlite.Client
     }
 
     /// <summary>A packed page of events. The data of event i are the <c>lens[i]</c> bytes that end
-    /// before <c>data[ends[i]]</c>. It is at offset first_offset + i, unless the page is from a
-    /// filter or a follower: then kmb_page_origins says where.</summary>
+    /// before <c>data[ends[i]]</c>. It is at offset first_offset + i, unless the page is filtered,
+    /// backward or from all streams: then kmb_page_origins says where.</summary>
     [StructLayout(LayoutKind.Sequential)]
     internal unsafe struct KmbPage
     {
@@ -526,6 +584,23 @@ namespace Kimberlite.Client
         internal ulong DataLen;
         internal uint Count;
         internal uint Reserved;
+    }
+
+    /// <summary>Selects the events of a read. Zero the struct and set size and max_events. A NULL
+    /// pointer selects the first 1,000 events. It is copied before the call returns.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbReadOptions
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 48;
+
+        internal uint Size;
+        internal uint Flags;
+        internal ulong FromOffset;
+        internal ulong BeforeOffset;
+        internal ulong MaxEvents;
+        internal ulong MaxBytes;
+        internal KmbFilter* Filter;
     }
 
     /// <summary>The events that kmb_client_read returned.</summary>
@@ -623,6 +698,24 @@ namespace Kimberlite.Client
         internal ulong SinceOffset;
         internal byte* Subject;
         internal UIntPtr SubjectLen;
+    }
+
+    /// <summary>Selects the events of a subscription. Zero the struct and set size. It is copied
+    /// before the call returns.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbSubscribeOptions
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 56;
+
+        internal uint Size;
+        internal uint Flags;
+        internal ulong StreamId;
+        internal ulong FromOffset;
+        internal KmbPlace* From;
+        internal KmbFilter* Filter;
+        internal byte* Name;
+        internal UIntPtr NameLen;
     }
 
     /// <summary>Tenants by id.</summary>
@@ -1077,6 +1170,18 @@ namespace Kimberlite.Client
             IntPtr* @readerOut,
             KmbDetail** @detailOut);
 
+        /// <summary>Creates a reader that returns a stream page by page. It sends no request yet,
+        /// so the first page reports an invalid stream or offset. The size limits and the call
+        /// options apply to each page.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_reader_open(
+            IntPtr @client,
+            ulong @streamId,
+            KmbReadOptions* @options,
+            KmbCallOptions* @call,
+            IntPtr* @readerOut,
+            KmbDetail** @detailOut);
+
         /// <summary>Frees a list of streams once; NULL is harmless.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern void kmb_stream_list_free(
@@ -1441,6 +1546,20 @@ namespace Kimberlite.Client
             ulong* @operationOut,
             KmbDetail** @detailOut);
 
+        /// <summary>Submits kmb_stream_create. The completion's values: the stream's id.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_stream_create(
+            IntPtr @client,
+            IntPtr @queue,
+            byte* @name,
+            UIntPtr @nameLen,
+            byte @dataClass,
+            uint @flags,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
         /// <summary>Submits kmb_stream_info. The completion's result: the KmbStreamList of
         /// one.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
@@ -1448,6 +1567,18 @@ namespace Kimberlite.Client
             IntPtr @client,
             IntPtr @queue,
             ulong @streamId,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Submits kmb_stream_read. The completion's result: the KmbPage.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_stream_read(
+            IntPtr @client,
+            IntPtr @queue,
+            ulong @streamId,
+            KmbReadOptions* @options,
             KmbCallOptions* @call,
             ulong @tag,
             ulong* @operationOut,
@@ -1485,6 +1616,29 @@ namespace Kimberlite.Client
         internal static extern uint kmb_submit_subscription_next(
             IntPtr @subscription,
             IntPtr @queue,
+            ulong @timeoutMs,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Submits kmb_subscription_open. The completion's result: the
+        /// KmbSubscription.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_subscription_open(
+            IntPtr @client,
+            IntPtr @queue,
+            KmbSubscribeOptions* @options,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Submits kmb_subscription_wait. The completion's result is NULL.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_subscription_wait(
+            IntPtr @subscription,
+            IntPtr @queue,
+            ulong @ticket,
             ulong @timeoutMs,
             ulong @tag,
             ulong* @operationOut,
@@ -1558,13 +1712,24 @@ namespace Kimberlite.Client
             IntPtr @subscription,
             KmbDetail** @detailOut);
 
-        /// <summary>The place after the last page that was taken, from which kmb_follow can go on.
+        /// <summary>The place after the last page that was taken, where a subscription can resume.
         /// While a call waits for a page, it moves past events that do not pass. Of one stream only
         /// the offset counts.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern uint kmb_subscription_place(
             IntPtr @subscription,
             KmbPlace* @placeOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Takes the next page or state change, without waiting for events. Any error ends
+        /// the subscription; discard its undelivered events. A page never ends inside a
+        /// transaction.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_subscription_poll(
+            IntPtr @subscription,
+            uint @flags,
+            KmbDelivery* @deliveryOut,
+            KmbPage** @pageOut,
             KmbDetail** @detailOut);
 
         /// <summary>Watches a subscription: posts a KMB_COMPLETION_SUBSCRIPTION_READY to the queue

@@ -23,6 +23,16 @@ const (
 	FromNow = 0xffffffffffffffff
 	// How long a named reader's owner may be unresponsive before another can take over.
 	ReaderLeaseMS = 0xfa0
+	// KmbReadOptions flag: returns the newest events first.
+	ReadBackwards = 0x1
+	// KmbReadOptions flag: before_offset is set.
+	ReadBeforeOffset = 0x2
+	// KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
+	SubscribeAllStreams = 0x1
+	// kmb_subscription_poll flag: the caller still has undelivered events.
+	PollBuffered = 0x1
+	// kmb_stream_create flag: rejects an existing stream whose name differs in case.
+	CreateExactName = 0x1
 	// The size of a hash in bytes.
 	HashBytes = 0x20
 	// KmbCallOptions flag: a lagging member may serve the read or query.
@@ -75,6 +85,30 @@ const (
 	ParamNull = 4
 	// A 64-bit floating-point number.
 	ParamFloat64 = 5
+)
+
+// How current a subscription is.
+const (
+	// Delivering events that were committed before it connected.
+	SubscriptionCatchingUp = 0
+	// Has delivered every event that was committed before it connected.
+	SubscriptionCaughtUp = 1
+	// Reconnecting, or waiting to renew its lease. It resumes automatically.
+	SubscriptionDisconnected = 2
+	// Closed, or ended by an error.
+	SubscriptionClosed = 3
+)
+
+// What the consumer does after polling a subscription.
+const (
+	// Wait with the ticket, then poll again.
+	DeliveryWait = 0
+	// Deliver the returned page. The state applies after its last event.
+	DeliveryPage = 1
+	// Report the new state, then poll again.
+	DeliveryState = 2
+	// Continue to deliver the buffered events.
+	DeliveryResume = 3
 )
 
 // An optional event attribute. A set of attributes is a bit mask of 1 << number.
@@ -233,6 +267,17 @@ type Completion struct {
 	Values    [3]uint64
 }
 
+// Delivery is KmbDelivery: The result of kmb_subscription_poll.
+type Delivery struct {
+	Action   uint32
+	State    uint32
+	Ticket   uint64
+	ValidMS  uint64
+	Position uint64
+	StreamID uint64
+	Offset   uint64
+}
+
 // Detail is KmbDetail: What went wrong in one call.
 type Detail struct {
 	Code          uint32
@@ -270,7 +315,7 @@ type Origins struct {
 	TextEnds    uintptr
 }
 
-// Page is KmbPage: A packed page of events. The data of event i are the `lens[i]` bytes that end before `data[ends[i]]`. It is at offset first_offset + i, unless the page is from a filter or a follower: then kmb_page_origins says where.
+// Page is KmbPage: A packed page of events. The data of event i are the `lens[i]` bytes that end before `data[ends[i]]`. It is at offset first_offset + i, unless the page is filtered, backward or from all streams: then kmb_page_origins says where.
 type Page struct {
 	Count       uintptr
 	FirstOffset uint64
@@ -303,6 +348,17 @@ type QueryResult struct {
 	Internal    uintptr
 	RowCount    uintptr
 	ColumnCount uintptr
+}
+
+// ReadOptions is KmbReadOptions: Selects the events of a read. Zero the struct and set size and max_events. A NULL pointer selects the first 1,000 events. It is copied before the call returns.
+type ReadOptions struct {
+	Size         uint32
+	Flags        uint32
+	FromOffset   uint64
+	BeforeOffset uint64
+	MaxEvents    uint64
+	MaxBytes     uint64
+	Filter       uintptr
 }
 
 // ReaderInfo is KmbReaderInfo: A named reader's description.
@@ -359,6 +415,18 @@ type SubjectCondition struct {
 	SinceOffset uint64
 	Subject     uintptr
 	SubjectLen  uintptr
+}
+
+// SubscribeOptions is KmbSubscribeOptions: Selects the events of a subscription. Zero the struct and set size. It is copied before the call returns.
+type SubscribeOptions struct {
+	Size       uint32
+	Flags      uint32
+	StreamID   uint64
+	FromOffset uint64
+	From       uintptr
+	Filter     uintptr
+	Name       uintptr
+	NameLen    uintptr
 }
 
 // TenantList is KmbTenantList: Tenants by id.
@@ -436,6 +504,7 @@ const (
 	inReaderListFree
 	inReaderNew
 	inReaderNewFiltered
+	inReaderOpen
 	inStreamListFree
 	inSubmitAppend
 	inSubmitAppendEvents
@@ -464,16 +533,21 @@ const (
 	inSubmitReaderNext
 	inSubmitStreamAppend
 	inSubmitStreamByName
+	inSubmitStreamCreate
 	inSubmitStreamInfo
+	inSubmitStreamRead
 	inSubmitSubscribe
 	inSubmitSubscribeFiltered
 	inSubmitSubscriptionNext
+	inSubmitSubscriptionOpen
+	inSubmitSubscriptionWait
 	inSubmitTransact
 	inSubmitTransactWith
 	inSubmitVerify
 	inSubmitVerifyLocally
 	inSubscriptionClose
 	inSubscriptionPlace
+	inSubscriptionPoll
 	inSubscriptionWatch
 	inTenantListFree
 	inToCloudEvents
@@ -534,6 +608,7 @@ var symbols = [...]string{
 	"kmb_reader_list_free",
 	"kmb_reader_new",
 	"kmb_reader_new_filtered",
+	"kmb_reader_open",
 	"kmb_stream_list_free",
 	"kmb_submit_append",
 	"kmb_submit_append_events",
@@ -562,16 +637,21 @@ var symbols = [...]string{
 	"kmb_submit_reader_next",
 	"kmb_submit_stream_append",
 	"kmb_submit_stream_by_name",
+	"kmb_submit_stream_create",
 	"kmb_submit_stream_info",
+	"kmb_submit_stream_read",
 	"kmb_submit_subscribe",
 	"kmb_submit_subscribe_filtered",
 	"kmb_submit_subscription_next",
+	"kmb_submit_subscription_open",
+	"kmb_submit_subscription_wait",
 	"kmb_submit_transact",
 	"kmb_submit_transact_with",
 	"kmb_submit_verify",
 	"kmb_submit_verify_locally",
 	"kmb_subscription_close",
 	"kmb_subscription_place",
+	"kmb_subscription_poll",
 	"kmb_subscription_watch",
 	"kmb_tenant_list_free",
 	"kmb_to_cloud_events",
@@ -871,6 +951,12 @@ func ReaderNewFiltered(client uintptr, streamID uint64, fromOffset uint64, filte
 	return uint32(r)
 }
 
+// ReaderOpen is kmb_reader_open: Creates a reader that returns a stream page by page. It sends no request yet, so the first page reports an invalid stream or offset. The size limits and the call options apply to each page.
+func ReaderOpen(client uintptr, streamID uint64, options *ReadOptions, call *CallOptions, readerOut *uintptr, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inReaderOpen], client, uintptr(streamID), uintptr(unsafe.Pointer(options)), uintptr(unsafe.Pointer(call)), uintptr(unsafe.Pointer(readerOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
 // StreamListFree is kmb_stream_list_free: Frees a list of streams once; NULL is harmless.
 func StreamListFree(list uintptr) {
 	purego.SyscallN(addresses[inStreamListFree], list)
@@ -1027,8 +1113,8 @@ func SubmitReaderNext(reader uintptr, queue uintptr, tag uint64, operationOut *u
 }
 
 // SubmitStreamAppend is kmb_submit_stream_append: Submits kmb_stream_append. The data is copied before this returns, and one thread's appends to a stream commit in submission order. The completion's values: first offset, position, commit time in nanoseconds.
-func SubmitStreamAppend(client uintptr, queue uintptr, streamID uint64, data *byte, dataLen uintptr, lens *uint32, count uintptr, options uintptr, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inSubmitStreamAppend], client, queue, uintptr(streamID), uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, options, uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+func SubmitStreamAppend(client uintptr, queue uintptr, streamID uint64, data *byte, dataLen uintptr, lens *uint32, count uintptr, options *AppendOptions, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitStreamAppend], client, queue, uintptr(streamID), uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, uintptr(unsafe.Pointer(options)), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
@@ -1038,9 +1124,21 @@ func SubmitStreamByName(client uintptr, queue uintptr, name *byte, nameLen uintp
 	return uint32(r)
 }
 
+// SubmitStreamCreate is kmb_submit_stream_create: Submits kmb_stream_create. The completion's values: the stream's id.
+func SubmitStreamCreate(client uintptr, queue uintptr, name *byte, nameLen uintptr, dataClass uint8, flags uint32, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitStreamCreate], client, queue, uintptr(unsafe.Pointer(name)), nameLen, uintptr(dataClass), uintptr(flags), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
 // SubmitStreamInfo is kmb_submit_stream_info: Submits kmb_stream_info. The completion's result: the KmbStreamList of one.
 func SubmitStreamInfo(client uintptr, queue uintptr, streamID uint64, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitStreamInfo], client, queue, uintptr(streamID), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// SubmitStreamRead is kmb_submit_stream_read: Submits kmb_stream_read. The completion's result: the KmbPage.
+func SubmitStreamRead(client uintptr, queue uintptr, streamID uint64, options *ReadOptions, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitStreamRead], client, queue, uintptr(streamID), uintptr(unsafe.Pointer(options)), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
@@ -1062,6 +1160,18 @@ func SubmitSubscriptionNext(subscription uintptr, queue uintptr, timeoutMS uint6
 	return uint32(r)
 }
 
+// SubmitSubscriptionOpen is kmb_submit_subscription_open: Submits kmb_subscription_open. The completion's result: the KmbSubscription.
+func SubmitSubscriptionOpen(client uintptr, queue uintptr, options *SubscribeOptions, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitSubscriptionOpen], client, queue, uintptr(unsafe.Pointer(options)), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// SubmitSubscriptionWait is kmb_submit_subscription_wait: Submits kmb_subscription_wait. The completion's result is NULL.
+func SubmitSubscriptionWait(subscription uintptr, queue uintptr, ticket uint64, timeoutMS uint64, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitSubscriptionWait], subscription, queue, uintptr(ticket), uintptr(timeoutMS), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
 // SubmitTransact is kmb_submit_transact: Submits kmb_transact. The completion's result: the KmbTransacted.
 func SubmitTransact(client uintptr, queue uintptr, keyProducerID uint64, keySequence uint64, parts *StreamPart, appendCount uintptr, unchangedCount uintptr, data *byte, dataLen uintptr, lens *uint32, attributes uint32, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitTransact], client, queue, uintptr(keyProducerID), uintptr(keySequence), uintptr(unsafe.Pointer(parts)), appendCount, unchangedCount, uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), uintptr(attributes), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
@@ -1069,8 +1179,8 @@ func SubmitTransact(client uintptr, queue uintptr, keyProducerID uint64, keySequ
 }
 
 // SubmitTransactWith is kmb_submit_transact_with: Submits kmb_transact_with. The completion's result: the KmbTransacted.
-func SubmitTransactWith(client uintptr, queue uintptr, parts *StreamPart, appendCount uintptr, unchangedCount uintptr, data *byte, dataLen uintptr, lens *uint32, options uintptr, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inSubmitTransactWith], client, queue, uintptr(unsafe.Pointer(parts)), appendCount, unchangedCount, uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), options, uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+func SubmitTransactWith(client uintptr, queue uintptr, parts *StreamPart, appendCount uintptr, unchangedCount uintptr, data *byte, dataLen uintptr, lens *uint32, options *AppendOptions, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitTransactWith], client, queue, uintptr(unsafe.Pointer(parts)), appendCount, unchangedCount, uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), uintptr(unsafe.Pointer(options)), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
@@ -1092,9 +1202,15 @@ func SubscriptionClose(subscription uintptr, detailOut *uintptr) uint32 {
 	return uint32(r)
 }
 
-// SubscriptionPlace is kmb_subscription_place: The place after the last page that was taken, from which kmb_follow can go on. While a call waits for a page, it moves past events that do not pass. Of one stream only the offset counts.
+// SubscriptionPlace is kmb_subscription_place: The place after the last page that was taken, where a subscription can resume. While a call waits for a page, it moves past events that do not pass. Of one stream only the offset counts.
 func SubscriptionPlace(subscription uintptr, placeOut *Place, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubscriptionPlace], subscription, uintptr(unsafe.Pointer(placeOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// SubscriptionPoll is kmb_subscription_poll: Takes the next page or state change, without waiting for events. Any error ends the subscription; discard its undelivered events. A page never ends inside a transaction.
+func SubscriptionPoll(subscription uintptr, flags uint32, deliveryOut *Delivery, pageOut *uintptr, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubscriptionPoll], subscription, uintptr(flags), uintptr(unsafe.Pointer(deliveryOut)), uintptr(unsafe.Pointer(pageOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 

@@ -20,6 +20,16 @@ FROM_NOW: Final = 18446744073709551615
 """The starting position that selects only new events."""
 READER_LEASE_MS: Final = 4000
 """How long a named reader's owner may be unresponsive before another can take over."""
+READ_BACKWARDS: Final = 1
+"""KmbReadOptions flag: returns the newest events first."""
+READ_BEFORE_OFFSET: Final = 2
+"""KmbReadOptions flag: before_offset is set."""
+SUBSCRIBE_ALL_STREAMS: Final = 1
+"""KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter."""
+POLL_BUFFERED: Final = 1
+"""kmb_subscription_poll flag: the caller still has undelivered events."""
+CREATE_EXACT_NAME: Final = 1
+"""kmb_stream_create flag: rejects an existing stream whose name differs in case."""
 HASH_BYTES: Final = 32
 """The size of a hash in bytes."""
 CALL_STALE: Final = 1
@@ -70,6 +80,8 @@ CELLS: Final = Struct("=QQQQQQ")
 """KmbCells: row_count, column_count, types, values, heap, heap_len."""
 COMPLETION: Final = Struct("=QQIIQQQQQ")
 """KmbCompletion: operation, tag, error, kind, result, detail, values."""
+DELIVERY: Final = Struct("=IIQQQQQ")
+"""KmbDelivery: action, state, ticket, valid_ms, position, stream_id, offset."""
 DETAIL: Final = Struct("=IIIIQQQQQ")
 """KmbDetail: code, flags, retry_after_ms, reserved, value, key_producer_id, key_sequence, message, message_len."""
 EVENT: Final = Struct("=QQQ")
@@ -96,6 +108,8 @@ QUERY_RESULT: Final = Struct("=QQQ")
 """KmbQueryResult: _internal, row_count, column_count."""
 READ_INTO: Final = Struct("=QQQQQII")
 """KmbReadInto: first_offset, next_offset, end_offset, position, data_len, count, reserved."""
+READ_OPTIONS: Final = Struct("=IIQQQQQ")
+"""KmbReadOptions: size, flags, from_offset, before_offset, max_events, max_bytes, filter."""
 READ_RESULT: Final = Struct("=QQ")
 """KmbReadResult: events, event_count."""
 READER_INFO: Final = Struct("=QQQQQQQQQII")
@@ -110,6 +124,8 @@ STREAM_PART: Final = Struct("=QQQ")
 """KmbStreamPart: stream_id, offset, count."""
 SUBJECT_CONDITION: Final = Struct("=QQQQ")
 """KmbSubjectCondition: stream_id, since_offset, subject, subject_len."""
+SUBSCRIBE_OPTIONS: Final = Struct("=IIQQQQQQ")
+"""KmbSubscribeOptions: size, flags, stream_id, from_offset, from, filter, name, name_len."""
 TENANT_LIST: Final = Struct("=QQ")
 """KmbTenantList: tenant_ids, count."""
 TRANSACTED: Final = Struct("=QQQQ")
@@ -376,6 +392,7 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         (c_void_p, c_uint64, c_uint64, c_void_p, c_uint64, c_void_p, c_void_p, c_void_p),
     ),
     ("kmb_reader_next", c_uint32, (c_void_p, c_void_p, c_void_p)),
+    ("kmb_reader_open", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p, c_void_p, c_void_p)),
     ("kmb_shutdown", c_uint32, (c_uint64, c_void_p)),
     (
         "kmb_stream_append",
@@ -394,8 +411,14 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         ),
     ),
     ("kmb_stream_by_name", c_uint32, (c_void_p, c_void_p, c_size_t, c_void_p, c_void_p, c_void_p)),
+    (
+        "kmb_stream_create",
+        c_uint32,
+        (c_void_p, c_void_p, c_size_t, c_uint8, c_uint32, c_void_p, c_void_p, c_void_p),
+    ),
     ("kmb_stream_info", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p, c_void_p)),
     ("kmb_stream_list_free", None, (c_void_p,)),
+    ("kmb_stream_read", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p, c_void_p, c_void_p)),
     (
         "kmb_submit_append",
         c_uint32,
@@ -654,9 +677,30 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         (c_void_p, c_void_p, c_void_p, c_size_t, c_void_p, c_uint64, c_void_p, c_void_p),
     ),
     (
+        "kmb_submit_stream_create",
+        c_uint32,
+        (
+            c_void_p,
+            c_void_p,
+            c_void_p,
+            c_size_t,
+            c_uint8,
+            c_uint32,
+            c_void_p,
+            c_uint64,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
+    (
         "kmb_submit_stream_info",
         c_uint32,
         (c_void_p, c_void_p, c_uint64, c_void_p, c_uint64, c_void_p, c_void_p),
+    ),
+    (
+        "kmb_submit_stream_read",
+        c_uint32,
+        (c_void_p, c_void_p, c_uint64, c_void_p, c_void_p, c_uint64, c_void_p, c_void_p),
     ),
     (
         "kmb_submit_subscribe",
@@ -672,6 +716,16 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         "kmb_submit_subscription_next",
         c_uint32,
         (c_void_p, c_void_p, c_uint64, c_uint64, c_void_p, c_void_p),
+    ),
+    (
+        "kmb_submit_subscription_open",
+        c_uint32,
+        (c_void_p, c_void_p, c_void_p, c_void_p, c_uint64, c_void_p, c_void_p),
+    ),
+    (
+        "kmb_submit_subscription_wait",
+        c_uint32,
+        (c_void_p, c_void_p, c_uint64, c_uint64, c_uint64, c_void_p, c_void_p),
     ),
     (
         "kmb_submit_transact",
@@ -731,7 +785,10 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ),
     ("kmb_subscription_close", c_uint32, (c_void_p, c_void_p)),
     ("kmb_subscription_next", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p)),
+    ("kmb_subscription_open", c_uint32, (c_void_p, c_void_p, c_void_p, c_void_p, c_void_p)),
     ("kmb_subscription_place", c_uint32, (c_void_p, c_void_p, c_void_p)),
+    ("kmb_subscription_poll", c_uint32, (c_void_p, c_uint32, c_void_p, c_void_p, c_void_p)),
+    ("kmb_subscription_wait", c_uint32, (c_void_p, c_uint64, c_uint64, c_void_p)),
     ("kmb_subscription_watch", c_uint32, (c_void_p, c_void_p, c_uint64, c_void_p, c_void_p)),
     ("kmb_tenant_list_free", None, (c_void_p,)),
     (

@@ -65,6 +65,38 @@ class ValueType(enum.IntEnum):
     """A 64-bit floating-point number."""
 
 
+class SubscriptionState(enum.IntEnum):
+    """How current a subscription is."""
+
+    CATCHING_UP = 0
+    """Delivering events that were committed before it connected."""
+
+    CAUGHT_UP = 1
+    """Has delivered every event that was committed before it connected."""
+
+    DISCONNECTED = 2
+    """Reconnecting, or waiting to renew its lease. It resumes automatically."""
+
+    CLOSED = 3
+    """Closed, or ended by an error."""
+
+
+class DeliveryAction(enum.IntEnum):
+    """What the consumer does after polling a subscription."""
+
+    WAIT = 0
+    """Wait with the ticket, then poll again."""
+
+    PAGE = 1
+    """Deliver the returned page. The state applies after its last event."""
+
+    STATE = 2
+    """Report the new state, then poll again."""
+
+    RESUME = 3
+    """Continue to deliver the buffered events."""
+
+
 class Attribute(enum.IntEnum):
     """An optional event attribute. A set of attributes is a bit mask of 1 << number."""
 
@@ -777,6 +809,7 @@ __all__ = [
     "ConnectionFailedError",
     "CorruptionError",
     "DataClass",
+    "DeliveryAction",
     "EventIdConflictError",
     "ForkedError",
     "FrameKind",
@@ -802,6 +835,7 @@ __all__ = [
     "StorageError",
     "StreamExistsError",
     "StreamNotFoundError",
+    "SubscriptionState",
     "TenantNotFoundError",
     "TimedOutError",
     "UnknownError",

@@ -774,6 +774,16 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_reader_open(
+        self,
+        client: Any,
+        stream_id: int,
+        options: Any,
+        call: Any,
+        reader_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_shutdown(
         self,
         timeout_ms: int,
@@ -804,6 +814,18 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_stream_create(
+        self,
+        client: Any,
+        name: Any,
+        name_len: int,
+        data_class: int,
+        flags: int,
+        call: Any,
+        stream_id_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_stream_info(
         self,
         client: Any,
@@ -818,6 +840,16 @@ class Functions:
         list: Any,
         /,
     ) -> None: ...
+    def kmb_stream_read(
+        self,
+        client: Any,
+        stream_id: int,
+        options: Any,
+        call: Any,
+        page_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_submit_append(
         self,
         client: Any,
@@ -1160,11 +1192,37 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_submit_stream_create(
+        self,
+        client: Any,
+        queue: Any,
+        name: Any,
+        name_len: int,
+        data_class: int,
+        flags: int,
+        call: Any,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_submit_stream_info(
         self,
         client: Any,
         queue: Any,
         stream_id: int,
+        call: Any,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_submit_stream_read(
+        self,
+        client: Any,
+        queue: Any,
+        stream_id: int,
+        options: Any,
         call: Any,
         tag: int,
         operation_out: Any,
@@ -1200,6 +1258,28 @@ class Functions:
         self,
         subscription: Any,
         queue: Any,
+        timeout_ms: int,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_submit_subscription_open(
+        self,
+        client: Any,
+        queue: Any,
+        options: Any,
+        call: Any,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_submit_subscription_wait(
+        self,
+        subscription: Any,
+        queue: Any,
+        ticket: int,
         timeout_ms: int,
         tag: int,
         operation_out: Any,
@@ -1299,10 +1379,36 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_subscription_open(
+        self,
+        client: Any,
+        options: Any,
+        call: Any,
+        subscription_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_subscription_place(
         self,
         subscription: Any,
         place_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_subscription_poll(
+        self,
+        subscription: Any,
+        flags: int,
+        delivery_out: Any,
+        page_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_subscription_wait(
+        self,
+        subscription: Any,
+        ticket: int,
+        timeout_ms: int,
         detail_out: Any,
         /,
     ) -> int: ...

@@ -50,6 +50,8 @@ struct StreamCursor {
 struct Round {
     from: Place,
     upto: u64,
+    /// Only a round with one stream can run backwards.
+    backwards: bool,
     cursors: Vec<StreamCursor>,
     /// The cursors whose next block is not known; until there are none, nor is the next of all.
     unknown: Vec<usize>,
@@ -86,6 +88,23 @@ impl BlockMerge {
             ends_at,
             round: None,
         }
+    }
+
+    /// The blocks that contain a range of one stream's offsets, newest first.
+    pub(super) fn backwards(
+        stream: Arc<Stream>,
+        offsets: std::ops::Range<u64>,
+        filter: &EventFilter,
+        upto: u64,
+    ) -> BlockMerge {
+        let from = Place::default();
+        let merge = BlockMerge::new(Followed::Stream(stream.clone()), from, filter, Some(upto));
+        let (from_offset, unsearched) = (offsets.start, Some(offsets));
+        let cursors =
+            vec![StreamCursor { stream, unsearched, from_offset, blocks: VecDeque::new() }];
+        let (unknown, order) = (vec![0], BinaryHeap::new());
+        let round = Round { from, upto, backwards: true, cursors, unknown, order };
+        BlockMerge { looked_upto: Some(upto), round: Some(round), ..merge }
     }
 
     /// Who is woken when there may be more.
@@ -158,7 +177,7 @@ impl BlockMerge {
         };
         self.looked_upto = Some(upto);
         let unknown = (0..cursors.len()).collect();
-        Ok(Round { from, upto, cursors, unknown, order: BinaryHeap::new() })
+        Ok(Round { from, upto, backwards: false, cursors, unknown, order: BinaryHeap::new() })
     }
 }
 
@@ -216,6 +235,11 @@ impl Round {
                 cursor.from_offset..cursor.stream.end_at(index, self.upto)?
             }
         };
+        if self.backwards {
+            let found = cursor.stream.candidates_back(index, filter, offsets)?;
+            (cursor.blocks, cursor.unsearched) = (found.blocks.into(), Some(found.rest));
+            return Ok(());
+        }
         let searched = if filter.allows_all() {
             let walked =
                 cursor.stream.walk(index, &mut None, offsets.start, offsets.end, |block| {

@@ -1,5 +1,5 @@
-//! The operations `read_filtered` and `follow`: the events that pass a filter, of one stream or of
-//! all of a tenant, as runs.
+//! The operations `read_filtered`, `read_backwards` and `follow`, which send the events that match
+//! a filter as runs.
 //!
 //! Invariant: events leave by position, stream id and offset. That follows from the log alone, so it
 //! is the same order live, replayed and on every member.
@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use kimberlite_wire::constant::FROM_NOW;
 use kimberlite_wire::{
-    Error, FollowRequest, FollowResponse, Operation, Place, ReadFilteredRequest,
-    ReadFilteredResponse, Response,
+    Error, FollowRequest, FollowResponse, Operation, Place, ReadBackwardsRequest,
+    ReadBackwardsResponse, ReadFilteredRequest, ReadFilteredResponse, Response,
 };
 
 use self::merge::{BlockMerge, Followed};
@@ -34,18 +34,45 @@ pub(crate) async fn read_filtered(
 ) -> OperationResult {
     reads.check(&caller, Operation::ReadFiltered)?;
     request.filter.check(true)?;
-    if request.max_events == 0 {
-        return Err(Error::invalid("max_events is 0; ask for at least 1"));
-    }
+    let bounds = bounds(request.max_events, request.max_bytes)?;
     reads.wait_for_position(request.min_position, &mut deadline).await?;
     let position = reads.applied.position();
     let (followed, from, next_offset) =
         one_stream(&reads, &caller, request.stream_id, request.from_offset, position)?;
-    let bounds = RunBounds { events: request.max_events, bytes: read_bytes(request.max_bytes) };
     let merge = BlockMerge::new(followed, from, &request.filter, Some(position));
     let writer = RunWriter::new(request.filter, bounds);
     let body = Response::ReadFiltered(ReadFilteredResponse { next_offset, position });
     Ok(EngineResponse::streaming(body, Box::new(RunsPayload::new(reads, caller, merge, writer))))
+}
+
+pub(crate) async fn read_backwards(
+    reads: Arc<ReadPath>,
+    caller: Arc<Caller>,
+    request: ReadBackwardsRequest,
+    mut deadline: Deadline,
+) -> OperationResult {
+    reads.check(&caller, Operation::ReadBackwards)?;
+    request.filter.check(true)?;
+    let bounds = bounds(request.max_events, request.max_bytes)?;
+    reads.wait_for_position(request.min_position, &mut deadline).await?;
+    let position = reads.applied.position();
+    let stream = reads.stream(&caller, request.stream_id)?;
+    let next_offset = stream.end_at(reads.loader.index(), position)?;
+    let end = if request.before_offset == u64::MAX { next_offset } else { request.before_offset };
+    check_offset(&stream, end, next_offset)?;
+    let matches_all = request.filter == Default::default();
+    let start = if matches_all { end.saturating_sub(bounds.events) } else { 0 };
+    let merge = BlockMerge::backwards(stream, start..end, &request.filter, position);
+    let writer = RunWriter::new(request.filter, bounds).backwards(end);
+    let body = Response::ReadBackwards(ReadBackwardsResponse { next_offset, position });
+    Ok(EngineResponse::streaming(body, Box::new(RunsPayload::new(reads, caller, merge, writer))))
+}
+
+fn bounds(max_events: u64, max_bytes: u64) -> Result<RunBounds, Error> {
+    if max_events == 0 {
+        return Err(Error::invalid("max_events is 0; ask for at least 1"));
+    }
+    Ok(RunBounds { events: max_events, bytes: read_bytes(max_bytes) })
 }
 
 pub(crate) fn follow(

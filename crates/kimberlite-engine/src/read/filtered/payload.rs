@@ -122,11 +122,8 @@ impl RunsPayload {
         }
         self.must_yield = runs.bytes.is_empty();
         let is_through = result.is_ok() && self.blocks.is_empty() && !self.writer.is_full();
-        let after_last = runs.last.map(|(block, offset)| self.merge.place_of(&block, offset));
-        let place = self.merge.place_between_rounds().filter(|_| is_through).or(after_last);
-        if let Some(place) = place.filter(|place| self.told != Some(*place)) {
-            write_progress(&mut runs.bytes, place);
-            self.told = Some(place);
+        if self.writer.before_offset.is_none() {
+            self.write_progress(&mut runs, is_through);
         }
         let is_done = self.writer.is_full() || (is_through && self.merge.is_caught_up(&self.reads));
         self.end = match result {
@@ -145,6 +142,20 @@ impl RunsPayload {
         self.unsent = runs.bytes.into();
     }
 
+    fn write_progress(&mut self, runs: &mut WrittenRuns, is_through: bool) {
+        let after_last = runs.last.as_ref().map(|(block, end)| self.merge.place_of(block, *end));
+        let place = self.merge.place_between_rounds().filter(|_| is_through).or(after_last);
+        let Some(mut place) = place.or(self.told) else { return };
+        // The client withholds a position's events until it knows that it has all of them, which
+        // it must learn even if the next block is damaged.
+        if let Some(next) = self.blocks.front() {
+            place = place.max(Place::before(self.merge.place_of(next, 0).position));
+        }
+        if self.told.replace(place) != Some(place) {
+            write_progress(&mut runs.bytes, place);
+        }
+    }
+
     /// Counts events of health data under open windows, and begins the records of all others.
     fn record(&mut self, audited: Vec<(Arc<Stream>, Range<u64>)>) {
         if self.is_read() || self.tickets.len() > MAX_TICKETS {
@@ -154,8 +165,8 @@ impl RunsPayload {
         for (stream, offsets) in audited {
             let stream_id = stream.identity.stream_id;
             if !self.tickets.get(&stream_id).is_some_and(|ticket| ticket.extend(&offsets)) {
-                let end = offsets.end;
-                unrecorded.entry(stream_id).or_insert((stream, offsets)).1.end = end;
+                let (_, all) = unrecorded.entry(stream_id).or_insert((stream, offsets.clone()));
+                *all = all.start.min(offsets.start)..all.end.max(offsets.end);
             }
         }
         if !unrecorded.is_empty() {

@@ -32,6 +32,8 @@ pub(super) struct RunWriter {
     /// For types and for subjects, if the filter has any: those that pass.
     wanted: Vec<(Attribute, HashSet<Box<[u8]>>)>,
     bounds: RunBounds,
+    /// The exclusive upper bound of a backward read, which prefers the newest events of a block.
+    pub(super) before_offset: Option<u64>,
     has_written: bool,
     /// The last principal that a block named by its number.
     principal: (u32, Arc<str>),
@@ -46,7 +48,19 @@ impl RunWriter {
         let wanted = lists.into_iter().filter(|(_, values)| !values.is_empty());
         let wanted = wanted.map(|(attribute, values)| (attribute, set(values))).collect();
         let principal = (0, "".into());
-        RunWriter { filter, wanted, bounds, has_written: false, principal, is_careful: false }
+        RunWriter {
+            filter,
+            wanted,
+            bounds,
+            before_offset: None,
+            has_written: false,
+            principal,
+            is_careful: false,
+        }
+    }
+
+    pub(super) fn backwards(self, before_offset: u64) -> RunWriter {
+        RunWriter { before_offset: Some(before_offset), ..self }
     }
 
     /// Whether a bound is reached.
@@ -95,10 +109,10 @@ impl RunWriter {
             runs.bytes.reserve(bytes.len());
         }
         for start in starts {
-            let Some(block) = blocks.pop_front().filter(|_| !self.is_full()) else { break };
+            let Some(block) = blocks.front().filter(|_| !self.is_full()) else { break };
             let loaded = &bytes[start..start + block.location.len()];
-            let upto = self.write_block(reads, &block, loaded, runs)?;
-            runs.last = Some((block, upto));
+            let upto = self.write_block(reads, block, loaded, runs)?;
+            runs.last = blocks.pop_front().map(|block| (block, upto));
         }
         Ok(())
     }
@@ -124,7 +138,8 @@ impl RunWriter {
         }
         let skipped = block.from_offset.saturating_sub(header.first_offset) as u32;
         let fits = u64::from(header.count) <= self.bounds.events
-            && u64::from(header.body_len) <= self.bounds.bytes;
+            && u64::from(header.body_len) <= self.bounds.bytes
+            && self.before_offset.is_none_or(|before| view.end_offset() <= before);
         let (indexes, looked) = match self.wanted.is_empty() && skipped == 0 && fits {
             true => (None, header.count),
             false => {
@@ -167,16 +182,24 @@ impl RunWriter {
             (values.len() == count as usize).then_some(())?;
             indexes.retain(|index| wanted.contains(values[*index as usize]));
         }
+        if let Some(before) = self.before_offset {
+            indexes.retain(|index| view.header.first_offset + u64::from(*index) < before);
+            indexes.reverse();
+        }
         let mut bytes = 0;
         let beyond = indexes.iter().enumerate().position(|(taken, index)| {
             bytes += view.event(*index as usize).map_or(0, |data| data.len() as u64);
             let is_first = taken == 0 && !self.has_written;
             taken as u64 >= self.bounds.events || (bytes > self.bounds.bytes && !is_first)
         });
-        let Some(beyond) = beyond else { return Some((indexes, count)) };
-        self.bounds.bytes = 0;
-        let looked = indexes[beyond];
-        indexes.truncate(beyond);
+        let looked = beyond.map_or(count, |beyond| indexes[beyond]);
+        if let Some(beyond) = beyond {
+            self.bounds.bytes = 0;
+            indexes.truncate(beyond);
+        }
+        if self.before_offset.is_some() {
+            indexes.reverse();
+        }
         Some((indexes, looked))
     }
 

@@ -41,6 +41,31 @@ final class Abi {
     static final long READER_LEASE_MS = 4000L;
 
     /**
+     * KmbReadOptions flag: returns the newest events first.
+     */
+    static final int READ_BACKWARDS = 1;
+
+    /**
+     * KmbReadOptions flag: before_offset is set.
+     */
+    static final int READ_BEFORE_OFFSET = 2;
+
+    /**
+     * KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
+     */
+    static final int SUBSCRIBE_ALL_STREAMS = 1;
+
+    /**
+     * kmb_subscription_poll flag: the caller still has undelivered events.
+     */
+    static final int POLL_BUFFERED = 1;
+
+    /**
+     * kmb_stream_create flag: rejects an existing stream whose name differs in case.
+     */
+    static final int CREATE_EXACT_NAME = 1;
+
+    /**
      * The size of a hash in bytes.
      */
     static final int HASH_BYTES = 32;
@@ -175,6 +200,46 @@ final class Abi {
      * A 64-bit floating-point number.
      */
     static final int PARAM_FLOAT64 = 5;
+
+    /**
+     * Delivering events that were committed before it connected.
+     */
+    static final int SUBSCRIPTION_CATCHING_UP = 0;
+
+    /**
+     * Has delivered every event that was committed before it connected.
+     */
+    static final int SUBSCRIPTION_CAUGHT_UP = 1;
+
+    /**
+     * Reconnecting, or waiting to renew its lease. It resumes automatically.
+     */
+    static final int SUBSCRIPTION_DISCONNECTED = 2;
+
+    /**
+     * Closed, or ended by an error.
+     */
+    static final int SUBSCRIPTION_CLOSED = 3;
+
+    /**
+     * Wait with the ticket, then poll again.
+     */
+    static final int DELIVERY_WAIT = 0;
+
+    /**
+     * Deliver the returned page. The state applies after its last event.
+     */
+    static final int DELIVERY_PAGE = 1;
+
+    /**
+     * Report the new state, then poll again.
+     */
+    static final int DELIVERY_STATE = 2;
+
+    /**
+     * Continue to deliver the buffered events.
+     */
+    static final int DELIVERY_RESUME = 3;
 
     /**
      * The event type: UTF-8 without control characters.

@@ -1,0 +1,90 @@
+//! The options of a read.
+
+use kimberlite_wire::{Error, EventFilter};
+
+use super::filtered::read_runs;
+use super::page::Page;
+use crate::backend::Backend;
+use crate::config::CallOptions;
+use crate::types::StreamId;
+
+/// Selects the events of a read. The default is the first 1,000 events.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct ReadOptions {
+    /// The first offset of a forward read.
+    pub from_offset: u64,
+    /// The exclusive upper bound of a backward read; `None` for the end of the stream.
+    pub before_offset: Option<u64>,
+    /// Returns the newest events first.
+    pub backwards: bool,
+    /// The maximum number of events in a page; at least 1.
+    pub max_events: u64,
+    /// The approximate maximum size of a page; 0 for the limit.
+    pub max_bytes: u64,
+    /// The types and subjects to match. With any filter, pages also report each event's writer.
+    pub filter: Option<EventFilter>,
+}
+
+impl Default for ReadOptions {
+    fn default() -> ReadOptions {
+        ReadOptions {
+            from_offset: 0,
+            before_offset: None,
+            backwards: false,
+            max_events: 1_000,
+            max_bytes: 0,
+            filter: None,
+        }
+    }
+}
+
+impl ReadOptions {
+    /// Reads forwards, starting at an offset.
+    pub fn from_offset(offset: impl Into<u64>) -> ReadOptions {
+        ReadOptions { from_offset: offset.into(), ..ReadOptions::default() }
+    }
+
+    /// Reads backwards, starting with the newest event.
+    pub fn backwards() -> ReadOptions {
+        ReadOptions { backwards: true, ..ReadOptions::default() }
+    }
+
+    /// Starts a backward read with the event before this offset.
+    pub fn before_offset(self, offset: impl Into<u64>) -> ReadOptions {
+        ReadOptions { before_offset: Some(offset.into()), ..self }
+    }
+
+    /// Limits the number of events in a page.
+    pub fn max_events(self, max_events: u64) -> ReadOptions {
+        ReadOptions { max_events, ..self }
+    }
+
+    /// Reads only the events that match a filter.
+    pub fn filter(self, filter: EventFilter) -> ReadOptions {
+        ReadOptions { filter: Some(filter), ..self }
+    }
+
+    /// Whether the response consists of whole blocks.
+    pub(super) fn is_plain(&self) -> bool {
+        self.filter.is_none() && !self.backwards
+    }
+
+    pub(crate) async fn read(
+        &self,
+        backend: &Backend,
+        stream: StreamId,
+        call: &CallOptions,
+    ) -> Result<Page, Error> {
+        if self.backwards && self.from_offset != 0 {
+            return Err(Error::invalid("a backward read takes before_offset, not from_offset"));
+        }
+        if !self.backwards && self.before_offset.is_some() {
+            return Err(Error::invalid("before_offset requires backwards"));
+        }
+        if !self.is_plain() {
+            return read_runs(backend, stream, self, call).await;
+        }
+        Page::read(backend, stream, self.from_offset, self.max_events, self.max_bytes, call).await
+    }
+}

@@ -1,0 +1,48 @@
+//! The options of a subscription.
+
+use kimberlite_wire::{Error, EventFilter, Place};
+
+use crate::types::StreamId;
+
+/// Selects the events of a subscription.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SubscribeOptions {
+    pub(super) stream: Option<StreamId>,
+    pub(super) from: Place,
+    pub(super) filter: Option<EventFilter>,
+    pub(super) name: Option<String>,
+}
+
+impl SubscribeOptions {
+    /// One stream, starting at an offset.
+    pub fn stream(stream: StreamId, from_offset: impl Into<u64>) -> SubscribeOptions {
+        let from = Place { position: 0, stream_id: stream.0, offset: from_offset.into() };
+        SubscribeOptions { stream: Some(stream), ..SubscribeOptions::all_streams(from) }
+    }
+
+    /// All of the tenant's streams, starting at a place or a position: 0 for all events, or
+    /// [`FROM_NOW`](crate::constant::FROM_NOW) for new ones.
+    pub fn all_streams(from: impl Into<Place>) -> SubscribeOptions {
+        SubscribeOptions { stream: None, from: from.into(), filter: None, name: None }
+    }
+
+    /// A named reader, which resumes after its last commit. A new one starts at `from_position`.
+    pub fn reader(name: impl Into<String>, from_position: u64) -> SubscribeOptions {
+        SubscribeOptions { name: Some(name.into()), ..SubscribeOptions::all_streams(from_position) }
+    }
+
+    /// Delivers only the events that match a filter.
+    pub fn filter(self, filter: EventFilter) -> SubscribeOptions {
+        SubscribeOptions { filter: Some(filter), ..self }
+    }
+
+    pub(super) fn check(&self) -> Result<(), Error> {
+        let Some(filter) = &self.filter else { return Ok(()) };
+        filter.check(self.stream.is_some())?;
+        // In the request, 0 would select all streams.
+        if self.stream == Some(StreamId(0)) {
+            return Err(Error::invalid("stream_id is 0; streams are numbered from 1"));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,319 @@
+//! Older forms of kmb_stream_read, kmb_reader_open and kmb_subscription_open.
+
+use std::ffi::c_char;
+
+use kimberlite_client::{ReadOptions, StreamId, SubscribeOptions};
+use kimberlite_wire::CompletionKind;
+
+use super::filter::{KmbFilter, KmbPlace, read_filter, read_place};
+use super::page::read;
+use super::reader::open_reader;
+use super::subscription::open;
+use crate::boundary::arguments::{OutParam, text};
+use crate::boundary::boundary;
+use crate::calls::{BlockingCall, KmbCallOptions, SubmittedCall};
+use crate::detail::KmbDetail;
+use crate::numbers::KmbError;
+use crate::objects::{KmbClient, KmbReader, KmbSubscription};
+use crate::queue::KmbQueue;
+use crate::results::KmbPage;
+
+fn range(from_offset: u64, max_events: u64, max_bytes: u64) -> ReadOptions {
+    let mut read = ReadOptions::from_offset(from_offset).max_events(max_events);
+    read.max_bytes = max_bytes;
+    read
+}
+
+/// Reads a page of events in order, as many as the bounds allow. At the end of the stream the page
+/// is empty; beyond it, OFFSET_OUT_OF_RANGE.
+///
+/// max_events: at least 1. max_bytes: at most about this many bytes of data, but at least one
+/// event; 0 for the limit. page_out: receives the page; the caller frees it with kmb_page_free.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_read_page(
+    client: *mut KmbClient,
+    stream_id: u64,
+    from_offset: u64,
+    max_events: u64,
+    max_bytes: u64,
+    call: *const KmbCallOptions,
+    page_out: *mut *mut KmbPage,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let call = BlockingCall::new(OutParam::new("page_out", page_out)?).with_options(call)?;
+        read(call, client, stream_id, range(from_offset, max_events, max_bytes))
+    })
+}
+
+/// Submits kmb_read_page. The completion's result: the KmbPage.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_submit_read_page(
+    client: *mut KmbClient,
+    queue: *mut KmbQueue,
+    stream_id: u64,
+    from_offset: u64,
+    max_events: u64,
+    max_bytes: u64,
+    call: *const KmbCallOptions,
+    tag: u64,
+    operation_out: *mut u64,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let kind = CompletionKind::ReadPage;
+        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        read(call, client, stream_id, range(from_offset, max_events, max_bytes))
+    })
+}
+
+/// kmb_read_page for the events that pass a filter of types and subjects. The page is empty only if
+/// none follows; read on at its next_offset. kmb_page_origins gives the offsets and the writers.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_read_filtered(
+    client: *mut KmbClient,
+    stream_id: u64,
+    from_offset: u64,
+    filter: *const KmbFilter,
+    max_events: u64,
+    max_bytes: u64,
+    call: *const KmbCallOptions,
+    page_out: *mut *mut KmbPage,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let call = BlockingCall::new(OutParam::new("page_out", page_out)?).with_options(call)?;
+        let selection = range(from_offset, max_events, max_bytes);
+        read(call, client, stream_id, selection.filter(read_filter(filter)?))
+    })
+}
+
+/// Submits kmb_read_filtered. The completion's result: the KmbPage.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_submit_read_filtered(
+    client: *mut KmbClient,
+    queue: *mut KmbQueue,
+    stream_id: u64,
+    from_offset: u64,
+    filter: *const KmbFilter,
+    max_events: u64,
+    max_bytes: u64,
+    call: *const KmbCallOptions,
+    tag: u64,
+    operation_out: *mut u64,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let kind = CompletionKind::ReadPage;
+        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let selection = range(from_offset, max_events, max_bytes);
+        read(call, client, stream_id, selection.filter(read_filter(filter)?))
+    })
+}
+
+/// kmb_subscribe for the events that pass a filter of types and subjects. kmb_page_origins gives
+/// their offsets and writers.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_subscribe_filtered(
+    client: *mut KmbClient,
+    stream_id: u64,
+    from_offset: u64,
+    filter: *const KmbFilter,
+    call: *const KmbCallOptions,
+    subscription_out: *mut *mut KmbSubscription,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let call = BlockingCall::new(OutParam::new("subscription_out", subscription_out)?)
+            .with_options(call)?;
+        let selection = SubscribeOptions::stream(StreamId(stream_id), from_offset);
+        open(call, client, selection.filter(read_filter(filter)?))
+    })
+}
+
+/// Submits kmb_subscribe_filtered. The completion's result: the KmbSubscription.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_submit_subscribe_filtered(
+    client: *mut KmbClient,
+    queue: *mut KmbQueue,
+    stream_id: u64,
+    from_offset: u64,
+    filter: *const KmbFilter,
+    call: *const KmbCallOptions,
+    tag: u64,
+    operation_out: *mut u64,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let kind = CompletionKind::Subscribe;
+        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let selection = SubscribeOptions::stream(StreamId(stream_id), from_offset);
+        open(call, client, selection.filter(read_filter(filter)?))
+    })
+}
+
+/// Subscribes to all streams of the tenant that pass a filter, also to those that are created later.
+/// Events come by position, stream id and offset, which kmb_page_origins gives; the offsets in the
+/// KmbPage itself mean nothing.
+///
+/// from: where to begin: zeros for all events, the position KMB_FROM_NOW for new ones only.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_follow(
+    client: *mut KmbClient,
+    from: *const KmbPlace,
+    filter: *const KmbFilter,
+    call: *const KmbCallOptions,
+    subscription_out: *mut *mut KmbSubscription,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let call = BlockingCall::new(OutParam::new("subscription_out", subscription_out)?)
+            .with_options(call)?;
+        let selection = SubscribeOptions::all_streams(read_place("from", from)?);
+        open(call, client, selection.filter(read_filter(filter)?))
+    })
+}
+
+/// Submits kmb_follow. The completion's result: the KmbSubscription.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_submit_follow(
+    client: *mut KmbClient,
+    queue: *mut KmbQueue,
+    from: *const KmbPlace,
+    filter: *const KmbFilter,
+    call: *const KmbCallOptions,
+    tag: u64,
+    operation_out: *mut u64,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let kind = CompletionKind::Subscribe;
+        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let selection = SubscribeOptions::all_streams(read_place("from", from)?);
+        open(call, client, selection.filter(read_filter(filter)?))
+    })
+}
+
+/// Subscribes to a stream. After a lost connection the subscription resumes by itself at the next
+/// offset: it skips and repeats nothing. The call's deadline bounds only the subscribing itself.
+///
+/// subscription_out: receives the subscription; the caller closes it with kmb_subscription_close.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_subscribe(
+    client: *mut KmbClient,
+    stream_id: u64,
+    from_offset: u64,
+    call: *const KmbCallOptions,
+    subscription_out: *mut *mut KmbSubscription,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let subscription_out = OutParam::new("subscription_out", subscription_out)?;
+        let call = BlockingCall::new(subscription_out).with_options(call)?;
+        open(call, client, SubscribeOptions::stream(StreamId(stream_id), from_offset))
+    })
+}
+
+/// Submits kmb_subscribe. The completion's result: the KmbSubscription.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_submit_subscribe(
+    client: *mut KmbClient,
+    queue: *mut KmbQueue,
+    stream_id: u64,
+    from_offset: u64,
+    call: *const KmbCallOptions,
+    tag: u64,
+    operation_out: *mut u64,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let kind = CompletionKind::Subscribe;
+        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        open(call, client, SubscribeOptions::stream(StreamId(stream_id), from_offset))
+    })
+}
+
+/// kmb_follow from the place that the database keeps under a name. A reader has one owner at a time:
+/// this waits until another has closed it or is silent for KMB_READER_LEASE_MS, and fails with
+/// READER_TAKEN at the deadline. The library renews the lease until the subscription is closed.
+///
+/// name: UTF-8 by pointer and length, copied. from_position: where a new reader begins: 0, a
+/// position, or KMB_FROM_NOW.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_named_reader_open(
+    client: *mut KmbClient,
+    name: *const c_char,
+    name_len: usize,
+    from_position: u64,
+    filter: *const KmbFilter,
+    call: *const KmbCallOptions,
+    subscription_out: *mut *mut KmbSubscription,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let call = BlockingCall::new(OutParam::new("subscription_out", subscription_out)?)
+            .with_options(call)?;
+        let selection = SubscribeOptions::reader(text("name", name, name_len)?, from_position);
+        open(call, client, selection.filter(read_filter(filter)?))
+    })
+}
+
+/// Submits kmb_named_reader_open. The completion's result: the KmbSubscription.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_submit_named_reader_open(
+    client: *mut KmbClient,
+    queue: *mut KmbQueue,
+    name: *const c_char,
+    name_len: usize,
+    from_position: u64,
+    filter: *const KmbFilter,
+    call: *const KmbCallOptions,
+    tag: u64,
+    operation_out: *mut u64,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let kind = CompletionKind::Subscribe;
+        let call = SubmittedCall::new(queue, kind, tag, operation_out)?.with_options(call)?;
+        let selection = SubscribeOptions::reader(text("name", name, name_len)?, from_position);
+        open(call, client, selection.filter(read_filter(filter)?))
+    })
+}
+
+/// Makes a reader of a stream. This sends no request yet, so an error about the stream or the
+/// offset comes with the first page.
+///
+/// page_events: at most this many events a page, at least 1. call: holds for each page.
+/// reader_out: receives the reader; the caller closes it with kmb_reader_close.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_reader_new(
+    client: *mut KmbClient,
+    stream_id: u64,
+    from_offset: u64,
+    page_events: u64,
+    call: *const KmbCallOptions,
+    reader_out: *mut *mut KmbReader,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        open_reader(client, stream_id, range(from_offset, page_events, 0), call, reader_out)
+    })
+}
+
+/// kmb_reader_new for the events that pass a filter, whose pages are those of kmb_read_filtered.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_reader_new_filtered(
+    client: *mut KmbClient,
+    stream_id: u64,
+    from_offset: u64,
+    filter: *const KmbFilter,
+    page_events: u64,
+    call: *const KmbCallOptions,
+    reader_out: *mut *mut KmbReader,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let selection = range(from_offset, page_events, 0).filter(read_filter(filter)?);
+        open_reader(client, stream_id, selection, call, reader_out)
+    })
+}
