@@ -3,7 +3,6 @@
 //! The module is one thread. After every call of a function here, the tasks that were woken must be
 //! polled, and [`next_wake_ms`] says when to call [`tick`].
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
 use bytes::Bytes;
@@ -33,12 +32,13 @@ pub type BackgroundTask = std::pin::Pin<Box<dyn Future<Output = ()> + Send>>;
 pub(crate) static SPAWN: OnceLock<fn(BackgroundTask)> = OnceLock::new();
 static HOST: OnceLock<Host> = OnceLock::new();
 static SOCKETS: Mutex<Sockets> =
-    Mutex::new(Sockets { last: 0, open: BTreeMap::new(), drivers: Vec::new() });
+    Mutex::new(Sockets { last: 0, open: Vec::new(), drivers: Vec::new() });
 
 /// The sockets with their connections, and all clients.
 struct Sockets {
     last: u64,
-    open: BTreeMap<u64, (Weak<SessionDriver>, ConnectionId)>,
+    /// A list, because each client has its own module and only a few connections.
+    open: Vec<(u64, Weak<SessionDriver>, ConnectionId)>,
     drivers: Vec<Weak<SessionDriver>>,
 }
 
@@ -78,17 +78,18 @@ pub(crate) fn add_socket(driver: &Arc<SessionDriver>, connection: ConnectionId) 
     let mut sockets = sockets();
     sockets.last += 1;
     let socket = sockets.last;
-    sockets.open.insert(socket, (Arc::downgrade(driver), connection));
+    sockets.open.push((socket, Arc::downgrade(driver), connection));
     socket
 }
 
 /// Removes a socket. Later reports about it are ignored.
 pub(crate) fn remove_socket(socket: u64) {
-    sockets().open.remove(&socket);
+    sockets().open.retain(|(number, ..)| *number != socket);
 }
 
 fn connection_of(socket: u64) -> Option<(Arc<SessionDriver>, ConnectionId)> {
-    let (driver, connection) = sockets().open.get(&socket)?.clone();
+    let (_, driver, connection) =
+        sockets().open.iter().find(|(number, ..)| *number == socket)?.clone();
     Some((driver.upgrade()?, connection))
 }
 

@@ -1,7 +1,7 @@
 //! Timers on the host's clock.
 
-use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -12,12 +12,22 @@ use crate::host::host;
 /// When a timer fires, and a number that tells timers of the same moment apart.
 type TimerKey = (u64, u64);
 
+/// The session already links this kind of set, whereas an ordered map would enlarge the module.
+#[derive(Default)]
 struct TimerTable {
     last_id: u64,
-    wakers: BTreeMap<TimerKey, Waker>,
+    order: BTreeSet<TimerKey>,
+    wakers: HashMap<u64, Waker>,
 }
 
-static TABLE: Mutex<TimerTable> = Mutex::new(TimerTable { last_id: 0, wakers: BTreeMap::new() });
+impl TimerTable {
+    fn remove(&mut self, key: TimerKey) -> Option<Waker> {
+        self.order.remove(&key);
+        self.wakers.remove(&key.1)
+    }
+}
+
+static TABLE: LazyLock<Mutex<TimerTable>> = LazyLock::new(Mutex::default);
 
 fn table() -> MutexGuard<'static, TimerTable> {
     TABLE.lock().unwrap_or_else(PoisonError::into_inner)
@@ -46,7 +56,8 @@ impl Timer {
             table.last_id += 1;
             (self.at_ms, table.last_id)
         });
-        table.wakers.insert(key, context.waker().clone());
+        table.order.insert(key);
+        table.wakers.insert(key.1, context.waker().clone());
         Poll::Pending
     }
 }
@@ -54,7 +65,7 @@ impl Timer {
 impl Drop for Timer {
     fn drop(&mut self) {
         if let Some(key) = self.key {
-            let waker = table().wakers.remove(&key);
+            let waker = table().remove(key);
             // A waker's destructor may run foreign code, so it runs outside the lock.
             drop(waker);
         }
@@ -69,15 +80,15 @@ pub(crate) async fn sleep(duration: Duration) -> Result<(), Error> {
 
 /// Fires the timers whose moment has come.
 pub(crate) fn fire(now_ms: u64) {
-    let due = {
-        let mut table = table();
-        let later = table.wakers.split_off(&(now_ms, u64::MAX));
-        std::mem::replace(&mut table.wakers, later)
-    };
-    due.into_values().for_each(Waker::wake);
+    let (mut table, mut due) = (table(), Vec::new());
+    while let Some(&key) = table.order.first().filter(|key| key.0 <= now_ms) {
+        due.extend(table.remove(key));
+    }
+    drop(table);
+    due.into_iter().for_each(Waker::wake);
 }
 
 /// When the next timer fires.
 pub(crate) fn next_ms() -> Option<u64> {
-    table().wakers.first_key_value().map(|(key, _)| key.0)
+    table().order.first().map(|key| key.0)
 }

@@ -1,7 +1,7 @@
 //! Named parameters. The protocol carries only a list of values, so the client orders them as
 //! SQLite numbers the placeholders: by first appearance.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 
 use kimberlite_wire::{Error, Value, limit};
 
@@ -64,14 +64,14 @@ pub fn param_names(sql: &str) -> BTreeSet<&str> {
     placeholders(sql).filter(|found| *found != "?").map(without_prefix).collect()
 }
 
-fn index_by_name(names: &[String], value_count: usize) -> Result<BTreeMap<&str, usize>, Error> {
+fn index_by_name(names: &[String], value_count: usize) -> Result<HashMap<&str, usize>, Error> {
     if names.len() != value_count {
         return Err(Error::invalid(format!(
             "params has {value_count} values and names for {}. Name all values or none",
             names.len()
         )));
     }
-    let mut by_name = BTreeMap::new();
+    let mut by_name = HashMap::new();
     for (index, name) in names.iter().enumerate() {
         if by_name.insert(without_prefix(name), index).is_some() {
             return Err(Error::invalid(format!("the parameter {} is given twice", quoted(name))));

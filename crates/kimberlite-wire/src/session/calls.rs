@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::Session;
 use super::payload::CollectedPayload;
 use super::types::{Action, Answer, Call, CallId, CallKind, ConnectionId};
+use super::util::sorted;
 use crate::contract::{ErrorCode, SentTwice};
 use crate::error::{AppendKey, Error};
 use crate::messages::{Actor, OpenProducerRequest, Request, Response, TransactRequest};
@@ -353,9 +354,7 @@ impl Session {
     /// paths.
     pub(super) fn calls_where(&self, matches: impl Fn(&CallState) -> bool) -> Vec<CallId> {
         let matching = self.calls.iter().filter(|(_, call)| matches(call));
-        let mut ids: Vec<CallId> = matching.map(|(id, _)| CallId(*id)).collect();
-        ids.sort_unstable();
-        ids
+        sorted(matching.map(|(id, _)| CallId(*id)).collect())
     }
 
     /// Handles the error that a server returned for a call, which is no longer in flight.

@@ -5,6 +5,7 @@ use super::connection::{Connection, ConnectionPhase, InFlight};
 use super::failover::MemberView;
 use super::leadership::MemberRole;
 use super::types::{Action, Answer, CallId, ConnectionId};
+use super::util::sorted;
 use super::{PendingConnect, Session};
 use crate::contract::{ErrorCode, MINIMUM_PROTOCOL_VERSION, PROTOCOL_VERSION, limit};
 use crate::error::Error;
@@ -316,9 +317,7 @@ impl Session {
         }
         let was_usable = self.usable.contains(&id);
         self.usable.retain(|usable| *usable != id);
-        let mut calls: Vec<CallId> = conn.requests.into_values().filter_map(call_of).collect();
-        calls.sort_unstable();
-        for call in calls {
+        for call in sorted(conn.requests.into_values().filter_map(call_of).collect()) {
             self.connection_lost(call, &error);
         }
         if was_usable && self.usable.is_empty() {

@@ -7,6 +7,7 @@ use super::Session;
 use super::calls::{CallStage, CallState};
 use super::leadership::MemberRole;
 use super::types::{CallId, ConnectionId};
+use super::util::sorted;
 use crate::contract::{ErrorCode, Operation, SentTwice};
 use crate::error::Error;
 use crate::messages::{GoawayBody, HelloResponse};
@@ -88,7 +89,7 @@ impl Session {
         let writes = self.calls.values().filter(|call| call.is_write() && !is_change(call));
         let mut stalled: Vec<ConnectionId> = writes.filter_map(CallState::connection).collect();
         stalled.retain(|id| self.connections.get(id).is_some_and(|conn| conn.address != address));
-        stalled.sort_unstable();
+        stalled = sorted(stalled);
         stalled.dedup();
         for id in stalled {
             let error = Error::new(ErrorCode::ConnectionFailed, "another member leads");

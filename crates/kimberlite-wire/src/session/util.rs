@@ -1,6 +1,6 @@
-//! Maps with the session's own ids as keys, and jitter.
+//! Maps with the session's own ids as keys, sorting, and jitter.
 
-use std::collections::HashMap;
+use std::collections::{BinaryHeap, HashMap};
 use std::hash::{BuildHasherDefault, Hasher};
 
 /// A map whose keys are ids that the session assigned in order. Nobody outside chooses a key, so a
@@ -27,6 +27,12 @@ impl Hasher for IdHasher {
         // which the map takes the bucket.
         self.0 = (self.0 ^ number).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(32);
     }
+}
+
+/// Sorts ids outside hot paths. Heapsort adds far less code to the WebAssembly module than
+/// `sort_unstable`.
+pub(super) fn sorted<T: Ord>(ids: Vec<T>) -> Vec<T> {
+    BinaryHeap::from(ids).into_sorted_vec()
 }
 
 /// Jitter. The same seed gives the same session.

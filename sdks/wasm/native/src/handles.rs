@@ -1,7 +1,7 @@
 //! The objects that JavaScript refers to by a number: clients, readers, cursors and subscriptions.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
 
@@ -32,7 +32,7 @@ impl<T> Exclusive<T> {
         &self,
         work: impl AsyncFnOnce(&mut T) -> Result<A, Error>,
     ) -> Result<A, Error> {
-        let mut value = std::future::poll_fn(|context| {
+        let value = std::future::poll_fn(|context| {
             if self.closed.get() {
                 return Poll::Ready(Err(closed()));
             }
@@ -43,22 +43,16 @@ impl<T> Exclusive<T> {
             Poll::Pending
         })
         .await?;
-        let done = {
-            let mut working = std::pin::pin!(work(&mut value));
-            std::future::poll_fn(|context| {
-                if self.closed.get() {
-                    return Poll::Ready(Err(closed()));
-                }
-                self.waiting.borrow_mut().push(context.waker().clone());
-                working.as_mut().poll(context)
-            })
-            .await
-        };
-        if !self.closed.get() {
-            *self.value.borrow_mut() = Some(value);
-        }
-        self.wake();
-        done
+        let mut loan = Loan { owner: self, value: None };
+        let mut working = std::pin::pin!(work(loan.value.insert(value)));
+        std::future::poll_fn(|context| {
+            if self.closed.get() {
+                return Poll::Ready(Err(closed()));
+            }
+            self.waiting.borrow_mut().push(context.waker().clone());
+            working.as_mut().poll(context)
+        })
+        .await
     }
 
     pub fn close(&self) {
@@ -69,6 +63,21 @@ impl<T> Exclusive<T> {
 
     fn wake(&self) {
         self.waiting.take().into_iter().for_each(Waker::wake);
+    }
+}
+
+/// Returns a value to its owner, even if the call that uses it is cancelled.
+struct Loan<'a, T> {
+    owner: &'a Exclusive<T>,
+    value: Option<T>,
+}
+
+impl<T> Drop for Loan<'_, T> {
+    fn drop(&mut self) {
+        if !self.owner.closed.get() {
+            *self.owner.value.borrow_mut() = self.value.take();
+        }
+        self.owner.wake();
     }
 }
 
@@ -86,7 +95,7 @@ pub enum Handle {
 }
 
 thread_local! {
-    static HANDLES: RefCell<BTreeMap<u64, Handle>> = RefCell::default();
+    static HANDLES: RefCell<HashMap<u64, Handle>> = RefCell::default();
 }
 
 /// Adds an object and returns its number, which is never reused.

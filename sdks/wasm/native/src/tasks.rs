@@ -2,7 +2,7 @@
 //! wake tasks, which run before it returns.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BinaryHeap, HashMap, VecDeque};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Wake, Waker};
@@ -23,7 +23,7 @@ struct Task {
 struct Tasks {
     /// By the tags from JavaScript, which are unique among the running calls. Tasks in the
     /// background have tags beyond 32 bits.
-    running: BTreeMap<u64, Task>,
+    running: HashMap<u64, Task>,
     spawned: u64,
     done: VecDeque<(u32, CallResult)>,
 }
@@ -79,8 +79,8 @@ fn add(tag: u64, task: Task) {
 /// Polls every task that was woken.
 pub fn run() {
     loop {
-        let mut tags = std::mem::take(&mut *woken());
-        tags.sort_unstable();
+        // Heapsort takes far less code than `sort_unstable`.
+        let mut tags = BinaryHeap::from(std::mem::take(&mut *woken())).into_sorted_vec();
         tags.dedup();
         if tags.is_empty() {
             return;

@@ -137,7 +137,7 @@ impl ServerBackend {
         match connect.result(None).await {
             Err(e) => e,
             Ok(_) => {
-                let timeout_ms = timeout.as_millis();
+                let timeout_ms = timeout.as_millis() as u64;
                 let detail = format!("{operation} was not answered within {timeout_ms} ms");
                 Error::new(ErrorCode::Timeout, detail)
             }
