@@ -63,7 +63,7 @@ async function settle(client: Client, visits: StreamId): Promise<number> {
     }
     // The append was sent, but its outcome is unknown. With the key, this returns the outcome, or
     // appends the events now.
-    offset = (await client.appendWithKey(error.appendKey, visits, events)).firstOffset;
+    offset = await client.append(visits, events, { key: error.appendKey });
   }
   // cut-end
   return offset;

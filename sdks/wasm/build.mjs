@@ -54,3 +54,7 @@ const modules = '../../examples/wasm/node_modules/@kimberlite';
 mkdirSync(modules, { recursive: true });
 rmSync(`${modules}/wasm`, { recursive: true, force: true });
 symlinkSync(process.cwd(), `${modules}/wasm`, 'junction');
+
+// Both packages run the same tests of the consumer contract.
+const contract = '../typescript/test/consumer-contract.mts';
+buildSync({ ...options, entryPoints: [contract], outdir: 'build' });

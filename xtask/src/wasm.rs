@@ -21,7 +21,7 @@ const SHIPPED: &str = "small";
 const TOKEN: &str = "wasm-token";
 
 /// The examples of `@kimberlite/client` that run with a server.
-const EXAMPLES: [&str; 7] = [
+const EXAMPLES: [&str; 8] = [
     "crud",
     "audit_trail",
     "live_subscription",
@@ -29,6 +29,7 @@ const EXAMPLES: [&str; 7] = [
     "attributes",
     "transactions",
     "read_models",
+    "consumers",
 ];
 
 /// The package.json of a project of ES modules.

@@ -2,8 +2,8 @@
 
 import { hasUtf8, text } from './arguments.js';
 import { Limit } from './generated.js';
-import { type ColumnValue, columnsOf } from './new-events.js';
-import { type Buffer, isBytes, room, utf8Length } from './platform.js';
+import { type ColumnValue, type EventColumn, columnsOf } from './new-events.js';
+import { type Buffer, room, utf8Length } from './platform.js';
 import type { Data, NewEvent } from './types.js';
 
 /** The concatenated data of events, then their attributes, and the length of each. @internal */
@@ -19,7 +19,7 @@ export interface Packed {
  * takes longer than the copy.
  */
 const KEPT_BYTES = 1_048_576;
-const KEPT_LENGTHS = 1_024;
+const KEPT_LENGTHS = 8_192;
 
 const TIME_BYTES = BigInt64Array.BYTES_PER_ELEMENT;
 
@@ -28,6 +28,10 @@ const TIME_BYTES = BigInt64Array.BYTES_PER_ELEMENT;
  * than encoding them.
  */
 const JOINED_BYTES = 128;
+
+/** In Node 20, calling it directly takes half as long as looking it up for each event. */
+// eslint-disable-next-line @typescript-eslint/unbound-method -- it is called with a receiver
+const copyBytes = Uint8Array.prototype.set;
 
 let keptData = room(0);
 const keptLengths = new Uint32Array(KEPT_LENGTHS);
@@ -45,19 +49,6 @@ function roomFor(bytes: number): Buffer {
 
 function roomForLengths(count: number): Uint32Array {
   return count <= KEPT_LENGTHS ? keptLengths.subarray(0, count) : new Uint32Array(count);
-}
-
-/** Returns the length of an event that is only data, or undefined for anything else. */
-function lengthOf(event: Data | NewEvent | undefined, index: number): number | undefined {
-  if (typeof event === 'string') {
-    return utf8Length(hasUtf8(event) ? event : text(event, `events[${index}]`));
-  }
-  // The second check also recognises arrays of other realms, such as a test runner's.
-  if (event instanceof Uint8Array || isBytes(event)) {
-    // The same as byteLength, which is ten times slower in Node 20.
-    return event.length;
-  }
-  return undefined;
 }
 
 /**
@@ -86,50 +77,100 @@ export function listOf(events: Iterable<Data | NewEvent>): readonly (Data | NewE
 /** Packs events; the result is valid until the next call. @internal */
 export function pack(events: Iterable<Data | NewEvent>): Packed {
   const list = listOf(events);
-  const count = list.length;
-  const lengths = roomForLengths(count);
-  let total = 0;
-  for (let index = 0; index < count; index += 1) {
-    const length = lengthOf(list[index], index);
-    if (length === undefined) {
-      return packColumns(list);
-    }
-    lengths[index] = length;
-    total += length;
-  }
   const only = list[0];
-  if (count === 1 && only instanceof Uint8Array) {
-    return { data: only, lengths, attributes: 0 };
+  if (list.length === 1 && only instanceof Uint8Array) {
+    return { data: only, lengths: roomForLengths(1).fill(only.length), attributes: 0 };
   }
-  const data = roomFor(total);
-  write(list as readonly Data[], total, data, 0);
-  return { data, lengths, attributes: 0 };
-}
-
-/** Packs events of which some have attributes. */
-function packColumns(events: readonly (Data | NewEvent)[]): Packed {
   // This runs the caller's getters, which may append too, so it precedes any use of the buffers.
-  const { attributes, columns } = columnsOf(events);
-  const lengths = roomForLengths(columns.reduce((count, column) => count + column.length, 0));
-  let at = 0;
-  const totals = columns.map((column) => {
-    let total = 0;
-    for (const value of column) {
-      const length = bytesOf(value);
-      lengths[at] = length;
-      at += 1;
-      total += length;
-    }
-    return total;
-  });
-  const data = roomFor(totals.reduce((sum, total) => sum + total));
+  const { attributes, count, columns } = columnsOf(list);
+  const lengths = roomForLengths(count * columns.length);
+  const measured = columns.map((column, index) => measure(column, lengths, index * count));
+  const data = roomFor(measured.reduce((sum, { bytes }) => sum + bytes, 0));
   let offset = 0;
-  for (const [index, column] of columns.entries()) {
-    const total = totals[index] ?? 0;
-    write(column, total, data, offset);
-    offset += total;
+  for (const { content, bytes } of measured) {
+    if (typeof content === 'string') {
+      writeRepeated(content, data, offset, bytes);
+    } else {
+      writeEach(content, data, offset);
+    }
+    offset += bytes;
   }
   return { data, lengths, attributes };
+}
+
+type Values = readonly ColumnValue[];
+
+interface MeasuredColumn {
+  /** The values, or a string that fills the column when it is written once or repeatedly. */
+  readonly content: Values | string;
+  readonly bytes: number;
+}
+
+/**
+ * Validates a column's strings, and stores the lengths of its values from index `first` on. The two
+ * common kinds of column have their own loops, which V8 compiles for a single type of value.
+ */
+function measure(column: EventColumn, lengths: Uint32Array, first: number): MeasuredColumn {
+  const uniform = typeof column.values[0] === 'string' ? measureAscii : measureBytes;
+  return uniform(column.values, lengths, first) ?? measureAny(column, lengths, first);
+}
+
+function measureBytes(
+  values: Values,
+  lengths: Uint32Array,
+  first: number,
+): MeasuredColumn | undefined {
+  let bytes = 0;
+  for (let index = 0; index < values.length; index += 1) {
+    const value = values[index];
+    if (typeof value !== 'object') {
+      return undefined;
+    }
+    // The same as byteLength, which is ten times slower in Node 20.
+    bytes += lengths[first + index] = value.length;
+  }
+  return { content: values, bytes };
+}
+
+function measureAscii(
+  values: Values,
+  lengths: Uint32Array,
+  first: number,
+): MeasuredColumn | undefined {
+  const sample = values[0] as string;
+  let bytes = 0;
+  let isConstant = true;
+  for (let index = 0; index < values.length; index += 1) {
+    const value = values[index];
+    if (typeof value !== 'string') {
+      return undefined;
+    }
+    isConstant &&= value === sample;
+    bytes += lengths[first + index] = value.length;
+  }
+  if (bytes > JOINED_BYTES * values.length) {
+    return undefined;
+  }
+  const content = isConstant ? sample : values.join('');
+  // Only ASCII has one byte for each character, and it is always valid.
+  return utf8Length(content) === content.length ? { content, bytes } : undefined;
+}
+
+function measureAny(
+  { values, path }: EventColumn,
+  lengths: Uint32Array,
+  first: number,
+): MeasuredColumn {
+  let bytes = 0;
+  values.forEach((value, index) => {
+    if (typeof value === 'string' && !hasUtf8(value)) {
+      text(value, `events[${index}]${path}`);
+    }
+    bytes += lengths[first + index] = bytesOf(value);
+  });
+  const joins =
+    bytes <= JOINED_BYTES * values.length && values.every((value) => typeof value === 'string');
+  return { content: joins ? values.join('') : values, bytes };
 }
 
 function bytesOf(value: ColumnValue): number {
@@ -139,15 +180,18 @@ function bytesOf(value: ColumnValue): number {
   return typeof value === 'bigint' ? TIME_BYTES : value.length;
 }
 
-/** Writes values, which have `total` bytes together, from an offset on. */
-function write(values: readonly ColumnValue[], total: number, data: Buffer, start: number): void {
-  if (total <= JOINED_BYTES * values.length && values.every((value) => typeof value === 'string')) {
-    data.write(values.join(''), start);
-    return;
+function writeRepeated(value: string, data: Buffer, start: number, bytes: number): void {
+  for (let done = data.write(value, start); done < bytes; done *= 2) {
+    data.copyWithin(start + done, start, start + Math.min(done, bytes - done));
   }
+}
+
+function writeEach(values: Values, data: Buffer, start: number): void {
   let offset = start;
   let times: DataView | undefined;
-  for (const value of values) {
+  // eslint-disable-next-line @typescript-eslint/prefer-for-of -- an iterator is measurably slower
+  for (let index = 0; index < values.length; index += 1) {
+    const value = values[index] ?? '';
     if (typeof value === 'string') {
       offset += data.write(value, offset);
     } else if (typeof value === 'bigint') {
@@ -155,7 +199,7 @@ function write(values: readonly ColumnValue[], total: number, data: Buffer, star
       times.setBigInt64(offset, value, true);
       offset += TIME_BYTES;
     } else {
-      data.set(value, offset);
+      copyBytes.call(data, value, offset);
       offset += value.length;
     }
   }

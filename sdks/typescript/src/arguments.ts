@@ -44,33 +44,19 @@ export function wrongType(name: string, wanted: string, value: unknown): TypeErr
   return new TypeError(`${name} must be ${wanted}, not ${kindOf(value)}`);
 }
 
-/** Refuses an object with other properties than these, which would be ignored. @internal */
-export function checkKnown(value: object, name: string, known: readonly string[]): void {
-  if (typeof value !== 'object' || (value as unknown) === null || Array.isArray(value)) {
-    throw wrongType(name, `an object with ${known.join(', ')}`, value);
+/** Checks an optional boolean. @internal */
+export function flag(value: boolean | undefined, name: string): boolean {
+  const given: unknown = value ?? false;
+  if (typeof given !== 'boolean') {
+    throw wrongType(name, 'a boolean', value);
   }
-  const unknown = Object.keys(value).find((key) => !known.includes(key));
-  if (unknown !== undefined) {
-    throw new TypeError(`${name} has the property ${unknown}, but takes only ${known.join(', ')}`);
-  }
+  return given;
 }
 
-/**
- * Refuses an attribute or a person among the options of a call. Other unknown options are ignored,
- * because released programs may pass them.
- * @internal
- */
-export function checkMisplaced(options: object): void {
-  const { type, subject, actingFor } = options as Record<string, unknown>;
-  if (actingFor !== undefined) {
-    throw new TypeError('actingFor is not an option; call client.actingFor(user) first');
-  }
-  if (type !== undefined || subject !== undefined) {
-    throw new TypeError(
-      'type and subject are not options; append { data, type, subject }, and filter with ' +
-        '{ types: […], subjects: […] }',
-    );
-  }
+/** Like {@link u64}, for a value that JSON may have turned from a bigint into digits. @internal */
+export function storedU64(value: U64 | string, name: string): U64 {
+  const isDigits = typeof value === 'string' && /^\d{1,20}$/.test(value);
+  return u64(isDigits ? BigInt(value) : (value as U64), name);
 }
 
 /** Checks an unsigned 64-bit number. @internal */
@@ -138,12 +124,7 @@ export function keyOf(key: AppendKey): NativeKey {
   if (typeof key !== 'object' || (key as unknown) === null) {
     throw wrongType('key', 'the appendKey of an error', key);
   }
-  const pair = [u64(key.producerId, 'producerId'), u64(key.sequence, 'sequence')] as const;
-  // The library takes two zeros for no key.
-  if (pair.every((part) => Number(part) === 0)) {
-    throw new InvalidArgumentError("key.producer_id is 0; a producer's id is at least 1");
-  }
-  return pair;
+  return [storedU64(key.producerId, 'producerId'), storedU64(key.sequence, 'sequence')];
 }
 
 /** Checks that a value is an array, and converts each element, also those it lacks. @internal */

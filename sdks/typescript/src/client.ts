@@ -1,27 +1,20 @@
 import './dispose.js';
 import { listOf, pack } from './append.js';
 import {
-  checkKnown,
-  checkMisplaced,
   dataClassOf,
-  deadline,
   expectedOffsetOf,
-  keyOf,
+  flag,
   parameters,
+  storedU64,
   text,
   u64,
   wrongType,
 } from './arguments.js';
-import type { AppendKey } from './error-base.js';
-import {
-  AtKind,
-  CLOSE_TIMEOUT_MS,
-  NO_OFFSET,
-  OPTION_NAMES,
-  PAGE_EVENTS,
-  READ_EVENTS,
-} from './abi.js';
-import { checked } from './failures.js';
+import { AtKind, CLOSE_TIMEOUT_MS, NO_OFFSET, OPTION_NAMES, READ_EVENTS } from './abi.js';
+import { Caller, ClientHandle, type Start } from './caller.js';
+import { CompatibilityMethods } from './compatibility.js';
+import { Cursor } from './cursor.js';
+import type { FollowedEvent, StreamEvent } from './events.js';
 import {
   eventFilterOf,
   placeOf,
@@ -29,26 +22,25 @@ import {
   startPositionOf,
   streamFilterOf,
 } from './filters.js';
-import {
-  type ClientOptions,
-  type DataClass,
-  ClosedError,
-  InvalidArgumentError,
-} from './generated.js';
+import { type ClientOptions, type DataClass, InvalidArgumentError } from './generated.js';
+import type { Offset, StreamId } from './ids.js';
 import { withJson } from './json.js';
-import type { Connection, NativeKey, ReaderRecord, Started, StreamRecord, U64 } from './native.js';
-import { type FollowedEvent, type Offset, type Page, type StreamEvent, pageOf } from './page.js';
+import type { Connection, ReaderRecord, Started, StreamRecord, U64 } from './native.js';
+import { OPTIONS } from './option-names.js';
+import { checkKnown, checkObject, checkOptions } from './options.js';
+import { type Page, pageOf } from './page.js';
 import type { Buffer } from './platform.js';
 import { type Answer, counted, queue, run } from './queue.js';
 import { type QueryResult, resultOf } from './rows.js';
-import { Cursor, eventsOf, pagesOf } from './sources.js';
-import { NamedReader, Subscription } from './subscriptions.js';
-import { packTransaction, transactedOf } from './transactions.js';
+import { eventsOf, pagesOf, readOf } from './reads.js';
+import { NamedReader, Subscription, openFeed } from './subscriptions.js';
+import { packTransaction, transactedOf, writeOptionsOf } from './transactions.js';
 import type {
   ActingOptions,
   AppendOptions,
   AppendResult,
   CallOptions,
+  CreateStreamOptions,
   Data,
   FollowOptions,
   IterationOptions,
@@ -62,7 +54,6 @@ import type {
   ReaderOptions,
   Row,
   StreamAppend,
-  StreamId,
   StreamInfo,
   SubscribeOptions,
   TransactOptions,
@@ -87,19 +78,6 @@ export interface ConnectOptions extends ClientOptions {
 }
 
 const DATA_CLASSES = 256;
-
-/** The person for whom a client acts. */
-interface Actor {
-  /** The client that was connected, which would be closed if it were collected. */
-  readonly connected: Client;
-  readonly user: string;
-  readonly purpose: string;
-}
-
-/** Closes clients in the background that were collected without being closed. */
-const forgotten = new FinalizationRegistry((handle: U64) => {
-  queue.discard(handle);
-});
 
 const nothing = (): void => undefined;
 const handleOf = (answer: Answer): U64 => answer.exact(0);
@@ -170,7 +148,7 @@ function momentOf(moment: Moment): [number, U64] {
     return [AtKind.Position, u64(moment.position, 'position')];
   }
   if (moment.timestampNs !== undefined) {
-    return [AtKind.Timestamp, u64(moment.timestampNs, 'timestampNs')];
+    return [AtKind.Timestamp, storedU64(moment.timestampNs, 'timestampNs')];
   }
   const milliseconds = moment.timestamp.getTime();
   if (Number.isNaN(milliseconds)) {
@@ -189,24 +167,21 @@ function momentOf(moment: Moment): [number, U64] {
  * idle client does not, except with `@kimberlite/wasm`. {@link Client.disconnect} closes the
  * client, and so does the end of an `await using`.
  */
-export class Client implements AsyncDisposable {
+export class Client extends CompatibilityMethods implements AsyncDisposable {
   /** The tenant whose data this client accesses. */
   readonly tenantId: number | bigint;
-  /** That of the connected client; only `#withHandle` gives one that acts for the person. */
-  readonly #handle: U64;
-  readonly #actor: Actor | undefined;
-  #closing: Promise<void> | undefined;
+  readonly #caller: Caller;
+  /** The client that `connect` returned, which an acting client keeps alive. */
+  readonly #connected: Client;
 
-  private constructor(handle: U64, tenantId: number | bigint, actor?: Actor) {
-    if (typeof handle !== 'number' && typeof handle !== 'bigint') {
+  private constructor(caller: Caller, tenantId: number | bigint, connected?: Client) {
+    super();
+    if (!(caller instanceof Caller)) {
       throw new TypeError('create a client with: await Client.connect(options)');
     }
-    this.#handle = handle;
+    this.#caller = caller;
+    this.#connected = connected ?? this;
     this.tenantId = tenantId;
-    this.#actor = actor;
-    if (actor === undefined) {
-      forgotten.register(this, handle, this);
-    }
   }
 
   /**
@@ -216,9 +191,10 @@ export class Client implements AsyncDisposable {
    * {@link TenantNotFoundError} or {@link PermissionDeniedError} if a server refuses the client.
    */
   static async connect(options: ConnectOptions): Promise<Client> {
+    checkObject(options, 'options', ['addresses', 'tenantId']);
     const start = (tag: number): Started => queue.connect(connection(options), tag);
     const handle = await run(undefined, start, handleOf, options.signal);
-    return new Client(handle, options.tenantId);
+    return new Client(new Caller(new ClientHandle(handle)), options.tenantId);
   }
 
   /**
@@ -234,54 +210,19 @@ export class Client implements AsyncDisposable {
    */
   actingFor(user: string, options: ActingOptions = {}): Client {
     checkKnown(options, 'options', ['purpose']);
-    this.#checkActing();
-    const acting = new Client(this.#handle, this.tenantId, {
-      connected: this.#actor?.connected ?? this,
-      user: text(user, 'user'),
-      purpose: text(options.purpose ?? '', 'purpose'),
-    });
-    // The library checks the person now, and not only at the first call.
-    acting.#withHandle(nothing);
-    return acting;
-  }
-
-  #checkActing(): void {
-    if (this.#actor !== undefined && this.#closing !== undefined) {
-      throw new ClosedError('the client that acts for this person is closed');
-    }
-  }
-
-  /**
-   * Starts something with the client's handle. A person's handle lasts only for that: finalizers
-   * run late or never, and a service makes such a client for each request.
-   */
-  #withHandle<T>(start: (client: U64) => T): T {
-    if (this.#actor === undefined) {
-      return start(this.#handle);
-    }
-    this.#checkActing();
-    const acting = checked(queue.actingFor(this.#handle, this.#actor.user, this.#actor.purpose));
-    try {
-      return start(acting);
-    } finally {
-      queue.actingClose(acting);
-    }
+    const purpose = text(options.purpose ?? '', 'purpose');
+    const caller = this.#caller.actingFor(text(user, 'user'), purpose);
+    return new Client(caller, this.tenantId, this.#connected);
   }
 
   #run<T>(
-    start: (client: U64, timeoutMs: U64, tag: number) => Started,
+    start: Start,
     decode: (answer: Answer) => T,
     options: CallOptions,
+    known: readonly string[] = OPTIONS.call,
   ): Promise<T> {
-    return run(
-      this,
-      (tag) => {
-        checkMisplaced(options);
-        return this.#withHandle((client) => start(client, deadline(options.timeoutMs), tag));
-      },
-      decode,
-      options.signal,
-    );
+    checkOptions(options, known);
+    return this.#caller.run(start, decode, options);
   }
 
   /**
@@ -293,15 +234,17 @@ export class Client implements AsyncDisposable {
   async createStream(
     name: string,
     dataClass: DataClass,
-    options: CallOptions = {},
+    options: CreateStreamOptions = {},
   ): Promise<StreamId> {
     return await this.#run(
       (client, timeoutMs, tag) => {
         const kind = dataClassOf(dataClass, 'dataClass', DATA_CLASSES);
-        return queue.createStream(client, text(name, 'name'), kind, timeoutMs, tag);
+        const exact = flag(options.exactName, 'exactName');
+        return queue.createStream(client, text(name, 'name'), kind, exact, timeoutMs, tag);
       },
       (answer) => answer.number(0) as StreamId,
       options,
+      OPTIONS.createStream,
     );
   }
 
@@ -365,45 +308,27 @@ export class Client implements AsyncDisposable {
    * An event can have up to 8 MiB, and a batch up to 65,536 events and 16 MiB. If a connection is
    * lost, the library may send a batch again; it is still appended only once. If the outcome
    * remains unknown ({@link TimeoutError}, {@link CancelledError}, {@link ClosedError}), the error
-   * has an `appendKey`, with which {@link Client.appendWithKey} settles the append.
+   * has an `appendKey`: retry with it as `key`. An `idempotent` append can always be retried.
    */
   async append(
     streamId: StreamId,
     events: Iterable<Data | NewEvent> & object,
     options: AppendOptions = {},
   ): Promise<Offset> {
-    return await this.#append(undefined, streamId, events, options, (answer) => answer.number(0));
+    return await this.#append(streamId, events, options, (answer) => answer.number(0));
   }
 
   /** Appends like {@link Client.append}, and also returns the commit time and the position. */
-  async appendResult(
+  override async appendResult(
     streamId: StreamId,
     events: Iterable<Data | NewEvent> & object,
     options: AppendOptions = {},
   ): Promise<AppendResult> {
     const list = listOf(events);
-    return await this.#append(undefined, streamId, list, options, appendedOf(list.length));
-  }
-
-  /**
-   * Settles an append whose outcome is unknown, using the key from its error.
-   *
-   * Given the same stream and events, it returns the outcome of the first attempt, or appends them
-   * now, but never twice. A key with a producer from {@link Client.openProducer} lets the caller
-   * repeat an append safely.
-   */
-  async appendWithKey(
-    key: AppendKey,
-    streamId: StreamId,
-    events: Iterable<Data | NewEvent> & object,
-    options: AppendOptions = {},
-  ): Promise<AppendResult> {
-    const [pair, list] = [keyOf(key), listOf(events)];
-    return await this.#append(pair, streamId, list, options, appendedOf(list.length));
+    return await this.#append(streamId, list, options, appendedOf(list.length));
   }
 
   #append<T>(
-    key: NativeKey | undefined,
     streamId: StreamId,
     events: Iterable<Data | NewEvent>,
     options: AppendOptions,
@@ -413,16 +338,24 @@ export class Client implements AsyncDisposable {
       (client, timeoutMs, tag) => {
         const stream = u64(streamId, 'streamId');
         const expected = expectedOffsetOf(options.expectedOffset, 'expectedOffset');
+        const more = writeOptionsOf(options);
         // The call must follow the packing directly, because the next batch reuses the same buffer.
         const { data, lengths, attributes } = pack(events);
-        if (key === undefined) {
-          return queue.append(client, stream, expected, data, lengths, attributes, timeoutMs, tag);
-        }
-        const batch = [data, lengths, attributes] as const;
-        return queue.appendWithKey(client, key, stream, expected, ...batch, timeoutMs, tag);
+        return queue.append(
+          client,
+          stream,
+          expected,
+          more,
+          data,
+          lengths,
+          attributes,
+          timeoutMs,
+          tag,
+        );
       },
       decode,
       options,
+      OPTIONS.append,
     );
   }
 
@@ -438,35 +371,19 @@ export class Client implements AsyncDisposable {
    *
    * Throws {@link OffsetMismatchError} if a stream, also one of `unchanged`, does not have its
    * expected offset. All events together have the limits of one append, and errors count them
-   * through. If the outcome is unknown, the error has an `appendKey` for
-   * {@link Client.transactWithKey}.
+   * through. If the outcome is unknown, the error has an `appendKey`: retry with it as `key`.
    */
-  async transact(
+  override async transact(
     appends: readonly StreamAppend[],
     options: TransactOptions = {},
   ): Promise<TransactResult> {
-    return await this.#transact([0, 0], appends, options);
-  }
-
-  /** Settles a transaction whose outcome is unknown, as {@link Client.appendWithKey} an append. */
-  async transactWithKey(
-    key: AppendKey,
-    appends: readonly StreamAppend[],
-    options: TransactOptions = {},
-  ): Promise<TransactResult> {
-    return await this.#transact(keyOf(key), appends, options);
-  }
-
-  #transact(
-    key: NativeKey,
-    appends: readonly StreamAppend[],
-    options: TransactOptions,
-  ): Promise<TransactResult> {
-    return this.#run(
+    checkKnown(options, 'options', OPTIONS.transact);
+    return await this.#caller.run(
       (client, timeoutMs, tag) => {
+        const more = writeOptionsOf(options);
         const { parts, appendCount, ...packed } = packTransaction(appends, options);
         const batch = [packed.data, packed.lengths, packed.attributes] as const;
-        return queue.transact(client, key, parts, appendCount, ...batch, timeoutMs, tag);
+        return queue.transact(client, more, parts, appendCount, ...batch, timeoutMs, tag);
       },
       transactedOf,
       options,
@@ -474,7 +391,7 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Opens a producer for {@link Client.appendWithKey}. The caller numbers the producer's appends
+   * Opens a producer for the `key` option of appends. The caller numbers the producer's appends
    * from 1. Number n may be sent once the outcome of number n - 1024 is known, which the database
    * then forgets.
    */
@@ -487,7 +404,7 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Reads events in order; returns none at the end of the stream.
+   * Reads events in order, or with `backwards` newest first; returns none at the end of the stream.
    *
    * Returns at most `maxEvents` (1,000) events and about `maxBytes` bytes, but at least one event.
    * To read more, use {@link Client.events}; for columns instead of objects, use
@@ -502,21 +419,14 @@ export class Client implements AsyncDisposable {
   /** Reads like {@link Client.read}, but returns a page, whose columns need no copies. */
   async readPage(streamId: StreamId, options: ReadOptions = {}): Promise<Page> {
     return await this.#run(
-      (client, timeoutMs, tag) =>
-        queue.read(
-          client,
-          u64(streamId, 'streamId'),
-          u64(options.fromOffset ?? 0, 'fromOffset'),
-          eventFilterOf(options),
-          u64(options.maxEvents ?? READ_EVENTS, 'maxEvents'),
-          u64(options.maxBytes ?? 0, 'maxBytes'),
-          u64(options.minPosition ?? 0, 'minPosition'),
-          options.stale ?? false,
-          timeoutMs,
-          tag,
-        ),
+      (client, timeoutMs, tag) => {
+        const read = readOf(options, u64(options.maxEvents ?? READ_EVENTS, 'maxEvents'));
+        const zeroCopy = flag(options.zeroCopy, 'zeroCopy');
+        return queue.read(client, u64(streamId, 'streamId'), zeroCopy, timeoutMs, tag, ...read);
+      },
       pageOf,
       options,
+      OPTIONS.read,
     );
   }
 
@@ -531,24 +441,12 @@ export class Client implements AsyncDisposable {
     streamId: StreamId,
     options: IterationOptions = {},
   ): AsyncIterableIterator<StreamEvent, undefined> {
-    // Events must remain valid after the loop, whatever other options the object contains.
-    return eventsOf(this.pages(streamId, { ...options, borrow: false }));
+    return eventsOf(this.#caller, streamId, options);
   }
 
   /** Iterates over the pages from an offset to the end of the stream. */
   pages(streamId: StreamId, options: PageOptions = {}): AsyncGenerator<Page, undefined> {
-    const open = (client: U64): U64 =>
-      checked(
-        queue.reader(
-          client,
-          u64(streamId, 'streamId'),
-          u64(options.fromOffset ?? 0, 'fromOffset'),
-          eventFilterOf(options),
-          u64(options.pageEvents ?? PAGE_EVENTS, 'pageEvents'),
-          deadline(options.timeoutMs),
-        ),
-      );
-    return pagesOf(() => this.#withHandle(open), this, options);
+    return pagesOf(this.#caller, streamId, options);
   }
 
   /**
@@ -562,16 +460,11 @@ export class Client implements AsyncDisposable {
    * A `signal` also ends loops over it.
    */
   async subscribe(streamId: StreamId, options: SubscribeOptions = {}): Promise<Subscription> {
-    const handle = await this.#run(
-      (client, timeoutMs, tag) => {
-        const from = u64(options.fromOffset ?? 0, 'fromOffset');
-        const stream = u64(streamId, 'streamId');
-        return queue.subscribe(client, stream, from, eventFilterOf(options), timeoutMs, tag);
-      },
-      handleOf,
-      options,
-    );
-    return new Subscription(handle, this, options.signal);
+    checkOptions(options, OPTIONS.subscribe);
+    const offset = u64(options.fromOffset ?? 0, 'fromOffset');
+    const from = { position: 0, streamId: u64(streamId, 'streamId'), offset };
+    const request = { allStreams: false, from, filter: eventFilterOf(options) };
+    return new Subscription(await openFeed(this.#caller, request, options), options.signal);
   }
 
   /**
@@ -586,13 +479,10 @@ export class Client implements AsyncDisposable {
    * A `signal` also ends loops over it.
    */
   async follow(options: FollowOptions = {}): Promise<Subscription<FollowedEvent>> {
-    const handle = await this.#run(
-      (client, timeoutMs, tag) =>
-        queue.follow(client, startPlaceOf(options.from), streamFilterOf(options), timeoutMs, tag),
-      handleOf,
-      options,
-    );
-    return new Subscription(handle, this, options.signal);
+    checkKnown(options, 'options', OPTIONS.follow);
+    const from = startPlaceOf(options.from);
+    const request = { allStreams: true, from, filter: streamFilterOf(options) };
+    return new Subscription(await openFeed(this.#caller, request, options), options.signal);
   }
 
   /**
@@ -604,15 +494,15 @@ export class Client implements AsyncDisposable {
    * it.
    */
   async reader(name: string, options: ReaderOptions = {}): Promise<NamedReader> {
-    const handle = await this.#run(
-      (client, timeoutMs, tag) => {
-        const [from, filter] = [startPositionOf(options.from), streamFilterOf(options)];
-        return queue.namedReader(client, text(name, 'name'), from, filter, timeoutMs, tag);
-      },
-      handleOf,
-      options,
-    );
-    return new NamedReader(handle, this, options.signal);
+    checkKnown(options, 'options', OPTIONS.follow);
+    const from = { position: startPositionOf(options.from), streamId: 0, offset: 0 };
+    const request = {
+      allStreams: true,
+      from,
+      filter: streamFilterOf(options),
+      name: text(name, 'name'),
+    };
+    return new NamedReader(await openFeed(this.#caller, request, options), options.signal);
   }
 
   /** Lists the tenant's named readers by name, with how far each is behind. */
@@ -678,9 +568,10 @@ export class Client implements AsyncDisposable {
     at: readonly [number, U64],
     options: QueryOptions,
   ): Promise<QueryResult<R>> {
+    checkOptions(options, OPTIONS.query);
     const bigints = options.readBigInts ?? false;
     const decode = (answer: Answer): QueryResult<R> => resultOf<R>(answer, bigints);
-    return this.#run(this.#statement(false, sql, params, at, options), decode, options);
+    return this.#caller.run(this.#statement(false, sql, params, at, options), decode, options);
   }
 
   #statement(
@@ -689,7 +580,7 @@ export class Client implements AsyncDisposable {
     params: Params,
     at: readonly [number, U64],
     options: QueryOptions,
-  ): (client: U64, timeoutMs: U64, tag: number) => Started {
+  ): Start {
     return (client, timeoutMs, tag) =>
       queue.query(
         client,
@@ -698,7 +589,7 @@ export class Client implements AsyncDisposable {
         parameters(params),
         ...at,
         u64(options.minPosition ?? 0, 'minPosition'),
-        options.stale ?? false,
+        flag(options.stale, 'stale'),
         timeoutMs,
         tag,
       );
@@ -715,8 +606,8 @@ export class Client implements AsyncDisposable {
     options: QueryOptions = {},
   ): Promise<Cursor<R>> {
     const start = this.#statement(true, sql, params, [AtKind.Now, 0], options);
-    const handle = await this.#run(start, handleOf, options);
-    return new Cursor<R>(handle, this, options.readBigInts ?? false, options.signal);
+    const handle = await this.#run(start, handleOf, options, OPTIONS.query);
+    return new Cursor<R>(handle, this.#caller.client, options.readBigInts ?? false, options.signal);
   }
 
   /** Verifies the stream's hash chain on the server. */
@@ -749,17 +640,11 @@ export class Client implements AsyncDisposable {
    * then finishes in the background. For a client from {@link Client.actingFor} it ends nothing.
    */
   async disconnect(options: Pick<CallOptions, 'timeoutMs'> = {}): Promise<void> {
-    this.#closing ??= this.#close(options.timeoutMs ?? CLOSE_TIMEOUT_MS);
-    return this.#closing;
-  }
-
-  #close(timeoutMs: number): Promise<void> {
-    const limit = u64(timeoutMs, 'timeoutMs');
-    if (this.#actor !== undefined) {
-      return Promise.resolve();
+    // As an event handler, such as for SIGTERM, it receives arguments that are not options.
+    if (typeof options === 'number' || (Object(options) as object).constructor === Object) {
+      checkOptions(options, ['timeoutMs']);
     }
-    forgotten.unregister(this);
-    return run(this, (tag) => queue.close(this.#handle, limit, tag), nothing);
+    await this.#caller.close(u64(options.timeoutMs ?? CLOSE_TIMEOUT_MS, 'timeoutMs'));
   }
 
   /** Disconnects at the end of an `await using`. */

@@ -3,8 +3,9 @@
 import { addon } from './addon.js';
 import { pack } from './append.js';
 import { text, u64, wrongType } from './arguments.js';
+import type { StreamEvent } from './events.js';
 import { checked } from './failures.js';
-import { type StreamEvent, partsOf } from './page.js';
+import { partsOf } from './page.js';
 import { isBytes } from './platform.js';
 import type { Data, ParsedEvent } from './types.js';
 

@@ -1,7 +1,8 @@
+import type { StreamId } from './ids.js';
+
 /**
- * Identifies an append whose outcome is unknown. Given the same stream and events,
- * {@link Client.appendWithKey} returns the outcome of the first attempt, or appends the events now,
- * but never twice.
+ * Identifies an append or transaction whose outcome is unknown. Pass it as the `key` option of the
+ * retry. It can be stored as JSON.
  */
 export interface AppendKey {
   /** The id of the producer. */
@@ -21,8 +22,10 @@ export interface ErrorFacts {
   retryable?: boolean;
   /** How long to wait before trying again, in milliseconds, if the error is retryable. */
   retryAfterMs?: number;
-  /** If an append was sent and its outcome is unknown, the key that settles it. */
+  /** If an append was sent and its outcome is unknown, the key for a safe retry. */
   appendKey?: AppendKey;
+  /** The stream of an `OFFSET_MISMATCH` or `EVENT_ID_CONFLICT`. */
+  streamId?: StreamId;
   /** The reason of the signal that cancelled the call. */
   cause?: unknown;
 }
@@ -66,8 +69,10 @@ export class KimberliteError extends Error {
    * otherwise 0.
    */
   readonly value: number | bigint;
-  /** If an append was sent and its outcome is unknown, the key that settles it. */
+  /** If an append was sent and its outcome is unknown, the key for a safe retry. */
   readonly appendKey: AppendKey | undefined;
+  /** The stream of an `OFFSET_MISMATCH` or `EVENT_ID_CONFLICT`. */
+  readonly streamId: StreamId | undefined;
   /** The address of the page with the error's causes and remedies. */
   readonly helpUrl: string;
 
@@ -84,6 +89,7 @@ export class KimberliteError extends Error {
     this.retryAfterMs = facts.retryAfterMs ?? 0;
     this.value = facts.value ?? 0;
     this.appendKey = facts.appendKey;
+    this.streamId = facts.streamId;
     this.helpUrl = kind.helpUrl ?? '';
   }
 }

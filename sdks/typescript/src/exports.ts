@@ -4,18 +4,14 @@
 
 export { Client, type ConnectOptions } from './client.js';
 export { fromCloudEvents, toCloudEvent } from './cloud-events.js';
+export type { CompatibilityMethods } from './compatibility.js';
 export { type AppendKey, type ErrorFacts, type ErrorKind, KimberliteError } from './error-base.js';
 export * from './generated.js';
 export { type Logger, setLogger } from './logging.js';
-export {
-  type EventJson,
-  type FollowedEvent,
-  type Offset,
-  Page,
-  type Position,
-  StreamEvent,
-} from './page.js';
+export { type EventJson, type FollowedEvent, StreamEvent } from './events.js';
+export * from './ids.js';
+export { Page } from './page.js';
 export type { QueryResult } from './rows.js';
-export { Cursor } from './sources.js';
+export { Cursor } from './cursor.js';
 export { NamedReader, type NextOptions, Subscription } from './subscriptions.js';
-export * from './types.js';
+export type * from './types.js';

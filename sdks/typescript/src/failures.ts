@@ -3,18 +3,23 @@
 import type { ErrorFacts } from './error-base.js';
 import { ERROR_CLASSES } from './abi.js';
 import { CancelledError, UnknownError } from './generated.js';
+import { StreamId } from './ids.js';
+import { withJson } from './json.js';
 import type { Failure } from './native.js';
 
 /** Returns the error for a failure. @internal */
 export function errorOf(failure: Failure, signal?: AbortSignal): Error {
-  const { producerId, sequence } = failure;
+  const { producerId, sequence, streamId = 0 } = failure;
   const facts: ErrorFacts = {
     value: failure.value,
     retryable: failure.retryable,
     retryAfterMs: failure.retryAfterMs,
   };
   if (producerId !== undefined && sequence !== undefined) {
-    facts.appendKey = { producerId, sequence };
+    facts.appendKey = withJson({ producerId, sequence });
+  }
+  if (streamId !== 0) {
+    facts.streamId = StreamId(Number(streamId));
   }
   const kind = ERROR_CLASSES.get(failure.number);
   if (kind === CancelledError && signal?.aborted === true) {

@@ -1,30 +1,14 @@
 /** Converts filters and places for the library. @internal */
 
 import { FROM_NOW } from './abi.js';
-import {
-  checkKnown,
-  checkMisplaced,
-  dataClassOf,
-  list,
-  text,
-  u64,
-  wrongType,
-} from './arguments.js';
+import { dataClassOf, list, text, u64, wrongType } from './arguments.js';
 import { type DataClass, InvalidArgumentError } from './generated.js';
+import type { StreamId } from './ids.js';
 import type { NativeFilter, NativePlace, U64 } from './native.js';
-import type { EventFilter, FollowOptions, Place, StreamFilter, StreamId } from './types.js';
+import type { EventFilter, FollowOptions, Place, StreamFilter } from './types.js';
 
 /** The library takes a set of data classes as the bits of a word. */
 const CLASS_BITS = 32;
-const FOLLOW_OPTIONS = [
-  'from',
-  'prefix',
-  'dataClasses',
-  'types',
-  'subjects',
-  'timeoutMs',
-  'signal',
-];
 
 /** Converts one list. An empty one is refused, because the library would let all events pass. */
 function valuesOf<T>(
@@ -44,8 +28,6 @@ function valuesOf<T>(
 
 /** Converts the filter of a follower. @internal */
 export function streamFilterOf(filter: StreamFilter): NativeFilter {
-  // A filter under another name would let all events pass.
-  checkKnown(filter, 'options', FOLLOW_OPTIONS);
   const { prefix = '', dataClasses, types, subjects } = filter;
   const checked = (value: DataClass, name: string): DataClass =>
     dataClassOf(value, name, CLASS_BITS);
@@ -60,7 +42,6 @@ export function streamFilterOf(filter: StreamFilter): NativeFilter {
 
 /** Converts the filter of one stream; undefined if there is none. @internal */
 export function eventFilterOf(options: EventFilter): NativeFilter | undefined {
-  checkMisplaced(options);
   const { types, subjects } = options;
   const isPlain = types === undefined && subjects === undefined;
   return isPlain ? undefined : streamFilterOf({ types, subjects });

@@ -3,6 +3,7 @@
  * module. @internal
  */
 
+import type { SubscriptionState } from './generated.js';
 import type { Buffer } from './platform.js';
 
 /** A 64-bit number: a `number` if that is exact, otherwise a `bigint`. @internal */
@@ -17,6 +18,7 @@ export interface Failure {
   readonly value: U64;
   readonly producerId?: U64;
   readonly sequence?: U64;
+  readonly streamId?: U64 | undefined;
 }
 
 /** The id of a started operation, or the reason why it was not started. @internal */
@@ -57,6 +59,50 @@ export type NativeKey = readonly [producerId: U64, sequence: U64];
 export type NativePart = readonly [streamId: U64, offset: U64, events: number];
 
 /** @internal */
+export type NativeCondition = readonly [streamId: U64, sinceOffset: U64, subject: string];
+
+/** The rarer options of an append or transaction. @internal */
+export interface NativeWrite {
+  readonly key: NativeKey | undefined;
+  readonly idempotent: boolean;
+  readonly conditions: readonly NativeCondition[];
+}
+
+/** The arguments of a read, which the addon takes faster than an object. @internal */
+export type NativeRead = readonly [
+  fromOffset: U64,
+  backwards: boolean,
+  beforeOffset: U64 | undefined,
+  maxEvents: U64,
+  maxBytes: U64,
+  filter: NativeFilter | undefined,
+  minPosition: U64,
+  stale: boolean,
+];
+
+/** @internal */
+export interface NativeSubscription {
+  /** If false, it subscribes to the stream of `from`. */
+  readonly allStreams: boolean;
+  readonly from: NativePlace;
+  readonly filter: NativeFilter | undefined;
+  /** The name of a named reader. */
+  readonly name?: string;
+}
+
+/** The result of a poll, as `KmbDelivery` of the C ABI describes it. @internal */
+export interface Delivery {
+  readonly action: number;
+  readonly state: SubscriptionState;
+  readonly ticket: U64;
+  readonly validMs: U64;
+  readonly place: NativePlace;
+  /** The record and the payload of its page, if it has one. */
+  readonly numbers: readonly U64[];
+  readonly bytes: unknown;
+}
+
+/** @internal */
 export interface ReaderRecord {
   readonly name: string;
   readonly principal: string;
@@ -87,7 +133,8 @@ export interface PackedPage {
   /** The attributes that have a column, as bits. */
   readonly attributes: number;
   readonly dataBytes: number;
-  readonly bytes: Uint8Array;
+  /** One copy of all parts, or without copying, a view of each part that is not empty. */
+  readonly bytes: Uint8Array | readonly Uint8Array[];
 }
 
 /** An SQL parameter for the addon; an array holds the name of the next one. @internal */
@@ -102,22 +149,19 @@ export interface NativeQueue {
   actingFor(client: U64, user: string, purpose: string): U64 | Failure;
   actingClose(acting: U64): void;
   cancel(operation: number): void;
-  createStream(client: U64, name: string, dataClass: number, timeoutMs: U64, tag: number): Started;
+  createStream(
+    client: U64,
+    name: string,
+    dataClass: number,
+    exactName: boolean,
+    timeoutMs: U64,
+    tag: number,
+  ): Started;
   append(
     client: U64,
     streamId: U64,
     expectedOffset: U64,
-    data: Uint8Array,
-    lengths: Uint32Array,
-    attributes: number,
-    timeoutMs: U64,
-    tag: number,
-  ): Started;
-  appendWithKey(
-    client: U64,
-    key: NativeKey,
-    streamId: U64,
-    expectedOffset: U64,
+    options: NativeWrite | undefined,
     data: Uint8Array,
     lengths: Uint32Array,
     attributes: number,
@@ -126,7 +170,7 @@ export interface NativeQueue {
   ): Started;
   transact(
     client: U64,
-    key: NativeKey,
+    options: NativeWrite | undefined,
     parts: readonly NativePart[],
     appendCount: number,
     data: Uint8Array,
@@ -139,14 +183,10 @@ export interface NativeQueue {
   read(
     client: U64,
     streamId: U64,
-    fromOffset: U64,
-    filter: NativeFilter | undefined,
-    maxEvents: U64,
-    maxBytes: U64,
-    minPosition: U64,
-    stale: boolean,
+    zeroCopy: boolean,
     timeoutMs: U64,
     tag: number,
+    ...read: NativeRead
   ): Started;
   verify(client: U64, streamId: U64, locally: boolean, timeoutMs: U64, tag: number): Started;
   listStreams(client: U64, timeoutMs: U64, tag: number): Started;
@@ -169,44 +209,16 @@ export interface NativeQueue {
   cursorSchema(cursor: U64): Schema | Failure;
   cursorNext(cursor: U64, tag: number): Started;
   cursorClose(cursor: U64): void;
-  reader(
-    client: U64,
-    streamId: U64,
-    fromOffset: U64,
-    filter: NativeFilter | undefined,
-    pageEvents: U64,
-    timeoutMs: U64,
-  ): U64 | Failure;
-  readerNext(reader: U64, tag: number, memory: ArrayBuffer | undefined): Started;
+  reader(client: U64, streamId: U64, timeoutMs: U64, ...read: NativeRead): U64 | Failure;
+  readerNext(reader: U64, zeroCopy: boolean, tag: number): Started;
   readerClose(reader: U64): void;
-  subscribe(
-    client: U64,
-    streamId: U64,
-    fromOffset: U64,
-    filter: NativeFilter | undefined,
-    timeoutMs: U64,
-    tag: number,
-  ): Started;
-  follow(
-    client: U64,
-    from: NativePlace,
-    filter: NativeFilter,
-    timeoutMs: U64,
-    tag: number,
-  ): Started;
-  namedReader(
-    client: U64,
-    name: string,
-    fromPosition: U64,
-    filter: NativeFilter,
-    timeoutMs: U64,
-    tag: number,
-  ): Started;
+  subscribe(client: U64, options: NativeSubscription, timeoutMs: U64, tag: number): Started;
   commit(reader: U64, place: NativePlace, timeoutMs: U64, tag: number): Started;
   listReaders(client: U64, timeoutMs: U64, tag: number): Started;
   deleteReader(client: U64, name: string, timeoutMs: U64, tag: number): Started;
   subscriptionPlace(subscription: U64): NativePlace | Failure;
-  subscriptionNext(subscription: U64, timeoutMs: U64, tag: number): Started;
+  subscriptionPoll(subscription: U64, buffered: boolean): Delivery | Failure;
+  subscriptionWait(subscription: U64, ticket: U64, timeoutMs: U64, tag: number): Started;
   subscriptionClose(subscription: U64): void;
 }
 
@@ -223,6 +235,8 @@ export interface Addon {
   readonly RECORD_WORDS: number;
   version(): string;
   abiVersion(): number;
+  /** Releases a buffer's memory; all its views become empty. */
+  detach(memory: ArrayBuffer): void;
   fromCloudEvents(json: Uint8Array): PackedPage | Failure;
   toCloudEvent(
     data: Uint8Array,

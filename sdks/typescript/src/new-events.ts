@@ -1,10 +1,11 @@
 /** Checks the types in events with attributes, and arranges their values as columns. @internal */
 
 import { Attribute } from './abi.js';
-import { hasUtf8, text, wrongType } from './arguments.js';
+import { wrongType } from './arguments.js';
 import { hasUnparsedMetadata } from './attributes.js';
 import { InvalidArgumentError } from './generated.js';
-import type { StreamEvent } from './page.js';
+import type { StreamEvent } from './events.js';
+import { remedyFor } from './options.js';
 import { isBytes } from './platform.js';
 import { NS_IN_MS, millisecondsOf } from './times.js';
 import type { Data, NewEvent } from './types.js';
@@ -13,12 +14,29 @@ import type { Data, NewEvent } from './types.js';
 export type ColumnValue = Data | bigint;
 
 /** @internal */
+export interface EventColumn {
+  /** The property, for error messages, such as `.type`. */
+  readonly path: string;
+  readonly values: readonly ColumnValue[];
+}
+
+/** @internal */
 export interface Columns {
+  readonly count: number;
   /** The attributes that some event has, as bits. */
   readonly attributes: number;
   /** The data, then a column for each of these attributes. */
-  readonly columns: readonly (readonly ColumnValue[])[];
+  readonly columns: readonly EventColumn[];
 }
+
+/** In the order of their columns. */
+const PATHS = [
+  [Attribute.Type, '.type'],
+  [Attribute.Subject, '.subject'],
+  [Attribute.EventId, '.eventId'],
+  [Attribute.Time, '.time'],
+  [Attribute.Metadata, '.metadataJson'],
+] as const;
 
 const PROPERTIES: ReadonlySet<string> = new Set<keyof NewEvent>([
   'data',
@@ -51,68 +69,109 @@ const tagOf = (value: unknown): string => Object.prototype.toString.call(value);
 const isGiven = <T>(value: T | null | undefined): value is T =>
   value !== undefined && value !== null;
 
-/** Arranges events as columns. @internal */
+function isOnlyData(events: readonly (Data | NewEvent)[]): events is readonly Data[] {
+  // Unlike `every`, `findIndex` also visits the holes of a sparse array.
+  return (
+    events.findIndex((event) => typeof event !== 'string' && !(event instanceof Uint8Array)) < 0
+  );
+}
+
+/** Arranges events as columns. It does not check that strings are well-formed. @internal */
 export function columnsOf(events: readonly (Data | NewEvent)[]): Columns {
-  const data: Data[] = [];
-  const byNumber: Partial<Record<Attribute, ColumnValue[]>> = {};
-  let attributes = 0;
-  const put = (attribute: Attribute, index: number, value: string | bigint): void => {
-    if (value !== '') {
-      attributes |= 1 << attribute;
-      (byNumber[attribute] ??= new Array<ColumnValue>(events.length).fill(''))[index] = value;
-    }
-  };
-  for (const [index, event] of events.entries()) {
-    if (typeof event === 'string' || event instanceof Uint8Array) {
-      data.push(dataOf(event, index, ''));
-    } else if (tagOf(event) === '[object Object]') {
+  const count = events.length;
+  if (isOnlyData(events)) {
+    return { count, attributes: 0, columns: [{ path: '', values: events }] };
+  }
+  const data = new Array<Data>(count);
+  const byAttribute: (ColumnValue[] | undefined)[] = [];
+  for (let index = 0; index < count; index += 1) {
+    const event: unknown = events[index];
+    if (isEventObject(event)) {
       checkProperties(event, index);
-      data.push(dataOf(event.data, index, '.data'));
-      put(Attribute.Type, index, textOf(event.type, index, '.type'));
-      put(Attribute.Subject, index, textOf(event.subject, index, '.subject'));
-      put(Attribute.EventId, index, textOf(event.eventId, index, '.eventId'));
-      put(Attribute.Time, index, timeOf(event, index));
-      put(Attribute.Metadata, index, metadataOf(event, index));
-    } else if (isBytes(event)) {
-      data.push(event);
+      data[index] = dataOf(event.data, index);
+      putAttributes(byAttribute, count, event, index);
+    } else if (typeof event === 'string' || isBytes(event)) {
+      data[index] = event;
     } else {
       const wanted = 'a Uint8Array, such as a Buffer, a string, or an object with data';
       throw wrongType(`events[${index}]`, wanted, event);
     }
   }
-  // Keys that are integers are listed in ascending order.
-  return { attributes, columns: [data, ...Object.values(byNumber)] };
+  const columns: EventColumn[] = [{ path: '.data', values: data }];
+  let attributes = 0;
+  for (const [attribute, path] of PATHS) {
+    const values = byAttribute[attribute];
+    if (values !== undefined) {
+      attributes |= 1 << attribute;
+      columns.push({ path, values });
+    }
+  }
+  return { count, attributes, columns };
 }
 
-/** Refuses unknown properties, because what an append leaves out cannot be added later. */
+/** The first test is the faster one; the second also accepts classes and other realms. */
+const isEventObject = (value: unknown): value is NewEvent =>
+  (value as object | undefined)?.constructor === Object || tagOf(value) === '[object Object]';
+
+const emptyColumn = (count: number): ColumnValue[] => new Array<ColumnValue>(count).fill('');
+
+function putAttributes(
+  columns: (ColumnValue[] | undefined)[],
+  count: number,
+  event: NewEvent,
+  index: number,
+): void {
+  const put = (attribute: Attribute, value: string | bigint): void => {
+    if (value !== '') {
+      (columns[attribute] ??= emptyColumn(count))[index] = value;
+    }
+  };
+  put(Attribute.Type, textOf(event.type, index, '.type'));
+  put(Attribute.Subject, textOf(event.subject, index, '.subject'));
+  if (isGiven(event.eventId)) {
+    put(Attribute.EventId, textOf(event.eventId, index, '.eventId'));
+  }
+  if (isGiven(event.timeNs ?? event.time)) {
+    put(Attribute.Time, timeOf(event, index));
+  }
+  if (isGiven(event.metadataJson ?? event.metadata)) {
+    put(Attribute.Metadata, metadataOf(event, index));
+  }
+}
+
+/** Rejects unknown properties, because what an append leaves out cannot be added later. */
 function checkProperties(event: NewEvent, index: number): void {
-  for (const name of Object.keys(event)) {
-    if (!PROPERTIES.has(name) && !(ASSIGNED.has(name) && 'timestampNs' in event)) {
-      throw new TypeError(
-        `events[${index}] has the property ${name}, but an event has only ` +
-          `${[...PROPERTIES].join(', ')}; to store an object, pass JSON.stringify(…) of it as data`,
-      );
+  // Unlike Object.keys, this loop allocates nothing.
+  for (const name in event) {
+    if (name !== 'data' && name !== 'type' && name !== 'subject' && !PROPERTIES.has(name)) {
+      checkExtra(event, name, index);
     }
   }
 }
 
-function dataOf(data: Data, index: number, path: string): Data {
-  if (typeof data === 'string') {
-    return textOf(data, index, path);
+function checkExtra(event: NewEvent, name: string, index: number): void {
+  if (!(ASSIGNED.has(name) && 'timestampNs' in event) && Object.hasOwn(event, name)) {
+    const known = [...PROPERTIES];
+    throw new TypeError(
+      `events[${index}] has the property ${name}, but an event has only ${known.join(', ')}; ` +
+        (remedyFor(name, known) ?? 'to store an object, pass JSON.stringify(…) of it as data'),
+    );
   }
-  if (data instanceof Uint8Array || isBytes(data)) {
+}
+
+function dataOf(data: Data, index: number): Data {
+  if (typeof data === 'string' || data instanceof Uint8Array || isBytes(data)) {
     return data;
   }
-  throw wrongType(`events[${index}]${path}`, 'a Uint8Array, such as a Buffer, or a string', data);
+  throw wrongType(`events[${index}].data`, 'a Uint8Array, such as a Buffer, or a string', data);
 }
 
 function textOf(value: string | undefined, index: number, path: string): string {
-  if (!isGiven(value)) {
-    return '';
+  const given: unknown = value ?? '';
+  if (typeof given !== 'string') {
+    throw wrongType(`events[${index}]${path}`, 'a string', value);
   }
-  // The name is only put together for an error.
-  const isValid = typeof value === 'string' && hasUtf8(value);
-  return isValid ? value : text(value, `events[${index}]${path}`);
+  return given;
 }
 
 function timeOf({ time, timeNs }: NewEvent, index: number): bigint | '' {

@@ -1,8 +1,8 @@
 /** Decodes where the events of a filter or a follower are, and who wrote them. @internal */
 
-import type { StreamEvent } from './page.js';
+import type { StreamEvent } from './events.js';
+import type { StreamId } from './ids.js';
 import type { Buffer } from './platform.js';
-import type { StreamId } from './types.js';
 
 type Writable = { -readonly [Name in keyof StreamEvent]: StreamEvent[Name] };
 

@@ -29,3 +29,11 @@ export const isBytes = (value: unknown): value is Uint8Array =>
  * @internal
  */
 export const soon = setImmediate;
+
+/** Monotonic milliseconds, which fake timers do not affect. @internal */
+export const nowMs = (): number => process.uptime() * 1000;
+
+/** Reports a likely mistake in the program. @internal */
+export function warn(message: string): void {
+  process.emitWarning(message, 'KimberliteWarning');
+}

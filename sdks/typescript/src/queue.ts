@@ -1,11 +1,10 @@
 /** The pending operations of this thread, and their completions. @internal */
 
 import { addon } from './addon.js';
-import { wrongType } from './arguments.js';
 import { errorOf } from './failures.js';
-import { CancelledError } from './generated.js';
 import type { Failure, NativeQueue, Started } from './native.js';
 import { soon } from './platform.js';
+import { abortHandlers, checkSignal } from './signals.js';
 
 const WORDS = addon.RECORD_WORDS;
 const TWO_TO_32 = 2 ** 32;
@@ -169,33 +168,6 @@ function nextTag(): number {
   return lastTag;
 }
 
-/**
- * The operations that each signal cancels. Thousands may share a signal, so it gets a single
- * listener: removing one listener of many is slow, because the signal searches all of them.
- */
-const bySignal = new WeakMap<AbortSignal, Set<number>>();
-
-function underSignal(signal: AbortSignal): Set<number> {
-  const known = bySignal.get(signal);
-  if (known !== undefined) {
-    return known;
-  }
-  // JavaScript callers may pass anything, including null.
-  const candidate = signal as Partial<AbortSignal> | null;
-  if (typeof candidate?.addEventListener !== 'function') {
-    throw wrongType('signal', 'an AbortSignal', signal);
-  }
-  const operations = new Set<number>();
-  bySignal.set(signal, operations);
-  const cancel = (): void => {
-    for (const operation of operations) {
-      queue.cancel(operation);
-    }
-  };
-  signal.addEventListener('abort', cancel, { once: true });
-  return operations;
-}
-
 function startOrForget(start: (tag: number) => Started, tag: number): Started {
   starting = true;
   try {
@@ -219,12 +191,10 @@ export async function run<T>(
   decode: (answer: Answer) => T,
   signal?: AbortSignal,
 ): Promise<T> {
-  if (signal?.aborted === true) {
-    throw new CancelledError('the signal was aborted before the call', { cause: signal.reason });
-  }
-  // Check the signal before sending anything.
-  const siblings = signal === undefined ? undefined : underSignal(signal);
-  let operation: number | undefined;
+  checkSignal(signal);
+  // This validates the signal before anything is sent.
+  const handlers = abortHandlers(signal);
+  let cancel: (() => void) | undefined;
   let outcome: unknown;
   try {
     outcome = await new Promise<unknown>((resolve, reject) => {
@@ -237,16 +207,18 @@ export async function run<T>(
         resolve(new Failed(started));
         return;
       }
-      if (siblings !== undefined && pending.has(tag)) {
+      if (handlers !== undefined && pending.has(tag)) {
         // If the signal is aborted, the operation ends with CANCELLED, unless it has already
         // completed.
-        operation = started;
-        siblings.add(started);
+        cancel = () => {
+          queue.cancel(started);
+        };
+        handlers.add(cancel);
       }
     });
   } finally {
-    if (operation !== undefined) {
-      siblings?.delete(operation);
+    if (cancel !== undefined) {
+      handlers?.delete(cancel);
     }
   }
   // Creating the error here, and not where the response arrived, includes the caller in its stack

@@ -1,7 +1,7 @@
 import { InvalidArgumentError, ValueType } from './generated.js';
 import { withJson, withJsonOf } from './json.js';
 import type { Answer } from './queue.js';
-import type { Position } from './page.js';
+import type { Position } from './ids.js';
 import type { Buffer } from './platform.js';
 import type { Column, Row, Value } from './types.js';
 

@@ -1,17 +1,42 @@
 import './dispose.js';
-import { FOREVER } from './abi.js';
 import { deadline, u64, wrongType } from './arguments.js';
-import { Feed } from './feeds.js';
-import { nativePlaceOf, placeOf } from './filters.js';
-import type { NativePlace, Started, U64 } from './native.js';
-import { type FollowedEvent, type StreamEvent, somePageOf } from './page.js';
+import type { Caller } from './caller.js';
+import type { FollowedEvent, StreamEvent } from './events.js';
+import { nativePlaceOf } from './filters.js';
+import type { SubscriptionState } from './generated.js';
+import { Consumer, FeedIterator } from './iterators.js';
+import type { NativeSubscription, Started } from './native.js';
+import { OPTIONS } from './option-names.js';
+import { checkOptions } from './options.js';
 import { queue, run } from './queue.js';
-import type { CallOptions, Place } from './types.js';
+import { checkSignal } from './signals.js';
+import { SubscriptionFeed } from './subscription-feed.js';
+import type { CallOptions, Place, StateOptions } from './types.js';
 
-/** Closes subscriptions that were collected without being closed. */
-const forgottenSubscriptions = new FinalizationRegistry((handle: U64) => {
-  queue.subscriptionClose(handle);
-});
+/** Opens a subscription of any kind. @internal */
+export async function openFeed<E extends StreamEvent>(
+  caller: Caller,
+  request: NativeSubscription,
+  options: StateOptions,
+): Promise<SubscriptionFeed<E>> {
+  const { onState, signal } = options;
+  if (onState !== undefined && typeof onState !== 'function') {
+    throw wrongType('onState', 'a function', onState);
+  }
+  const handle = await caller.run(
+    (client, timeoutMs, tag) => queue.subscribe(client, request, timeoutMs, tag),
+    (answer) => answer.exact(0),
+    options,
+  );
+  try {
+    // A cancellation that came too late for the library must not leave a lease behind.
+    checkSignal(signal);
+    return new SubscriptionFeed(handle, caller.client, onState);
+  } catch (error) {
+    queue.subscriptionClose(handle);
+    throw error;
+  }
+}
 
 /** How long to wait for events, and how to cancel the wait. */
 export interface NextOptions {
@@ -31,87 +56,65 @@ export interface NextOptions {
 export class Subscription<E extends StreamEvent = StreamEvent>
   implements AsyncIterable<E>, AsyncDisposable
 {
-  readonly #handle: U64;
-  readonly #owner: object;
-  readonly #feed: Feed<E>;
-  /** The library's place when it was last idle; the feed's last event, if any, is later. */
-  #place: NativePlace = { position: 0, streamId: 0, offset: 0 };
-  /** The calls of `nextEvents` that wait. */
-  #waiting = 0;
+  readonly #feed: SubscriptionFeed<E>;
+  readonly #signal: AbortSignal | undefined;
 
   /** @internal */
-  constructor(handle: U64, owner: object, signal: AbortSignal | undefined) {
-    this.#handle = handle;
-    this.#owner = owner;
-    this.#feed = new Feed(() => this.#events(FOREVER, signal));
-    forgottenSubscriptions.register(this, handle, this);
-    this.#takePlace();
+  constructor(feed: SubscriptionFeed<E>, signal: AbortSignal | undefined) {
+    this.#feed = feed;
+    this.#signal = signal;
   }
 
   /** @internal */
-  static handleOf(subscription: Subscription): U64 {
-    return subscription.#handle;
+  protected get feed(): SubscriptionFeed<E> {
+    return this.#feed;
   }
 
-  async #events(timeoutMs: U64, signal?: AbortSignal): Promise<readonly E[] | undefined> {
-    const start = (tag: number) => queue.subscriptionNext(this.#handle, timeoutMs, tag);
-    const page = await run([this, this.#owner], start, somePageOf, signal);
-    return page?.events as readonly E[] | undefined;
+  /** Whether the program has caught up or is disconnected, as of its last request for events. */
+  get state(): SubscriptionState {
+    return this.#feed.state;
   }
 
-  /** Takes over the library's place, unless the subscription is closed. */
-  #takePlace(): void {
-    const place = queue.subscriptionPlace(this.#handle);
-    if ('offset' in place) {
-      this.#place = place;
-      this.#feed.last = undefined;
-    }
+  /** Whether the last event received was the last of its transaction or append. */
+  get atTransactionEnd(): boolean {
+    return this.#feed.atTransactionEnd;
   }
 
   /**
    * The place after the last event that the program has received, from which {@link Client.follow}
-   * can continue. Between calls it also moves past events that did not pass the filter. For a
+   * can continue. While it waits, it also moves past events that did not pass the filter. For a
    * subscription to one stream only its `offset` counts.
    */
   get place(): Place {
-    // Otherwise the library's place may be beyond events that the program has yet to receive.
-    if (this.#waiting === 0 && this.#feed.isIdle) {
-      this.#takePlace();
-    }
-    const { last } = this.#feed;
-    const after = last && (last.nextPlace ?? { ...this.#place, offset: last.offset + 1 });
-    return placeOf(after ?? this.#place);
-  }
-
-  /** Returns the next events as soon as there are any, or an empty array if none arrive in time. */
-  async nextEvents(options: NextOptions = {}): Promise<readonly E[]> {
-    let events = this.#feed.rest();
-    if (events.length === 0) {
-      const { timeoutMs, signal } = options;
-      const wait = timeoutMs === undefined ? FOREVER : u64(timeoutMs, 'timeoutMs');
-      this.#waiting += 1;
-      try {
-        events = (await this.#events(wait, signal)) ?? [];
-      } finally {
-        this.#waiting -= 1;
-      }
-    }
-    this.#feed.last = events.at(-1) ?? this.#feed.last;
-    return events;
-  }
-
-  /** Iterates over the events as they arrive. */
-  [Symbol.asyncIterator](): AsyncIterator<E, undefined> {
-    return { next: () => this.#feed.next() };
+    return this.#feed.place;
   }
 
   /**
-   * Ends the subscription; a waiting call fails with {@link ClosedError}. Closing it again does
-   * nothing.
+   * Returns the next events as soon as there are any, or an empty array if none arrive in time. The
+   * array never ends inside a transaction.
+   */
+  async nextEvents(options: NextOptions = {}): Promise<readonly E[]> {
+    checkOptions(options, OPTIONS.call);
+    const { timeoutMs, signal } = options;
+    const waitMs = timeoutMs === undefined ? Infinity : Number(u64(timeoutMs, 'timeoutMs'));
+    const feed = this.#feed;
+    return (await feed.whenReady(new Consumer(signal), () => feed.takeRest(), waitMs)) ?? [];
+  }
+
+  /**
+   * Iterates over the events as they arrive. The iterator's `return()` interrupts a waiting
+   * `next()` without losing an event, and leaves the subscription open.
+   */
+  [Symbol.asyncIterator](): AsyncIterator<E, undefined> {
+    return new FeedIterator(this.#feed, this.#signal);
+  }
+
+  /**
+   * Closes the subscription. No further event is delivered: calls and loops throw
+   * {@link ClosedError}. Commits that have started still finish. Closing it again does nothing.
    */
   close(): void {
-    forgottenSubscriptions.unregister(this);
-    queue.subscriptionClose(this.#handle);
+    this.#feed.close();
   }
 
   /** Closes it at the end of an `await using`. */
@@ -134,12 +137,19 @@ export class NamedReader extends Subscription<FollowedEvent> {
    * {@link ReaderTakenError} if the reader has another owner by now, or was deleted.
    */
   async commit(handled: FollowedEvent | Place, options: CallOptions = {}): Promise<void> {
+    checkOptions(options, OPTIONS.call);
     if (typeof handled !== 'object' || (handled as unknown) === null) {
       throw wrongType('handled', 'an event of this reader or a Place', handled);
     }
     const place = nativePlaceOf('nextPlace' in handled ? handled.nextPlace : handled, 'handled');
     const start = (tag: number): Started =>
-      queue.commit(Subscription.handleOf(this), place, deadline(options.timeoutMs), tag);
-    await run(this, start, () => undefined, options.signal);
+      queue.commit(this.feed.handle, place, deadline(options.timeoutMs), tag);
+    try {
+      await run(this, start, () => undefined, options.signal);
+    } catch (error) {
+      // The lease may be lost.
+      this.feed.invalidate();
+      throw error;
+    }
   }
 }

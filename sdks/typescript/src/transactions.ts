@@ -1,9 +1,10 @@
-/** Converts transactions and their results. @internal */
+/** Converts transactions, their results and the options of writes. @internal */
 
 import { type Packed, listOf, pack } from './append.js';
-import { checkKnown, expectedOffsetOf, list, u64 } from './arguments.js';
+import { expectedOffsetOf, flag, keyOf, list, text, u64 } from './arguments.js';
 import { withJson } from './json.js';
-import type { NativePart, U64 } from './native.js';
+import type { NativeCondition, NativePart, NativeWrite, U64 } from './native.js';
+import { checkKnown } from './options.js';
 import { type Answer, counted } from './queue.js';
 import type {
   Data,
@@ -12,6 +13,7 @@ import type {
   StreamCondition,
   TransactOptions,
   TransactResult,
+  WriteOptions,
 } from './types.js';
 
 /** @internal */
@@ -19,6 +21,30 @@ export interface PackedTransaction extends Packed {
   /** The appends, then the conditions. */
   readonly parts: readonly NativePart[];
   readonly appendCount: number;
+}
+
+/** Converts the options that appends and transactions share, if any is given. @internal */
+export function writeOptionsOf(options: WriteOptions): NativeWrite | undefined {
+  if (
+    options.key === undefined &&
+    options.idempotent === undefined &&
+    options.conditions === undefined
+  ) {
+    return undefined;
+  }
+  const { key, conditions = [] } = options;
+  return {
+    key: key === undefined ? undefined : keyOf(key),
+    idempotent: flag(options.idempotent, 'idempotent'),
+    conditions: list(conditions, 'conditions', (condition, name): NativeCondition => {
+      checkKnown(condition, name, ['subject', 'sinceOffset', 'streamId']);
+      return [
+        u64(condition.streamId ?? 0, `${name}.streamId`),
+        u64(condition.sinceOffset, `${name}.sinceOffset`),
+        text(condition.subject, `${name}.subject`),
+      ];
+    }),
+  };
 }
 
 function streamOf(
@@ -35,8 +61,6 @@ export function packTransaction(
   appends: readonly StreamAppend[],
   options: TransactOptions,
 ): PackedTransaction {
-  // A condition in another place or spelling must not be dropped.
-  checkKnown(options, 'options', ['unchanged', 'timeoutMs', 'signal']);
   const { unchanged = [] } = options;
   const events: (Data | NewEvent)[] = [];
   const written = list(appends, 'appends', (append, name): NativePart => {

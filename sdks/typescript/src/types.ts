@@ -1,22 +1,7 @@
-import type { Offset, Position } from './page.js';
-import type { DataClass } from './generated.js';
+import type { AppendKey } from './error-base.js';
+import type { DataClass, SubscriptionState } from './generated.js';
+import type { Offset, Position, StreamId } from './ids.js';
 import type { Buffer } from './platform.js';
-
-declare const streamIdBrand: unique symbol;
-
-/**
- * A stream's id, as {@link Client.createStream} returns it. Its type distinguishes it from offsets
- * and other numbers; {@link StreamId} converts a stored number.
- */
-export type StreamId = number & {
-  /** Exists only for the compiler. */
-  readonly [streamIdBrand]: true;
-};
-
-/** Converts a number that was stored elsewhere, such as in a configuration, to a stream's id. */
-export function StreamId(id: number): StreamId {
-  return id as StreamId;
-}
 
 /** The data of an event to append; a string is encoded as UTF-8. */
 export type Data = Uint8Array | string;
@@ -27,7 +12,7 @@ export interface EventAttributes {
   readonly type?: string | undefined;
   /** Whom or what it is about: a pseudonym such as `patient/7`, never a name. */
   readonly subject?: string | undefined;
-  /** The writer's id for it. The database does not compare ids. */
+  /** The writer's id for it. Idempotent appends recognize a repeat by it. */
   readonly eventId?: string | undefined;
   /** When it happened, with milliseconds. */
   readonly time?: Date | undefined;
@@ -98,8 +83,46 @@ export interface ConsistencyOptions extends CallOptions {
   stale?: boolean | undefined;
 }
 
+/** The options of {@link Client.createStream}. */
+export interface CreateStreamOptions extends CallOptions {
+  /**
+   * Throws {@link StreamExistsError} if an existing stream's name differs only in case. By default,
+   * that stream is returned and a warning is logged.
+   */
+  exactName?: boolean | undefined;
+}
+
+/** Requires that a stream has no event of a subject at or after an offset. */
+export interface SubjectCondition {
+  /** The subject, such as `account/7`. */
+  readonly subject: string;
+  /**
+   * The `resumeOffset` of the forward read that the decision was based on, or the `streamEndOffset`
+   * of a backwards read of the newest events; 0 requires that there is no such event at all.
+   */
+  readonly sinceOffset: Offset | bigint;
+  /** The stream: required in a transaction, and by default an append's own. */
+  readonly streamId?: StreamId | undefined;
+}
+
+/** The options of appends and transactions. */
+export interface WriteOptions extends CallOptions {
+  /**
+   * The `appendKey` of an error, or a key with a producer from {@link Client.openProducer}. A retry
+   * with the same key and events returns the first result, or appends them now, but never twice.
+   */
+  key?: AppendKey | undefined;
+  /**
+   * Deduplicates by `eventId`, which every event must have, even across restarts. A repeat returns
+   * the first result; the same id with other content throws {@link EventIdConflictError}.
+   */
+  idempotent?: boolean | undefined;
+  /** Throws {@link OffsetMismatchError} unless all of these hold. */
+  conditions?: readonly SubjectCondition[] | undefined;
+}
+
 /** The options of {@link Client.append}. */
-export interface AppendOptions extends CallOptions {
+export interface AppendOptions extends WriteOptions {
   /**
    * Appends only if this is the stream's next offset. Otherwise the call fails with
    * {@link OffsetMismatchError}, whose `value` is the actual next offset.
@@ -126,7 +149,7 @@ export interface StreamCondition {
 }
 
 /** The options of {@link Client.transact}. */
-export interface TransactOptions extends CallOptions {
+export interface TransactOptions extends WriteOptions {
   /** Conditions on streams to which the transaction does not append. */
   unchanged?: readonly StreamCondition[] | undefined;
 }
@@ -169,8 +192,17 @@ export interface Place {
   readonly offset: Offset;
 }
 
+/** The options of every kind of subscription. */
+export interface StateOptions extends CallOptions {
+  /**
+   * Called when the subscription catches up, falls behind or is disconnected. It runs inside the
+   * consuming call or loop, which receives any error that it throws.
+   */
+  onState?: ((state: SubscriptionState) => void) | undefined;
+}
+
 /** The options of {@link Client.follow}. */
-export interface FollowOptions extends StreamFilter, CallOptions {
+export interface FollowOptions extends StreamFilter, StateOptions {
   /**
    * A position whose events come first, a place, or `'now'` for new events only; by default the
    * start.
@@ -179,28 +211,40 @@ export interface FollowOptions extends StreamFilter, CallOptions {
 }
 
 /** The options of {@link Client.reader}. */
-export interface ReaderOptions extends StreamFilter, CallOptions {
+export interface ReaderOptions extends StreamFilter, StateOptions {
   /** Where a reader begins that has no place yet: a position, or `'now'`; by default the start. */
   from?: Position | bigint | 'now' | undefined;
 }
 
-/** The options of {@link Client.read}. */
-export interface ReadOptions extends ConsistencyOptions, EventFilter {
-  /** The offset of the first event; 0 by default. */
+/** The options of every read. */
+export interface RangeOptions extends ConsistencyOptions, EventFilter {
+  /** The offset of the first event; 0 by default. Not allowed with `backwards`. */
   fromOffset?: Offset | bigint | undefined;
-  /** The maximum number of events; 1,000 by default. */
-  maxEvents?: number | undefined;
+  /** Reads the newest events first. Each is a {@link FollowedEvent}. */
+  backwards?: boolean | undefined;
+  /** With `backwards`, reads the events before this offset; by default the stream's end. */
+  beforeOffset?: Offset | bigint | undefined;
   /**
-   * The approximate maximum number of bytes, but at least one event is read; by default the limit
-   * of the database.
+   * The approximate size limit of a page in bytes, but at least one event is read; by default the
+   * limit of the database.
    */
   maxBytes?: number | undefined;
+  /**
+   * Returns views of the library's memory instead of a copy. They stay valid while anything refers
+   * to them, even after `disconnect`, but cannot be transferred to another thread. Small pages are
+   * still copied, and so are all pages in Electron and `@kimberlite/wasm`.
+   */
+  zeroCopy?: boolean | undefined;
+}
+
+/** The options of {@link Client.read}. */
+export interface ReadOptions extends RangeOptions {
+  /** The maximum number of events; 1,000 by default. */
+  maxEvents?: number | undefined;
 }
 
 /** The options of {@link Client.events}. */
-export interface IterationOptions extends CallOptions, EventFilter {
-  /** The offset of the first event; 0 by default. */
-  fromOffset?: Offset | bigint | undefined;
+export interface IterationOptions extends RangeOptions {
   /** The number of events to read at a time; 10,000 by default. */
   pageEvents?: number | undefined;
 }
@@ -208,15 +252,15 @@ export interface IterationOptions extends CallOptions, EventFilter {
 /** The options of {@link Client.pages}. */
 export interface PageOptions extends IterationOptions {
   /**
-   * Makes each page valid only in the loop's body, and reads the next one into the same memory,
-   * which is faster. After the body, the page and its events are empty, so copy what you want to
-   * keep. The attributes of events are copies already.
+   * Releases each page after the loop's body instead of waiting for the garbage collector, which is
+   * faster. The page and its events are then empty, so copy what you want to keep, and await any
+   * I/O that uses them. The attributes of events are copies already.
    */
   borrow?: boolean | undefined;
 }
 
 /** The options of {@link Client.subscribe}. */
-export interface SubscribeOptions extends CallOptions, EventFilter {
+export interface SubscribeOptions extends StateOptions, EventFilter {
   /** The offset of the first event; 0 by default. */
   fromOffset?: Offset | bigint | undefined;
 }

@@ -195,3 +195,28 @@ withStream('CloudEvents come as text or bytes, and leave as they came', async (c
   assert.throws(() => toCloudEvent(event as never, '/'), /event\.offset must be/);
   assert.throws(() => toCloudEvent(read, undefined as never), /source must be a string/);
 });
+
+withStream(
+  'columns of equal, mixed and non-ASCII strings arrive intact',
+  async (client, stream) => {
+    for (const texts of [
+      ['ab'],
+      ['é𝄞'],
+      ['a', 'bc'],
+      ['a', 'é', ''],
+      ['é'.repeat(100), 'a'.repeat(200)],
+    ]) {
+      for (const length of [1, 2, 7]) {
+        const wanted = Array.from({ length }, (_, index) => texts[index % texts.length] ?? '');
+        const given = wanted.map((text) => ({ data: text, type: text, subject: text }));
+        const read = await client.read(stream, { fromOffset: await client.append(stream, given) });
+        assert.deepEqual(
+          read.map(({ data, type = '', subject = '' }) => ({ data: `${data}`, type, subject })),
+          given,
+        );
+      }
+    }
+    // Together, the halves would be a valid pair.
+    await assert.rejects(client.append(stream, ['\ud834', '\udd1e']), { code: 'INVALID_UTF8' });
+  },
+);

@@ -12,7 +12,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import './addon.mjs';
-import { Client, ClosedError, DataClass } from '@kimberlite/client';
+import { Client, ClosedError, DataClass, type Page, type StreamId } from '@kimberlite/client';
 import { testClient } from '@kimberlite/client/testing';
 import { test, until } from '../test/harness.mjs';
 
@@ -177,6 +177,70 @@ test('objects without references are collected', async () => {
     return forgotten.every((one) => one.deref() === undefined);
   });
   await client.disconnect();
+});
+
+/** Creates a stream of 1 MB, which is large enough to be read without copying. */
+async function largeStream(client: Client, name: string): Promise<StreamId> {
+  const stream = await client.createStream(name, DataClass.NonPHI);
+  const data = name.repeat(9_999);
+  await client.append(
+    stream,
+    Array.from({ length: 101 }, (_, index) => ({ data, subject: `é/${index}` })),
+  );
+  return stream;
+}
+
+test('zero-copy pages equal copied pages', async () => {
+  await using client = await testClient();
+  const empty = await client.createStream('empty', DataClass.NonPHI);
+  await client.append(empty, new Array(6_001).fill({ data: '', type: 't' }));
+  for (const stream of [empty, await largeStream(client, 'a')]) {
+    for (const backwards of [false, true]) {
+      const options = { backwards, maxEvents: 10_000 };
+      const page = await client.readPage(stream, { ...options, zeroCopy: true });
+      assert.ok(page.lengths.buffer !== page.timestampsNs.buffer, 'the page was copied');
+      assert.deepEqual(page.events, await client.read(stream, options));
+    }
+  }
+});
+
+test('a zero-copy view outlives its page and its client', async () => {
+  const views = await (async () => {
+    await using client = await testClient();
+    const stream = await largeStream(client, 'a');
+    const kept: Uint8Array[] = [(await client.readPage(stream, { zeroCopy: true })).data];
+    // Where the runtime can move the memory, the end of the loop's body must not free it.
+    for await (const page of client.pages(stream, { zeroCopy: true, borrow: true })) {
+      const memory = page.data.buffer as ArrayBuffer & { transfer?: () => ArrayBuffer };
+      kept.push(new Uint8Array(memory.transfer?.() ?? memory.slice(0)));
+    }
+    return kept;
+  })();
+  await using client = await testClient();
+  const other = await largeStream(client, 'b');
+  const overwriting: Page[] = [];
+  for (let round = 0; round < 10; round += 1) {
+    await collect();
+    overwriting.push(await client.readPage(other, { zeroCopy: true }));
+  }
+  assert.ok(views.every((view) => Buffer.alloc(101 * 9_999, 'a').equals(view)));
+});
+
+test('zero-copy pages are released by their loop or by the collector', async () => {
+  await using client = await testClient();
+  const stream = await largeStream(client, 'a');
+  const borrowed: Page[] = [];
+  const grown = await grows(async () => {
+    for (let round = 0; round < 60; round += 1) {
+      for await (const page of client.pages(stream, { zeroCopy: true, borrow: true })) {
+        borrowed.push(page);
+      }
+      await client.readPage(stream, { zeroCopy: true });
+      await (round % 5 === 0 ? collect() : nextTurn());
+    }
+  });
+  assert.ok(borrowed.every((page) => page.length === 0 && page.data.length === 0));
+  assert.ok(grown < LEAK_BYTES, `120 pages leaked ${grown} bytes`);
 });
 
 test('`await using` works without Symbol.asyncDispose', () => {

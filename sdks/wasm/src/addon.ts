@@ -14,6 +14,7 @@ import {
 import { Converter } from './converter.js';
 import {
   bytesOf,
+  deliveryOf,
   failureOf,
   filterNumbers,
   filterPieces,
@@ -21,8 +22,10 @@ import {
   pageOf,
   parameter,
   placeNumbers,
+  readMessage,
   readersOf,
   streamsOf,
+  writeMessage,
 } from './encoding.js';
 import { Instance, log } from './instance.js';
 import {
@@ -37,13 +40,15 @@ import {
 import type {
   Addon,
   Connection,
+  Delivery,
   Failure,
-  NativeFilter,
-  NativeKey,
   NativeParam,
   NativePart,
   NativePlace,
   NativeQueue,
+  NativeRead,
+  NativeSubscription,
+  NativeWrite,
   Schema,
   Started,
   U64,
@@ -314,8 +319,15 @@ class Queue implements NativeQueue {
     });
   }
 
-  createStream(client: U64, name: string, dataClass: number, timeoutMs: U64, tag: number): Started {
-    const numbers = [client, timeoutMs, 0, 0, dataClass];
+  createStream(
+    client: U64,
+    name: string,
+    dataClass: number,
+    exactName: boolean,
+    timeoutMs: U64,
+    tag: number,
+  ): Started {
+    const numbers = [client, timeoutMs, 0, 0, dataClass, Number(exactName)];
     return this.#call(CompletionKind.CreateStream, tag, numbers, [name]);
   }
 
@@ -323,34 +335,21 @@ class Queue implements NativeQueue {
     client: U64,
     streamId: U64,
     expectedOffset: U64,
+    options: NativeWrite | undefined,
     data: Uint8Array,
     lengths: Uint32Array,
     attributes: number,
     timeoutMs: U64,
     tag: number,
   ): Started {
-    const numbers = [client, timeoutMs, 0, 0, 0, streamId, expectedOffset, attributes];
-    return this.#call(CompletionKind.Append, tag, numbers, [bytesOf(lengths), data]);
-  }
-
-  appendWithKey(
-    client: U64,
-    key: NativeKey,
-    streamId: U64,
-    expectedOffset: U64,
-    data: Uint8Array,
-    lengths: Uint32Array,
-    attributes: number,
-    timeoutMs: U64,
-    tag: number,
-  ): Started {
-    const numbers = [client, timeoutMs, 0, 0, 1, ...key, streamId, expectedOffset, attributes];
-    return this.#call(CompletionKind.Append, tag, numbers, [bytesOf(lengths), data]);
+    const [start, subjects] = writeMessage(client, timeoutMs, options);
+    const numbers = [...start, streamId, expectedOffset, attributes];
+    return this.#call(CompletionKind.Append, tag, numbers, [...subjects, bytesOf(lengths), data]);
   }
 
   transact(
     client: U64,
-    key: NativeKey,
+    options: NativeWrite | undefined,
     parts: readonly NativePart[],
     appendCount: number,
     data: Uint8Array,
@@ -359,38 +358,32 @@ class Queue implements NativeQueue {
     timeoutMs: U64,
     tag: number,
   ): Started {
-    const keyed = key.some(Boolean) ? [1, ...key] : [0];
-    const transaction = [parts.length, appendCount, ...parts.flat(), attributes];
-    const numbers = [client, timeoutMs, 0, 0, ...keyed, ...transaction];
-    return this.#call(CompletionKind.Transact, tag, numbers, [bytesOf(lengths), data], numbersOf);
+    const [start, subjects] = writeMessage(client, timeoutMs, options);
+    const numbers = [...start, parts.length, appendCount, ...parts.flat(), attributes];
+    return this.#call(
+      CompletionKind.Transact,
+      tag,
+      numbers,
+      [...subjects, bytesOf(lengths), data],
+      numbersOf,
+    );
   }
 
   openProducer(client: U64, timeoutMs: U64, tag: number): Started {
     return this.#call(CompletionKind.OpenProducer, tag, [client, timeoutMs, 0, 0]);
   }
 
+  /** Pages are always copied, because views of the module's memory end when it grows. */
   read(
     client: U64,
     streamId: U64,
-    fromOffset: U64,
-    filter: NativeFilter | undefined,
-    maxEvents: U64,
-    maxBytes: U64,
-    minPosition: U64,
-    stale: boolean,
+    _zeroCopy: boolean,
     timeoutMs: U64,
     tag: number,
+    ...read: NativeRead
   ): Started {
-    const options = [client, timeoutMs, minPosition, Number(stale)];
-    const numbers = [
-      ...options,
-      streamId,
-      fromOffset,
-      maxEvents,
-      maxBytes,
-      ...filterNumbers(filter),
-    ];
-    return this.#call(CompletionKind.ReadPage, tag, numbers, filterPieces(filter), pageOf);
+    const message = readMessage(client, streamId, timeoutMs, read);
+    return this.#call(CompletionKind.ReadPage, tag, ...message, pageOf);
   }
 
   verify(client: U64, streamId: U64, locally: boolean, timeoutMs: U64, tag: number): Started {
@@ -463,74 +456,24 @@ class Queue implements NativeQueue {
     this.#letGo(cursor);
   }
 
-  reader(
-    client: U64,
-    streamId: U64,
-    fromOffset: U64,
-    filter: NativeFilter | undefined,
-    pageEvents: U64,
-    timeoutMs: U64,
-  ): U64 | Failure {
-    const numbers = [client, timeoutMs, 0, 0, streamId, fromOffset, pageEvents];
-    return this.#ask(
-      'reader',
-      [...numbers, ...filterNumbers(filter)],
-      filterPieces(filter),
-      handleOf,
-    );
+  reader(client: U64, streamId: U64, timeoutMs: U64, ...read: NativeRead): U64 | Failure {
+    return this.#ask('reader', ...readMessage(client, streamId, timeoutMs, read), handleOf);
   }
 
-  readerNext(reader: U64, tag: number, memory: ArrayBuffer | undefined): Started {
-    const decode: Decode = (answer) => pageOf(answer, memory);
-    return this.#call(CompletionKind.ReaderNext, tag, [reader], [], decode);
+  readerNext(reader: U64, _zeroCopy: boolean, tag: number): Started {
+    return this.#call(CompletionKind.ReaderNext, tag, [reader], [], pageOf);
   }
 
   readerClose(reader: U64): void {
     this.#letGo(reader);
   }
 
-  subscribe(
-    client: U64,
-    streamId: U64,
-    fromOffset: U64,
-    filter: NativeFilter | undefined,
-    timeoutMs: U64,
-    tag: number,
-  ): Started {
-    const numbers = [client, timeoutMs, 0, 0, 0, 0, 0, streamId, fromOffset];
-    return this.#subscribe(tag, numbers, filter);
-  }
-
-  follow(
-    client: U64,
-    from: NativePlace,
-    filter: NativeFilter,
-    timeoutMs: U64,
-    tag: number,
-  ): Started {
-    return this.#subscribe(tag, [client, timeoutMs, 0, 0, 1, 0, ...placeNumbers(from)], filter);
-  }
-
-  namedReader(
-    client: U64,
-    name: string,
-    fromPosition: U64,
-    filter: NativeFilter,
-    timeoutMs: U64,
-    tag: number,
-  ): Started {
-    return this.#subscribe(tag, [client, timeoutMs, 0, 0, 1, 1, fromPosition, 0, 0], filter, name);
-  }
-
-  /** After the options, the numbers say whether it is of many streams and named, and its place. */
-  #subscribe(tag: number, numbers: U64[], filter: NativeFilter | undefined, name = ''): Started {
-    const pieces = [...filterPieces(filter), name];
-    return this.#call(
-      CompletionKind.Subscribe,
-      tag,
-      [...numbers, ...filterNumbers(filter)],
-      pieces,
-    );
+  subscribe(client: U64, options: NativeSubscription, timeoutMs: U64, tag: number): Started {
+    const { allStreams, from, filter, name } = options;
+    const start = [client, timeoutMs, 0, 0, Number(allStreams), Number(name !== undefined)];
+    const numbers = [...start, ...placeNumbers(from), ...filterNumbers(filter)];
+    const pieces = [...filterPieces(filter), name ?? ''];
+    return this.#call(CompletionKind.Subscribe, tag, numbers, pieces);
   }
 
   commit(reader: U64, place: NativePlace, timeoutMs: U64, tag: number): Started {
@@ -553,9 +496,12 @@ class Queue implements NativeQueue {
     });
   }
 
-  subscriptionNext(subscription: U64, timeoutMs: U64, tag: number): Started {
-    const numbers = [subscription, timeoutMs];
-    return this.#call(CompletionKind.SubscriptionNext, tag, numbers, [], pageOf);
+  subscriptionPoll(subscription: U64, buffered: boolean): Delivery | Failure {
+    return this.#ask('poll', [subscription, Number(buffered)], [], deliveryOf);
+  }
+
+  subscriptionWait(subscription: U64, ticket: U64, timeoutMs: U64, tag: number): Started {
+    return this.#call(CompletionKind.SubscriptionNext, tag, [subscription, ticket, timeoutMs]);
   }
 
   subscriptionClose(subscription: U64): void {
@@ -591,6 +537,12 @@ export const addon: Addon = {
   RECORD_WORDS,
   version: () => VERSION,
   abiVersion: () => ABI_VERSION,
+  detach(memory: ArrayBuffer & { transfer?: (bytes: number) => ArrayBuffer }) {
+    // Older runtimes only have structuredClone.
+    if (memory.transfer?.(0) === undefined) {
+      structuredClone(memory, { transfer: [memory] });
+    }
+  },
   fromCloudEvents: (json) => convert('from_cloud_events', [], [json], packedPageOf),
   toCloudEvent(data, lengths, attributes, offset, source) {
     const pieces = [bytesOf(lengths), data, source];

@@ -1,13 +1,16 @@
 /** Converts between the addon's values and the numbers and pieces of messages. @internal */
 
 import { PARAM_NAME } from './abi.js';
-import { ValueType } from './generated.js';
+import { type SubscriptionState, ValueType } from './generated.js';
 import type { Answer, Message } from './module.js';
 import type {
+  Delivery,
   Failure,
   NativeFilter,
   NativeParam,
   NativePlace,
+  NativeRead,
+  NativeWrite,
   PackedPage,
   ReaderRecord,
   StreamRecord,
@@ -15,8 +18,8 @@ import type {
 } from './native.js';
 
 /** @internal */
-export function pageOf({ payload }: Answer, memory?: ArrayBuffer): unknown {
-  return payload.exists ? payload.whole(memory) : undefined;
+export function pageOf({ payload }: Answer): unknown {
+  return payload.exists ? payload.whole() : undefined;
 }
 
 /** @internal */
@@ -51,8 +54,16 @@ export function streamsOf({ payload }: Answer): StreamRecord[] {
 
 /** @internal */
 export function failureOf(message: Message): Failure {
-  const [number, retryable, retryAfterMs, value = 0, hasKey, producerId = 0, sequence = 0] =
-    message.numbers();
+  const [
+    number,
+    retryable,
+    retryAfterMs,
+    value = 0,
+    hasKey,
+    producerId = 0,
+    sequence = 0,
+    streamId,
+  ] = message.numbers();
   const [detail = ''] = message.texts();
   return {
     number: Number(number),
@@ -60,6 +71,7 @@ export function failureOf(message: Message): Failure {
     retryable: retryable === 1,
     retryAfterMs: Number(retryAfterMs),
     value,
+    streamId,
     ...(hasKey === 1 ? { producerId, sequence } : {}),
   };
 }
@@ -126,4 +138,38 @@ export function filterNumbers(filter: NativeFilter | undefined): U64[] {
 /** @internal */
 export function filterPieces(filter: NativeFilter | undefined): string[] {
   return filter ? [filter.prefix, ...filter.types, ...filter.subjects] : [];
+}
+
+type Encoded = [numbers: U64[], pieces: string[]];
+
+/** Encodes the start of an append or transaction, up to its conditions. @internal */
+export function writeMessage(client: U64, timeoutMs: U64, options?: NativeWrite): Encoded {
+  const { key, idempotent = false, conditions = [] } = options ?? {};
+  const checks = [...(key ? [1, ...key] : [0]), Number(idempotent), conditions.length];
+  const offsets = conditions.flatMap(([stream, since]) => [stream, since]);
+  const subjects = conditions.map(([, , subject]) => subject);
+  return [[client, timeoutMs, 0, 0, ...checks, ...offsets], subjects];
+}
+
+/** Encodes a read or a reader. @internal */
+export function readMessage(client: U64, stream: U64, timeoutMs: U64, read: NativeRead): Encoded {
+  const [from, backwards, before, maxEvents, maxBytes, filter, minPosition, stale] = read;
+  const call = [client, timeoutMs, minPosition, Number(stale)];
+  const range = [stream, from, Number(backwards), ...(before === undefined ? [0] : [1, before])];
+  return [[...call, ...range, maxEvents, maxBytes, ...filterNumbers(filter)], filterPieces(filter)];
+}
+
+/** @internal */
+export function deliveryOf(answer: Answer): Delivery {
+  const [action, state, ticket = 0, validMs = 0, position = 0, streamId = 0, offset = 0] =
+    answer.more.numbers();
+  return {
+    action: Number(action),
+    state: state as SubscriptionState,
+    ticket,
+    validMs,
+    place: { position, streamId, offset },
+    numbers: [...answer.record.subarray(2)],
+    bytes: pageOf(answer),
+  };
 }

@@ -15,6 +15,7 @@ interface Exports {
   reader(address: number, bytes: number): number;
   acting_for(address: number, bytes: number): number;
   place(address: number, bytes: number): number;
+  poll(address: number, bytes: number): number;
   from_cloud_events(address: number, bytes: number): number;
   to_cloud_event(address: number, bytes: number): number;
   next_done(): number;
@@ -35,7 +36,7 @@ export type ModuleSource = WebAssembly.Module | BufferSource | Response | URL;
 export type Conversion = 'from_cloud_events' | 'to_cloud_event';
 
 /** The module's functions that answer at once. @internal */
-export type Immediate = Conversion | 'reader' | 'acting_for' | 'place';
+export type Immediate = Conversion | 'reader' | 'acting_for' | 'place' | 'poll';
 
 /** Receives a log message. @internal */
 export type Sink = (level: number, target: string, message: string) => void;
@@ -79,14 +80,9 @@ export class Message {
     return Array.from({ length: this.#numbers }, (_, index) => this.number(index));
   }
 
-  /** Copies all pieces together, into the given memory if that is large enough. */
-  whole(memory?: ArrayBuffer): Bytes {
-    const bytes = this.#body.length;
-    const room =
-      memory === undefined || memory.byteLength < bytes ? new ArrayBuffer(bytes) : memory;
-    const copy = new Bytes(room, 0, bytes);
-    copy.set(this.#body);
-    return copy;
+  /** Copies all pieces together. */
+  whole(): Bytes {
+    return new Bytes(this.#body.slice().buffer);
   }
 
   /** Copies each piece. */

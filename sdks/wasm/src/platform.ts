@@ -121,3 +121,11 @@ const { setImmediate } = globalThis as { setImmediate?: Later };
 
 /** Runs a function in a later iteration of the event loop. @internal */
 export const soon: Later = isWorker ? queueMicrotask : (setImmediate ?? byMessages());
+
+/** Monotonic milliseconds. @internal */
+export const nowMs = (): number => performance.now();
+
+/** Reports a likely mistake in the program. @internal */
+export function warn(message: string): void {
+  console.warn(message);
+}

@@ -10,6 +10,7 @@ import {
   InvalidArgumentError,
   LimitExceededError,
   LogLevel,
+  SubscriptionState,
   fromCloudEvents,
   loadModule,
   setLogger,
@@ -142,6 +143,25 @@ withClient('a subscription and its client outlive a restart', async (client, ser
   await reading;
   assert.deepEqual(seen, ['0 before', '1 after']);
 });
+
+withClient(
+  'a subscription reports a lost connection, and catches up again',
+  async (client, server) => {
+    const stream = await client.createStream('live', DataClass.NonPHI);
+    const states: SubscriptionState[] = [];
+    await using subscription = await client.subscribe(stream, {
+      onState: (state) => states.push(state),
+    });
+    const waiting = subscription.nextEvents();
+    await until(() => states.at(-1) === SubscriptionState.CaughtUp);
+    await server.stop();
+    await until(() => states.at(-1) === SubscriptionState.Disconnected);
+    await server.start();
+    await until(() => states.at(-1) === SubscriptionState.CaughtUp);
+    await client.append(stream, ['after']);
+    assert.equal((await waiting).length, 1);
+  },
+);
 
 withClient('a reader renews its lease while JavaScript makes no call', async (client, server) => {
   const stream = await client.createStream('skipped', DataClass.NonPHI);

@@ -1,9 +1,12 @@
-//! Copies bytes into memory that JavaScript owns.
+//! Passes bytes to JavaScript, as a copy or as a view of the library's memory.
 
+use std::ffi::c_void;
 use std::ptr::null_mut;
+use std::sync::Arc;
 
-use napi::bindgen_prelude::ToNapiValue;
-use napi::{Result, check_status, sys};
+use napi::bindgen_prelude::{JsValue, Object, ToNapiValue};
+use napi::{Env, Result, check_status, sys};
+use napi_derive::napi;
 
 /// Bytes that become a Buffer that JavaScript owns.
 pub struct Bytes(pub Vec<u8>);
@@ -35,27 +38,47 @@ pub unsafe fn buffer(
     Ok(value)
 }
 
-/// Fills the first bytes of an ArrayBuffer and returns a view of them; makes a Buffer if it is too
-/// small.
+/// Creates a Buffer that views `bytes` and keeps their owner alive. Only the runtime knows when the
+/// last view is gone, so only its finalizer releases the owner. The bytes are copied if the runtime
+/// forbids external memory, as Electron does.
 ///
 /// # Safety
-/// The environment must be live, and nobody else may look at the ArrayBuffer.
-pub unsafe fn view(
+/// The environment must be live. The bytes must be writable, live as long as `owner`, and not be
+/// used by Rust again.
+pub unsafe fn external<T: Send + Sync>(
     env: sys::napi_env,
-    memory: sys::napi_value,
-    length: usize,
-    fill: impl FnOnce(&mut [u8]),
+    owner: &Arc<T>,
+    bytes: &[u8],
 ) -> Result<sys::napi_value> {
-    let (mut data, mut size, mut value) = (null_mut(), 0, null_mut());
-    // SAFETY: the caller's promise; the ArrayBuffer has as many bytes as it says.
+    unsafe extern "C" fn release<T>(_env: sys::napi_env, _data: *mut c_void, owner: *mut c_void) {
+        // SAFETY: this is the reference that was given to the runtime, which finalizes once.
+        drop(unsafe { Arc::from_raw(owner.cast::<T>()) });
+    }
+    let owner = Arc::into_raw(Arc::clone(owner)).cast_mut().cast();
+    let (data, length, mut value) = (bytes.as_ptr().cast_mut().cast(), bytes.len(), null_mut());
+    // SAFETY: the caller's promise.
     unsafe {
-        check_status!(sys::napi_get_arraybuffer_info(env, memory, &mut data, &mut size))?;
-        if size < length {
-            return buffer(env, length, fill);
+        let status = sys::napi_create_external_buffer(
+            env,
+            length,
+            data,
+            Some(release::<T>),
+            owner,
+            &mut value,
+        );
+        if status == sys::Status::napi_no_external_buffers_allowed {
+            release::<T>(env, data, owner);
+            return buffer(env, length, |room| room.copy_from_slice(bytes));
         }
-        fill(std::slice::from_raw_parts_mut(data.cast(), length));
-        let bytes = sys::TypedarrayType::uint8_array;
-        check_status!(sys::napi_create_typedarray(env, bytes, length, memory, 0, &mut value))?;
+        // After any other failure, the runtime may have called the finalizer already.
+        check_status!(status)?;
     }
     Ok(value)
+}
+
+/// Releases an ArrayBuffer's memory without waiting for the garbage collector.
+#[napi]
+pub fn detach(env: &Env, memory: Object<'_>) {
+    // SAFETY: both values are live. A buffer that cannot be detached is left to the collector.
+    unsafe { sys::napi_detach_arraybuffer(env.raw(), memory.raw()) };
 }

@@ -4,22 +4,20 @@
 use std::rc::Rc;
 
 use kimberlite_ffi::{
-    KMB_CALL_STALE, KMB_OK, KmbCallOptions, KmbClient, KmbCompletion, KmbOptions, KmbStreamPart,
-    kmb_cancel, kmb_client_acting_for, kmb_client_close, kmb_completion_free,
+    KMB_CALL_STALE, KMB_CREATE_EXACT_NAME, KMB_OK, KmbCallOptions, KmbClient, KmbCompletion,
+    KmbOptions, kmb_cancel, kmb_client_acting_for, kmb_client_close, kmb_completion_free,
     kmb_options_add_address, kmb_options_free, kmb_options_new, kmb_options_set_auth_token,
-    kmb_options_set_string, kmb_options_set_tenant, kmb_options_set_u64, kmb_submit_append_events,
-    kmb_submit_append_events_with_key, kmb_submit_close, kmb_submit_connect,
-    kmb_submit_create_stream, kmb_submit_create_tenant, kmb_submit_delete_tenant,
+    kmb_options_set_string, kmb_options_set_tenant, kmb_options_set_u64, kmb_submit_close,
+    kmb_submit_connect, kmb_submit_create_tenant, kmb_submit_delete_tenant,
     kmb_submit_list_streams, kmb_submit_list_tenants, kmb_submit_open_producer,
-    kmb_submit_read_filtered, kmb_submit_read_page, kmb_submit_stream_by_name,
-    kmb_submit_stream_info, kmb_submit_transact, kmb_submit_verify, kmb_submit_verify_locally,
+    kmb_submit_stream_by_name, kmb_submit_stream_create, kmb_submit_stream_info, kmb_submit_verify,
+    kmb_submit_verify_locally,
 };
 use napi::bindgen_prelude::{Either, Function, Object};
 use napi::{Env, Result};
 use napi_derive::napi;
 
 use crate::failure::{Failure, call};
-use crate::filters::Filter;
 use crate::js_thread::{JsThread, Started};
 use crate::numbers::U64;
 
@@ -36,7 +34,7 @@ pub(crate) fn deadline(timeout_ms: U64) -> KmbCallOptions {
 
 /// Options of a call that reads.
 pub(crate) fn reading(timeout_ms: U64, min_position: U64, stale: bool) -> KmbCallOptions {
-    let flags = if stale { KMB_CALL_STALE } else { 0 };
+    let flags = flag(stale, KMB_CALL_STALE);
     KmbCallOptions { min_position: min_position.0, flags, ..deadline(timeout_ms) }
 }
 
@@ -45,9 +43,9 @@ pub(crate) fn handle<T>(number: U64) -> *mut T {
     std::ptr::without_provenance_mut(number.0 as usize)
 }
 
-/// The number of packed events: each has a length for its data and for each attribute in the set.
-pub(crate) fn event_count(lengths: &[u32], attributes: u32) -> usize {
-    lengths.len() / (1 + attributes.count_ones() as usize)
+/// `bit` if it is set, otherwise 0.
+pub(crate) fn flag(is_set: bool, bit: u32) -> u32 {
+    if is_set { bit } else { 0 }
 }
 
 /// Starts an operation of a client: `start!(self, function(client, arguments), options, tag)`. The
@@ -217,153 +215,20 @@ impl Queue {
         client: U64,
         name: String,
         data_class: u8,
+        exact_name: bool,
         timeout_ms: U64,
         tag: u32,
     ) -> Started {
         let (text, length) = (name.as_ptr().cast(), name.len());
         let call = deadline(timeout_ms);
-        start!(self, kmb_submit_create_stream(client, text, length, data_class), call, tag)
-    }
-
-    /// Appends packed events.
-    #[napi]
-    pub fn append(
-        &self,
-        client: U64,
-        stream_id: U64,
-        expected_offset: U64,
-        data: &[u8],
-        lengths: &[u32],
-        attributes: u32,
-        timeout_ms: U64,
-        tag: u32,
-    ) -> Started {
-        start!(
-            self,
-            kmb_submit_append_events(
-                client,
-                stream_id.0,
-                expected_offset.0,
-                data.as_ptr(),
-                data.len(),
-                lengths.as_ptr(),
-                event_count(lengths, attributes),
-                attributes
-            ),
-            deadline(timeout_ms),
-            tag
-        )
-    }
-
-    /// Settles an append whose outcome is unknown.
-    #[napi]
-    pub fn append_with_key(
-        &self,
-        client: U64,
-        key: (U64, U64),
-        stream_id: U64,
-        expected_offset: U64,
-        data: &[u8],
-        lengths: &[u32],
-        attributes: u32,
-        timeout_ms: U64,
-        tag: u32,
-    ) -> Started {
-        let (producer_id, sequence) = key;
-        start!(
-            self,
-            kmb_submit_append_events_with_key(
-                client,
-                producer_id.0,
-                sequence.0,
-                stream_id.0,
-                expected_offset.0,
-                data.as_ptr(),
-                data.len(),
-                lengths.as_ptr(),
-                event_count(lengths, attributes),
-                attributes
-            ),
-            deadline(timeout_ms),
-            tag
-        )
-    }
-
-    /// Appends to several streams. Each part is a stream, an offset and a number of events; the
-    /// appends precede the conditions. A key of zeros is none.
-    #[napi]
-    pub fn transact(
-        &self,
-        client: U64,
-        key: (U64, U64),
-        parts: Vec<(U64, U64, U64)>,
-        append_count: u32,
-        data: &[u8],
-        lengths: &[u32],
-        attributes: u32,
-        timeout_ms: U64,
-        tag: u32,
-    ) -> Started {
-        let (U64(producer_id), U64(sequence)) = key;
-        let part =
-            |(U64(stream_id), U64(offset), U64(count))| KmbStreamPart { stream_id, offset, count };
-        let parts: Vec<KmbStreamPart> = parts.into_iter().map(part).collect();
-        let append_count = parts.len().min(append_count as usize);
-        start!(
-            self,
-            kmb_submit_transact(
-                client,
-                producer_id,
-                sequence,
-                parts.as_ptr(),
-                append_count,
-                parts.len() - append_count,
-                data.as_ptr(),
-                data.len(),
-                lengths.as_ptr(),
-                attributes
-            ),
-            deadline(timeout_ms),
-            tag
-        )
+        let flags = flag(exact_name, KMB_CREATE_EXACT_NAME);
+        start!(self, kmb_submit_stream_create(client, text, length, data_class, flags), call, tag)
     }
 
     /// Opens a producer.
     #[napi]
     pub fn open_producer(&self, client: U64, timeout_ms: U64, tag: u32) -> Started {
         start!(self, kmb_submit_open_producer(client), deadline(timeout_ms), tag)
-    }
-
-    /// Reads a page of events.
-    #[napi]
-    pub fn read(
-        &self,
-        client: U64,
-        stream_id: U64,
-        from_offset: U64,
-        filter: Option<Filter>,
-        max_events: U64,
-        max_bytes: U64,
-        min_position: U64,
-        stale: bool,
-        timeout_ms: U64,
-        tag: u32,
-    ) -> Started {
-        let (stream, from, events, bytes) = (stream_id.0, from_offset.0, max_events.0, max_bytes.0);
-        let call = reading(timeout_ms, min_position, stale);
-        match filter {
-            None => {
-                start!(self, kmb_submit_read_page(client, stream, from, events, bytes), call, tag)
-            }
-            Some(filter) => filter.with_raw(|filter| {
-                start!(
-                    self,
-                    kmb_submit_read_filtered(client, stream, from, filter, events, bytes),
-                    call,
-                    tag
-                )
-            }),
-        }
     }
 
     /// Verifies a stream, in the database or in this process.

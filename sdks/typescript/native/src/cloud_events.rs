@@ -10,10 +10,10 @@ use napi::bindgen_prelude::Either;
 use napi_derive::napi;
 
 use crate::buffers::Bytes;
-use crate::calls::event_count;
 use crate::failure::{Failure, call};
 use crate::numbers::U64;
 use crate::pages::PageParts;
+use crate::writes::event_count;
 
 /// A page that no completion delivers.
 #[napi(object, object_from_js = false)]

@@ -2,6 +2,7 @@
 
 use kimberlite_ffi::{
     KMB_DETAIL_OUTCOME_UNKNOWN, KMB_DETAIL_RETRYABLE, KMB_OK, KmbDetail, KmbError, kmb_detail_free,
+    kmb_detail_stream_id,
 };
 use napi_derive::napi;
 
@@ -24,6 +25,8 @@ pub struct Failure {
     pub producer_id: Option<U64>,
     /// Of an append whose outcome is unknown: the key's sequence number.
     pub sequence: Option<U64>,
+    /// The stream of a conflict, otherwise 0.
+    pub stream_id: U64,
 }
 
 impl Failure {
@@ -33,6 +36,8 @@ impl Failure {
     /// It must be NULL or a detail that was not freed yet.
     pub unsafe fn read(number: KmbError, detail: *const KmbDetail) -> Failure {
         // SAFETY: the caller's promise.
+        let stream_id = U64(unsafe { kmb_detail_stream_id(detail) });
+        // SAFETY: as above.
         let Some(detail) = (unsafe { detail.as_ref() }) else {
             return Failure::new(number, String::new());
         };
@@ -48,6 +53,7 @@ impl Failure {
             value: U64(detail.value),
             producer_id: unknown.then_some(U64(detail.key_producer_id)),
             sequence: unknown.then_some(U64(detail.key_sequence)),
+            stream_id,
         }
     }
 
@@ -61,6 +67,7 @@ impl Failure {
             value: U64(0),
             producer_id: None,
             sequence: None,
+            stream_id: U64(0),
         }
     }
 }

@@ -18,23 +18,22 @@ pub struct Filter {
     pub subjects: Vec<String>,
 }
 
-impl Filter {
-    /// Passes it to `work` as the library takes it. The pointers are valid until that returns.
-    pub fn with_raw<T>(&self, work: impl FnOnce(&KmbFilter) -> T) -> T {
-        let values = || self.types.iter().chain(&self.subjects);
-        let text: String = [&self.prefix].into_iter().chain(values()).map(String::as_str).collect();
-        // The strings and arrays of JavaScript are too short to overflow 32 bits.
-        let lens: Vec<u32> = values().map(|value| value.len() as u32).collect();
-        work(&KmbFilter {
-            text: text.as_ptr().cast(),
-            text_len: text.len(),
-            lens: lens.as_ptr(),
-            prefix_len: self.prefix.len() as u32,
-            type_count: self.types.len() as u32,
-            subject_count: self.subjects.len() as u32,
-            data_classes: self.data_classes,
-        })
-    }
+/// Passes a filter to `work` as a C struct, or NULL. The pointers are valid until it returns.
+pub fn with_filter<T>(filter: Option<Filter>, work: impl FnOnce(*const KmbFilter) -> T) -> T {
+    let Some(filter) = filter else { return work(std::ptr::null()) };
+    let values = || filter.types.iter().chain(&filter.subjects);
+    let text: String = [&filter.prefix].into_iter().chain(values()).map(String::as_str).collect();
+    // The strings and arrays of JavaScript are too short to overflow 32 bits.
+    let lens: Vec<u32> = values().map(|value| value.len() as u32).collect();
+    work(&KmbFilter {
+        text: text.as_ptr().cast(),
+        text_len: text.len(),
+        lens: lens.as_ptr(),
+        prefix_len: filter.prefix.len() as u32,
+        type_count: filter.types.len() as u32,
+        subject_count: filter.subjects.len() as u32,
+        data_classes: filter.data_classes,
+    })
 }
 
 /// A point in the order of a tenant's events.

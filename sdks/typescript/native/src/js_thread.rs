@@ -2,7 +2,7 @@
 //! the thread's event loop, however many operations are pending.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::ffi::c_void;
 use std::mem::MaybeUninit;
 use std::ptr::null_mut;
@@ -14,9 +14,7 @@ use kimberlite_ffi::{
     KmbError, KmbQueue, kmb_client_close, kmb_completion_free, kmb_queue_close, kmb_queue_new,
     kmb_queue_poll, kmb_submit_callback,
 };
-use napi::bindgen_prelude::{
-    ArrayBuffer, Either, FromNapiValue, Function, JsValue, Object, ToNapiValue,
-};
+use napi::bindgen_prelude::{Either, FromNapiValue, Function, JsValue, Object, ToNapiValue};
 use napi::{Env, Result, check_status, sys};
 use napi_derive::napi;
 
@@ -55,8 +53,6 @@ pub struct JsThread {
     immediate_time: Cell<Duration>,
     /// Clients that are open.
     clients: RefCell<HashSet<*mut KmbClient>>,
-    /// ArrayBuffers for the pages of some operations, by the operations' tags.
-    lent: RefCell<HashMap<u64, sys::napi_ref>>,
 }
 
 /// Wakes the event loop; runs on a thread of the library.
@@ -112,7 +108,6 @@ impl JsThread {
             kept_alive: Cell::new(false),
             immediate_time: Cell::new(Duration::ZERO),
             clients: RefCell::default(),
-            lent: RefCell::default(),
         });
         let context = Rc::as_ptr(&thread).cast_mut().cast();
         let function = wake_function(env, context)?;
@@ -182,27 +177,6 @@ impl JsThread {
     /// Forgets a client that its owner closes.
     pub fn release(&self, client: *mut KmbClient) {
         self.clients.borrow_mut().remove(&client);
-    }
-
-    /// Lends an ArrayBuffer to an operation for its page. Nobody else may use it meanwhile.
-    pub fn lend(&self, tag: u64, memory: &ArrayBuffer<'_>) -> Result<()> {
-        let mut kept = null_mut();
-        // SAFETY: the environment and the value are live.
-        check_status!(unsafe { sys::napi_create_reference(self.env, memory.raw(), 1, &mut kept) })?;
-        self.lent.borrow_mut().insert(tag, kept);
-        Ok(())
-    }
-
-    /// Takes back what was lent to an operation, at its end.
-    pub fn take_lent(&self, tag: u64) -> Result<Option<sys::napi_value>> {
-        let Some(kept) = self.lent.borrow_mut().remove(&tag) else { return Ok(None) };
-        let mut memory = null_mut();
-        // SAFETY: the reference is this thread's, and is deleted once.
-        unsafe {
-            check_status!(sys::napi_get_reference_value(self.env, kept, &mut memory))?;
-            check_status!(sys::napi_delete_reference(self.env, kept))?;
-        }
-        Ok(Some(memory))
     }
 
     /// Delivers completions in a new turn of the event loop.
@@ -296,14 +270,12 @@ impl JsThread {
         record.fill(0);
         record[0] = completion.tag;
         record[1] = u64::from(completion.error);
-        // The loan ends with the operation, whether it succeeded or not.
-        let lent = self.take_lent(completion.tag)?;
         let payload = if completion.error == KMB_OK {
             if completion.kind == KMB_COMPLETION_CONNECT {
                 self.adopt(completion.result.cast());
             }
             // SAFETY: the completion's kind gives the result's type, and it is not freed yet.
-            unsafe { success(self.env, completion, &mut record[2..], lent) }
+            unsafe { success(self.env, completion, &mut record[2..]) }
         } else {
             // SAFETY: the detail belongs to this completion, which is freed below.
             let failure = unsafe { Failure::read(completion.error, completion.detail) };

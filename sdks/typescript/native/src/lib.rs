@@ -13,16 +13,18 @@ mod buffers;
 mod calls;
 mod cloud_events;
 mod failure;
-mod feeds;
 mod filters;
-mod following;
 mod js_thread;
 mod log;
 mod numbers;
 mod pages;
 mod params;
+mod queries;
 mod query_rows;
+mod reads;
 mod results;
+mod subscriptions;
+mod writes;
 
 use std::ffi::CStr;
 

@@ -1,13 +1,27 @@
-//! Pages as JavaScript gets them: one array of bytes, which `src/page.ts` takes apart.
+//! Pages as JavaScript gets them: one copy of all parts, or a view of each. `src/page.ts` decodes
+//! them.
 
 use std::mem::MaybeUninit;
 use std::ptr::null_mut;
 use std::slice::from_raw_parts;
+use std::sync::Arc;
 
-use kimberlite_ffi::{KMB_OK, KmbPage, kmb_page_attributes, kmb_page_origins};
+use kimberlite_ffi::{KMB_OK, KmbPage, kmb_page_attributes, kmb_page_free, kmb_page_origins};
+use napi::bindgen_prelude::ToNapiValue;
 use napi::{Error, Result, sys};
 
-use crate::buffers::{buffer, view};
+use crate::buffers::{buffer, external};
+
+/// Smaller pages are always copied: that is faster, and their recycled buffers may be much larger.
+const ZERO_COPY_BYTES: usize = 64 << 10;
+
+/// The bit of a tag that requests views. JavaScript's own tags have 32 bits.
+const ZERO_COPY_TAG: u64 = 1 << 32;
+
+/// The tag of an operation that returns a page.
+pub fn page_tag(tag: u32, zero_copy: bool) -> u64 {
+    u64::from(tag) | if zero_copy { ZERO_COPY_TAG } else { 0 }
+}
 
 /// A stream's name, the principal, the person and the purpose.
 const SOURCE_TEXTS: usize = 4;
@@ -69,37 +83,61 @@ impl<'a> PageParts<'a> {
     }
 }
 
-/// The numbers and the bytes of a page. The bytes go to the ArrayBuffer that was lent for them if
-/// they fit.
-///
-/// # Safety
-/// The environment must be live, and the page from the library and not freed yet.
-pub unsafe fn page(
-    env: sys::napi_env,
-    page: *const KmbPage,
-    numbers: &mut [u64],
-    lent: Option<sys::napi_value>,
-) -> Result<Option<sys::napi_value>> {
-    // SAFETY: the caller's promise.
-    let (found, page) = unsafe { (PageParts::of(page)?, &*page) };
-    numbers.copy_from_slice(&[
-        page.count as u64,
-        page.first_offset,
-        page.end_offset,
-        page.position,
-        u64::from(found.attributes),
-        page.data_len as u64,
-        page.next_offset,
-        found.sources as u64,
-    ]);
-    let length = found.parts.iter().map(|part| part.len()).sum();
-    let fill = |room: &mut [u8]| found.copy_to(room);
-    // SAFETY: the caller's promise.
-    unsafe {
-        match lent {
-            Some(memory) => view(env, memory, length, fill),
-            None => buffer(env, length, fill),
+/// A page of the library, which is freed on drop.
+pub struct OwnedPage(*mut KmbPage);
+
+// SAFETY: any thread may read and free a page.
+unsafe impl Send for OwnedPage {}
+// SAFETY: as above.
+unsafe impl Sync for OwnedPage {}
+
+impl Drop for OwnedPage {
+    fn drop(&mut self) {
+        // SAFETY: the page has no other owner.
+        unsafe { kmb_page_free(self.0) };
+    }
+}
+
+impl OwnedPage {
+    /// # Safety
+    /// The page must be from the library, and nobody else may free it.
+    pub unsafe fn new(page: *mut KmbPage) -> OwnedPage {
+        OwnedPage(page)
+    }
+
+    /// Writes the page's numbers, and returns its bytes in the form that `tag` requests.
+    ///
+    /// # Safety
+    /// The environment must be live.
+    pub unsafe fn into_js(
+        self,
+        env: sys::napi_env,
+        tag: u64,
+        numbers: &mut [u64],
+    ) -> Result<sys::napi_value> {
+        // SAFETY: the page is not freed before this function returns.
+        let (found, page) = unsafe { (PageParts::of(self.0)?, &*self.0) };
+        numbers.copy_from_slice(&[
+            page.count as u64,
+            page.first_offset,
+            page.end_offset,
+            page.position,
+            u64::from(found.attributes),
+            page.data_len as u64,
+            page.next_offset,
+            found.sources as u64,
+        ]);
+        let length = found.parts.iter().map(|part| part.len()).sum();
+        // SAFETY: the caller's promise. The parts are this page's own heap memory, which the
+        // library does not read again.
+        unsafe {
+            if tag & ZERO_COPY_TAG == 0 || length < ZERO_COPY_BYTES {
+                return buffer(env, length, |room| found.copy_to(room));
+            }
+            let owner = Arc::new(self);
+            let parts = found.parts.into_iter().filter(|part| !part.is_empty());
+            let views: Result<Vec<_>> = parts.map(|part| external(env, &owner, part)).collect();
+            Vec::to_napi_value(env, views?)
         }
     }
-    .map(Some)
 }

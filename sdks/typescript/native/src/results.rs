@@ -10,9 +10,9 @@ use kimberlite_ffi::{
     KMB_COMPLETION_LIST_STREAMS, KMB_COMPLETION_LIST_TENANTS, KMB_COMPLETION_OPEN_PRODUCER,
     KMB_COMPLETION_QUERY, KMB_COMPLETION_QUERY_CURSOR, KMB_COMPLETION_READ_PAGE,
     KMB_COMPLETION_READER_NEXT, KMB_COMPLETION_STREAM_INFO, KMB_COMPLETION_SUBSCRIBE,
-    KMB_COMPLETION_SUBSCRIPTION_NEXT, KMB_COMPLETION_TRANSACT, KMB_COMPLETION_VERIFY,
-    KMB_ERR_LIMIT_EXCEEDED, KmbCompletion, KmbPlace, KmbReaderInfo, KmbReaderList, KmbStreamInfo,
-    KmbStreamList, KmbTenantList, KmbTransacted, KmbVerification,
+    KMB_COMPLETION_TRANSACT, KMB_COMPLETION_VERIFY, KMB_ERR_LIMIT_EXCEEDED, KmbCompletion,
+    KmbPlace, KmbReaderInfo, KmbReaderList, KmbStreamInfo, KmbStreamList, KmbTenantList,
+    KmbTransacted, KmbVerification,
 };
 use napi::bindgen_prelude::ToNapiValue;
 use napi::{Result, check_status, sys};
@@ -22,7 +22,7 @@ use crate::buffers::Bytes;
 use crate::failure::Failure;
 use crate::filters::Place;
 use crate::numbers::U64;
-use crate::pages::page;
+use crate::pages::OwnedPage;
 use crate::query_rows;
 
 /// The words of a record: the tag, the error's number, and eight numbers by kind.
@@ -92,7 +92,6 @@ pub unsafe fn success(
     env: sys::napi_env,
     completion: &mut KmbCompletion,
     numbers: &mut [u64],
-    lent: Option<sys::napi_value>,
 ) -> Result<Option<sys::napi_value>> {
     let given = completion.result;
     match completion.kind {
@@ -114,9 +113,10 @@ pub unsafe fn success(
         // there.
         kind => unsafe {
             match kind {
-                KMB_COMPLETION_READ_PAGE
-                | KMB_COMPLETION_READER_NEXT
-                | KMB_COMPLETION_SUBSCRIPTION_NEXT => page(env, given.cast(), numbers, lent),
+                KMB_COMPLETION_READ_PAGE | KMB_COMPLETION_READER_NEXT => {
+                    completion.result = null_mut();
+                    OwnedPage::new(given.cast()).into_js(env, completion.tag, numbers).map(Some)
+                }
                 KMB_COMPLETION_QUERY => query_rows::rows(env, given.cast(), numbers, true),
                 KMB_COMPLETION_CURSOR_NEXT => query_rows::rows(env, given.cast(), numbers, false),
                 KMB_COMPLETION_VERIFY => verification(env, &*given.cast(), numbers),

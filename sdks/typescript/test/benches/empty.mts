@@ -1,14 +1,10 @@
-/**
- * An empty Node program, for comparison: it answers each line with the size of its managed heap.
- */
+/** An empty Node program, for comparison: it answers each line with 0. */
 
 import { createInterface } from 'node:readline/promises';
 
-/** Returns the memory that V8 uses for objects and buffers after a garbage collection. */
-export function heapBytes(): number {
+/** Runs the garbage collector, if Node was started with --expose-gc. */
+export function collect(): void {
   (globalThis as { gc?: () => void }).gc?.();
-  const { arrayBuffers, heapTotal } = process.memoryUsage();
-  return arrayBuffers + heapTotal;
 }
 
 /** Answers each line of standard input. */
@@ -21,6 +17,10 @@ export async function answerLines(
 }
 
 if (process.argv[1]?.endsWith('empty.mjs') === true) {
-  // Here, objects of every size are in the same heap.
-  await answerLines(([word]) => Promise.resolve(word === 'small' ? heapBytes() : 0));
+  await answerLines(([word]) => {
+    if (word === 'hold') {
+      collect();
+    }
+    return Promise.resolve(0);
+  });
 }

@@ -3,17 +3,36 @@
  * standard input.
  */
 
-import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { Client, DataClass, type StreamId } from '@kimberlite/client';
-import { answerLines, heapBytes } from './empty.mjs';
+import {
+  Client,
+  DataClass,
+  type NewEvent,
+  type Page,
+  type PageOptions,
+  type StreamId,
+} from '@kimberlite/client';
+import { answerLines, collect } from './empty.mjs';
 
 const EVENT_BYTES = 100;
-const EVENTS = Array.from({ length: 1000 }, () => Buffer.alloc(EVENT_BYTES));
 const ONE = [Buffer.alloc(EVENT_BYTES, 'x')];
 const IN_FLIGHT = 64;
 
+let plain: Buffer[] | undefined;
+let typed: NewEvent[] | undefined;
+
+/** Batches are built on first use, so that they do not count toward the cold start. */
+const plainEvents = (): Buffer[] =>
+  (plain ??= Array.from({ length: 1000 }, () => Buffer.alloc(EVENT_BYTES)));
+const typedEvents = (): NewEvent[] =>
+  (typed ??= plainEvents().map((data, index) => ({
+    data,
+    type: 'visit.recorded',
+    subject: `patient/${index}`,
+  })));
+
 class Work {
+  private readonly held: Page[] = [];
+
   private constructor(
     private readonly client: Client,
     private readonly stream: StreamId,
@@ -30,17 +49,17 @@ class Work {
     await this.client.disconnect();
   }
 
-  async append(batches: number): Promise<number> {
+  async append(events: readonly (Buffer | NewEvent)[], batches: number): Promise<number> {
     for (let batch = 0; batch < batches; batch += 1) {
-      await this.client.append(this.stream, EVENTS);
+      await this.client.append(this.stream, events);
     }
-    return batches * EVENTS.length;
+    return batches * events.length;
   }
 
   /** Reads pages as columns. */
-  async pages(borrow: boolean): Promise<number> {
+  async pages(options: PageOptions): Promise<number> {
     let done = 0;
-    for await (const page of this.client.pages(this.stream, { borrow })) {
+    for await (const page of this.client.pages(this.stream, options)) {
       done += page.data.length / EVENT_BYTES;
     }
     return done;
@@ -88,6 +107,7 @@ class Work {
    * µs.
    */
   async lag(milliseconds: number): Promise<string> {
+    const { monitorEventLoopDelay } = await import('node:perf_hooks');
     const end = performance.now() + milliseconds;
     const appends = Array.from({ length: IN_FLIGHT }, async () => {
       while (performance.now() < end) {
@@ -96,7 +116,7 @@ class Work {
     });
     const delay = monitorEventLoopDelay({ resolution: 1 });
     delay.enable();
-    await sleep(milliseconds);
+    await new Promise((resolve) => setTimeout(resolve, milliseconds));
     delay.disable();
     await Promise.all(appends);
     const late = (percentile: number): string =>
@@ -104,22 +124,23 @@ class Work {
     return `${late(50)} ${late(99)}`;
   }
 
-  async everything(): Promise<void> {
-    await this.append(100);
-    await this.pages(false);
-    await this.query();
-    for (let fromOffset = 0; fromOffset < 1000; fromOffset += 1) {
-      await this.client.read(this.stream, { fromOffset, maxEvents: 1 });
+  async hold(): Promise<number> {
+    for await (const page of this.client.pages(this.stream, { zeroCopy: true })) {
+      this.held.push(page);
     }
+    collect();
+    return this.held.reduce((count, page) => count + page.length, 0);
   }
 
   async rate(what: string, batches: number): Promise<number> {
     const start = performance.now();
     const work: Record<string, () => Promise<number>> = {
-      append: () => this.append(batches),
-      borrowed: () => this.pages(true),
+      append: () => this.append(plainEvents(), batches),
+      typed: () => this.append(typedEvents(), batches),
+      borrowed: () => this.pages({ borrow: true }),
+      zero: () => this.pages({ zeroCopy: true, borrow: true }),
       events: () => this.events(),
-      pages: () => this.pages(false),
+      pages: () => this.pages({}),
       query: () => this.query(),
     };
     const done = await work[what]?.();
@@ -130,17 +151,15 @@ class Work {
 let work: Work | undefined;
 
 await answerLines(async ([what = '', first = '', second, third]) => {
-  if (what === 'small' || what === 'large') {
-    return what === 'small' ? heapBytes() : 0;
-  }
-  if (what === 'open' || what === 'remote') {
-    work = await Work.open(first, second, third);
-    if (what === 'remote') {
-      await work.everything();
-    }
+  if (what === 'open') {
+    await work?.close();
+    work = await Work.open(first, second === '-' ? undefined : second, third);
     return 0;
   }
   work ??= await Work.open('memory:');
+  if (what === 'hold') {
+    return work.hold();
+  }
   if (what === 'lag') {
     return work.lag(Number(first));
   }

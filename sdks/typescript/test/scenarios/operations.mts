@@ -4,17 +4,22 @@ import {
   type AppendKey,
   Client,
   type ClientOptions,
+  ClosedError,
   DataClass,
   type EventFilter,
   type FollowedEvent,
   type Moment,
   NamedReader,
   type NewEvent,
+  type Page,
   type ParsedEvent,
+  type RangeOptions,
   StreamId,
   type StreamEvent,
   type StreamFilter,
   type Subscription,
+  SubscriptionState,
+  type WriteOptions,
   fromCloudEvents,
   toCloudEvent,
 } from '@kimberlite/client';
@@ -82,6 +87,16 @@ export class Arguments {
     return this.json('from_now') === true ? 'now' : this.number('from_position', 0);
   }
 
+  get range(): RangeOptions {
+    return {
+      ...this.call,
+      ...this.eventFilter,
+      fromOffset: this.number('from_offset'),
+      backwards: this.json('backwards') === true,
+      beforeOffset: this.number('before_offset'),
+    };
+  }
+
   get key(): AppendKey {
     return { producerId: this.number('producer_id', 0), sequence: this.number('sequence', 0) };
   }
@@ -137,6 +152,18 @@ function eventsResult(events: readonly StreamEvent[]): JsonObject {
   };
 }
 
+function pageResult(page: Page): JsonObject {
+  return {
+    ...eventsResult(page.events),
+    resume_offset: page.resumeOffset,
+    stream_end_offset: page.streamEndOffset,
+  };
+}
+
+function stateOf({ state }: Subscription): Json {
+  return Object.entries(SubscriptionState).find(([, value]) => value === state)?.[0] ?? null;
+}
+
 interface Operation {
   readonly required?: readonly string[];
   readonly optional?: readonly string[];
@@ -165,6 +192,20 @@ export class Operations {
     return typeof stream === 'string'
       ? this.streams.named(stream)
       : StreamId(numberOf(stream) as number);
+  }
+
+  writeOptions(given: Arguments): WriteOptions {
+    const streams = given.list('condition_streams').map((stream) => this.streamOf(stream));
+    return {
+      ...given.call,
+      key: given.has('producer_id') ? given.key : undefined,
+      idempotent: given.json('idempotent') === true,
+      conditions: given.list('condition_subjects').map((subject, index) => ({
+        subject: textOf(subject),
+        sinceOffset: numberOf(given.list('condition_offsets')[index] ?? null),
+        streamId: streams[index],
+      })),
+    };
   }
 
   /** Executes a step's operation. */
@@ -214,6 +255,8 @@ function dataClassOf(value: Json): DataClass {
 const APPEND = ['stream', 'events'];
 const ATTRIBUTES = ['types', 'subjects', 'event_ids', 'times', 'metadata'];
 const FILTER = ['with_types', 'with_subjects'];
+const CHECKS = ['idempotent', 'condition_subjects', 'condition_offsets'];
+const RANGE = ['from_offset', 'backwards', 'before_offset'];
 const FOLLOW = [...FILTER, 'subscription', 'prefix', 'data_classes', 'from_position', 'from_now'];
 
 const OPERATIONS: Readonly<Record<string, Operation>> = {
@@ -247,30 +290,23 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   },
   create_stream: {
     required: ['name', 'data_class'],
+    optional: ['exact_name'],
     async run(given) {
       const kind = dataClassOf(given.json('data_class'));
       const name = given.text('name', '');
-      return { stream_id: integer(await this.client(given).createStream(name, kind, given.call)) };
+      const options = { ...given.call, exactName: given.json('exact_name') === true };
+      return { stream_id: integer(await this.client(given).createStream(name, kind, options)) };
     },
   },
   append: {
     required: APPEND,
-    optional: [...ATTRIBUTES, 'expected_offset'],
-    async run(given) {
-      const events = newEvents(given);
-      const options = { ...given.call, expectedOffset: given.number('expected_offset') as number };
-      return appended(await this.client(given).appendResult(this.stream(given), events, options));
-    },
+    optional: [...ATTRIBUTES, ...CHECKS, 'expected_offset'],
+    run: append,
   },
   append_with_key: {
     required: [...APPEND, 'producer_id', 'sequence'],
-    optional: [...ATTRIBUTES, 'expected_offset'],
-    async run(given) {
-      const events = newEvents(given);
-      const options = { ...given.call, expectedOffset: given.number('expected_offset') as number };
-      const stream = this.stream(given);
-      return appended(await this.client(given).appendWithKey(given.key, stream, events, options));
-    },
+    optional: [...ATTRIBUTES, ...CHECKS, 'expected_offset'],
+    run: append,
   },
   open_producer: {
     async run(given) {
@@ -279,26 +315,23 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   },
   read: {
     required: ['stream'],
-    optional: ['from_offset', 'max_events', 'max_bytes', 'min_position'],
+    optional: [...RANGE, 'max_events', 'max_bytes', 'min_position'],
     async run(given) {
       const options = {
-        ...given.call,
-        fromOffset: given.number('from_offset') as number,
+        ...given.range,
         maxEvents: given.number('max_events') as number,
         maxBytes: given.number('max_bytes') as number,
         minPosition: given.number('min_position') as number,
       };
-      return eventsResult(await this.client(given).read(this.stream(given), options));
+      return pageResult(await this.client(given).readPage(this.stream(given), options));
     },
   },
   read_all: {
     required: ['stream'],
-    optional: ['from_offset', 'page_events', ...FILTER],
+    optional: [...RANGE, 'page_events', ...FILTER],
     async run(given) {
       const options = {
-        ...given.call,
-        ...given.eventFilter,
-        fromOffset: given.number('from_offset', 0) as number,
+        ...given.range,
         pageEvents: given.number('page_events', 1000) as number,
       };
       const events: StreamEvent[] = [];
@@ -338,20 +371,33 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
         events.push(...more);
       }
       this.lastEvents.set(given.text('subscription', 'sub'), events);
-      return eventsResult(events);
+      return { ...eventsResult(events), state: stateOf(subscription) };
+    },
+  },
+  take: {
+    optional: ['subscription', 'wanted'],
+    async run(given) {
+      const subscription = this.subscriptions.named(given.text('subscription', 'sub'));
+      const events: StreamEvent[] = [];
+      const ends: boolean[] = [];
+      for await (const event of subscription) {
+        ends.push(subscription.atTransactionEnd);
+        if (events.push(event) === given.number('wanted', 1)) {
+          return { ...eventsResult(events), transaction_ends: ends, state: stateOf(subscription) };
+        }
+      }
+      throw new ClosedError('the iterator has ended');
     },
   },
   read_filtered: {
     required: ['stream'],
-    optional: ['from_offset', 'max_events', ...FILTER],
+    optional: [...RANGE, 'max_events', ...FILTER],
     async run(given) {
       const page = await this.client(given).readPage(this.stream(given), {
-        ...given.call,
-        ...given.eventFilter,
-        fromOffset: given.number('from_offset'),
+        ...given.range,
         maxEvents: given.number('max_events') as number,
       });
-      return { ...eventsResult(page.events), next_offset: integer(page.nextOffset) };
+      return { ...pageResult(page), next_offset: integer(page.nextOffset) };
     },
   },
   follow: {
@@ -421,6 +467,9 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   transact: {
     required: ['streams', 'counts', 'events'],
     optional: [
+      ...CHECKS,
+      'condition_streams',
+      'event_ids',
       'offsets',
       'types',
       'subjects',
@@ -443,10 +492,8 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
         streamId: this.streamOf(stream),
         expectedOffset: numberOf(given.list('unchanged_offsets')[index] ?? null),
       }));
-      const [client, options] = [this.client(given), { ...given.call, unchanged }];
-      const result = await (given.has('producer_id')
-        ? client.transactWithKey(given.key, appends, options)
-        : client.transact(appends, options));
+      const options = { ...this.writeOptions(given), unchanged };
+      const result = await this.client(given).transact(appends, options);
       return {
         first_offsets: result.firstOffsets.map(integer),
         timestamp_ns: integer(result.timestampNs),
@@ -561,7 +608,13 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   },
 };
 
-function appended(result: Awaited<ReturnType<Client['appendResult']>>): JsonObject {
+async function append(this: Operations, given: Arguments): Promise<JsonObject> {
+  const options = { ...this.writeOptions(given), expectedOffset: given.number('expected_offset') };
+  const result = await this.client(given).appendResult(
+    this.stream(given),
+    newEvents(given),
+    options,
+  );
   return {
     first_offset: integer(result.firstOffset),
     count: result.count,

@@ -5,17 +5,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kimberlite_client::{
-    AppendKey, Client, Config, Error, ErrorCode, ExpectedOffset, Place, Stop, StreamId,
+    Client, Config, Error, ErrorCode, Place, Stop, StreamId, SubscribeOptions,
 };
 use kimberlite_wire::CompletionKind;
-use kimberlite_wire::constant::FOREVER;
+use kimberlite_wire::constant::{ANY_OFFSET, FOREVER};
 
 use crate::handles::{self, Exclusive, Handle};
 use crate::message::{Arguments, write};
 use crate::response::{CallResponse, CallResult};
 use crate::results::{of_page, of_readers, of_rows, of_streams, of_verification, with_columns};
 use crate::tasks;
-use crate::values::{at, batch, data_class, filter, options, parameters, place, transaction};
+use crate::values::{
+    at, batch, data_class, filter, options, parameters, place, read_options, transaction,
+    write_options,
+};
 
 /// Starts an operation.
 pub fn start(operation: u8, tag: u32, mut a: Arguments) {
@@ -55,10 +58,10 @@ async fn call(operation: CompletionKind, a: &mut Arguments) -> CallResult {
             rows.as_ref().map_or_else(|| Ok(CallResponse::default()), of_rows)
         }
         CompletionKind::SubscriptionNext => {
-            let (number, timeout_ms) = (a.number(), a.number());
+            let (number, ticket, timeout_ms) = (a.number(), a.number(), a.number());
             let timeout = (timeout_ms != FOREVER).then(|| Duration::from_millis(timeout_ms));
-            let page = handles::subscription(number)?.next(timeout).await?;
-            Ok(page.as_ref().map(of_page).unwrap_or_default())
+            handles::subscription(number)?.wait(ticket, timeout).await?;
+            Ok(CallResponse::default())
         }
         CompletionKind::CommitReader => {
             let (reader, options) = (handles::subscription(a.number())?, options(a));
@@ -77,18 +80,13 @@ async fn of_client(operation: CompletionKind, a: &mut Arguments) -> CallResult {
     match operation {
         CompletionKind::CreateStream => {
             let class = data_class(a)?;
-            numbers(&[client.create_stream(&a.text()?, class, &options).await?.0])
+            let (id, _) = client.create_stream_with(&a.text()?, class, a.flag(), &options).await?;
+            numbers(&[id.0])
         }
         CompletionKind::OpenProducer => numbers(&[client.open_producer(&options).await?]),
         CompletionKind::ReadPage => {
-            let (stream, from, events, bytes) =
-                (StreamId(a.number()), a.number(), a.number(), a.number());
-            Ok(of_page(&match filter(a)? {
-                None => client.read(stream, from, events, bytes, &options).await?,
-                Some(filter) => {
-                    client.read_filtered(stream, from, filter, events, bytes, &options).await?
-                }
-            }))
+            let (stream, read) = (StreamId(a.number()), read_options(a)?);
+            Ok(of_page(&client.read_with(stream, &read, &options).await?))
         }
         CompletionKind::Query => {
             let (at, sql) = (at(a)?, a.text()?);
@@ -103,7 +101,7 @@ async fn of_client(operation: CompletionKind, a: &mut Arguments) -> CallResult {
             with_columns(CallResponse::of(&[number, schema.position()], Vec::new()), &schema)
         }
         CompletionKind::Verify => {
-            let (stream, locally) = (StreamId(a.number()), a.number() != 0);
+            let (stream, locally) = (StreamId(a.number()), a.flag());
             Ok(of_verification(&if locally {
                 client.verify_locally(stream, &options).await?
             } else {
@@ -112,7 +110,7 @@ async fn of_client(operation: CompletionKind, a: &mut Arguments) -> CallResult {
         }
         CompletionKind::ListStreams => Ok(of_streams(&client.list_streams(&options).await?)),
         CompletionKind::StreamInfo => {
-            let by_name = a.number() != 0;
+            let by_name = a.flag();
             Ok(of_streams(&[if by_name {
                 client.stream_by_name(&a.text()?, &options).await?
             } else {
@@ -144,7 +142,7 @@ async fn connect(a: &mut Arguments) -> CallResult {
     let token = a.text()?;
     config.auth_token = (!token.is_empty()).then_some(token);
     for _ in 0..a.number() {
-        let (is_text, name) = (a.number() != 0, a.text()?);
+        let (is_text, name) = (a.flag(), a.text()?);
         if is_text {
             config.options.set_string(&name, &a.text()?)?;
         } else {
@@ -158,16 +156,17 @@ async fn connect(a: &mut Arguments) -> CallResult {
 /// Subscribes to one stream, follows many, or opens a named reader.
 async fn subscribe(a: &mut Arguments) -> CallResult {
     let (client, options) = (handles::client(a.number())?, options(a));
-    let (of_many, has_name, from) = (a.number() != 0, a.number() != 0, place(a));
-    let stream = StreamId(from.stream_id);
-    let subscription = match filter(a)? {
-        None => client.subscribe(stream, from.offset, &options).await,
-        Some(filter) if has_name => {
-            client.reader(&a.text()?, from.position, filter, &options).await
-        }
-        Some(filter) if of_many => client.follow(from, filter, &options).await,
-        Some(filter) => client.subscribe_filtered(stream, from.offset, filter, &options).await,
-    }?;
+    let (of_many, has_name, from) = (a.flag(), a.flag(), place(a));
+    let filter = filter(a)?;
+    let mut subscribe = match (has_name, of_many) {
+        (true, _) => SubscribeOptions::reader(a.text()?, from.position),
+        (false, true) => SubscribeOptions::all_streams(from),
+        (false, false) => SubscribeOptions::stream(StreamId(from.stream_id), from.offset),
+    };
+    if let Some(filter) = filter {
+        subscribe = subscribe.filter(filter);
+    }
+    let subscription = client.subscribe_with(subscribe, &options).await?;
     Ok(CallResponse::of(&[handles::add(Handle::Subscription(subscription.into()))], Vec::new()))
 }
 
@@ -175,16 +174,15 @@ async fn subscribe(a: &mut Arguments) -> CallResult {
 async fn append(operation: CompletionKind, mut a: Arguments, stop: Arc<Stop>) -> CallResult {
     let client = handles::client(a.number())?;
     let options = options(&mut a);
-    let has_key = a.number() != 0;
-    let key = has_key.then(|| AppendKey { producer_id: a.number(), sequence: a.number() });
+    let mut checks = write_options(&mut a)?;
     if operation == CompletionKind::Transact {
-        let done = client.transact_until(&stop, key, transaction(&mut a)?, &options).await?;
+        let done = client.transact_with(&stop, transaction(&mut a)?, &checks, &options).await?;
         let numbers = [done.position, done.timestamp_ns];
         return Ok(CallResponse::of(&numbers, write(&done.first_offsets, &[])));
     }
-    let (stream, expected) = (StreamId(a.number()), ExpectedOffset::from_number(a.number()));
-    let events = batch(&mut a)?;
-    let done = client.append_until(&stop, key, stream, expected, events, &options).await?;
+    let stream = StreamId(a.number());
+    checks.expected_offset = Some(a.number()).filter(|offset| *offset != ANY_OFFSET);
+    let done = client.append_with(&stop, stream, batch(&mut a)?, &checks, &options).await?;
     Ok(CallResponse::of(&[done.first_offset, done.position, done.timestamp_ns], Vec::new()))
 }
 
@@ -192,11 +190,7 @@ async fn append(operation: CompletionKind, mut a: Arguments, stop: Arc<Stop>) ->
 pub fn reader(a: &mut Arguments) -> CallResult {
     let client = handles::client(a.number())?;
     let options = options(a);
-    let mut pages =
-        client.pages(StreamId(a.number()), a.number(), a.number()).with_options(options);
-    if let Some(filter) = filter(a)? {
-        pages = pages.with_filter(filter);
-    }
+    let pages = client.pages_with(StreamId(a.number()), read_options(a)?).with_options(options);
     Ok(CallResponse::of(&[handles::add(Handle::Pages(Exclusive::new(pages).into()))], Vec::new()))
 }
 
@@ -210,4 +204,15 @@ pub fn acting_for(a: &mut Arguments) -> CallResult {
 pub fn subscription_place(a: &mut Arguments) -> CallResult {
     let Place { position, stream_id, offset } = handles::subscription(a.number())?.place();
     Ok(CallResponse::of(&[position, stream_id, offset], Vec::new()))
+}
+
+/// Polls a subscription. The response is its page, if any; the second message has the rest.
+pub fn subscription_poll(a: &mut Arguments) -> CallResult {
+    let delivery = handles::subscription(a.number())?.poll(a.flag())?;
+    let mut response = delivery.page.as_ref().map(of_page).unwrap_or_default();
+    let Place { position, stream_id, offset } = delivery.place;
+    let (action, state) = (delivery.action.number().into(), delivery.state.number().into());
+    let numbers = [action, state, delivery.ticket, delivery.valid_ms, position, stream_id, offset];
+    response.more = write(&numbers, &[]);
+    Ok(response)
 }

@@ -91,6 +91,20 @@ pub unsafe extern "C" fn place(address: *mut u8, bytes: usize) -> *const Respons
     put_response(0, calls::subscription_place(&mut Arguments::read(Bytes::from(message))))
 }
 
+/// Polls a subscription and returns its delivery at once.
+///
+/// # Safety
+/// The message must be in memory from `allocate`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn poll(address: *mut u8, bytes: usize) -> *const ResponseRecord {
+    // SAFETY: the caller's promise.
+    let message = unsafe { take_message(address, bytes) };
+    let delivery = calls::subscription_poll(&mut Arguments::read(Bytes::from(message)));
+    // A poll may wake other consumers and the subscription's own task.
+    tasks::run();
+    put_response(0, delivery)
+}
+
 /// Parses CloudEvents and returns a page at once. It needs no `start_up`.
 ///
 /// # Safety

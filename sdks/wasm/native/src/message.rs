@@ -34,6 +34,10 @@ impl Arguments {
         self.numbers.next().unwrap_or_default()
     }
 
+    pub fn flag(&mut self) -> bool {
+        self.number() != 0
+    }
+
     pub fn bytes(&mut self) -> Bytes {
         self.pieces.next().unwrap_or_default()
     }

@@ -73,6 +73,7 @@ fn of_error(error: &Error) -> CallResponse {
         u64::from(key.is_some()),
         key.map_or(0, |key| key.producer_id),
         key.map_or(0, |key| key.sequence),
+        error.stream_id().unwrap_or(0),
     ];
     CallResponse::of(&[], write(&numbers, &[error.detail.as_bytes()]))
 }

@@ -1,8 +1,9 @@
 //! Takes the values that operations need from their arguments.
 
 use kimberlite_client::{
-    At, CallOptions, DataClass, Error, ErrorCode, EventBatch, EventFilter, Place, StreamAppend,
-    StreamOffset, Transaction, Value, bind_params, constant,
+    AppendKey, AppendOptions, At, CallOptions, DataClass, Error, ErrorCode, EventBatch,
+    EventFilter, Place, ReadOptions, StreamAppend, StreamOffset, SubjectCondition, Transaction,
+    Value, bind_params, constant,
 };
 use kimberlite_wire::{AtKind, TransactRequest, ValueType};
 
@@ -16,6 +17,30 @@ pub fn options(a: &mut Arguments) -> CallOptions {
         min_position,
         stale: stale != 0,
     }
+}
+
+/// Whether there is a key, the key, whether the write is idempotent, and its conditions.
+pub fn write_options(a: &mut Arguments) -> Result<AppendOptions, Error> {
+    let mut options = AppendOptions::default();
+    options.key = a.flag().then(|| AppendKey { producer_id: a.number(), sequence: a.number() });
+    options.idempotent = a.flag();
+    for _ in 0..a.number() {
+        let (stream_id, since_offset) = (a.number(), a.number());
+        options.conditions.push(SubjectCondition { stream_id, since_offset, subject: a.text()? });
+    }
+    Ok(options)
+}
+
+/// The range, the limits and the filter of a read.
+pub fn read_options(a: &mut Arguments) -> Result<ReadOptions, Error> {
+    let mut options = ReadOptions::default();
+    options.from_offset = a.number();
+    options.backwards = a.flag();
+    options.before_offset = a.flag().then(|| a.number());
+    options.max_events = a.number();
+    options.max_bytes = a.number();
+    options.filter = filter(a)?;
+    Ok(options)
 }
 
 /// Packed events: the set of their attributes, their lengths, and their data and values.

@@ -1,0 +1,50 @@
+/**
+ * Safe retries, a condition on a subject, reading backwards, and a subscription's state.
+ *
+ *     node consumers.js [ADDRESS [TOKEN CA_FILE]]
+ */
+
+import assert from 'node:assert/strict';
+import { Client, DataClass, OffsetMismatchError, SubscriptionState } from '@kimberlite/client';
+import { fromArguments } from './arguments.js';
+
+await using client = await Client.connect(fromArguments());
+const payments = await client.createStream('payments', DataClass.NonPHI);
+
+// cut-begin idempotent
+const payment = { data: '{"amount": 100}', subject: 'account/7', eventId: 'payment-17' };
+const first = await client.append(payments, [payment], { idempotent: true });
+const repeat = await client.append(payments, [payment], { idempotent: true });
+assert.equal(repeat, first);
+// cut-end
+
+// cut-begin condition
+const history = await client.readPage(payments, { subjects: ['account/7'] });
+const conditions = [{ subject: 'account/7', sinceOffset: history.resumeOffset }];
+const withdrawal = { data: '{"amount": -80}', subject: 'account/7' };
+await client.append(payments, [withdrawal], { conditions });
+// The account has changed since the read, so a second withdrawal is rejected.
+await assert.rejects(client.append(payments, [withdrawal], { conditions }), OffsetMismatchError);
+// cut-end
+
+// cut-begin backwards
+const newest = await client.readPage(payments, { backwards: true, maxEvents: 1 });
+const older = await client.read(payments, { backwards: true, beforeOffset: newest.resumeOffset });
+// cut-end
+assert.deepEqual(
+  [...newest, ...older].map((event) => event.offset),
+  [1, 0],
+);
+
+// cut-begin state
+await using subscription = await client.subscribe(payments, {
+  onState: (state) => {
+    if (state === SubscriptionState.Disconnected) console.warn('reconnecting');
+  },
+});
+for await (const event of subscription) {
+  console.log(event.offset, subscription.atTransactionEnd);
+  if (subscription.state === SubscriptionState.CaughtUp) break;
+}
+// cut-end
+assert.equal(subscription.place.offset, 2);

@@ -1,0 +1,107 @@
+//! Reads of one page, and readers of a whole stream.
+
+use kimberlite_ffi::{
+    KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KmbReadOptions, kmb_reader_close, kmb_reader_open,
+    kmb_submit_reader_next, kmb_submit_stream_read,
+};
+use napi::bindgen_prelude::Either;
+use napi_derive::napi;
+
+use crate::calls::{Queue, flag, handle, reading, start};
+use crate::failure::{Failure, call};
+use crate::filters::{Filter, with_filter};
+use crate::js_thread::Started;
+use crate::numbers::U64;
+use crate::pages::page_tag;
+
+fn range(
+    from: U64,
+    backwards: bool,
+    before: Option<U64>,
+    events: U64,
+    bytes: U64,
+) -> KmbReadOptions {
+    KmbReadOptions {
+        size: size_of::<KmbReadOptions>() as u32,
+        flags: flag(backwards, KMB_READ_BACKWARDS) | flag(before.is_some(), KMB_READ_BEFORE_OFFSET),
+        from_offset: from.0,
+        before_offset: before.map_or(0, |offset| offset.0),
+        max_events: events.0,
+        max_bytes: bytes.0,
+        filter: std::ptr::null(),
+    }
+}
+
+#[napi]
+impl Queue {
+    /// Reads a page of events.
+    #[napi]
+    pub fn read(
+        &self,
+        client: U64,
+        stream_id: U64,
+        zero_copy: bool,
+        timeout_ms: U64,
+        tag: u32,
+        from_offset: U64,
+        backwards: bool,
+        before_offset: Option<U64>,
+        max_events: U64,
+        max_bytes: U64,
+        filter: Option<Filter>,
+        min_position: U64,
+        stale: bool,
+    ) -> Started {
+        let range = range(from_offset, backwards, before_offset, max_events, max_bytes);
+        let (call, tag) = (reading(timeout_ms, min_position, stale), page_tag(tag, zero_copy));
+        with_filter(filter, |filter| {
+            let options = KmbReadOptions { filter, ..range };
+            start!(self, kmb_submit_stream_read(client, stream_id.0, &options), call, tag)
+        })
+    }
+
+    /// Opens a reader of a stream and returns its handle.
+    #[napi]
+    pub fn reader(
+        &self,
+        client: U64,
+        stream_id: U64,
+        timeout_ms: U64,
+        from_offset: U64,
+        backwards: bool,
+        before_offset: Option<U64>,
+        max_events: U64,
+        max_bytes: U64,
+        filter: Option<Filter>,
+        min_position: U64,
+        stale: bool,
+    ) -> Either<U64, Failure> {
+        let range = range(from_offset, backwards, before_offset, max_events, max_bytes);
+        let (each, mut reader) = (reading(timeout_ms, min_position, stale), std::ptr::null_mut());
+        let opened = with_filter(filter, |filter| {
+            let options = KmbReadOptions { filter, ..range };
+            // SAFETY: handles are looked up and never followed, and the options outlive the call.
+            call(|detail| unsafe {
+                kmb_reader_open(handle(client), stream_id.0, &options, &each, &mut reader, detail)
+            })
+        });
+        opened.map_or_else(Either::B, |()| Either::A(U64(reader.addr() as u64)))
+    }
+
+    /// Reads the next page of a reader.
+    #[napi]
+    pub fn reader_next(&self, reader: U64, zero_copy: bool, tag: u32) -> Started {
+        let (queue, tag) = (self.thread.queue, page_tag(tag, zero_copy));
+        // SAFETY: handles are looked up and never followed; `start` provides the outputs.
+        self.thread.start(|operation, detail| unsafe {
+            kmb_submit_reader_next(handle(reader), queue, tag, operation, detail)
+        })
+    }
+
+    /// Closes a reader.
+    #[napi]
+    pub fn reader_close(&self, reader: U64) {
+        // SAFETY: handles are looked up and never followed.
+        unsafe { kmb_reader_close(handle(reader), std::ptr::null_mut()) };
+    }
+}

@@ -1,0 +1,134 @@
+//! Appends and transactions.
+
+use kimberlite_ffi::{
+    KMB_ANY_OFFSET, KMB_APPEND_EXPECT_OFFSET, KMB_APPEND_IDEMPOTENT, KMB_APPEND_WITH_KEY,
+    KmbAppendOptions, KmbStreamPart, KmbSubjectCondition, kmb_submit_stream_append,
+    kmb_submit_transact_with,
+};
+use napi_derive::napi;
+
+use crate::calls::{Queue, deadline, flag, handle, start};
+use crate::js_thread::Started;
+use crate::numbers::U64;
+
+/// The rarer options of an append or transaction.
+#[derive(Default)]
+#[napi(object, object_to_js = false)]
+pub struct WriteOptions {
+    /// The producer and the sequence number.
+    pub key: Option<(U64, U64)>,
+    /// Whether events are deduplicated by their ids.
+    pub idempotent: bool,
+    /// The stream, offset and subject of each condition.
+    pub conditions: Vec<(U64, U64, String)>,
+}
+
+impl WriteOptions {
+    /// Passes the options to `work` as a C struct, whose pointers are valid until it returns.
+    fn with_raw<T>(
+        &self,
+        expected_offset: Option<u64>,
+        attributes: u32,
+        work: impl FnOnce(&KmbAppendOptions) -> T,
+    ) -> T {
+        let condition = |(stream, since, subject): &(U64, U64, String)| KmbSubjectCondition {
+            stream_id: stream.0,
+            since_offset: since.0,
+            subject: subject.as_ptr().cast(),
+            subject_len: subject.len(),
+        };
+        let conditions: Vec<_> = self.conditions.iter().map(condition).collect();
+        work(&KmbAppendOptions {
+            size: size_of::<KmbAppendOptions>() as u32,
+            flags: flag(expected_offset.is_some(), KMB_APPEND_EXPECT_OFFSET)
+                | flag(self.idempotent, KMB_APPEND_IDEMPOTENT)
+                | flag(self.key.is_some(), KMB_APPEND_WITH_KEY),
+            expected_offset: expected_offset.unwrap_or(0),
+            key_producer_id: self.key.map_or(0, |(producer, _)| producer.0),
+            key_sequence: self.key.map_or(0, |(_, sequence)| sequence.0),
+            conditions: conditions.as_ptr(),
+            condition_count: conditions.len(),
+            attributes,
+            reserved: 0,
+        })
+    }
+}
+
+/// The number of packed events: each has a length for its data and for each attribute in the set.
+pub(crate) fn event_count(lengths: &[u32], attributes: u32) -> usize {
+    lengths.len() / (1 + attributes.count_ones() as usize)
+}
+
+#[napi]
+impl Queue {
+    /// Appends packed events.
+    #[napi]
+    pub fn append(
+        &self,
+        client: U64,
+        stream_id: U64,
+        expected_offset: U64,
+        options: Option<WriteOptions>,
+        data: &[u8],
+        lengths: &[u32],
+        attributes: u32,
+        timeout_ms: U64,
+        tag: u32,
+    ) -> Started {
+        let expected = Some(expected_offset.0).filter(|offset| *offset != KMB_ANY_OFFSET);
+        options.unwrap_or_default().with_raw(expected, attributes, |options| {
+            start!(
+                self,
+                kmb_submit_stream_append(
+                    client,
+                    stream_id.0,
+                    data.as_ptr(),
+                    data.len(),
+                    lengths.as_ptr(),
+                    event_count(lengths, attributes),
+                    options
+                ),
+                deadline(timeout_ms),
+                tag
+            )
+        })
+    }
+
+    /// Appends to several streams. Each part is a stream, an offset and a number of events; the
+    /// appends precede the unchanged streams.
+    #[napi]
+    pub fn transact(
+        &self,
+        client: U64,
+        options: Option<WriteOptions>,
+        parts: Vec<(U64, U64, U64)>,
+        append_count: u32,
+        data: &[u8],
+        lengths: &[u32],
+        attributes: u32,
+        timeout_ms: U64,
+        tag: u32,
+    ) -> Started {
+        let part =
+            |(U64(stream_id), U64(offset), U64(count))| KmbStreamPart { stream_id, offset, count };
+        let parts: Vec<KmbStreamPart> = parts.into_iter().map(part).collect();
+        let append_count = parts.len().min(append_count as usize);
+        options.unwrap_or_default().with_raw(None, attributes, |options| {
+            start!(
+                self,
+                kmb_submit_transact_with(
+                    client,
+                    parts.as_ptr(),
+                    append_count,
+                    parts.len() - append_count,
+                    data.as_ptr(),
+                    data.len(),
+                    lengths.as_ptr(),
+                    options
+                ),
+                deadline(timeout_ms),
+                tag
+            )
+        })
+    }
+}

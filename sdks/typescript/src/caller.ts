@@ -1,0 +1,93 @@
+/** Starts a client's operations, on its own behalf or on a person's. @internal */
+
+import { deadline } from './arguments.js';
+import { checked } from './failures.js';
+import { ClosedError } from './generated.js';
+import type { Started, U64 } from './native.js';
+import { type Answer, queue, run } from './queue.js';
+import type { CallOptions } from './types.js';
+
+/** Closes clients in the background that were collected without being closed. */
+const forgotten = new FinalizationRegistry((handle: U64) => {
+  queue.discard(handle);
+});
+
+/** A client of the library. Subscriptions and cursors keep it from being collected. @internal */
+export class ClientHandle {
+  isClosed = false;
+
+  constructor(readonly handle: U64) {
+    forgotten.register(this, handle, this);
+  }
+
+  checkOpen(): void {
+    if (this.isClosed) {
+      throw new ClosedError('the client is closed');
+    }
+  }
+
+  close(timeoutMs: U64): Promise<void> {
+    this.isClosed = true;
+    forgotten.unregister(this);
+    const start = (tag: number): Started => queue.close(this.handle, timeoutMs, tag);
+    return run(this, start, () => undefined);
+  }
+}
+
+/** Submits an operation of a client. @internal */
+export type Start = (client: U64, timeoutMs: U64, tag: number) => Started;
+
+/** @internal */
+export class Caller {
+  #closing: Promise<void> | undefined;
+
+  constructor(
+    readonly client: ClientHandle,
+    private readonly actor?: readonly [user: string, purpose: string],
+  ) {}
+
+  actingFor(user: string, purpose: string): Caller {
+    this.#checkActing();
+    const acting = new Caller(this.client, [user, purpose]);
+    // The library validates the person now, rather than at the first call.
+    acting.withHandle(() => undefined);
+    return acting;
+  }
+
+  #checkActing(): void {
+    if (this.actor !== undefined && this.#closing !== undefined) {
+      throw new ClosedError('the client that acts for this person is closed');
+    }
+  }
+
+  /**
+   * Calls `start` with the client's handle. A person's handle lasts only for that call: finalizers
+   * run late or never, and a service creates such a client for each request.
+   */
+  withHandle<T>(start: (client: U64) => T): T {
+    if (this.actor === undefined) {
+      return start(this.client.handle);
+    }
+    this.#checkActing();
+    const acting = checked(queue.actingFor(this.client.handle, ...this.actor));
+    try {
+      return start(acting);
+    } finally {
+      queue.actingClose(acting);
+    }
+  }
+
+  run<T>(start: Start, decode: (answer: Answer) => T, options: CallOptions): Promise<T> {
+    return run(
+      this,
+      (tag) => this.withHandle((client) => start(client, deadline(options.timeoutMs), tag)),
+      decode,
+      options.signal,
+    );
+  }
+
+  close(timeoutMs: U64): Promise<void> {
+    this.#closing ??= this.actor === undefined ? this.client.close(timeoutMs) : Promise.resolve();
+    return this.#closing;
+  }
+}

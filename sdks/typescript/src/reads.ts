@@ -1,0 +1,100 @@
+/** Converts the options of reads, and iterates over a stream. @internal */
+
+import { PAGE_EVENTS } from './abi.js';
+import { addon } from './addon.js';
+import { deadline, flag, u64 } from './arguments.js';
+import { BatchFeed, type BatchSource } from './batch-feed.js';
+import type { Caller } from './caller.js';
+import type { StreamEvent } from './events.js';
+import { checked } from './failures.js';
+import { eventFilterOf } from './filters.js';
+import type { StreamId } from './ids.js';
+import { FeedIterator } from './iterators.js';
+import type { NativeRead, Started, U64 } from './native.js';
+import { OPTIONS } from './option-names.js';
+import { checkOptions } from './options.js';
+import { type Page, type PageMemory, pageOf } from './page.js';
+import { type Answer, queue, run } from './queue.js';
+import type { PageOptions, RangeOptions } from './types.js';
+
+/** Converts a read of at most `events` events. @internal */
+export function readOf(options: RangeOptions, events: U64): NativeRead {
+  const { beforeOffset } = options;
+  return [
+    u64(options.fromOffset ?? 0, 'fromOffset'),
+    flag(options.backwards, 'backwards'),
+    beforeOffset === undefined ? undefined : u64(beforeOffset, 'beforeOffset'),
+    events,
+    u64(options.maxBytes ?? 0, 'maxBytes'),
+    eventFilterOf(options),
+    u64(options.minPosition ?? 0, 'minPosition'),
+    flag(options.stale, 'stale'),
+  ];
+}
+
+/** Reads a stream's pages. The library's reader is opened by the first fetch. */
+class PageSource<T> implements BatchSource<T> {
+  #reader: U64 | undefined;
+  /** The memory of a borrowed page, which the next fetch releases. */
+  #borrowed: PageMemory = [];
+
+  constructor(
+    private readonly caller: Caller,
+    private readonly streamId: StreamId,
+    private readonly options: PageOptions,
+    private readonly itemsOf: (page: Page) => readonly T[],
+    private readonly canBorrow: boolean,
+  ) {}
+
+  #open(): U64 {
+    const { options } = this;
+    checkOptions(options, OPTIONS.pages);
+    const read = readOf(options, u64(options.pageEvents ?? PAGE_EVENTS, 'pageEvents'));
+    const [stream, timeoutMs] = [u64(this.streamId, 'streamId'), deadline(options.timeoutMs)];
+    return checked(
+      this.caller.withHandle((client) => queue.reader(client, stream, timeoutMs, ...read)),
+    );
+  }
+
+  fetch(signal: AbortSignal | undefined): Promise<readonly T[] | undefined> {
+    const reader = (this.#reader ??= this.#open());
+    const zeroCopy = flag(this.options.zeroCopy, 'zeroCopy');
+    const borrows = flag(this.options.borrow, 'borrow') && this.canBorrow;
+    for (const part of [this.#borrowed].flat()) {
+      // It is empty if the program has transferred it.
+      if (part.length > 0) {
+        addon.detach(part.buffer as ArrayBuffer);
+      }
+    }
+    const decode = (answer: Answer): readonly T[] | undefined => {
+      const memory = answer.payload as PageMemory | undefined;
+      this.#borrowed = borrows ? (memory ?? []) : [];
+      return memory && this.itemsOf(pageOf(answer));
+    };
+    const start = (tag: number): Started => queue.readerNext(reader, zeroCopy, tag);
+    return run(this, start, decode, signal);
+  }
+
+  close(): void {
+    if (this.#reader !== undefined) {
+      queue.readerClose(this.#reader);
+    }
+  }
+}
+
+function iteration<T>(itemsOf: (page: Page) => readonly T[], canBorrow: boolean) {
+  return (caller: Caller, streamId: StreamId, options: PageOptions): FeedIterator<T> => {
+    const source = new PageSource(caller, streamId, options, itemsOf, canBorrow);
+    const feed = new BatchFeed(caller.client, source);
+    // Invalid options, including null, are reported by the first `next`.
+    return new FeedIterator(feed, (options as PageOptions | null)?.signal, () => {
+      feed.close();
+    });
+  };
+}
+
+/** Iterates over a stream's pages. @internal */
+export const pagesOf = iteration((page) => [page], true);
+
+/** Iterates over a stream's events, which remain valid after the loop. @internal */
+export const eventsOf = iteration((page): StreamEvent[] => page.toArray(), false);
