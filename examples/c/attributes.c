@@ -26,8 +26,9 @@ static uint64_t append_visit(KmbClient *client) {
 
   KmbDetail *detail = NULL;
   KmbAppended appended;
+  KmbAppendOptions options = {.size = sizeof options, .attributes = attributes};
   check("append",
-        kmb_append_events(client, visits, KMB_ANY_OFFSET, data, len, lens, 1, attributes, NULL,
+        kmb_stream_append(client, visits, data, len, lens, 1, &options, NULL,
                           &appended, &detail),
         &detail);
   /* cut-end */
@@ -50,7 +51,7 @@ static void print_visits(KmbClient *client, uint64_t visits) {
   KmbDetail *detail = NULL;
   KmbPage *page = NULL;
   KmbAttributes found;
-  check("read", kmb_read_page(client, visits, 0, 1000, 0, NULL, &page, &detail), &detail);
+  check("read", kmb_stream_read(client, visits, NULL, NULL, &page, &detail), &detail);
   check("attributes", kmb_page_attributes(page, &found, &detail), &detail);
   for (size_t i = 0; i < page->count; i++) {
     KmbBytes type = value_of(page, &found, i, KMB_ATTRIBUTE_TYPE);
@@ -69,8 +70,8 @@ static void print_patient(KmbClient *client, uint64_t visits) {
   KmbDetail *detail = NULL;
   KmbPage *page = NULL;
   KmbOrigins origins; /* The events have gaps, so it gives their offsets. */
-  check("read", kmb_read_filtered(client, visits, 0, &filter, 1000, 0, NULL, &page, &detail),
-        &detail);
+  KmbReadOptions options = {.size = sizeof options, .max_events = 1000, .filter = &filter};
+  check("read", kmb_stream_read(client, visits, &options, NULL, &page, &detail), &detail);
   check("origins", kmb_page_origins(page, &origins, &detail), &detail);
   for (size_t i = 0; i < page->count; i++) {
     printf("offset %" PRIu64 " is about %s\n", origins.offsets[i], subject);
@@ -117,9 +118,10 @@ static void exchange(KmbClient *client, uint64_t visits) {
 
   KmbAppended appended;
   const char *source = "/clinic/visits";
+  KmbAppendOptions options = {.size = sizeof options, .attributes = found.attributes};
   check("append",
-        kmb_append_events(client, visits, KMB_ANY_OFFSET, data, len, lens, page->count,
-                          found.attributes, NULL, &appended, &detail),
+        kmb_stream_append(client, visits, data, len, lens, page->count, &options, NULL,
+                          &appended, &detail),
         &detail);
   check("format",
         kmb_to_cloud_events(data, len, lens, page->count, found.attributes, appended.first_offset,

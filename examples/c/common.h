@@ -60,8 +60,8 @@ static inline KmbAppended append_text(KmbClient *client, uint64_t stream, const 
   KmbAppended appended;
   uint32_t len = (uint32_t)strlen(text);
   check("append",
-        kmb_append(client, stream, KMB_ANY_OFFSET, (const uint8_t *)text, len, &len, 1, NULL,
-                   &appended, &detail),
+        kmb_stream_append(client, stream, (const uint8_t *)text, len, &len, 1, NULL, NULL,
+                          &appended, &detail),
         &detail);
   return appended;
 }

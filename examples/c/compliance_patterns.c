@@ -83,8 +83,10 @@ static bool only_if_unchanged(KmbClient *client, uint64_t doses) {
   uint32_t len = (uint32_t)strlen(event);
   KmbAppended appended;
   KmbDetail *detail = NULL;
-  KmbError error = kmb_append(client, doses, expected, (const uint8_t *)event, len, &len, 1, NULL,
-                              &appended, &detail);
+  KmbAppendOptions options = {
+      .size = sizeof options, .flags = KMB_APPEND_EXPECT_OFFSET, .expected_offset = expected};
+  KmbError error = kmb_stream_append(client, doses, (const uint8_t *)event, len, &len, 1, &options,
+                                     NULL, &appended, &detail);
   if (error == KMB_ERR_OFFSET_MISMATCH) {
     printf("read the events since %" PRIu64 " first: the next offset is now %" PRIu64 "\n",
            expected, detail->value);

@@ -61,8 +61,8 @@ static KmbAppended append(KmbClient *client, uint64_t stream, const char *event)
   KmbAppended appended;
   uint32_t len = (uint32_t)strlen(event);
   check("append",
-        kmb_append(client, stream, KMB_ANY_OFFSET, (const uint8_t *)event, len, &len, 1, NULL,
-                   &appended, &detail),
+        kmb_stream_append(client, stream, (const uint8_t *)event, len, &len, 1, NULL, NULL,
+                          &appended, &detail),
         &detail);
   return appended;
 }
@@ -138,7 +138,8 @@ int main(int argc, char **argv) {
   /* A subscription delivers the events from an offset on, then each new one. */
   KmbSubscription *subscription = NULL;
   uint64_t end = end_of(client, visits);
-  check("subscribe", kmb_subscribe(client, visits, end, NULL, &subscription, &detail), &detail);
+  KmbSubscribeOptions live = {.size = sizeof live, .stream_id = visits, .from_offset = end};
+  check("subscribe", kmb_subscription_open(client, &live, NULL, &subscription, &detail), &detail);
   KmbAppended awaited = append(client, visits, "{\"patient\": 7, \"reason\": \"follow-up\"}");
   follow(subscription, awaited.first_offset);
   check("close", kmb_subscription_close(subscription, &detail), &detail);

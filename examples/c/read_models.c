@@ -14,14 +14,17 @@ static void record(KmbClient *client, uint64_t account, const char *amount, cons
   size_t len = (size_t)snprintf(data, sizeof data, "%s%s", amount, type);
   KmbDetail *detail = NULL;
   KmbAppended appended;
+  KmbAppendOptions options = {.size = sizeof options, .attributes = 1u << KMB_ATTRIBUTE_TYPE};
   check("append",
-        kmb_append_events(client, account, KMB_ANY_OFFSET, (const uint8_t *)data, len, lens, 1,
-                          1u << KMB_ATTRIBUTE_TYPE, NULL, &appended, &detail),
+        kmb_stream_append(client, account, (const uint8_t *)data, len, lens, 1, &options, NULL,
+                          &appended, &detail),
         &detail);
 }
 
 /* cut-begin follow */
 static const KmbFilter accounts = {.text = "account-", .text_len = 8, .prefix_len = 8};
+static const KmbSubscribeOptions all_accounts = {
+    .size = sizeof all_accounts, .flags = KMB_SUBSCRIBE_ALL_STREAMS, .filter = &accounts};
 
 static KmbPage *next_page(KmbSubscription *subscription, KmbOrigins *origins) {
   KmbDetail *detail = NULL;
@@ -39,7 +42,7 @@ static void print_value(const uint8_t *values, const uint32_t *ends, size_t inde
 static void print_events(KmbClient *client) {
   KmbDetail *detail = NULL;
   KmbSubscription *follower = NULL;
-  check("follow", kmb_follow(client, &(KmbPlace){0}, &accounts, NULL, &follower, &detail), &detail);
+  check("follow", kmb_subscription_open(client, &all_accounts, NULL, &follower, &detail), &detail);
   for (size_t seen = 0; seen < 3;) {
     KmbOrigins origins;
     KmbAttributes found;
@@ -74,12 +77,12 @@ static void apply(Account *account, KmbPlace after, const uint8_t *data, uint32_
 
 /* Handles so many events. A crash strikes between applying the last one and committing it. */
 static void update(KmbClient *client, Account model[2], size_t events, bool crash) {
-  const char *name = "balances";
+  KmbSubscribeOptions options = all_accounts;
+  options.name = "balances";
+  options.name_len = strlen(options.name);
   KmbDetail *detail = NULL;
   KmbSubscription *reader = NULL;
-  check("open",
-        kmb_named_reader_open(client, name, strlen(name), 0, &accounts, NULL, &reader, &detail),
-        &detail);
+  check("open", kmb_subscription_open(client, &options, NULL, &reader, &detail), &detail);
   while (events > 0) {
     KmbOrigins origins;
     KmbPage *page = next_page(reader, &origins);

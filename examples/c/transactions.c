@@ -19,8 +19,8 @@ static void order(KmbClient *client) {
   KmbDetail *detail = NULL;
   KmbTransacted *done = NULL;
   check("order",
-        kmb_transact(client, 0, 0, parts, 2, 0, data, sizeof data - 1, lens, 0, NULL, &done,
-                     &detail),
+        kmb_transact_with(client, parts, 2, 0, data, sizeof data - 1, lens, NULL, NULL, &done,
+                          &detail),
         &detail);
   kmb_transacted_free(done);
   /* cut-end */
@@ -41,8 +41,8 @@ static void transfer(KmbClient *client) {
   KmbDetail *detail = NULL;
   KmbTransacted *done = NULL;
   check("transfer",
-        kmb_transact(client, 0, 0, parts, appends, unchanged, data, sizeof data - 1, lens, 0, NULL,
-                     &done, &detail),
+        kmb_transact_with(client, parts, appends, unchanged, data, sizeof data - 1, lens, NULL,
+                          NULL, &done, &detail),
         &detail);
   kmb_transacted_free(done);
   /* cut-end */
@@ -59,8 +59,8 @@ static bool sign_up(KmbClient *client) {
   uint32_t lens[] = {strlen("claimed"), strlen("ann")};
   KmbDetail *detail = NULL;
   KmbTransacted *done = NULL;
-  KmbError error =
-      kmb_transact(client, 0, 0, parts, 2, 0, data, sizeof data - 1, lens, 0, NULL, &done, &detail);
+  KmbError error = kmb_transact_with(client, parts, 2, 0, data, sizeof data - 1, lens, NULL, NULL,
+                                     &done, &detail);
   if (error != KMB_ERR_OFFSET_MISMATCH) check("sign up", error, &detail);
   kmb_detail_free(detail);
   kmb_transacted_free(done);

@@ -43,16 +43,19 @@ static KmbError settle(KmbClient *client, uint64_t visits, KmbAppended *appended
   uint32_t len = (uint32_t)strlen(event);
   KmbCallOptions hurried = {.timeout_ms = 1};
   KmbDetail *detail = NULL;
-  KmbError error = kmb_append(client, visits, KMB_ANY_OFFSET, (const uint8_t *)event, len, &len, 1,
-                              &hurried, appended, &detail);
+  KmbError error = kmb_stream_append(client, visits, (const uint8_t *)event, len, &len, 1, NULL,
+                                     &hurried, appended, &detail);
   if (error != KMB_OK && (detail->flags & KMB_DETAIL_OUTCOME_UNKNOWN)) {
     /*
      * The append was sent, but its outcome is unknown. With the key, this returns the outcome, or
      * appends the events now.
      */
-    error = kmb_append_with_key(client, detail->key_producer_id, detail->key_sequence, visits,
-                                KMB_ANY_OFFSET, (const uint8_t *)event, len, &len, 1, NULL,
-                                appended, NULL);
+    KmbAppendOptions retry = {.size = sizeof retry,
+                              .flags = KMB_APPEND_WITH_KEY,
+                              .key_producer_id = detail->key_producer_id,
+                              .key_sequence = detail->key_sequence};
+    error = kmb_stream_append(client, visits, (const uint8_t *)event, len, &len, 1, &retry, NULL,
+                              appended, NULL);
   }
   kmb_detail_free(detail);
   /* cut-end */

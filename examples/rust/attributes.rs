@@ -4,7 +4,7 @@
 
 use kimberlite::blocking::Client;
 use kimberlite::{
-    DataClass, Error, EventFilter, NewEvent, Offset, from_cloud_events, to_cloud_event,
+    DataClass, Error, EventFilter, NewEvent, Offset, ReadOptions, from_cloud_events, to_cloud_event,
 };
 
 const RECEIVED: &str = r#"{"specversion": "1.0", "id": "e-2", "source": "/desk",
@@ -31,7 +31,7 @@ pub fn run() -> Result<Vec<String>, Error> {
 
     // cut-begin filter
     let filter = EventFilter::default().subject("patient/7");
-    for event in client.read_filtered(visits, Offset::START, filter, 100)?.events() {
+    for event in client.read_with(visits, ReadOptions::default().filter(filter))?.events() {
         println!("{} is about patient/7", event.offset);
     }
     // cut-end

@@ -4,7 +4,8 @@
 
 use kimberlite::blocking::Client;
 use kimberlite::{
-    At, Config, DataClass, Error, ErrorCode, Offset, StreamId, genesis_of, verify_blocks,
+    AppendOptions, At, Config, DataClass, Error, ErrorCode, Offset, StreamId, genesis_of,
+    verify_blocks,
 };
 
 fn correct(client: &Client, doses: StreamId) -> Result<u64, Error> {
@@ -57,7 +58,8 @@ fn only_if_unchanged(client: &Client, doses: StreamId) -> Result<bool, Error> {
     // cut-begin expected
     let expected = client.stream_info(doses)?.next_offset;
     client.append(doses, [r#"{"patient": 9, "drug": "ibuprofen", "mg": 400}"#])?; // another client
-    let ends_at = match client.append_at(doses, expected.into(), [r#"{"decision": "discharge"}"#]) {
+    let options = AppendOptions::default().expected_offset(expected);
+    let ends_at = match client.append_with(doses, [r#"{"decision": "discharge"}"#], &options) {
         Err(error) if error.code == ErrorCode::OffsetMismatch => error.value,
         other => return other.map(|_| false),
     };

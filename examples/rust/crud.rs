@@ -3,7 +3,7 @@
 //!     cargo run -p kimberlite --example crud [ADDRESS [TOKEN [CA_FILE]]]
 
 use kimberlite::blocking::Client;
-use kimberlite::{Config, DataClass, Error, ErrorCode, StreamId};
+use kimberlite::{AppendOptions, Config, DataClass, Error, ErrorCode, StreamId};
 
 const CURRENT: &str = "
 SELECT data ->> '$.id', data ->> '$.name', data ->> '$.phone'
@@ -42,7 +42,8 @@ pub fn run(config: Config) -> Result<i64, Error> {
     // Two writers: an append based on outdated data is refused.
     let end = client.stream_info(contacts)?.next_offset;
     save(&client, contacts, r#"{"id": 2, "name": "Grace H.", "phone": "201"}"#)?;
-    match client.append_at(contacts, end.into(), [r#"{"id": 2}"#]) {
+    let options = AppendOptions::default().expected_offset(end);
+    match client.append_with(contacts, [r#"{"id": 2}"#], &options) {
         Err(error) if error.code == ErrorCode::OffsetMismatch => {
             println!("refused: the next offset is {}, not {end}", error.value);
         }

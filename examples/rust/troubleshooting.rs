@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use kimberlite::blocking::Client;
-use kimberlite::{CallOptions, Config, DataClass, Error, ErrorCode, StreamId};
+use kimberlite::{AppendOptions, CallOptions, Config, DataClass, Error, ErrorCode, StreamId};
 
 fn catch(client: &Client) -> Result<(), Error> {
     // cut-begin catch
@@ -45,7 +45,7 @@ fn settle(client: &Client, visits: StreamId) -> Result<u64, Error> {
             None => return Err(error), // nothing was sent
             // The append was sent, but its outcome is unknown. With the key, this returns the
             // outcome, or appends the events now.
-            Some(key) => client.append_with_key(key, visits, events)?,
+            Some(key) => client.append_with(visits, events, &AppendOptions::default().key(key))?,
         },
     };
     // cut-end

@@ -54,6 +54,15 @@ fn place(input: &mut Input<'_>) -> Option<KmbPlace> {
     })
 }
 
+/// Usually the struct's size; otherwise a smaller or an absurd one.
+fn size<T>(input: &mut Input<'_>) -> u32 {
+    match input.u8() {
+        255 => u32::MAX,
+        240.. => input.below(size_of::<T>()) as u32,
+        _ => size_of::<T>() as u32,
+    }
+}
+
 fn pointer<T>(value: Option<&T>) -> *const T {
     value.map_or(std::ptr::null(), std::ptr::from_ref)
 }
@@ -131,6 +140,109 @@ impl World {
             },
         );
         self.subscriptions.extend(subscription);
+    }
+
+    /// A read or a reader with an options struct.
+    fn read_with_options(&mut self, submit: bool, input: &mut Input<'_>) {
+        let (client, stream) = (self.handle(&self.clients, input), stream_id(input));
+        let (call, filter) = (self.arena.call(input), filter(&mut self.arena, input));
+        let options = &KmbReadOptions {
+            size: size::<KmbReadOptions>(input),
+            flags: input.below(5) as u32,
+            from_offset: input.number(),
+            before_offset: input.number(),
+            max_events: input.number().wrapping_add(1),
+            max_bytes: input.number(),
+            filter: pointer(filter.as_ref()),
+        };
+        if input.flag() {
+            let mut slot = Slot::new(input);
+            let error = self.called(|detail| unsafe {
+                kmb_reader_open(client, stream, options, call, slot.pointer(), detail)
+            });
+            return self.readers.extend(slot.take(error));
+        }
+        let page = self.either(
+            submit,
+            input,
+            |out, detail| unsafe { kmb_stream_read(client, stream, options, call, out, detail) },
+            |queue, out, detail| unsafe {
+                kmb_submit_stream_read(client, queue, stream, options, call, 0, out, detail)
+            },
+        );
+        self.pages.extend(page);
+    }
+
+    fn subscribe_with_options(&mut self, submit: bool, input: &mut Input<'_>) {
+        let (client, call) = (self.handle(&self.clients, input), &SHORT_CALL);
+        let (name, name_len) =
+            if input.flag() { self.arena.text(input, READERS) } else { (std::ptr::null(), 0) };
+        let (place, filter) = (place(input), filter(&mut self.arena, input));
+        let options = &KmbSubscribeOptions {
+            size: size::<KmbSubscribeOptions>(input),
+            flags: input.below(3) as u32,
+            stream_id: if input.flag() { 0 } else { stream_id(input) },
+            from_offset: input.number(),
+            from: pointer(place.as_ref()),
+            filter: pointer(filter.as_ref()),
+            name,
+            name_len,
+        };
+        let subscription = self.either(
+            submit,
+            input,
+            |out, detail| unsafe { kmb_subscription_open(client, options, call, out, detail) },
+            |queue, out, detail| unsafe {
+                kmb_submit_subscription_open(client, queue, options, call, 0, out, detail)
+            },
+        );
+        self.subscriptions.extend(subscription);
+    }
+
+    fn poll_and_wait(&mut self, submit: bool, input: &mut Input<'_>) {
+        let (open, flags) = (self.handle(&self.subscriptions, input), input.below(3) as u32);
+        let (mut delivery, mut page) = (Slot::new(input), Slot::new(input));
+        let error = self.called(|detail| unsafe {
+            kmb_subscription_poll(open, flags, delivery.pointer(), page.pointer(), detail)
+        });
+        self.pages.extend(page.take(error).filter(|page| !page.is_null()));
+        let ticket = delivery.take(error).map_or(input.number(), |delivery| delivery.ticket);
+        self.either::<()>(
+            submit,
+            input,
+            |_, detail| unsafe { kmb_subscription_wait(open, ticket, 1, detail) },
+            |queue, out, detail| unsafe {
+                kmb_submit_subscription_wait(open, queue, ticket, 1, 0, out, detail)
+            },
+        );
+    }
+
+    fn create_with_flags(&mut self, submit: bool, input: &mut Input<'_>) {
+        let (client, call) = (self.handle(&self.clients, input), self.arena.call(input));
+        let (name, len) = self.arena.text(input, &["cased", "CASED"]);
+        let (class, flags) = (input.u8() % 4, input.below(3) as u32);
+        self.either(
+            submit,
+            input,
+            |out, detail| unsafe {
+                kmb_stream_create(client, name, len, class, flags, call, out, detail)
+            },
+            |queue, out, detail| unsafe {
+                kmb_submit_stream_create(
+                    client, queue, name, len, class, flags, call, 0, out, detail,
+                )
+            },
+        );
+    }
+
+    /// One of the functions that take flags or an options struct.
+    pub(super) fn with_options(&mut self, submit: bool, input: &mut Input<'_>) {
+        match input.below(4) {
+            0 => self.read_with_options(submit, input),
+            1 => self.subscribe_with_options(submit, input),
+            2 => self.poll_and_wait(submit, input),
+            _ => self.create_with_flags(submit, input),
+        }
     }
 
     /// Commits a subscription's own place, or any.

@@ -125,8 +125,9 @@ impl World {
         match choice / 2 {
             0 | 1 => self.append_events(second, input),
             2 | 3 => self.transact(second, input),
-            4 | 5 => self.read_filtered(second, input),
-            6..=8 => self.follow(second, input),
+            4 => self.read_filtered(second, input),
+            5 | 8 => self.with_options(second, input),
+            6 | 7 => self.follow(second, input),
             9 | 10 => self.commit(second, input),
             11 => self.list_readers(second, input),
             12 => self.delete_reader(second, input),

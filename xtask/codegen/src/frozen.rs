@@ -46,7 +46,15 @@ pub fn facts(contract: &Contract, abi: &Abi) -> BTreeMap<String, String> {
     }
     for l in &abi.layouts {
         let fields: Vec<&str> = l.fields.iter().map(|field| field.declaration.as_str()).collect();
-        fact(format!("layout {}", l.name), format!("{} bytes: {}", l.size, fields.join("; ")));
+        if fields.first() != Some(&"uint32_t size") {
+            fact(format!("layout {}", l.name), format!("{} bytes: {}", l.size, fields.join("; ")));
+            continue;
+        }
+        // A struct that starts with its size may gain fields at its end.
+        fact(format!("layout {}", l.name), "extensible".into());
+        for (index, field) in fields.iter().enumerate() {
+            fact(format!("field {} {}", l.name, index + 1), field.to_string());
+        }
     }
     facts
 }

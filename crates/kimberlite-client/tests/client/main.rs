@@ -1,9 +1,11 @@
 //! Tests the client against embedded databases, real servers and faulty networks.
 
+mod backwards;
 mod cluster;
 mod cluster_audit;
 mod cluster_recovery;
 mod common;
+mod consumers;
 mod credentials;
 mod embedded;
 mod following;

@@ -108,6 +108,7 @@ void test_quiet_queue(const Backend *backend);
 void test_wake(const Backend *backend);
 void test_cancel(const Backend *backend);
 void test_close_in_flight(const Backend *backend);
+void test_consumers(const Backend *backend);
 void test_append_options(const Backend *backend);
 void test_transact(const Backend *backend);
 void test_bad_transactions(const Backend *backend);

@@ -44,6 +44,7 @@ static const struct {
     {"wake", test_wake},
     {"cancel", test_cancel},
     {"close in flight", test_close_in_flight},
+    {"consumers", test_consumers},
     {"append options", test_append_options},
     {"transact", test_transact},
     {"bad transactions", test_bad_transactions},

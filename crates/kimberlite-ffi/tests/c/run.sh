@@ -71,7 +71,7 @@ trap 'exit 130' INT TERM
 warnings="-Wall -Wextra -Wpedantic -Werror"
 sources="$here/main.c $here/harness.c $here/library.c $here/connect.c $here/nulls.c $here/data.c
   $here/attributes.c $here/cloud_events.c $here/sql.c $here/arrow.c $here/live.c $here/queue.c
-  $here/process.c $here/ways.c $here/append_options.c
+  $here/process.c $here/ways.c $here/append_options.c $here/consumers.c
   $here/transactions.c $here/filters.c $here/named_readers.c
   $here/acting.c $here/misuse.c"
 
@@ -172,6 +172,8 @@ guides() {
     '"id":"e-1","type":"visit.ended","source":"/desk"'
   prints transactions '^the address is taken$'
   prints read_models '^account-2 0 deposited$' '^balances: 70 and 50$'
+  prints consumers OFFSET_MISMATCH "2 events"
+  prints cluster connected
 }
 
 # prints GUIDE PATTERN…: the example succeeds, and its output matches each pattern.

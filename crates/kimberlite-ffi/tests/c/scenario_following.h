@@ -34,22 +34,6 @@ static Filter filter_of(const cJSON *a) {
   return (Filter){raw, texts};
 }
 
-static KmbError op_read_filtered(const cJSON *a, cJSON *result) {
-  KmbPage *page = NULL;
-  KmbCallOptions call = call_of(a);
-  Filter filter = filter_of(a);
-  KmbError error = kmb_read_filtered(client_of(a), stream_of(a), number(a, "from_offset", 0),
-                                     &filter.raw, number(a, "max_events", 1000), 0, &call, &page,
-                                     &detail);
-  free_packed(filter.texts);
-  if (error != KMB_OK) return error;
-  cJSON_AddItemToObject(result, "next_offset", integer(page->next_offset));
-  Events events = no_events();
-  add_page(&events, page);
-  put_events(result, events, 0);
-  return error;
-}
-
 /* With a name it opens a named reader. */
 static KmbError follow(const cJSON *a, const char *name) {
   KmbSubscription *subscription = NULL;
@@ -58,10 +42,13 @@ static KmbError follow(const cJSON *a, const char *name) {
   KmbPlace from = {number(a, "from_position", 0), stream_id_of(argument(a, "from_stream")),
                    number(a, "from_offset", 0)};
   if (cJSON_IsTrue(argument(a, "from_now"))) from.position = KMB_FROM_NOW;
-  KmbError error =
-      name != NULL ? kmb_named_reader_open(client_of(a), name, strlen(name), from.position,
-                                           &filter.raw, &call, &subscription, &detail)
-                   : kmb_follow(client_of(a), &from, &filter.raw, &call, &subscription, &detail);
+  KmbSubscribeOptions options = {.size = sizeof options,
+                                 .flags = KMB_SUBSCRIBE_ALL_STREAMS,
+                                 .from = &from,
+                                 .filter = &filter.raw,
+                                 .name = name,
+                                 .name_len = name == NULL ? 0 : strlen(name)};
+  KmbError error = kmb_subscription_open(client_of(a), &options, &call, &subscription, &detail);
   free_packed(filter.texts);
   if (error == KMB_OK) keep_subscription(a, subscription);
   return error;

@@ -54,8 +54,19 @@ static KmbError close_client(void *client) {
   return kmb_client_close(client, CLOSE_TIMEOUT_MS, NULL);
 }
 
-static KmbError close_subscription(void *subscription) {
-  return kmb_subscription_close(subscription, NULL);
+/* A subscription, and the page in which `take` stopped. */
+typedef struct {
+  KmbSubscription *subscription;
+  KmbPage *page;
+  size_t index;
+  uint32_t state, page_state;
+} Consumer;
+
+static KmbError close_subscription(void *handle) {
+  Consumer consumer = *(Consumer *)handle;
+  free(handle);
+  kmb_page_free(consumer.page);
+  return kmb_subscription_close(consumer.subscription, NULL);
 }
 
 /* --- Arguments --------------------------------------------------------------------------------- */
@@ -82,6 +93,11 @@ static uint64_t number(const cJSON *a, const char *key, uint64_t otherwise) {
   return value == NULL ? otherwise : number_of(value);
 }
 
+/* The bit if an argument is present and not false. */
+static uint32_t flag(const cJSON *a, const char *key, uint32_t bit) {
+  return argument(a, key) != NULL && !cJSON_IsFalse(argument(a, key)) ? bit : 0;
+}
+
 static KmbClient *client_of(const cJSON *a) {
   const char *name = text(a, "client", "main");
   KmbClient *client = find(clients, name);
@@ -94,17 +110,22 @@ static void keep_client(const char *name, KmbClient *client) {
   keep(clients, name, client);
 }
 
-static KmbSubscription *subscription_of(const cJSON *a) {
+static Consumer *consumer_of(const cJSON *a) {
+  static Consumer none;
   const char *name = text(a, "subscription", "sub");
-  KmbSubscription *subscription = find(subscriptions, name);
-  if (subscription == NULL) fail("there is no subscription %s", name);
-  return subscription;
+  Consumer *consumer = find(subscriptions, name);
+  if (consumer == NULL) fail("there is no subscription %s", name);
+  return consumer == NULL ? &none : consumer;
 }
+
+static KmbSubscription *subscription_of(const cJSON *a) { return consumer_of(a)->subscription; }
 
 static void keep_subscription(const cJSON *a, KmbSubscription *subscription) {
   const char *name = text(a, "subscription", "sub");
   forget(subscriptions, name, close_subscription);
-  keep(subscriptions, name, subscription);
+  Consumer *consumer = take(1, sizeof *consumer);
+  *consumer = (Consumer){.subscription = subscription};
+  keep(subscriptions, name, consumer);
 }
 
 /* A stream by its name or id; 0 for none. */

@@ -7,6 +7,7 @@
 #include "kimberlite-ffi.h"
 #include "scenario_events.h"
 #include "scenario_following.h"
+#include "scenario_reading.h"
 #include "scenario_state.h"
 #include "scenario_values.h"
 
@@ -14,7 +15,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #define NS_IN_SECOND 1000000000
 #define BACKENDS 8
@@ -70,8 +70,9 @@ static KmbError op_create_stream(const cJSON *a, cJSON *result) {
   const char *name = text(a, "name", "");
   uint64_t id = 0;
   KmbCallOptions call = call_of(a);
-  KmbError error = kmb_create_stream(client_of(a), name, strlen(name),
-                                     class_of(argument(a, "data_class")), &call, &id, &detail);
+  KmbError error =
+      kmb_stream_create(client_of(a), name, strlen(name), class_of(argument(a, "data_class")),
+                        flag(a, "exact_name", KMB_CREATE_EXACT_NAME), &call, &id, &detail);
   if (error == KMB_OK) {
     cJSON_AddItemToObject(result, "stream_id", integer(id));
     cJSON_DeleteItemFromObjectCaseSensitive(streams, name);
@@ -80,18 +81,41 @@ static KmbError op_create_stream(const cJSON *a, cJSON *result) {
   return error;
 }
 
-static KmbError append(const cJSON *a, cJSON *result, int with_key) {
+/* The conditions are valid until the next call. */
+static KmbAppendOptions append_options(const cJSON *a, uint32_t attributes) {
+  static KmbSubjectCondition conditions[OPEN];
+  const cJSON *subject;
+  int count = 0;
+  cJSON_ArrayForEach(subject, argument(a, "condition_subjects")) {
+    if (count == OPEN || !cJSON_IsString(subject)) {
+      fail("condition_subjects is invalid");
+      break;
+    }
+    conditions[count] = (KmbSubjectCondition){
+        stream_id_of(cJSON_GetArrayItem(argument(a, "condition_streams"), count)),
+        number_of(cJSON_GetArrayItem(argument(a, "condition_offsets"), count)),
+        subject->valuestring, strlen(subject->valuestring)};
+    count++;
+  }
+  return (KmbAppendOptions){.size = sizeof(KmbAppendOptions),
+                            .flags = flag(a, "expected_offset", KMB_APPEND_EXPECT_OFFSET) |
+                                     flag(a, "idempotent", KMB_APPEND_IDEMPOTENT) |
+                                     flag(a, "producer_id", KMB_APPEND_WITH_KEY),
+                            .expected_offset = number(a, "expected_offset", 0),
+                            .key_producer_id = number(a, "producer_id", 0),
+                            .key_sequence = number(a, "sequence", 0),
+                            .conditions = conditions,
+                            .condition_count = (size_t)count,
+                            .attributes = attributes};
+}
+
+static KmbError op_append(const cJSON *a, cJSON *result) {
   Packed p = packed_arguments(a);
   KmbAppended appended;
   KmbCallOptions call = call_of(a);
-  uint64_t stream = stream_of(a), expected = number(a, "expected_offset", KMB_ANY_OFFSET);
-  KmbError error =
-      with_key ? kmb_append_events_with_key(client_of(a), number(a, "producer_id", 0),
-                                            number(a, "sequence", 0), stream, expected, p.data,
-                                            p.data_len, p.lens, p.count, p.attributes, &call,
-                                            &appended, &detail)
-               : kmb_append_events(client_of(a), stream, expected, p.data, p.data_len, p.lens,
-                                   p.count, p.attributes, &call, &appended, &detail);
+  KmbAppendOptions options = append_options(a, p.attributes);
+  KmbError error = kmb_stream_append(client_of(a), stream_of(a), p.data, p.data_len, p.lens,
+                                     p.count, &options, &call, &appended, &detail);
   free_packed(p);
   if (error == KMB_OK) {
     cJSON_AddItemToObject(result, "first_offset", integer(appended.first_offset));
@@ -101,10 +125,6 @@ static KmbError append(const cJSON *a, cJSON *result, int with_key) {
   }
   return error;
 }
-
-static KmbError op_append(const cJSON *a, cJSON *result) { return append(a, result, 0); }
-
-static KmbError op_append_with_key(const cJSON *a, cJSON *result) { return append(a, result, 1); }
 
 /* Writes a part for each stream of a list, and returns how many there are. */
 static size_t put_parts(KmbStreamPart *parts, const cJSON *ids, const cJSON *offsets,
@@ -128,9 +148,9 @@ static KmbError op_transact(const cJSON *a, cJSON *result) {
   Packed p = packed_arguments(a);
   KmbTransacted *done = NULL;
   KmbCallOptions call = call_of(a);
-  KmbError error = kmb_transact(client_of(a), number(a, "producer_id", 0), number(a, "sequence", 0),
-                                parts, appends, unchanged, p.data, p.data_len, p.lens, p.attributes,
-                                &call, &done, &detail);
+  KmbAppendOptions options = append_options(a, p.attributes);
+  KmbError error = kmb_transact_with(client_of(a), parts, appends, unchanged, p.data, p.data_len,
+                                     p.lens, &options, &call, &done, &detail);
   free_packed(p);
   free(parts);
   if (error != KMB_OK) return error;
@@ -149,82 +169,6 @@ static KmbError op_open_producer(const cJSON *a, cJSON *result) {
   KmbCallOptions call = call_of(a);
   KmbError error = kmb_open_producer(client_of(a), &call, &producer_id, &detail);
   if (error == KMB_OK) cJSON_AddItemToObject(result, "producer_id", integer(producer_id));
-  return error;
-}
-
-static KmbError op_read(const cJSON *a, cJSON *result) {
-  KmbPage *page = NULL;
-  KmbCallOptions call = call_of(a);
-  KmbError error = kmb_read_page(client_of(a), stream_of(a), number(a, "from_offset", 0),
-                                 number(a, "max_events", 1000), number(a, "max_bytes", 0), &call,
-                                 &page, &detail);
-  if (error != KMB_OK) return error;
-  Events events = no_events();
-  add_page(&events, page);
-  put_events(result, events, 1);
-  return error;
-}
-
-static KmbError op_read_all(const cJSON *a, cJSON *result) {
-  KmbReader *reader = NULL;
-  KmbPage *page = NULL;
-  KmbCallOptions call = call_of(a);
-  Filter filter = filter_of(a);
-  uint64_t from = number(a, "from_offset", 0), page_events = number(a, "page_events", 1000);
-  KmbError error = has_filter(a)
-                       ? kmb_reader_new_filtered(client_of(a), stream_of(a), from, &filter.raw,
-                                                 page_events, &call, &reader, &detail)
-                       : kmb_reader_new(client_of(a), stream_of(a), from, page_events, &call,
-                                        &reader, &detail);
-  free_packed(filter.texts);
-  if (error != KMB_OK) return error;
-  Events events = no_events();
-  while ((error = kmb_reader_next(reader, &page, &detail)) == KMB_OK && page != NULL) {
-    add_page(&events, page);
-  }
-  kmb_reader_close(reader, NULL);
-  put_events(result, events, 0);
-  return error;
-}
-
-static KmbError op_subscribe(const cJSON *a, cJSON *result) {
-  (void)result;
-  KmbSubscription *subscription = NULL;
-  KmbCallOptions call = call_of(a);
-  Filter filter = filter_of(a);
-  uint64_t stream = stream_of(a), from = number(a, "from_offset", 0);
-  KmbError error = has_filter(a)
-                       ? kmb_subscribe_filtered(client_of(a), stream, from, &filter.raw, &call,
-                                                &subscription, &detail)
-                       : kmb_subscribe(client_of(a), stream, from, &call, &subscription, &detail);
-  free_packed(filter.texts);
-  if (error == KMB_OK) keep_subscription(a, subscription);
-  return error;
-}
-
-static uint64_t now_ms(void) {
-  struct timespec now;
-  clock_gettime(CLOCK_MONOTONIC, &now);
-  return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
-static KmbError op_next(const cJSON *a, cJSON *result) {
-  const char *name = text(a, "subscription", "sub");
-  KmbSubscription *subscription = subscription_of(a);
-  uint64_t wanted = number(a, "wanted", 1);
-  uint64_t end = now_ms() + number(a, "timeout_ms", 10000);
-  Events events = no_events();
-  KmbError error = KMB_OK;
-  while (events.count < (double)wanted) {
-    uint64_t now = now_ms();
-    KmbPage *page = NULL;
-    error = kmb_subscription_next(subscription, now < end ? end - now : 0, &page, &detail);
-    if (error != KMB_OK || (page == NULL && now >= end)) break;
-    if (page != NULL) add_page(&events, page);
-  }
-  put_events(result, events, 0);
-  cJSON_DeleteItemFromObjectCaseSensitive(last_events, name);
-  cJSON_AddItemToObject(last_events, name, cJSON_Duplicate(result, 1));
   return error;
 }
 
@@ -472,21 +416,28 @@ static const struct {
 } operations[] = {
     {"connect", op_connect, " tenant token addresses options "},
     {"close", op_close, " subscription "},
-    {"create_stream", op_create_stream, " name data_class "},
+    {"create_stream", op_create_stream, " name data_class exact_name "},
     {"append", op_append,
-     " stream events types subjects event_ids times metadata expected_offset "},
+     " stream events types subjects event_ids times metadata expected_offset"
+     " idempotent condition_subjects condition_offsets "},
     {"open_producer", op_open_producer, " "},
-    {"append_with_key", op_append_with_key,
-     " stream events types subjects event_ids times metadata expected_offset producer_id sequence "},
-    {"read", op_read, " stream from_offset max_events max_bytes min_position "},
-    {"read_all", op_read_all, " stream from_offset page_events with_types with_subjects "},
+    {"append_with_key", op_append,
+     " stream events types subjects event_ids times metadata expected_offset producer_id sequence"
+     " idempotent condition_subjects condition_offsets "},
+    {"read", op_read,
+     " stream from_offset max_events max_bytes min_position backwards before_offset "},
+    {"read_all", op_read_all,
+     " stream from_offset page_events with_types with_subjects backwards before_offset "},
     {"subscribe", op_subscribe, " stream from_offset subscription with_types with_subjects "},
+    {"take", op_take, " subscription wanted "},
     {"next", op_next, " subscription wanted "},
     {"acting_for", op_acting_for, " user purpose as "},
     {"transact", op_transact,
      " streams counts offsets events types subjects unchanged_streams unchanged_offsets"
-     " producer_id sequence "},
-    {"read_filtered", op_read_filtered, " stream from_offset max_events with_types with_subjects "},
+     " producer_id sequence event_ids"
+     " idempotent condition_subjects condition_offsets condition_streams "},
+    {"read_filtered", op_read_filtered,
+     " stream from_offset max_events with_types with_subjects backwards before_offset "},
     {"follow", op_follow,
      " subscription prefix data_classes with_types with_subjects from_position from_now"
      " from_stream from_offset "},
@@ -608,6 +559,7 @@ static void call_operation(const char *name, const cJSON *arguments, cJSON *resu
     cJSON_AddStringToObject(result, "error", kmb_error_name(error));
     cJSON_AddStringToObject(result, "error_detail", detail == NULL ? "" : detail->message);
     cJSON_AddBoolToObject(result, "error_retryable", kmb_error_is_retryable(error));
+    cJSON_AddItemToObject(result, "error_stream_id", integer(kmb_detail_stream_id(detail)));
     kmb_detail_free(detail);
     detail = NULL;
   }

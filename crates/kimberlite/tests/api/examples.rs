@@ -6,10 +6,14 @@ use kimberlite::{Config, Error};
 mod attributes;
 #[path = "../../../../examples/rust/audit_trail.rs"]
 mod audit_trail;
+#[path = "../../../../examples/rust/cluster.rs"]
+mod cluster;
 #[path = "../../../../examples/rust/compliance_patterns.rs"]
 mod compliance_patterns;
 #[path = "../../../../examples/rust/connection_pooling.rs"]
 mod connection_pooling;
+#[path = "../../../../examples/rust/consumers.rs"]
+mod consumers;
 #[path = "../../../../examples/rust/crud.rs"]
 mod crud;
 #[path = "../../../../examples/rust/live_subscription.rs"]
@@ -110,4 +114,16 @@ fn a_second_claim_is_refused() -> Result<(), Error> {
 fn balances_survive_a_crash() {
     let balances: Vec<_> = read_models::run().unwrap().into_values().collect();
     assert_eq!(balances, [(70, 2), (50, 1)]);
+}
+
+/// Neither the repeated deposit nor the conflicting withdrawal is appended.
+#[test]
+fn consumers_see_each_command_once() {
+    assert_eq!(consumers::run(), Ok(2));
+}
+
+/// The cluster example connects with the settings that it is given.
+#[test]
+fn cluster_example_connects() {
+    assert_eq!(cluster::run(&["memory:".into()], "token", ""), Ok(0));
 }

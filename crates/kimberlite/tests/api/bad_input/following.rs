@@ -1,7 +1,10 @@
 //! The functions about transactions, filters, followers and persons.
 
 use kimberlite::core::{Stop, block_on};
-use kimberlite::{CallOptions, Client, Offset, Page, StreamId, Transaction, blocking};
+use kimberlite::{
+    CallOptions, Client, DataClass, Offset, Page, ReadOptions, StreamId, SubscribeOptions,
+    Transaction, blocking,
+};
 use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::block::hide_writer_number;
 use kimberlite_wire::runs::RunView;
@@ -36,6 +39,8 @@ fn nameless() -> EventFilter {
 }
 
 pub fn of_wire(t: &mut Table) {
+    t.holds("runs::RunView::peek", "a short header", || RunView::peek(&[0; 8]).is_none());
+    t.holds("runs::RunView::check_header", "noise", || RunView::check_header(&[255; 99]).is_err());
     let batch = EventBatch::from_events(["a", "b"]).expect("fits");
     t.refused("EventBatch::concat", "no batch", INVALID, &["empty"], || EventBatch::concat(&[]));
     t.refused("EventBatch::split_by_counts", "too many", INVALID, &["3 events", "2"], || {
@@ -93,6 +98,7 @@ pub fn of_client(t: &mut Table) {
     both!(t, c, reader("", 0, EventFilter::default(), &NONE), "no name", "name is empty");
     both!(t, c, list_readers(&CallOptions::timeout_ms(0)), "no time", "timeout_ms is 0");
     both!(t, c, delete_reader("", &NONE), "no name", "name is empty");
+    of_options(t, &c);
     let (new, none): (_, [&str; 0]) = (Transaction::new, []);
     let key = Some(AppendKey { producer_id: 0, sequence: 1 });
     t.refused("Client::transact_until", "no producer", INVALID, &["producer_id is 0"], || {
@@ -136,6 +142,57 @@ pub fn of_client(t: &mut Table) {
     });
 }
 
+fn of_options(t: &mut Table, c: &(kimberlite::core::Client, kimberlite::core::blocking::Client)) {
+    let s = c.1.create_stream("s", DataClass::NonPhi, &NONE).expect("creates");
+    let forward = ReadOptions::default().before_offset(0_u64);
+    both!(t, c, read_with(s, &forward, &NONE), "no direction", "requires backwards");
+    both!(t, c, subscribe_with(SubscribeOptions::reader("", 0), &NONE), "no name", "name is empty");
+    t.refused("Client::pages_with", "no direction", INVALID, &["backwards"], || {
+        block_on(c.0.pages_with(s, forward.clone()).next())
+    });
+    t.refused("blocking::Client::pages_with", "no direction", INVALID, &["backwards"], || {
+        c.1.pages_with(s, forward.clone()).next().transpose()
+    });
+    t.refused(
+        "Client::create_stream_with",
+        "another case",
+        ErrorCode::StreamExists,
+        &["case"],
+        || block_on(c.0.create_stream_with("S", DataClass::NonPhi, true, &NONE)),
+    );
+    for (name, read, code, words) in [
+        ("from_offset", ReadOptions::from_offset(9_u64), ErrorCode::OffsetOutOfRange, "9"),
+        ("before_offset", forward, INVALID, "before_offset"),
+        ("max_events", ReadOptions::backwards().max_events(0), INVALID, "max_events"),
+        ("filter", ReadOptions::backwards().filter(nameless()), INVALID, "types[0]"),
+    ] {
+        t.refused(&format!("ReadOptions::{name}"), "a bad value", code, &[words], || {
+            c.1.read_with(s, &read, &NONE)
+        });
+    }
+    for (name, subscribe, code, words) in [
+        ("stream", SubscribeOptions::stream(s, 9_u64), ErrorCode::OffsetOutOfRange, "9"),
+        ("all_streams", SubscribeOptions::all_streams(99), ErrorCode::OffsetOutOfRange, "99"),
+        ("reader", SubscribeOptions::reader("", 0), INVALID, "name"),
+        ("filter", SubscribeOptions::all_streams(0).filter(nameless()), INVALID, "types[0]"),
+    ] {
+        t.refused(&format!("SubscribeOptions::{name}"), "a bad value", code, &[words], || {
+            c.1.subscribe_with(subscribe, &NONE)
+        });
+    }
+    let subscription = block_on(c.0.subscribe(s, 0, &NONE)).expect("subscribes");
+    t.holds("Subscription::wait", "an unknown ticket", || {
+        block_on(subscription.wait(u64::MAX, None)).is_ok()
+    });
+    subscription.close();
+    t.refused("Subscription::poll", "a closed one", ErrorCode::Closed, &["closed"], || {
+        subscription.poll(true)
+    });
+    t.holds("Page::ends_transaction", "an index past the end", || {
+        Page::of_batch(None).is_ok_and(|page| !page.ends_transaction(usize::MAX))
+    });
+}
+
 pub fn of_friendly(t: &mut Table, c: (&Client, &blocking::Client), s: StreamId) {
     let key = AppendKey { producer_id: 1, sequence: 0 };
     t.refused("Client::acting_for", "nobody", INVALID, &["user"], || c.0.acting_for("", ""));
@@ -154,5 +211,15 @@ pub fn of_friendly(t: &mut Table, c: (&Client, &blocking::Client), s: StreamId) 
     both!(t, c, subscribe_filtered(s, Offset::START, nameless()), "an empty type", "types[0]");
     both!(t, c, follow(0, nameless()), "an empty type", "types[0]");
     both!(t, c, reader("", EventFilter::default()), "no name", "name is empty");
+    let forward = || ReadOptions::default().before_offset(0_u64);
+    both!(t, c, read_with(s, forward()), "no direction", "requires backwards");
+    both!(t, c, subscribe_with(SubscribeOptions::reader("", 0)), "no name", "name is empty");
+    both!(t, c, create_stream_exact("", DataClass::Phi), "no name", "name");
+    t.refused("Client::pages_with", "no direction", INVALID, &["backwards"], || {
+        block_on(c.0.pages_with(s, forward()).next())
+    });
+    t.refused("blocking::Client::pages_with", "no direction", INVALID, &["backwards"], || {
+        c.1.pages_with(s, forward()).next().transpose()
+    });
     both!(t, c, delete_reader(""), "no name", "name is empty");
 }

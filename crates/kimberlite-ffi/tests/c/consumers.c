@@ -1,0 +1,105 @@
+/* The option structs of reads and subscriptions, and the consumer contract. */
+#include "ways.h"
+
+#include <stddef.h>
+
+static KmbCompletion succeeded(KmbQueue *queue, KmbError submitted) {
+  if (!OK(submitted)) return (KmbCompletion){0};
+  KmbCompletion done = completion_of(queue, 1);
+  CHECK(done.error == KMB_OK);
+  return done;
+}
+
+/* Structs of older and newer headers work, but an option is never silently ignored. */
+static void struct_sizes(KmbClient *c, uint64_t s) {
+  struct {
+    KmbReadOptions known;
+    uint64_t future;
+  } o = {{.size = sizeof o, .flags = KMB_READ_BACKWARDS, .max_events = 1}, 0};
+  KmbPage *page = NULL;
+  CHECK(OK(kmb_stream_read(c, s, &o.known, NULL, &page, DETAIL)) && page->first_offset == 2);
+  kmb_page_free(page);
+  o.future = 1;
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "upgrade", kmb_stream_read(c, s, &o.known, NULL, &page, DETAIL));
+  o.known.size = offsetof(KmbReadOptions, filter);
+  o.known.filter = (const KmbFilter *)8;
+  KmbReader *reader = NULL;
+  OK(kmb_reader_open(c, s, &o.known, NULL, &reader, DETAIL));
+  OK(kmb_reader_close(reader, DETAIL));
+  o.known.before_offset = 1;
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "BEFORE", kmb_stream_read(c, s, &o.known, NULL, &page, DETAIL));
+  o.known.size = sizeof &o;
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "size", kmb_stream_read(c, s, &o.known, NULL, &page, DETAIL));
+}
+
+static void contradictory_options(KmbClient *c, uint64_t s) {
+  const uint32_t size = sizeof(KmbSubscribeOptions), all = KMB_SUBSCRIBE_ALL_STREAMS;
+  const KmbPlace within = {1, 1, 1};
+  const KmbSubscribeOptions rejected[] = {
+      {.size = size, .flags = 2},
+      {.size = size, .stream_id = s, .name = "r", .name_len = 1},
+      {.size = size, .stream_id = s, .from = &within},
+      {.size = size, .flags = all, .stream_id = s},
+      {.size = size, .flags = all, .from_offset = 1},
+      {.size = size, .flags = all, .from = &within, .name = "r", .name_len = 1},
+  };
+  KmbSubscription *out = NULL;
+  for (size_t i = 0; i < sizeof rejected / sizeof *rejected; i++) {
+    EXPECT(KMB_ERR_INVALID_ARGUMENT, kmb_subscription_open(c, &rejected[i], NULL, &out, DETAIL));
+  }
+  NULLED("options", kmb_subscription_open(c, NULL, NULL, &out, DETAIL));
+}
+
+/* Waits that are cancelled at random lose no event, and a commit survives the close after it. */
+static void cancel_commit_and_close(KmbClient *c, KmbQueue *q, uint64_t s) {
+  KmbFilter filter = with_prefix("consumed");
+  KmbSubscribeOptions o = {sizeof o, KMB_SUBSCRIBE_ALL_STREAMS, 0, 0, NULL, &filter, TEXT("racer")};
+  uint64_t seed = 41, expected = 0, wait = 0;
+  for (int round = 0; round < 10; round++) {
+    KmbSubscription *reader =
+        succeeded(q, kmb_submit_subscription_open(c, q, &o, NULL, 1, NULL, DETAIL)).result;
+    KmbDelivery next = {0};
+    KmbPage *page = NULL;
+    for (int pages = 0; pages < 3 && OK(kmb_subscription_poll(reader, 0, &next, &page, DETAIL));) {
+      if (page != NULL) {
+        CHECK(page->first_offset == expected && next.valid_ms <= KMB_READER_LEASE_MS);
+        expected += page->count;
+        pages++;
+        kmb_page_free(page);
+      }
+      if (next.action != KMB_DELIVERY_WAIT) continue;
+      seed = seed * 6364136223846793005u + 1;
+      OK(kmb_submit_subscription_wait(reader, q, next.ticket, KMB_FOREVER, 1, &wait, DETAIL));
+      if (seed >> 62 == 0) OK(kmb_cancel(wait, DETAIL));
+      append_some(c, s, 2);
+      if (seed >> 62 == 1) OK(kmb_cancel(wait, DETAIL));
+      kmb_detail_free(completion_of(q, 1).detail);
+      OK(kmb_subscription_wait(reader, next.ticket, KMB_FOREVER, DETAIL));
+    }
+    KmbPlace place = {next.position, next.stream_id, next.offset};
+    OK(kmb_submit_named_reader_commit(reader, q, &place, NULL, 1, NULL, DETAIL));
+    succeeded(q, kmb_subscription_close(reader, DETAIL));
+    EXPECT(KMB_ERR_CLOSED, kmb_subscription_poll(reader, 0, &next, &page, DETAIL));
+  }
+  OK(kmb_delete_reader(c, TEXT("racer"), NULL, DETAIL));
+}
+
+void test_consumers(const Backend *backend) {
+  const uint8_t data_class = KMB_DATA_CLASS_NON_PHI;
+  KmbClient *c = client_for(backend);
+  KmbQueue *q = NULL;
+  OK(kmb_queue_new(false, &q, DETAIL));
+  uint64_t s = succeeded(q, kmb_submit_stream_create(c, q, TEXT("consumed"), data_class, 0, NULL, 1,
+                                                     NULL, DETAIL)).values[0];
+  EXPECT(KMB_ERR_STREAM_EXISTS, kmb_stream_create(c, TEXT("Consumed"), data_class,
+                                                  KMB_CREATE_EXACT_NAME, NULL, &s, DETAIL));
+  append_some(c, s, 3);
+  KmbPage *page = succeeded(q, kmb_submit_stream_read(c, q, s, NULL, NULL, 1, NULL, DETAIL)).result;
+  CHECK(page != NULL && page->count == 3);
+  kmb_page_free(page);
+  struct_sizes(c, s);
+  contradictory_options(c, s);
+  cancel_commit_and_close(c, q, s);
+  OK(kmb_client_close(c, CLOSE_TIMEOUT_MS, DETAIL));
+  OK(kmb_queue_close(q, DETAIL));
+}
