@@ -269,7 +269,7 @@ impl Client {
         options: &CallOptions,
     ) -> Result<RowCursor, Error> {
         let inner = block_on(self.inner.query_cursor(sql, params, at, options))?;
-        Ok(RowCursor { inner })
+        Ok(RowCursor { inner, has_failed: false })
     }
 
     /// See [`crate::Client::verify`].
@@ -458,6 +458,8 @@ impl Subscription {
 #[derive(Debug)]
 pub struct RowCursor {
     inner: crate::RowCursor,
+    /// The iterator ends after its first error, so that a loop that ignores errors terminates.
+    has_failed: bool,
 }
 
 impl RowCursor {
@@ -486,6 +488,9 @@ impl Iterator for RowCursor {
     type Item = Result<QueryResult, Error>;
 
     fn next(&mut self) -> Option<Result<QueryResult, Error>> {
-        self.next_batch().transpose()
+        if self.has_failed {
+            return None;
+        }
+        self.next_batch().inspect_err(|_| self.has_failed = true).transpose()
     }
 }

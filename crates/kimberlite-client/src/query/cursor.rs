@@ -71,8 +71,8 @@ impl RowCursor {
 
     /// The next batch of rows, as a result of its own; `None` after the last. TIMEOUT if it does
     /// not arrive within the call's deadline, which applies to each batch, or if the whole query
-    /// takes longer than the database's own limit. Either stops the query. CLOSED after that and
-    /// after a close.
+    /// takes longer than the database's own limit. Any error closes the cursor, and later calls
+    /// return CLOSED.
     pub async fn next_batch(&mut self) -> Result<Option<QueryResult>, Error> {
         crate::process::check()?;
         if let Err(e) = self.backend.closed().check() {
@@ -81,8 +81,8 @@ impl RowCursor {
             return Err(e);
         }
         let next = self.receive_batch().await;
-        if next.as_ref().is_err_and(|e| e.code == ErrorCode::Timeout) {
-            // Nobody waits for the query any more, and it would keep others from running.
+        if next.is_err() {
+            // This stops the query, and keeps the next call from reporting a complete result.
             self.close();
         }
         next

@@ -7,8 +7,8 @@ use std::time::Duration;
 use kimberlite_client::SubscriptionState::{CatchingUp, CaughtUp, Closed, Disconnected};
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    Config, Delivery, DeliveryAction, ErrorCode, EventBatch, EventFilter, ExpectedOffset, NewEvent,
-    Subscription, Transaction, block_on,
+    At, Config, Delivery, DeliveryAction, ErrorCode, EventBatch, EventFilter, ExpectedOffset,
+    NewEvent, Subscription, Transaction, block_on,
 };
 use kimberlite_testbed::{TIMEOUT, wait_until};
 
@@ -185,5 +185,19 @@ fn cancel_close_and_commit_in_random_order() {
             assert_eq!(reader.try_next().unwrap_err().code, ErrorCode::Closed);
             committed = place.offset;
         }
+    }
+}
+
+/// A cursor that failed in the middle of its result never reports a normal end.
+#[test]
+fn a_failed_cursor_stays_failed() {
+    for backend in backends() {
+        let client = &backend.client;
+        client.append(stream(client, "s"), ANY, events(0..3001), &NONE).unwrap();
+        let sql = "SELECT zeroblob(1000), abs(-9223372036854772808 - id) FROM s";
+        let mut cursor = client.query_cursor(sql, &[], At::Now, &NONE).unwrap();
+        let errors: Vec<_> = cursor.by_ref().filter_map(|batch| Some(batch.err()?.code)).collect();
+        assert_eq!(errors, [ErrorCode::QueryExecution]);
+        assert_eq!(cursor.next_batch().unwrap_err().code, ErrorCode::Closed);
     }
 }
