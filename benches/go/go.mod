@@ -2,11 +2,11 @@ module benches
 
 go 1.23.0
 
-require (
-	github.com/ebitengine/purego v0.10.2
-	github.com/kimberlitedb/kimberlite-go v0.1.0
-)
+require github.com/kimberlitedb/kimberlite-go v0.1.0
 
-require golang.org/x/sys v0.35.0 // indirect
+require (
+	github.com/ebitengine/purego v0.10.2 // indirect
+	golang.org/x/sys v0.35.0 // indirect
+)
 
 replace github.com/kimberlitedb/kimberlite-go => ../../sdks/go

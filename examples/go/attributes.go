@@ -29,7 +29,7 @@ func appendVisit(ctx context.Context, client *kimberlite.Client, visits kimberli
 
 func read(ctx context.Context, client *kimberlite.Client, visits kimberlite.StreamID) error {
 	// cut-begin read
-	for event, err := range client.Events(ctx, visits, kimberlite.IterOptions{}) {
+	for event, err := range client.EventsWith(ctx, visits, kimberlite.ReadParams{}) {
 		if err != nil {
 			return err
 		}
@@ -65,7 +65,8 @@ func cloudEvents(ctx context.Context, client *kimberlite.Client, visits kimberli
 func filter(ctx context.Context, client *kimberlite.Client, visits kimberlite.StreamID) error {
 	// cut-begin filter
 	patient := kimberlite.Filter{Subjects: []string{"patient/7"}}
-	for event, err := range client.EventsFiltered(ctx, visits, patient, kimberlite.IterOptions{}) {
+	params := kimberlite.ReadParams{Filter: &patient}
+	for event, err := range client.EventsWith(ctx, visits, params) {
 		if err != nil {
 			return err
 		}

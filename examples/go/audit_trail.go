@@ -43,7 +43,7 @@ func run(ctx context.Context, config kimberlite.Config) error {
 		if err != nil {
 			return err
 		}
-		appended, err := client.AppendResult(ctx, stream, [][]byte{event})
+		appended, err := client.AppendEvents(ctx, stream, []kimberlite.NewEvent{{Data: event}})
 		if err != nil {
 			return err
 		}

@@ -21,8 +21,8 @@ func correct(
 	ctx context.Context, client *kimberlite.Client, doses kimberlite.StreamID,
 ) (kimberlite.Position, error) {
 	// cut-begin correct
-	wrong, err := client.AppendResult(ctx, doses, [][]byte{
-		[]byte(`{"patient": 7, "drug": "amoxicillin", "mg": 5000}`),
+	wrong, err := client.AppendEvents(ctx, doses, []kimberlite.NewEvent{
+		{Data: []byte(`{"patient": 7, "drug": "amoxicillin", "mg": 5000}`)},
 	})
 	if err != nil {
 		return 0, err

@@ -46,8 +46,8 @@ func run(ctx context.Context, config kimberlite.Config) error {
 	if err != nil {
 		return err
 	}
-	before, err := client.AppendResult(ctx, visits,
-		[][]byte{[]byte(`{"patient": 7, "reason": "check-up"}`)})
+	before, err := client.AppendEvents(ctx, visits,
+		[]kimberlite.NewEvent{{Data: []byte(`{"patient": 7, "reason": "check-up"}`)}})
 	if err != nil {
 		return err
 	}

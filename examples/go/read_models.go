@@ -18,7 +18,7 @@ import (
 
 func follow(ctx context.Context, client *kimberlite.Client) error {
 	// cut-begin follow
-	follower, err := client.Follow(ctx, kimberlite.FollowOptions{Prefix: "account-"})
+	follower, err := client.FollowWith(ctx, kimberlite.SubscribeParams{Prefix: "account-"})
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,8 @@ var (
 
 // update handles a number of events; with a crash, the last one is applied but not committed.
 func update(ctx context.Context, client *kimberlite.Client, events int, crash bool) error {
-	reader, err := client.Reader(ctx, "balances", kimberlite.FollowOptions{Prefix: "account-"})
+	accounts := kimberlite.SubscribeParams{Prefix: "account-"}
+	reader, err := client.ReaderWith(ctx, "balances", accounts)
 	if err != nil {
 		return err
 	}

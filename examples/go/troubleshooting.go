@@ -65,8 +65,7 @@ func settle(
 	if errors.As(err, &failure) && failure.AppendKey != nil {
 		// The append was sent, but its outcome is unknown. With the key, this returns the outcome,
 		// or appends the events now.
-		result, err := client.AppendWithKey(ctx, *failure.AppendKey, visits, events)
-		return result.FirstOffset, err
+		return client.Append(ctx, visits, events, kimberlite.Key(*failure.AppendKey))
 	}
 	return offset, err // the event was appended, or nothing was sent
 	// cut-end

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+	"unsafe"
 
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
 )
@@ -138,32 +139,45 @@ func (e Event) ToNewEvent() NewEvent {
 	return NewEvent{e.Data, a.Type, a.Subject, a.EventID, a.Time, a.Metadata}
 }
 
-// attributesOf returns the attributes of each event in one of the library's pages; nil if no event
-// has any. They are copies even for a borrowed page, because programs expect a string to last.
-func attributesOf(page uintptr, count int) ([]*Attributes, error) {
+// attributeColumns has a column for each bit of a set, with a value for every event of a page.
+type attributeColumns struct {
+	set  uint32
+	data []byte
+	ends []uint32
+}
+
+// attributesOf returns a view of the attributes of one of the library's pages.
+func attributesOf(page, count uintptr) (attributeColumns, error) {
 	var out struct {
 		columns native.Attributes
 		detail  uintptr
 	}
 	code := native.PageAttributes(page, &out.columns, &out.detail)
-	if code != 0 || out.columns.Attributes == 0 {
-		return nil, taken(code, out.detail)
-	}
-	values := native.Text(out.columns.Data, out.columns.DataLen)
-	ends := native.Slice[uint32](out.columns.Ends, uintptr(out.columns.Columns)*uintptr(count))
-	all, present := make([]Attributes, count), make([]*Attributes, count)
-	start := uint32(0)
-	for set := out.columns.Attributes; set != 0; set &= set - 1 {
+	return attributeColumns{
+		set:  out.columns.Attributes,
+		data: native.Slice[byte](out.columns.Data, out.columns.DataLen),
+		ends: native.Slice[uint32](out.columns.Ends, uintptr(out.columns.Columns)*count),
+	}, taken(code, out.detail)
+}
+
+// decodeAttributes gives the events from an index on their attributes, which it stores in all.
+func (p *Page) decodeAttributes(events []Event, all []Attributes, from int) {
+	for set := p.attributes.set; set != 0; set, from = set&(set-1), from+p.Len() {
 		attribute := bits.TrailingZeros32(set)
-		for i, end := range ends[:count] {
-			if end > start && all[i].set(attribute, values[start:end]) {
-				present[i] = &all[i]
-			}
-			start = end
+		start, ends := startOf(p.attributes.ends, from), p.attributes.ends[from:from+len(events)]
+		data := p.attributes.data[start:ends[len(ends)-1]]
+		values := unsafe.String(unsafe.SliceData(data), len(data))
+		if p.loan != nil {
+			// Programs expect a string to outlive a borrowed page.
+			values = string(data)
 		}
-		ends = ends[count:]
+		for i, end := range ends {
+			if end > start && all[i].set(attribute, values[:end-start]) {
+				events[i].Attributes = &all[i]
+			}
+			values, start = values[end-start:], end
+		}
 	}
-	return present, nil
 }
 
 // set sets an attribute to its stored value; it returns false for one of a later version.

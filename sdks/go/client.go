@@ -22,8 +22,8 @@ type Client struct {
 	closed atomic.Bool
 	// parent is the connected client, if this one is from ActingFor.
 	parent *Client
-	// appending is read-locked by every append, so that closing waits until each has its outcome or
-	// its key.
+	// appending is read-locked by every append and commit, so that closing waits until each has its
+	// outcome or its key.
 	appending sync.RWMutex
 }
 

@@ -44,10 +44,11 @@ type Error struct {
 	// Value is, depending on the code, the actual next offset, the byte offset in the statement, or
 	// the limit; otherwise 0.
 	Value uint64
-	// AppendKey is the key that settles an append that was sent and whose outcome is unknown;
-	// otherwise nil. Pass it to [Client.AppendWithKey] or [Client.AppendEventsWithKey] with the
-	// same events, or to [Client.TransactWithKey] with the same steps.
+	// AppendKey is set if a write was sent and its outcome is unknown. Retry the same write with
+	// the option [Key].
 	AppendKey *AppendKey
+	// StreamID is the stream of an [ErrOffsetMismatch] or [ErrEventIDConflict]; otherwise 0.
+	StreamID StreamID
 
 	cause error
 }
@@ -107,6 +108,7 @@ func nativeError(code uint32, address uintptr) *Error {
 	e.Retryable = detail.Flags&native.DetailRetryable != 0
 	e.RetryAfter = time.Duration(detail.RetryAfterMS) * time.Millisecond
 	e.Value = detail.Value
+	e.StreamID = StreamID(native.DetailStreamID(address))
 	if detail.Flags&native.DetailOutcomeUnknown != 0 {
 		e.AppendKey = &AppendKey{ProducerID: detail.KeyProducerID, Sequence: detail.KeySequence}
 	}

@@ -84,7 +84,7 @@ func ExampleQueryAs() {
 	// Output: [{0 check-up}]
 }
 
-func ExampleClient_Events() {
+func ExampleClient_EventsWith() {
 	ctx := context.Background()
 	client := open()
 	defer client.Close()
@@ -96,7 +96,7 @@ func ExampleClient_Events() {
 	if _, err := client.Append(ctx, letters, events); err != nil {
 		log.Fatal(err)
 	}
-	for event, err := range client.Events(ctx, letters, kimberlite.IterOptions{FromOffset: 1}) {
+	for event, err := range client.EventsWith(ctx, letters, kimberlite.ReadParams{FromOffset: 1}) {
 		if err != nil {
 			log.Fatal(err)
 		}

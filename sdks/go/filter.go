@@ -3,7 +3,6 @@ package kimberlite
 import (
 	"math"
 	"runtime"
-	"unsafe"
 
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
 )
@@ -28,8 +27,10 @@ type packedFilter struct {
 }
 
 // packed packs the filter, and the conditions of a follower on streams.
-func (f Filter) packed(prefix string, classes []DataClass) (*packedFilter, error) {
+func (f *Filter) packed(prefix string, classes []DataClass) (*packedFilter, error) {
 	switch {
+	case f == nil:
+		return nil, nil
 	case isEmpty(f.Types):
 		return nil, emptyList("Types")
 	case isEmpty(f.Subjects):
@@ -66,25 +67,14 @@ func emptyList(name string) error {
 // length32 converts a length. One above 32 bits exceeds every limit, and still does after this.
 func length32(length int) uint32 { return uint32(min(uint64(length), math.MaxUint32)) }
 
-// lend passes the filter to a function of the library, which reads its memory by address; nil stays
-// nil.
-func (p *packedFilter) lend(function func(*native.Filter) uint32) uint32 {
+// pinned returns the filter's address, which is valid until the pinner is released; 0 for nil.
+func (p *packedFilter) pinned(pinner *runtime.Pinner) uintptr {
 	if p == nil {
-		return function(nil)
-	}
-	var pinned runtime.Pinner
-	defer pinned.Unpin()
-	// This is a copy, because goroutines may share an iterator and its filter.
-	filter := p.native
-	filter.Text, filter.TextLen = pin(&pinned, p.text), uintptr(len(p.text))
-	filter.Lens = pin(&pinned, p.lengths)
-	return function(&filter)
-}
-
-func pin[T any](pinned *runtime.Pinner, values []T) uintptr {
-	if len(values) == 0 {
 		return 0
 	}
-	pinned.Pin(&values[0])
-	return uintptr(unsafe.Pointer(&values[0]))
+	// This is a copy, because goroutines may share an iterator and its filter.
+	filter := p.native
+	filter.Text, filter.TextLen = pinSlice(pinner, p.text), uintptr(len(p.text))
+	filter.Lens = pinSlice(pinner, p.lengths)
+	return pin(pinner, &filter)
 }

@@ -2,7 +2,6 @@ package kimberlite
 
 import (
 	"context"
-	"runtime"
 	"time"
 	"unsafe"
 
@@ -30,68 +29,9 @@ func (p Place) native() *native.Place {
 	}
 }
 
-// FollowOptions say where a follower begins, and what it gets. Its lists are like those of a
-// [Filter]: nil sets no condition, and an empty one is refused.
-type FollowOptions struct {
-	// From is where it begins: by default before all events. See also [FromNow].
-	From Place
-	// Prefix is how a stream's name must begin, whatever the case of ASCII letters.
-	Prefix string
-	// DataClasses are the classes of which a stream must have one.
-	DataClasses []DataClass
-	// Types are the types of which an event must have one.
-	Types []string
-	// Subjects are the subjects of which an event must have one.
-	Subjects []string
-}
-
-func (o FollowOptions) packed() (*packedFilter, error) {
-	return Filter{o.Types, o.Subjects}.packed(o.Prefix, o.DataClasses)
-}
-
-// Follow delivers the events of all streams, also of those created later, in the order of their
-// places. Each has a [Source]. The context only applies to the call itself.
-func (c *Client) Follow(ctx context.Context, options FollowOptions) (*Subscription, error) {
-	filter, err := options.packed()
-	if err != nil {
-		return nil, err
-	}
-	return c.subscribe(ctx, filter, func(call *native.Call, filter *native.Filter) uint32 {
-		return native.SubmitFollow(c.handle, call.Queue(), options.From.native(), filter,
-			&call.Options, call.Tag, &call.Operation, &call.Detail)
-	})
-}
-
 // NamedReader is a follower whose place the database keeps. Closing it releases it for the next
 // owner.
 type NamedReader struct{ *Subscription }
-
-// Reader follows from the place that the database keeps under a name, which [NamedReader.Commit]
-// moves. Only a new reader begins at [FollowOptions.From], which must be a position without a
-// stream or offset. A reader has one owner at a time: this waits until another has closed it or has
-// been silent for seconds, and returns [ErrReaderTaken] at the deadline.
-func (c *Client) Reader(
-	ctx context.Context, name string, options FollowOptions,
-) (*NamedReader, error) {
-	from := options.From.Position
-	if options.From != (Place{Position: from}) {
-		return nil, failed(ErrInvalidArgument,
-			"From has a stream or an offset, but a new reader begins at a position; set only that")
-	}
-	filter, err := options.packed()
-	if err != nil {
-		return nil, err
-	}
-	s, err := c.subscribe(ctx, filter, func(call *native.Call, filter *native.Filter) uint32 {
-		return native.SubmitNamedReaderOpen(c.handle, call.Queue(),
-			unsafe.StringData(name), uintptr(len(name)), uint64(from), filter,
-			&call.Options, call.Tag, &call.Operation, &call.Detail)
-	})
-	if err != nil {
-		return nil, err
-	}
-	return &NamedReader{s}, nil
-}
 
 // Commit stores that an event and all before it are handled, and returns when that is durable. The
 // next owner gets every later event, even those that this one has seen. It returns [ErrReaderTaken]
@@ -105,16 +45,23 @@ func (r *NamedReader) Commit(ctx context.Context, event Event) error {
 
 // CommitPlace is [NamedReader.Commit] for all events before a place. A place before the stored one
 // changes nothing.
-func (r *NamedReader) CommitPlace(ctx context.Context, place Place) error {
+func (r *NamedReader) CommitPlace(ctx context.Context, place Place) (err error) {
 	if r == nil || r.Subscription == nil || r.client == nil {
 		return failed(ErrClosed, "the reader was not created by Reader")
 	}
+	defer func() {
+		if err != nil {
+			r.doubtLease()
+		}
+	}()
 	call, err := r.client.begin(ctx)
 	if err != nil {
 		return err
 	}
 	defer call.Release()
-	defer runtime.KeepAlive(r)
+	appending := &r.client.connected().appending
+	appending.RLock()
+	defer appending.RUnlock()
 	return r.client.finish(ctx, call, native.SubmitNamedReaderCommit(r.handle, call.Queue(),
 		place.native(), &call.Options, call.Tag, &call.Operation, &call.Detail))
 }

@@ -19,9 +19,9 @@ const (
 	DataClassDeidentified DataClass = 2
 )
 
-// String tells the class's name in the contract.
-func (c DataClass) String() string {
-	switch c {
+// String returns the value's name, which is the same in every language.
+func (v DataClass) String() string {
+	switch v {
 	case DataClassPHI:
 		return "PHI"
 	case DataClassNonPHI:
@@ -29,7 +29,36 @@ func (c DataClass) String() string {
 	case DataClassDeidentified:
 		return "Deidentified"
 	}
-	return unknown("DataClass", uint64(c))
+	return unknown("DataClass", uint64(v))
+}
+
+// SubscriptionState is how current a subscription is.
+type SubscriptionState uint8
+
+const (
+	// Delivering events that were committed before it connected.
+	SubscriptionStateCatchingUp SubscriptionState = 0
+	// Has delivered every event that was committed before it connected.
+	SubscriptionStateCaughtUp SubscriptionState = 1
+	// Reconnecting, or waiting to renew its lease. It resumes automatically.
+	SubscriptionStateDisconnected SubscriptionState = 2
+	// Closed, or ended by an error.
+	SubscriptionStateClosed SubscriptionState = 3
+)
+
+// String returns the value's name, which is the same in every language.
+func (v SubscriptionState) String() string {
+	switch v {
+	case SubscriptionStateCatchingUp:
+		return "CatchingUp"
+	case SubscriptionStateCaughtUp:
+		return "CaughtUp"
+	case SubscriptionStateDisconnected:
+		return "Disconnected"
+	case SubscriptionStateClosed:
+		return "Closed"
+	}
+	return unknown("SubscriptionState", uint64(v))
 }
 
 // The errors. Each is an [error] to compare with: errors.Is(err, ErrStreamNotFound).

@@ -2,6 +2,7 @@ package kimberlite
 
 import (
 	"context"
+	"encoding/json"
 	"runtime"
 	"time"
 	"unsafe"
@@ -23,6 +24,42 @@ func AtPosition(position Position) Moment {
 // AtTime is the state as of a time.
 func AtTime(time time.Time) Moment {
 	return Moment{native.AtTimestamp, nanosecondsOf(time)}
+}
+
+// momentJSON has at most one field set.
+type momentJSON struct {
+	Position    *uint64 `json:",omitempty"`
+	TimestampNS *uint64 `json:",omitempty"`
+}
+
+// MarshalJSON returns an object with Position, TimestampNS or, for the newest state, neither.
+func (m Moment) MarshalJSON() ([]byte, error) {
+	var fields momentJSON
+	switch m.kind {
+	case native.AtPosition:
+		fields.Position = &m.at
+	case native.AtTimestamp:
+		fields.TimestampNS = &m.at
+	}
+	return json.Marshal(fields)
+}
+
+// UnmarshalJSON reads the result of [Moment.MarshalJSON].
+func (m *Moment) UnmarshalJSON(text []byte) error {
+	var fields momentJSON
+	switch err := json.Unmarshal(text, &fields); {
+	case err != nil:
+		return err
+	case fields.Position != nil && fields.TimestampNS != nil:
+		return failed(ErrInvalidArgument, "a moment has either Position or TimestampNS, not both")
+	case fields.Position != nil:
+		*m = Moment{native.AtPosition, *fields.Position}
+	case fields.TimestampNS != nil:
+		*m = Moment{native.AtTimestamp, *fields.TimestampNS}
+	default:
+		*m = Moment{}
+	}
+	return nil
 }
 
 // QueryOptions are the options of a query.
@@ -72,7 +109,7 @@ func (c *Client) QueryWith(
 		return nil, err
 	}
 	defer call.Release()
-	reflects(call, options.MinPosition, options.Stale)
+	reflects(&call.Options, options.MinPosition, options.Stale)
 	submit := native.SubmitQuery
 	if options.Batches {
 		submit = native.SubmitQueryCursor

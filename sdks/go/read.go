@@ -2,14 +2,14 @@ package kimberlite
 
 import (
 	"context"
-	"encoding/json"
 	"iter"
-	"slices"
+	"runtime"
+	"unsafe"
 
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
 )
 
-// ReadOptions are the options of a read.
+// ReadOptions are the arguments of [Client.Read]. [ReadParams] has all options.
 type ReadOptions struct {
 	// FromOffset is the offset of the first event.
 	FromOffset Offset
@@ -24,133 +24,110 @@ type ReadOptions struct {
 	Stale bool
 }
 
-// Page contains events that were read together; at the end of the stream it is empty. The [Event]
-// values are created when they are accessed.
-type Page struct {
-	// FirstOffset is the offset of the first event.
-	FirstOffset Offset
-	// NextOffset is where the next read continues: after the last event, and any that a filter left
-	// out.
-	NextOffset Offset
-	// EndOffset is the stream's next offset at the time of the read.
-	EndOffset Offset
-	// Position is the position that the page reflects; 0 for a page of a subscription.
-	Position Position
-
-	data       []byte
-	ends       []uint32
-	lengths    []uint32
-	timestamps []uint64
-	// attributes has an element for each event, or none if no event has attributes.
-	attributes []*Attributes
-	// offsets has an element for each event of a filter or a follower, or none.
-	offsets []Offset
+// ReadParams are the options of [Client.ReadWith], [Client.EventsWith] and [Client.PagesWith]. The
+// zero value reads from the beginning.
+type ReadParams struct {
+	_ keyed
+	// FromOffset is the offset of the first event. It must be 0 when reading backwards.
+	FromOffset Offset
+	// MaxEvents is the maximum number of events per page; 0 means 1,000, or 10,000 for iterators.
+	MaxEvents int
+	// MaxBytes is the approximate size limit of a page, which holds at least one event; 0 means
+	// [LimitReadBytes].
+	MaxBytes int
+	// Filter selects events by type and subject; nil selects all.
+	Filter *Filter
+	// Backwards returns the newest events first. Each has a [Source].
+	Backwards bool
+	// BeforeOffset is the exclusive offset at which a backwards read begins; nil means the end.
+	BeforeOffset *Offset
+	// MinPosition makes the read wait for a position that another call returned.
+	MinPosition Position
+	// Stale allows older data, from a member that lags behind.
+	Stale bool
+	// Borrow makes an iterator use the library's memory instead of a copy. A page is then valid
+	// until the loop's body ends, or longer with [Page.Retain]; accessing it afterwards panics.
+	// Slices of [Event.Data] have the same lifetime, but Go cannot check them: copy those that you
+	// keep with bytes.Clone. Attributes are always copies, as is the page of [Client.ReadWith].
+	Borrow bool
 }
 
-// Len returns the number of events.
-func (p *Page) Len() int { return len(p.ends) }
-
-// Event returns the event at an index, starting at 0. Like indexing a slice, it panics beyond the
-// last one.
-func (p *Page) Event(index int) Event {
-	end := p.ends[index]
-	// The limited capacity prevents an append to this event's data from overwriting the next event.
-	data := p.data[end-p.lengths[index] : end : end]
-	var attributes *Attributes
-	if index < len(p.attributes) {
-		attributes = p.attributes[index]
-	}
-	offset := p.FirstOffset + Offset(index)
-	if index < len(p.offsets) {
-		offset = p.offsets[index]
-	}
-	return Event{offset, moment(p.timestamps[index]), data, attributes}
+// readRequest is a snapshot of [ReadParams], which later changes to their pointers do not affect.
+type readRequest struct {
+	options    native.ReadOptions
+	filter     *packedFilter
+	hasOrigins bool
 }
 
-// Events returns all events.
-func (p *Page) Events() []Event {
-	events := make([]Event, p.Len())
-	// Filling the events in place is faster than copying each from Event.
-	for i := range events {
-		event, end := &events[i], p.ends[i]
-		event.Offset = p.FirstOffset + Offset(i)
-		event.Timestamp = moment(p.timestamps[i])
-		event.Data = p.data[end-p.lengths[i] : end : end]
+func (p *ReadParams) request(defaultEvents int) (r readRequest, err error) {
+	r.options = native.ReadOptions{
+		Size:       uint32(unsafe.Sizeof(r.options)),
+		FromOffset: uint64(p.FromOffset),
+		MaxEvents:  count(p.MaxEvents, defaultEvents),
+		MaxBytes:   count(p.MaxBytes, 0),
 	}
-	for i, attributes := range p.attributes {
-		events[i].Attributes = attributes
+	if p.Backwards {
+		r.options.Flags |= native.ReadBackwards
 	}
-	for i, offset := range p.offsets {
-		events[i].Offset = offset
+	if p.BeforeOffset != nil {
+		r.options.Flags |= native.ReadBeforeOffset
+		r.options.BeforeOffset = uint64(*p.BeforeOffset)
 	}
-	return events
+	r.hasOrigins = p.Backwards || p.Filter != nil
+	r.filter, err = p.Filter.packed("", nil)
+	return r, err
 }
 
-// MarshalJSON returns the fields and the events.
-func (p Page) MarshalJSON() ([]byte, error) {
-	return json.Marshal(struct {
-		FirstOffset, NextOffset, EndOffset Offset
-		Position                           Position
-		Events                             []Event
-	}{p.FirstOffset, p.NextOffset, p.EndOffset, p.Position, p.Events()})
+// pinned returns the options for the library, which are valid until the pinner is released.
+func (r *readRequest) pinned(pinner *runtime.Pinner) *native.ReadOptions {
+	options := r.options
+	options.Filter = r.filter.pinned(pinner)
+	return &options
 }
 
 // Read reads events in order; it returns none at the end of the stream. A read sees every append
 // that was acknowledged before it began. It returns [ErrOffsetOutOfRange] if the offset is beyond
-// the end. To read more than one page, use [Client.Events].
+// the end. To read more than one page, use [Client.EventsWith].
 func (c *Client) Read(ctx context.Context, stream StreamID, options ReadOptions) ([]Event, error) {
-	page, err := c.ReadPage(ctx, stream, options)
+	page, err := c.ReadWith(ctx, stream, options.params(nil))
 	return page.Events(), err
 }
 
-// ReadPage reads like [Client.Read], and also returns the stream's end and the position.
-func (c *Client) ReadPage(ctx context.Context, stream StreamID, options ReadOptions) (Page, error) {
-	return c.read(ctx, stream, nil, options)
+func (o ReadOptions) params(filter *Filter) ReadParams {
+	return ReadParams{
+		FromOffset: o.FromOffset, MaxEvents: o.MaxEvents, MaxBytes: o.MaxBytes,
+		MinPosition: o.MinPosition, Stale: o.Stale, Filter: filter,
+	}
 }
 
-// ReadFiltered reads like [Client.ReadPage] the events that pass a filter; the page is empty only
-// if none follows. Continue at its [Page.NextOffset].
-func (c *Client) ReadFiltered(
-	ctx context.Context, stream StreamID, filter Filter, options ReadOptions,
-) (Page, error) {
-	packed, err := filter.packed("", nil)
+// ReadWith reads one page, like [Client.Read]. The page is empty only if no matching event remains.
+// Continue at its [Page.ResumeOffset].
+func (c *Client) ReadWith(ctx context.Context, stream StreamID, params ReadParams) (Page, error) {
+	request, err := params.request(native.ReadEvents)
 	if err != nil {
 		return Page{}, err
 	}
-	return c.read(ctx, stream, packed, options)
-}
-
-// read reads a page; the filter is nil for a plain read.
-func (c *Client) read(
-	ctx context.Context, stream StreamID, filter *packedFilter, options ReadOptions,
-) (Page, error) {
 	call, err := c.begin(ctx)
 	if err != nil {
 		return Page{}, err
 	}
 	defer call.Release()
-	reflects(call, options.MinPosition, options.Stale)
-	id, from := uint64(stream), uint64(options.FromOffset)
-	events, bytes := count(options.MaxEvents, native.ReadEvents), count(options.MaxBytes, 0)
-	code := filter.lend(func(filter *native.Filter) uint32 {
-		if filter == nil {
-			return native.SubmitReadPage(c.handle, call.Queue(), id, from, events, bytes,
-				&call.Options, call.Tag, &call.Operation, &call.Detail)
-		}
-		return native.SubmitReadFiltered(c.handle, call.Queue(), id, from, filter, events, bytes,
-			&call.Options, call.Tag, &call.Operation, &call.Detail)
-	})
+	reflects(&call.Options, params.MinPosition, params.Stale)
+	var pinner runtime.Pinner
+	code := native.SubmitStreamRead(c.handle, call.Queue(), uint64(stream), request.pinned(&pinner),
+		&call.Options, call.Tag, &call.Operation, &call.Detail)
+	pinner.Unpin()
 	if err := c.finish(ctx, call, code); err != nil {
 		return Page{}, err
 	}
-	return copied(call.Completion.Result, filter != nil)
+	return copied(call.Completion.Result, request.hasOrigins)
 }
 
 // reflects sets which state of the database a call may see.
-func reflects(call *native.Call, position Position, stale bool) {
-	call.Options.MinPosition = uint64(position)
+func reflects(options *native.CallOptions, position Position, stale bool) {
+	options.MinPosition = uint64(position)
 	if stale {
-		call.Options.Flags = native.CallStale
+		options.Flags = native.CallStale
 	}
 }
 
@@ -163,113 +140,61 @@ func count(number, usual int) uint64 {
 	return uint64(max(number, 0))
 }
 
-// viewed returns a page in the library's memory, which is valid until that is freed; it is empty if
-// the address is 0.
-func viewed(address uintptr, filtered bool) (Page, error) {
-	if address == 0 {
-		return Page{}, nil
-	}
-	from := native.At[native.Page](address)
-	attributes, err := attributesOf(address, int(from.Count))
-	if err != nil {
-		return Page{}, err
-	}
-	page := Page{
-		FirstOffset: Offset(from.FirstOffset),
-		NextOffset:  Offset(from.NextOffset),
-		EndOffset:   Offset(from.EndOffset),
-		Position:    Position(from.Position),
-		data:        native.Slice[byte](from.Data, from.DataLen),
-		ends:        native.Slice[uint32](from.Ends, from.Count),
-		lengths:     native.Slice[uint32](from.Lens, from.Count),
-		timestamps:  native.Slice[uint64](from.Timestamps, from.Count),
-		attributes:  attributes,
-	}
-	if filtered {
-		err = page.addOrigins(address)
-	}
-	return page, err
-}
+// decodedEvents is how many events an iterator decodes at a time, which fit the processor's cache.
+const decodedEvents = 128
 
-// copied returns a copy of a page in Go's memory, which outlives the library's page.
-func copied(address uintptr, filtered bool) (Page, error) {
-	page, err := viewed(address, filtered)
-	page.data = slices.Clone(page.data)
-	page.ends = slices.Clone(page.ends)
-	page.lengths = slices.Clone(page.lengths)
-	page.timestamps = slices.Clone(page.timestamps)
-	return page, err
-}
-
-// IterOptions are the options of an iteration over events.
-type IterOptions struct {
-	// FromOffset is the offset of the first event.
-	FromOffset Offset
-	// PageEvents is the number of events to read at a time; 0 means 10,000.
-	PageEvents int
-	// Borrow lets the loop's body use each page in the library's memory, instead of a copy. Events
-	// and pages are then only valid until the body ends: using one later, also in a goroutine,
-	// reads other data or crashes the program. To keep data, copy it with bytes.Clone. Attributes
-	// are always copies.
-	Borrow bool
-}
-
-// Events iterates over the events from an offset to the end of the stream, page by page. An error
-// is returned as the last pair.
+// EventsWith iterates over events to the end of the stream, or backwards to its beginning. An
+// error, including the end of the context, is returned as the last pair.
 //
-//	for event, err := range client.Events(ctx, visits, kimberlite.IterOptions{}) {
-func (c *Client) Events(
-	ctx context.Context, stream StreamID, options IterOptions,
+//	for event, err := range client.EventsWith(ctx, visits, kimberlite.ReadParams{}) {
+func (c *Client) EventsWith(
+	ctx context.Context, stream StreamID, params ReadParams,
 ) iter.Seq2[Event, error] {
-	return eventsOf(c.Pages(ctx, stream, options))
-}
-
-// EventsFiltered is like [Client.Events], for the events that pass a filter.
-func (c *Client) EventsFiltered(
-	ctx context.Context, stream StreamID, filter Filter, options IterOptions,
-) iter.Seq2[Event, error] {
-	return eventsOf(c.PagesFiltered(ctx, stream, filter, options))
-}
-
-func eventsOf(pages iter.Seq2[Page, error]) iter.Seq2[Event, error] {
+	pages := c.PagesWith(ctx, stream, params)
 	return func(yield func(Event, error) bool) {
 		for page, err := range pages {
 			if err != nil {
 				yield(Event{}, err)
 				return
 			}
-			for i := range page.Len() {
-				if !yield(page.Event(i), nil) {
-					return
-				}
+			if !yieldEvents(ctx, &page, yield) {
+				return
 			}
 		}
 	}
 }
 
-// Pages is like [Client.Events], but returns whole pages.
-func (c *Client) Pages(
-	ctx context.Context, stream StreamID, options IterOptions,
-) iter.Seq2[Page, error] {
-	return c.pages(ctx, stream, nil, options)
+// yieldEvents passes a page's events to a loop's body, and returns whether the loop continues.
+func yieldEvents(ctx context.Context, page *Page, yield func(Event, error) bool) bool {
+	var decoded [decodedEvents]Event
+	for from := 0; from < page.Len(); from += decodedEvents {
+		events := decoded[:min(decodedEvents, page.Len()-from)]
+		page.decode(events, from)
+		for i := range events {
+			if ctx.Err() != nil {
+				yield(Event{}, contextError(ctx, "the context ended before the last event"))
+				return false
+			}
+			if !yield(events[i], nil) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
-// PagesFiltered is like [Client.Pages], for the events that pass a filter.
-func (c *Client) PagesFiltered(
-	ctx context.Context, stream StreamID, filter Filter, options IterOptions,
+// PagesWith is like [Client.EventsWith], but returns whole pages.
+func (c *Client) PagesWith(
+	ctx context.Context, stream StreamID, params ReadParams,
 ) iter.Seq2[Page, error] {
-	packed, err := filter.packed("", nil)
+	request, err := params.request(native.PageEvents)
 	if err != nil {
 		return func(yield func(Page, error) bool) { yield(Page{}, err) }
 	}
-	return c.pages(ctx, stream, packed, options)
-}
-
-func (c *Client) pages(
-	ctx context.Context, stream StreamID, filter *packedFilter, options IterOptions,
-) iter.Seq2[Page, error] {
+	var within native.CallOptions
+	reflects(&within, params.MinPosition, params.Stale)
 	return func(yield func(Page, error) bool) {
-		reader, err := c.newReader(ctx, stream, filter, options)
+		reader, err := c.newReader(ctx, stream, &request, within)
 		if err != nil {
 			yield(Page{}, err)
 			return
@@ -281,47 +206,42 @@ func (c *Client) pages(
 				yield(Page{}, err)
 				return
 			}
-			if page == 0 || !yieldPage(page, options.Borrow, filter != nil, yield) {
+			if page == 0 || !yieldPage(page, params.Borrow, request.hasOrigins, yield) {
 				return
 			}
 		}
 	}
 }
 
-// yieldPage passes one of the library's pages to a loop's body, and then frees it. It returns whether
+// yieldPage passes one of the library's pages to a loop's body, and releases it. It returns whether
 // the loop continues.
-func yieldPage(address uintptr, borrow, filtered bool, yield func(Page, error) bool) bool {
+func yieldPage(address uintptr, borrow, hasOrigins bool, yield func(Page, error) bool) bool {
 	if borrow {
+		page, err := viewed(address, hasOrigins)
+		page.loan = newLoan(address)
 		// Deferred, because the body may panic.
-		defer native.PageFree(address)
-		page, err := viewed(address, filtered)
+		defer page.loan.release()
 		return yield(page, err) && err == nil
 	}
-	page, err := copied(address, filtered)
+	page, err := copied(address, hasOrigins)
 	native.PageFree(address)
 	return yield(page, err) && err == nil
 }
 
-// newReader creates the library's reader of a stream, without sending a request yet. The context
-// limits the whole iteration, and its deadline applies to each page; without one, the client's
-// applies.
+// newReader creates the library's reader of a stream. The context limits the whole iteration, and
+// its deadline applies to each page; without one, the client's applies.
 func (c *Client) newReader(
-	ctx context.Context, stream StreamID, filter *packedFilter, options IterOptions,
+	ctx context.Context, stream StreamID, request *readRequest, within native.CallOptions,
 ) (uintptr, error) {
 	if err := c.check(ctx); err != nil {
 		return 0, err
 	}
+	within.TimeoutMS = native.TimeoutMS(ctx)
+	var pinner runtime.Pinner
+	defer pinner.Unpin()
 	var reader, detail uintptr
-	within := native.CallOptions{TimeoutMS: native.TimeoutMS(ctx)}
-	id, from := uint64(stream), uint64(options.FromOffset)
-	events := count(options.PageEvents, native.PageEvents)
-	code := filter.lend(func(filter *native.Filter) uint32 {
-		if filter == nil {
-			return native.ReaderNew(c.handle, id, from, events, &within, &reader, &detail)
-		}
-		return native.ReaderNewFiltered(c.handle, id, from, filter, events,
-			&within, &reader, &detail)
-	})
+	code := native.ReaderOpen(c.handle, uint64(stream), request.pinned(&pinner),
+		&within, &reader, &detail)
 	return reader, taken(code, detail)
 }
 

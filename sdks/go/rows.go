@@ -117,6 +117,10 @@ func (r *Rows) Next() bool {
 	if r == nil {
 		return false
 	}
+	if r.cursor != 0 && r.ctx.Err() != nil {
+		r.err = contextError(r.ctx, "the context ended before the last row")
+		r.Close()
+	}
 	for r.row >= r.cells.rows {
 		if r.cursor == 0 || !r.nextBatch() {
 			r.Close()

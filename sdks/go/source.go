@@ -50,40 +50,45 @@ func (e Event) Purpose() string { return e.source().Purpose }
 // [Source], only the offset is set.
 func (e Event) NextPlace() Place { return Place{e.Position(), e.StreamID(), e.Offset + 1} }
 
-// addOrigins gives the events their offsets and sources, from the library's page. They are copies
-// even for a borrowed page, like attributes.
-func (p *Page) addOrigins(address uintptr) error {
+// originColumns has the offset, position and source of each event of a page, or is empty.
+type originColumns struct {
+	offsets   []Offset
+	positions []Position
+	// numbers are indexes into sources, which are always in Go's memory.
+	numbers []uint32
+	sources []Source
+}
+
+// originsOf returns a view of the origins of one of the library's pages.
+func originsOf(page uintptr) (originColumns, error) {
 	var out struct {
 		origins native.Origins
 		detail  uintptr
 	}
-	if code := native.PageOrigins(address, &out.origins, &out.detail); code != 0 {
-		return taken(code, out.detail)
+	code := native.PageOrigins(page, &out.origins, &out.detail)
+	return originColumns{
+		offsets:   native.Slice[Offset](out.origins.Offsets, out.origins.Count),
+		positions: native.Slice[Position](out.origins.Positions, out.origins.Count),
+		numbers:   native.Slice[uint32](out.origins.Sources, out.origins.Count),
+		sources:   sourcesOf(&out.origins),
+	}, taken(code, out.detail)
+}
+
+// decode gives the events from an index on their offsets and sources.
+func (o *originColumns) decode(events []Event, all []Attributes, from int) {
+	if len(o.offsets) == 0 {
+		return
 	}
-	count, sources := out.origins.Count, sourcesOf(&out.origins)
-	numbers := native.Slice[uint32](out.origins.Sources, count)
-	positions := native.Slice[Position](out.origins.Positions, count)
-	p.offsets = append(p.offsets, native.Slice[Offset](out.origins.Offsets, count)...)
-	if p.attributes == nil {
-		p.attributes = make([]*Attributes, count)
-	}
-	// Each event needs attributes of its own, because programs may change them.
-	var spare []Attributes
+	numbers, positions := o.numbers[from:], o.positions[from:]
 	var source *Source
-	for i, number := range numbers {
-		if i == 0 || number != numbers[i-1] || positions[i] != positions[i-1] {
-			next := sources[number]
+	for i := range events {
+		if i == 0 || numbers[i] != numbers[i-1] || positions[i] != positions[i-1] {
+			next := o.sources[numbers[i]]
 			next.Position, source = positions[i], &next
 		}
-		if p.attributes[i] == nil {
-			if spare == nil {
-				spare = make([]Attributes, count)
-			}
-			p.attributes[i] = &spare[i]
-		}
-		p.attributes[i].Source = source
+		all[i].Source = source
+		events[i].Offset, events[i].Attributes = o.offsets[from+i], &all[i]
 	}
-	return nil
 }
 
 // sourcesOf returns the sources of a page, without positions.

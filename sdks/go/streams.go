@@ -33,13 +33,32 @@ type StreamInfo struct {
 // class. The data class decides what is audited: for [DataClassPHI], every read and query. It
 // returns [ErrStreamExists] if a stream of that name has another data class.
 func (c *Client) CreateStream(ctx context.Context, name string, class DataClass) (StreamID, error) {
+	return c.CreateStreamWith(ctx, name, class, StreamParams{})
+}
+
+// StreamParams are the options of [Client.CreateStreamWith].
+type StreamParams struct {
+	_ keyed
+	// ExactName returns [ErrStreamExists] if an existing stream's name differs only in case. By
+	// default, that stream is returned and a warning is logged.
+	ExactName bool
+}
+
+// CreateStreamWith is [Client.CreateStream] with options.
+func (c *Client) CreateStreamWith(
+	ctx context.Context, name string, class DataClass, params StreamParams,
+) (StreamID, error) {
+	var flags uint32
+	if params.ExactName {
+		flags = native.CreateExactName
+	}
 	call, err := c.begin(ctx)
 	if err != nil {
 		return 0, err
 	}
 	defer call.Release()
-	err = c.finish(ctx, call, native.SubmitCreateStream(c.handle, call.Queue(),
-		unsafe.StringData(name), uintptr(len(name)), uint8(class),
+	err = c.finish(ctx, call, native.SubmitStreamCreate(c.handle, call.Queue(),
+		unsafe.StringData(name), uintptr(len(name)), uint8(class), flags,
 		&call.Options, call.Tag, &call.Operation, &call.Detail))
 	return StreamID(call.Completion.Values[0]), err
 }

@@ -2,161 +2,50 @@ package kimberlite
 
 import (
 	"context"
-	"errors"
 	"iter"
+	"math"
 	"runtime"
 	"sync"
-	"sync/atomic"
+	"time"
 
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
 )
 
-// Subscription delivers the events of a stream, or of all that it follows, as they are committed.
-// It survives reconnects, and neither skips nor repeats an event. It is safe for concurrent use:
-// each event reaches one goroutine.
+// Subscription delivers the events of one stream, or of all streams, as they are committed. It
+// survives reconnects, and neither skips nor repeats an event.
+//
+// It is safe for concurrent use: all calls and loops take events from one buffer, in order, and
+// each event reaches one goroutine. No event is delivered after the context has ended, the
+// subscription or its client is closed, or a named reader has lost its lease.
 type Subscription struct {
 	client *Client
 	handle uintptr
-	// filtered is whether its events have sources; otherwise they are of this stream.
-	filtered bool
-	stream   StreamID
-	// last is the event that a loop has delivered last, if that came after place. It spares the
-	// loop the mutex.
-	last atomic.Pointer[Event]
+	// stream is 0 for a subscription to all streams.
+	stream     StreamID
+	hasOrigins bool
+	hasLease   bool
+	onState    func(SubscriptionState)
 
 	mutex sync.Mutex
-	// rest contains the remaining events of a page after a loop that was left early.
-	rest []Event
-	// place is after what was delivered. The library's is ahead by all that has arrived.
-	place Place
-	// calls is the number of running calls of Next and loops, which may hold undelivered events.
-	calls int
-}
-
-// Subscribe delivers the events from an offset on, then each new event as it is committed. The
-// context only applies to the call itself, not to the subscription.
-func (c *Client) Subscribe(
-	ctx context.Context, stream StreamID, from Offset,
-) (*Subscription, error) {
-	return c.subscribe(ctx, nil, func(call *native.Call, _ *native.Filter) uint32 {
-		return native.SubmitSubscribe(c.handle, call.Queue(), uint64(stream), uint64(from),
-			&call.Options, call.Tag, &call.Operation, &call.Detail)
-	})
-}
-
-// SubscribeFiltered is like [Client.Subscribe], for the events that pass a filter.
-func (c *Client) SubscribeFiltered(
-	ctx context.Context, stream StreamID, from Offset, filter Filter,
-) (*Subscription, error) {
-	packed, err := filter.packed("", nil)
-	if err != nil {
-		return nil, err
-	}
-	return c.subscribe(ctx, packed, func(call *native.Call, filter *native.Filter) uint32 {
-		return native.SubmitSubscribeFiltered(c.handle, call.Queue(), uint64(stream), uint64(from),
-			filter, &call.Options, call.Tag, &call.Operation, &call.Detail)
-	})
-}
-
-// subscribe opens any kind of subscription; the filter is nil for a plain one.
-func (c *Client) subscribe(
-	ctx context.Context, filter *packedFilter, submit func(*native.Call, *native.Filter) uint32,
-) (*Subscription, error) {
-	call, err := c.begin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer call.Release()
-	code := filter.lend(func(filter *native.Filter) uint32 { return submit(call, filter) })
-	if err := c.finish(ctx, call, code); err != nil {
-		return nil, err
-	}
-	s := &Subscription{client: c, handle: call.Adopt(), filtered: filter != nil}
-	s.catchUp()
-	s.stream = s.place.StreamID
-	runtime.SetFinalizer(s, (*Subscription).forgotten)
-	return s, nil
+	// buffer holds the undelivered events of the last page.
+	buffer []Event
+	// validUntil is when the library must confirm the lease before another event is delivered.
+	validUntil time.Time
+	state      SubscriptionState
+	// pageState becomes the state when the buffer is empty.
+	pageState     SubscriptionState
+	place         Place
+	inTransaction bool
+	closed        bool
 }
 
 func (s *Subscription) forgotten() { s.Close() }
 
-// Next returns the next events as soon as there are any. It returns [ErrTimeout] if none arrive in
-// time, and [ErrClosed] if the subscription or its client is closed.
+// Next returns the next events as soon as there are any; they never end inside a transaction. It
+// returns [ErrTimeout] if none arrive in time, and [ErrClosed] if the subscription or its client is
+// closed. A call that times out or is cancelled consumes nothing.
 func (s *Subscription) Next(ctx context.Context) ([]Event, error) {
-	if err := s.check(); err != nil {
-		return nil, err
-	}
-	s.count(1)
-	defer s.count(-1)
-	events, err := s.receive(ctx)
-	if err == nil {
-		s.mutex.Lock()
-		defer s.mutex.Unlock()
-		s.moveTo(s.after(&events[len(events)-1]))
-	}
-	return events, err
-}
-
-func (s *Subscription) check() error {
-	if s == nil || s.client == nil {
-		return failed(ErrClosed, "the subscription was not created by Subscribe")
-	}
-	return nil
-}
-
-func (s *Subscription) count(calls int) {
-	s.mutex.Lock()
-	defer s.mutex.Unlock()
-	s.calls += calls
-}
-
-// receive returns at least one event that is yet to be delivered, or an error.
-func (s *Subscription) receive(ctx context.Context) ([]Event, error) {
-	if rest := s.take(); len(rest) > 0 {
-		return rest, nil
-	}
-	for {
-		events, err := s.next(ctx)
-		if errors.Is(err, ErrTimeout) || errors.Is(err, ErrCancelled) {
-			s.catchUp()
-		}
-		if err != nil || len(events) > 0 {
-			return events, err
-		}
-	}
-}
-
-func (s *Subscription) next(ctx context.Context) ([]Event, error) {
-	call, err := s.client.begin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer call.Release()
-	timeout := call.Options.TimeoutMS
-	if timeout == 0 {
-		timeout = native.Forever
-	}
-	err = s.client.finish(ctx, call, native.SubmitSubscriptionNext(s.handle, call.Queue(), timeout,
-		call.Tag, &call.Operation, &call.Detail))
-	runtime.KeepAlive(s)
-	if err != nil {
-		return nil, err
-	}
-	if call.Completion.Result == 0 {
-		late := failed(ErrTimeout, "no event arrived in time")
-		late.cause = context.Cause(ctx)
-		return nil, late
-	}
-	page, err := copied(call.Completion.Result, s.filtered)
-	return page.Events(), err
-}
-
-func (s *Subscription) take() []Event {
-	s.mutex.Lock()
-	defer s.mutex.Unlock()
-	rest := s.rest
-	s.rest = nil
-	return rest
+	return s.next(ctx, math.MaxInt)
 }
 
 // Events iterates over the events until the context or the subscription ends, which is returned as
@@ -166,90 +55,192 @@ func (s *Subscription) take() []Event {
 //	for event, err := range subscription.Events(ctx) {
 func (s *Subscription) Events(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		if err := s.check(); err != nil {
-			yield(Event{}, err)
-			return
-		}
-		s.count(1)
-		defer s.count(-1)
 		for {
-			events, err := s.receive(ctx)
+			events, err := s.next(ctx, 1)
 			if err != nil {
 				yield(Event{}, err)
 				return
 			}
-			if !s.deliver(events, yield) {
+			if !yield(events[0], nil) {
 				return
 			}
 		}
 	}
 }
 
-// deliver passes events to a loop's body; it returns whether the loop continues.
-func (s *Subscription) deliver(events []Event, yield func(Event, error) bool) bool {
-	// Deferred, because the body may panic.
-	defer func() { s.keep(events) }()
-	for len(events) > 0 {
-		event := &events[0]
-		events = events[1:]
-		s.last.Store(event)
-		if !yield(*event, nil) {
-			return false
+// next returns between one and limit events, or an error.
+func (s *Subscription) next(ctx context.Context, limit int) ([]Event, error) {
+	if s == nil || s.client == nil {
+		return nil, failed(ErrClosed, "the subscription was not created by Subscribe")
+	}
+	if ctx == nil {
+		return nil, s.client.check(ctx)
+	}
+	for {
+		events, delivery, err := s.tryNext(ctx, limit)
+		switch {
+		case err != nil || len(events) > 0:
+			return events, err
+		case delivery.Action == native.DeliveryState && s.onState != nil:
+			s.onState(SubscriptionState(delivery.State))
+		case delivery.Action == native.DeliveryWait:
+			// tryNext reports an ended context.
+			if err := s.wait(ctx, delivery.Ticket); err != nil && ctx.Err() == nil {
+				return nil, err
+			}
 		}
 	}
-	return true
 }
 
-// Place returns the place after the last event that was delivered, also after a close.
-// [Client.Follow] continues from there; of a subscription to one stream only the offset counts.
-// When the context ends a wait, it has also moved past the events that did not pass. If several
-// goroutines take events, another one may not have got an earlier event yet.
+// tryNext returns events without waiting, or else the library's instruction.
+func (s *Subscription) tryNext(ctx context.Context, limit int) ([]Event, *native.Delivery, error) {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if s.isClosed() {
+		s.end()
+		return nil, nil, failed(ErrClosed, "the subscription or its client is closed")
+	}
+	if ctx.Err() != nil {
+		s.refreshPlace()
+		return nil, nil, contextError(ctx, "the context ended; no event was consumed")
+	}
+	if len(s.buffer) == 0 || s.hasLease && time.Until(s.validUntil) <= 0 {
+		delivery, err := s.poll()
+		if err != nil {
+			s.end()
+			return nil, nil, err
+		}
+		if len(s.buffer) == 0 ||
+			delivery.Action == native.DeliveryWait || delivery.Action == native.DeliveryState {
+			return nil, delivery, nil
+		}
+	}
+	return s.take(min(limit, len(s.buffer))), nil, nil
+}
+
+// poll applies the library's news. The mutex must be locked.
+func (s *Subscription) poll() (*native.Delivery, error) {
+	var out struct {
+		native.Delivery
+		page, detail uintptr
+	}
+	flags, now := uint32(0), time.Now()
+	if len(s.buffer) > 0 {
+		flags = native.PollBuffered
+	}
+	code := native.SubscriptionPoll(s.handle, flags, &out.Delivery, &out.page, &out.detail)
+	if code != 0 {
+		return nil, taken(code, out.detail)
+	}
+	if s.hasLease {
+		s.validUntil = now.Add(time.Duration(out.ValidMS) * time.Millisecond)
+	}
+	switch out.Action {
+	case native.DeliveryPage:
+		defer native.PageFree(out.page)
+		page, err := copied(out.page, s.hasOrigins)
+		if err != nil {
+			return nil, err
+		}
+		s.buffer, s.pageState = page.Events(), SubscriptionState(out.State)
+	case native.DeliveryState:
+		s.state = SubscriptionState(out.State)
+	}
+	if len(s.buffer) == 0 {
+		s.place = Place{Position(out.Position), StreamID(out.StreamID), Offset(out.Offset)}
+	}
+	return &out.Delivery, nil
+}
+
+// take removes events from the buffer. The mutex must be locked.
+func (s *Subscription) take(count int) []Event {
+	events, last := s.buffer[:count:count], &s.buffer[count-1]
+	s.buffer = s.buffer[count:]
+	s.place = Place{StreamID: s.stream, Offset: last.Offset + 1}
+	if s.hasOrigins {
+		s.place = last.NextPlace()
+	}
+	switch {
+	case len(s.buffer) == 0:
+		s.buffer, s.state, s.inTransaction = nil, s.pageState, false
+	case s.hasOrigins:
+		s.inTransaction = s.buffer[0].Position() == s.place.Position
+	default:
+		s.inTransaction = s.buffer[0].Timestamp.Equal(last.Timestamp)
+	}
+	return events
+}
+
+// wait returns when a poll may have news. It consumes nothing.
+func (s *Subscription) wait(ctx context.Context, ticket uint64) error {
+	call, err := s.client.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer call.Release()
+	call.Stepwise = true
+	return s.client.finish(ctx, call, native.SubmitSubscriptionWait(s.handle, call.Queue(),
+		ticket, native.Forever, call.Tag, &call.Operation, &call.Detail))
+}
+
+// refreshPlace moves the place past events that the filter skipped. The mutex must be locked.
+func (s *Subscription) refreshPlace() {
+	if len(s.buffer) > 0 || s.state == SubscriptionStateClosed {
+		return
+	}
+	var at native.Place
+	if native.SubscriptionPlace(s.handle, &at, nil) == 0 {
+		s.place = Place{Position(at.Position), StreamID(at.StreamID), Offset(at.Offset)}
+	}
+}
+
+func (s *Subscription) isClosed() bool { return s.closed || s.client.connected().closed.Load() }
+
+// end discards the undelivered events. The mutex must be locked.
+func (s *Subscription) end() { s.buffer, s.state = nil, SubscriptionStateClosed }
+
+// doubtLease makes the next delivery confirm the lease first.
+func (s *Subscription) doubtLease() {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	s.validUntil = time.Time{}
+}
+
+// Place returns the place after the last delivered event, even after a close. [Client.FollowWith]
+// continues from there; for a subscription to one stream, only the offset applies. While a call
+// waits, it also moves past events that the filter skips. If several goroutines take events,
+// another one may still be handling an earlier event.
 func (s *Subscription) Place() Place {
 	if s == nil {
 		return Place{}
 	}
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	if last := s.last.Load(); last != nil {
-		return s.after(last)
-	}
 	return s.place
 }
 
-func (s *Subscription) after(event *Event) Place {
-	if s.filtered {
-		return event.NextPlace()
-	}
-	return Place{StreamID: s.stream, Offset: event.Offset + 1}
-}
-
-// moveTo sets the place; the mutex must be locked.
-func (s *Subscription) moveTo(place Place) {
-	s.place = place
-	s.last.Store(nil)
-}
-
-// catchUp takes over the library's place, unless events before it may still be undelivered.
-func (s *Subscription) catchUp() {
-	s.mutex.Lock()
-	defer s.mutex.Unlock()
-	if s.calls > 1 || len(s.rest) > 0 || s.client.connected().closed.Load() {
-		return
-	}
-	var at native.Place
-	if native.SubscriptionPlace(s.handle, &at, nil) == 0 {
-		s.moveTo(Place{Position(at.Position), StreamID(at.StreamID), Offset(at.Offset)})
-	}
-}
-
-// keep stores the events that were not delivered.
-func (s *Subscription) keep(rest []Event) {
-	if len(rest) == 0 {
-		return
+// State returns the state as of the last call that took or waited for events.
+func (s *Subscription) State() SubscriptionState {
+	if s == nil || s.client == nil {
+		return SubscriptionStateClosed
 	}
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	s.rest = append(rest[:len(rest):len(rest)], s.rest...)
+	if s.isClosed() {
+		return SubscriptionStateClosed
+	}
+	return s.state
+}
+
+// AtTransactionEnd reports whether all events of the last delivered event's append or transaction
+// have been delivered. A read model is consistent at those points.
+func (s *Subscription) AtTransactionEnd() bool {
+	if s == nil {
+		return true
+	}
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	return !s.inTransaction
 }
 
 // Close ends the subscription; a waiting call returns [ErrClosed]. Closing it again does nothing.
@@ -258,9 +249,11 @@ func (s *Subscription) Close() error {
 		return nil
 	}
 	runtime.SetFinalizer(s, nil)
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	s.closed = true
+	s.end()
 	var detail uintptr
-	// The handle is closed first, so that its place is not taken over when the rest is gone.
 	code := native.SubscriptionClose(s.handle, &detail)
-	s.take()
 	return taken(code, detail)
 }

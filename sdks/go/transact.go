@@ -2,6 +2,7 @@ package kimberlite
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"time"
 	"unsafe"
@@ -49,30 +50,23 @@ type TransactResult struct {
 }
 
 // Transact appends to several streams if all conditions hold, all or nothing, at one position.
-// Otherwise [ErrOffsetMismatch] names the stream that has changed. It has up to
-// [LimitTransactionStreams] steps, each for another stream, and all its events together have the
-// limits of one append. If the outcome remains unknown, the error has an [Error.AppendKey], with
-// which [Client.TransactWithKey] settles the transaction.
+// Otherwise it returns [ErrOffsetMismatch], with the changed stream in [Error.StreamID]. It has up
+// to [LimitTransactionStreams] steps, each for a different stream, and all its events together have
+// the limits of one append. If the outcome is unknown, the error has an [Error.AppendKey]; retry
+// with [Client.TransactWith] and that [Key].
 func (c *Client) Transact(ctx context.Context, steps ...Step) (TransactResult, error) {
-	return c.transact(ctx, AppendKey{}, steps)
+	return c.TransactWith(ctx, steps)
 }
 
-// TransactWithKey settles a transaction whose outcome is unknown, as [Client.AppendWithKey] does an
-// append.
-func (c *Client) TransactWithKey(
-	ctx context.Context, key AppendKey, steps ...Step,
+// TransactWith is [Client.Transact] with the options [Key], [Idempotent] and [Conditions].
+// [ExpectedOffset] is an option of the steps.
+func (c *Client) TransactWith(
+	ctx context.Context, steps []Step, options ...AppendOption,
 ) (TransactResult, error) {
-	// The library takes a key of zeros for none, and would append a second time.
-	if key.ProducerID == 0 {
-		return TransactResult{},
-			failed(ErrInvalidArgument, "key.ProducerID is 0; a producer's id is at least 1")
+	settings, err := combine(options)
+	if err != nil {
+		return TransactResult{}, err
 	}
-	return c.transact(ctx, key, steps)
-}
-
-func (c *Client) transact(
-	ctx context.Context, key AppendKey, steps []Step,
-) (TransactResult, error) {
 	parts, appends, events, err := packSteps(steps)
 	if err != nil {
 		return TransactResult{}, err
@@ -85,10 +79,13 @@ func (c *Client) transact(
 	appending := &c.connected().appending
 	appending.RLock()
 	defer appending.RUnlock()
-	code := native.SubmitTransact(c.handle, call.Queue(), key.ProducerID, key.Sequence,
+	var pinner runtime.Pinner
+	code := native.SubmitTransactWith(c.handle, call.Queue(),
 		unsafe.SliceData(parts), uintptr(appends), uintptr(len(parts)-appends),
 		unsafe.SliceData(events.data), uintptr(len(events.data)), unsafe.SliceData(events.lengths),
-		events.attributes, &call.Options, call.Tag, &call.Operation, &call.Detail)
+		settings.pinned(&pinner, events.attributes),
+		&call.Options, call.Tag, &call.Operation, &call.Detail)
+	pinner.Unpin()
 	events.release()
 	if err := c.finish(ctx, call, code); err != nil {
 		return TransactResult{}, err
@@ -108,7 +105,7 @@ func packSteps(steps []Step) ([]native.StreamPart, int, *batch, error) {
 			conditions = append(conditions, part)
 			continue
 		}
-		expected, err := expectedOffset(step.options)
+		expected, err := step.expectedOffset()
 		if err != nil {
 			return nil, 0, nil, err
 		}
@@ -117,4 +114,16 @@ func packSteps(steps []Step) ([]native.StreamPart, int, *batch, error) {
 	}
 	packed, err := packEvents(events)
 	return append(appends, conditions...), len(appends), packed, err
+}
+
+func (s Step) expectedOffset() (uint64, error) {
+	settings, err := combine(s.options)
+	if err != nil || len(s.options) == 0 {
+		return native.AnyOffset, err
+	}
+	if settings.native.Flags != native.AppendExpectOffset || len(settings.conditions) > 0 {
+		return 0, failed(ErrInvalidArgument,
+			"a step only accepts ExpectedOffset; pass other options to TransactWith")
+	}
+	return settings.native.ExpectedOffset, nil
 }

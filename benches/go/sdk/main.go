@@ -14,9 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"benches/heap"
-
-	"github.com/ebitengine/purego"
 	"github.com/kimberlitedb/kimberlite-go"
 )
 
@@ -27,17 +24,25 @@ type work struct {
 	stream kimberlite.StreamID
 	sql    string
 	batch  [][]byte
+	typed  []kimberlite.NewEvent
+	held   []kimberlite.Page
 }
 
 func newWork(address, token, name string) (*work, error) {
+	if token == "-" {
+		token = ""
+	}
 	config := kimberlite.Config{Addresses: []string{address}, TenantID: 1, AuthToken: token}
 	client, err := kimberlite.Connect(config)
 	if err != nil {
 		return nil, err
 	}
 	w := &work{client: client, sql: "SELECT id, timestamp, data FROM " + name}
-	for range 1000 {
+	for i := range 1000 {
 		w.batch = append(w.batch, make([]byte, 100))
+		w.typed = append(w.typed, kimberlite.NewEvent{
+			Data: w.batch[i], Type: "visit.recorded", Subject: "patient/" + strconv.Itoa(i),
+		})
 	}
 	w.stream, err = client.CreateStream(ctx, name, kimberlite.DataClassNonPHI)
 	return w, err
@@ -49,13 +54,12 @@ func main() {
 		words := strings.Fields(lines.Text())
 		answer, err := "", error(nil)
 		switch words[0] {
-		case "small", "large":
-			answer = fmt.Sprint(heap.Answer(words[0]))
-		case "remote":
-			if w, err = newWork(words[1], words[2], words[3]); err == nil {
-				answer, err = "0", w.doAllWork()
+		case "open":
+			if w != nil {
+				w.client.Close()
 			}
-			releaseFreeMemory()
+			answer = "0"
+			w, err = newWork(words[1], words[2], words[3])
 		default:
 			if w == nil {
 				w, err = newWork("memory:", "", "events")
@@ -80,8 +84,13 @@ func (w *work) answer(words []string) (string, error) {
 	switch words[0] {
 	case "append":
 		done, err = w.append(words[1])
-	case "pages":
-		done, err = w.pages()
+	case "typed":
+		done, err = w.appendTyped(words[1])
+	case "hold":
+		done, err = w.hold()
+		return strconv.Itoa(done), err
+	case "pages", "zero":
+		done, err = w.pages(kimberlite.ReadParams{Borrow: words[0] == "zero"})
 	case "events":
 		done, err = w.events()
 	case "query":
@@ -100,9 +109,31 @@ func (w *work) append(count string) (int, error) {
 	return batches * len(w.batch), err
 }
 
-func (w *work) pages() (int, error) {
+func (w *work) appendTyped(count string) (int, error) {
+	batches, err := strconv.Atoi(count)
+	for i := 0; i < batches && err == nil; i++ {
+		_, err = w.client.AppendEvents(ctx, w.stream, w.typed)
+	}
+	return batches * len(w.typed), err
+}
+
+// hold keeps every page of the stream until the program exits.
+func (w *work) hold() (int, error) {
 	events := 0
-	for page, err := range w.client.Pages(ctx, w.stream, kimberlite.IterOptions{Borrow: true}) {
+	for page, err := range w.client.PagesWith(ctx, w.stream, kimberlite.ReadParams{Borrow: true}) {
+		if err != nil {
+			return 0, err
+		}
+		page.Retain()
+		w.held, events = append(w.held, page), events+page.Len()
+	}
+	debug.FreeOSMemory()
+	return events, nil
+}
+
+func (w *work) pages(params kimberlite.ReadParams) (int, error) {
+	events := 0
+	for page, err := range w.client.PagesWith(ctx, w.stream, params) {
 		if err != nil {
 			return 0, err
 		}
@@ -114,7 +145,7 @@ func (w *work) pages() (int, error) {
 // events reads event by event.
 func (w *work) events() (int, error) {
 	events := 0
-	for event, err := range w.client.Events(ctx, w.stream, kimberlite.IterOptions{}) {
+	for event, err := range w.client.EventsWith(ctx, w.stream, kimberlite.ReadParams{}) {
 		if err != nil {
 			return 0, err
 		}
@@ -174,33 +205,4 @@ func (w *work) latency(what, times string) (string, error) {
 		return float64(taken[int(float64(count-1)*share)].Nanoseconds()) / 1e3
 	}
 	return fmt.Sprintf("%.3f %.3f", at(0.50), at(0.99)), nil
-}
-
-// doAllWork does the work after which the memory of each SDK is measured.
-func (w *work) doAllWork() error {
-	if _, err := w.append("100"); err != nil {
-		return err
-	}
-	if _, err := w.pages(); err != nil {
-		return err
-	}
-	if _, err := w.query(); err != nil {
-		return err
-	}
-	for offset := range kimberlite.Offset(1000) {
-		one := kimberlite.ReadOptions{FromOffset: offset, MaxEvents: 1}
-		if _, err := w.client.Read(ctx, w.stream, one); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// releaseFreeMemory returns free memory to the system; otherwise chance
-// decides how much both allocators keep.
-func releaseFreeMemory() {
-	debug.FreeOSMemory()
-	if trim, err := purego.Dlsym(purego.RTLD_DEFAULT, "malloc_trim"); err == nil {
-		purego.SyscallN(trim, 0)
-	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,13 +13,38 @@ const (
 	filterKeys   = "with_types with_subjects"
 	followKeys   = filterKeys + " subscription prefix data_classes from_position from_now"
 	transactKeys = "streams! counts! events! offsets types subjects unchanged_streams " +
-		"unchanged_offsets producer_id sequence"
+		"unchanged_offsets producer_id sequence event_ids condition_streams" + writeKeys
 )
 
-// filter returns a step's filter, and whether it has one.
-func (a arguments) filter() (kimberlite.Filter, bool) {
-	filter := kimberlite.Filter{Types: a.texts("with_types"), Subjects: a.texts("with_subjects")}
-	return filter, filter.Types != nil || filter.Subjects != nil
+// filter returns a step's filter; nil if it has none.
+func (a arguments) filter() *kimberlite.Filter {
+	if a["with_types"] == nil && a["with_subjects"] == nil {
+		return nil
+	}
+	return &kimberlite.Filter{Types: a.texts("with_types"), Subjects: a.texts("with_subjects")}
+}
+
+// writeOptions returns the options that appends and transactions share.
+func (r *run) writeOptions(args arguments) (options []kimberlite.AppendOption, err error) {
+	if args["producer_id"] != nil {
+		options = append(options, kimberlite.Key(args.key()))
+	}
+	if args["idempotent"] == true {
+		options = append(options, kimberlite.Idempotent())
+	}
+	for i, subject := range args.texts("condition_subjects") {
+		part := args.element(i)
+		condition := kimberlite.SubjectCondition{
+			Subject: subject, SinceOffset: kimberlite.Offset(part.number("condition_offsets", 0)),
+		}
+		if stream := part["condition_streams"]; stream != nil {
+			if condition.Stream, err = r.streamOf(stream); err != nil {
+				return nil, err
+			}
+		}
+		options = append(options, kimberlite.Conditions(condition))
+	}
+	return options, nil
 }
 
 func actingFor(
@@ -77,12 +103,11 @@ func transact(
 	if err != nil {
 		return nil, err
 	}
-	var done kimberlite.TransactResult
-	if args["producer_id"] != nil {
-		done, err = client.TransactWithKey(ctx, args.key(), steps...)
-	} else {
-		done, err = client.Transact(ctx, steps...)
+	options, err := r.writeOptions(args)
+	if err != nil {
+		return nil, err
 	}
+	done, err := client.TransactWith(ctx, steps, options...)
 	offsets := []any{}
 	for _, offset := range done.FirstOffsets {
 		offsets = append(offsets, number(offset))
@@ -101,20 +126,14 @@ func readFiltered(
 	if err != nil {
 		return nil, err
 	}
-	filter, _ := args.filter()
-	page, err := client.ReadFiltered(ctx, stream, filter, kimberlite.ReadOptions{
-		FromOffset: kimberlite.Offset(args.number("from_offset", 0)),
-		MaxEvents:  args.count("max_events", 1000),
-	})
-	found := eventsResult(page.Events())
-	found["next_offset"] = number(page.NextOffset)
-	return found, err
+	params := args.readParams("max_events")
+	params.Filter = cmp.Or(params.Filter, &kimberlite.Filter{})
+	page, err := client.ReadWith(ctx, stream, params)
+	return pageResult(page), err
 }
 
-func (r *run) followOptions(args arguments) (options kimberlite.FollowOptions, err error) {
-	filter, _ := args.filter()
-	options.Prefix, options.Types, options.Subjects =
-		args.text("prefix", ""), filter.Types, filter.Subjects
+func (r *run) followOptions(args arguments) (options kimberlite.SubscribeParams, err error) {
+	options.Prefix, options.Filter = args.text("prefix", ""), args.filter()
 	for _, name := range args.texts("data_classes") {
 		class, err := dataClass(name)
 		if err != nil {
@@ -140,7 +159,7 @@ func follow(
 	if err != nil {
 		return nil, err
 	}
-	follower, err := client.Follow(ctx, options)
+	follower, err := client.FollowWith(ctx, options)
 	if err == nil {
 		r.subscriptions[args.text("subscription", "sub")] = follower
 	}
@@ -154,7 +173,7 @@ func reader(
 	if err != nil {
 		return nil, err
 	}
-	opened, err := client.Reader(ctx, args.text("name", ""), options)
+	opened, err := client.ReaderWith(ctx, args.text("name", ""), options)
 	if err == nil {
 		r.subscriptions[args.text("subscription", "sub")] = opened.Subscription
 	}

@@ -9,21 +9,27 @@ import (
 	kimberlite "github.com/kimberlitedb/kimberlite-go"
 )
 
-const appendKeys = "stream! events! types subjects event_ids times metadata expected_offset"
+const (
+	writeKeys  = " idempotent condition_subjects condition_offsets"
+	appendKeys = "stream! events! types subjects event_ids times metadata expected_offset" +
+		writeKeys
+	readKeys = "stream! from_offset backwards before_offset "
+)
 
 // operations are the operations of scenarios, performed through this SDK.
 var operations = map[string]operation{
 	"connect":           {"client! addresses! tenant! token! options!", connect},
 	"close":             {"subscription", closing},
-	"create_stream":     {"name! data_class!", createStream},
+	"create_stream":     {"name! data_class! exact_name", createStream},
 	"append":            {appendKeys, appending},
 	"append_with_key":   {appendKeys + " producer_id! sequence!", appending},
 	"open_producer":     {"", openProducer},
-	"read":              {"stream! from_offset max_events max_bytes min_position", reading},
-	"read_all":          {"stream! from_offset page_events " + filterKeys, readAll},
+	"read":              {readKeys + "max_events max_bytes min_position", reading},
+	"read_all":          {readKeys + "page_events " + filterKeys, readAll},
 	"subscribe":         {"stream! from_offset subscription " + filterKeys, subscribe},
 	"next":              {"subscription wanted", next},
-	"read_filtered":     {"stream! from_offset max_events " + filterKeys, readFiltered},
+	"take":              {"subscription wanted", take},
+	"read_filtered":     {readKeys + "max_events " + filterKeys, readFiltered},
 	"follow":            {followKeys + " from_stream from_offset", follow},
 	"place":             {"subscription", place},
 	"reader":            {followKeys + " name!", reader},
@@ -77,6 +83,8 @@ func option(config *kimberlite.Config, name string, value any) error {
 		config.ConnectTimeout = duration
 	case "pool_connections":
 		config.PoolConnections = count
+	case "subscription_buffer_bytes":
+		config.SubscriptionBufferBytes = count
 	case "client_name":
 		config.ClientName = text
 	default:
@@ -113,7 +121,8 @@ func createStream(
 			return nil, err
 		}
 	}
-	id, err := client.CreateStream(ctx, args.text("name", ""), class)
+	params := kimberlite.StreamParams{ExactName: args["exact_name"] == true}
+	id, err := client.CreateStreamWith(ctx, args.text("name", ""), class, params)
 	return result{"stream_id": number(id)}, err
 }
 
@@ -128,21 +137,18 @@ func appending(
 	if err != nil {
 		return nil, err
 	}
-	var options []kimberlite.AppendOption
+	options, err := r.writeOptions(args)
+	if err != nil {
+		return nil, err
+	}
 	if args["expected_offset"] != nil {
 		expected := kimberlite.Offset(args.number("expected_offset", 0))
 		options = append(options, kimberlite.ExpectedOffset(expected))
 	}
 	var done kimberlite.AppendResult
-	key := args.key()
-	switch full, hasKey := withAttributes(events, args), args["producer_id"] != nil; {
-	case full != nil && hasKey:
-		done, err = client.AppendEventsWithKey(ctx, key, stream, full, options...)
-	case full != nil:
+	if full := withAttributes(events, args); full != nil {
 		done, err = client.AppendEvents(ctx, stream, full, options...)
-	case hasKey:
-		done, err = client.AppendWithKey(ctx, key, stream, events, options...)
-	default:
+	} else {
 		done, err = client.AppendResult(ctx, stream, events, options...)
 	}
 	return result{
@@ -189,13 +195,32 @@ func reading(
 	if err != nil {
 		return nil, err
 	}
-	events, err := client.Read(ctx, stream, kimberlite.ReadOptions{
-		FromOffset:  kimberlite.Offset(args.number("from_offset", 0)),
-		MaxEvents:   args.count("max_events", 1000),
-		MaxBytes:    int(args.number("max_bytes", 0)),
-		MinPosition: kimberlite.Position(args.number("min_position", 0)),
-	})
-	return eventsResult(events), err
+	page, err := client.ReadWith(ctx, stream, args.readParams("max_events"))
+	return pageResult(page), err
+}
+
+func (a arguments) readParams(limit string) kimberlite.ReadParams {
+	params := kimberlite.ReadParams{
+		FromOffset:  kimberlite.Offset(a.number("from_offset", 0)),
+		MaxEvents:   a.count(limit, 1000),
+		MaxBytes:    int(a.number("max_bytes", 0)),
+		MinPosition: kimberlite.Position(a.number("min_position", 0)),
+		Filter:      a.filter(),
+		Backwards:   a["backwards"] == true,
+	}
+	if a["before_offset"] != nil {
+		before := kimberlite.Offset(a.number("before_offset", 0))
+		params.BeforeOffset = &before
+	}
+	return params
+}
+
+func pageResult(page kimberlite.Page) result {
+	found := eventsResult(page.Events())
+	found["next_offset"] = number(page.NextOffset)
+	found["resume_offset"] = number(page.ResumeOffset)
+	found["stream_end_offset"] = number(page.StreamEndOffset)
+	return found
 }
 
 func readAll(
@@ -205,14 +230,7 @@ func readAll(
 	if err != nil {
 		return nil, err
 	}
-	options := kimberlite.IterOptions{
-		FromOffset: kimberlite.Offset(args.number("from_offset", 0)),
-		PageEvents: args.count("page_events", 1000),
-	}
-	all := client.Events(ctx, stream, options)
-	if filter, has := args.filter(); has {
-		all = client.EventsFiltered(ctx, stream, filter, options)
-	}
+	all := client.EventsWith(ctx, stream, args.readParams("page_events"))
 	var events []kimberlite.Event
 	for event, err := range all {
 		if err != nil {
@@ -231,12 +249,8 @@ func subscribe(
 		return nil, err
 	}
 	from := kimberlite.Offset(args.number("from_offset", 0))
-	var subscription *kimberlite.Subscription
-	if filter, has := args.filter(); has {
-		subscription, err = client.SubscribeFiltered(ctx, stream, from, filter)
-	} else {
-		subscription, err = client.Subscribe(ctx, stream, from)
-	}
+	params := kimberlite.SubscribeParams{FromOffset: from, Filter: args.filter()}
+	subscription, err := client.SubscribeWith(ctx, stream, params)
 	if err == nil {
 		r.subscriptions[args.text("subscription", "sub")] = subscription
 	}
@@ -262,7 +276,29 @@ func next(r *run, ctx context.Context, _ *kimberlite.Client, args arguments) (re
 		events = append(events, more...)
 	}
 	r.lastEvents[args.text("subscription", "sub")] = events
-	return eventsResult(events), nil
+	found := eventsResult(events)
+	found["state"] = subscription.State().String()
+	return found, nil
+}
+
+func take(r *run, ctx context.Context, _ *kimberlite.Client, args arguments) (result, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	subscription := r.subscriptions[args.text("subscription", "sub")]
+	var events []kimberlite.Event
+	var ends []any
+	for event, err := range subscription.Events(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		events, ends = append(events, event), append(ends, subscription.AtTransactionEnd())
+		if len(events) == int(args.number("wanted", 1)) {
+			break
+		}
+	}
+	found := eventsResult(events)
+	found["state"], found["transaction_ends"] = subscription.State().String(), ends
+	return found, nil
 }
 
 func query(

@@ -28,4 +28,6 @@ func mistakes(
 		var _ string = event.Data // want "as string"
 	}
 	_ = kimberlite.Config{Timeout: "30s"} // want "Duration"
+
+	_ = kimberlite.StreamParams{struct{}{}, true} // want "unexported field"
 }

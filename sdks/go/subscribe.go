@@ -1,0 +1,124 @@
+package kimberlite
+
+import (
+	"context"
+	"runtime"
+	"unsafe"
+
+	"github.com/kimberlitedb/kimberlite-go/internal/native"
+)
+
+// SubscribeParams are the options of [Client.SubscribeWith], [Client.FollowWith] and
+// [Client.ReaderWith]. The zero value selects all events from the beginning.
+type SubscribeParams struct {
+	_ keyed
+	// FromOffset is where a subscription to one stream begins.
+	FromOffset Offset
+	// From is where a subscription to all streams begins. See also [FromNow].
+	From Place
+	// Filter selects events by type and subject; nil selects all.
+	Filter *Filter
+	// Prefix selects streams by the beginning of their names, ignoring ASCII case.
+	Prefix string
+	// DataClasses selects streams by class; nil selects all, and an empty list is rejected.
+	DataClasses []DataClass
+	// OnState is called when the subscription catches up, falls behind or is disconnected. It runs
+	// within [Subscription.Next] or [Subscription.Events], on the caller's goroutine.
+	OnState func(SubscriptionState)
+}
+
+// Subscribe delivers the events from an offset on, then each new event as it is committed. The
+// context only applies to the call itself, not to the subscription.
+func (c *Client) Subscribe(
+	ctx context.Context, stream StreamID, from Offset,
+) (*Subscription, error) {
+	return c.SubscribeWith(ctx, stream, SubscribeParams{FromOffset: from})
+}
+
+// SubscribeWith is [Client.Subscribe] with options.
+func (c *Client) SubscribeWith(
+	ctx context.Context, stream StreamID, params SubscribeParams,
+) (*Subscription, error) {
+	if params.From != (Place{}) || params.Prefix != "" || params.DataClasses != nil {
+		return nil, failed(ErrInvalidArgument,
+			"From, Prefix and DataClasses do not apply to one stream; use FromOffset or FollowWith")
+	}
+	var pinner runtime.Pinner
+	defer pinner.Unpin()
+	options := native.SubscribeOptions{
+		StreamID: uint64(stream), FromOffset: uint64(params.FromOffset),
+	}
+	return c.subscribe(ctx, &pinner, &options, params)
+}
+
+// FollowWith delivers the events of all streams, including those created later, in the order of
+// their places. Each has a [Source]. The context only applies to the call itself.
+func (c *Client) FollowWith(ctx context.Context, params SubscribeParams) (*Subscription, error) {
+	return c.follow(ctx, nil, params)
+}
+
+// ReaderWith follows all streams from the place that the database stores under a name, which
+// [NamedReader.Commit] advances. Only a new reader begins at [SubscribeParams.From], which must be
+// a position without a stream or offset. A reader has one owner at a time: this waits until the
+// previous owner closes it or loses its lease, and returns [ErrReaderTaken] at the deadline.
+func (c *Client) ReaderWith(
+	ctx context.Context, name string, params SubscribeParams,
+) (*NamedReader, error) {
+	if params.From != (Place{Position: params.From.Position}) {
+		return nil, failed(ErrInvalidArgument,
+			"From has a stream or an offset, but a new reader begins at a position; set only that")
+	}
+	s, err := c.follow(ctx, &name, params)
+	if err != nil {
+		return nil, err
+	}
+	return &NamedReader{s}, nil
+}
+
+func (c *Client) follow(
+	ctx context.Context, name *string, params SubscribeParams,
+) (*Subscription, error) {
+	if params.FromOffset != 0 {
+		return nil, failed(ErrInvalidArgument, "FromOffset only applies to one stream; use From")
+	}
+	if params.Filter == nil {
+		params.Filter = &Filter{}
+	}
+	var pinner runtime.Pinner
+	defer pinner.Unpin()
+	options := native.SubscribeOptions{
+		Flags: native.SubscribeAllStreams, From: pin(&pinner, params.From.native()),
+	}
+	if name != nil {
+		options.Name, options.NameLen = pinText(&pinner, *name), uintptr(len(*name))
+	}
+	return c.subscribe(ctx, &pinner, &options, params)
+}
+
+func (c *Client) subscribe(
+	ctx context.Context, pinner *runtime.Pinner,
+	options *native.SubscribeOptions, params SubscribeParams,
+) (*Subscription, error) {
+	filter, err := params.Filter.packed(params.Prefix, params.DataClasses)
+	if err != nil {
+		return nil, err
+	}
+	call, err := c.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer call.Release()
+	options.Size, options.Filter = uint32(unsafe.Sizeof(*options)), filter.pinned(pinner)
+	err = c.finish(ctx, call, native.SubmitSubscriptionOpen(c.handle, call.Queue(), options,
+		&call.Options, call.Tag, &call.Operation, &call.Detail))
+	if err != nil {
+		return nil, err
+	}
+	s := &Subscription{
+		client: c, handle: call.Adopt(), stream: StreamID(options.StreamID),
+		hasOrigins: filter != nil, hasLease: options.Name != 0, onState: params.OnState,
+	}
+	s.refreshPlace()
+	runtime.SetFinalizer(s, (*Subscription).forgotten)
+	return s, nil
+}
