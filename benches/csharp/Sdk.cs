@@ -2,30 +2,27 @@ using System;
 using System.Collections.Generic;
 using System.Diagnostics;
 using System.Globalization;
-using System.IO;
 using System.Linq;
-using System.Runtime.InteropServices;
 using System.Threading.Tasks;
 using Kimberlite.Client;
 
 /// <summary>The C# SDK's benchmark program; it has the commands of src/bin/throughput.rs.
-/// Additional commands are <c>views</c> (pages in the library's memory) and <c>events</c> (a copy
+/// Additional commands are <c>zero</c> (pages in the library's memory) and <c>events</c> (a copy
 /// of the data of each event).</summary>
 internal sealed class Sdk
 {
-    private static readonly byte[][] Events =
-        Enumerable.Range(0, 1000).Select(_ => new byte[100]).ToArray();
-
     private static readonly byte[] One = new byte[100];
 
     /// <summary>The warm-up time of each way of reading, after which its code is
     /// compiled.</summary>
-    private static readonly TimeSpan WarmUpTime = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan WarmUpTime = TimeSpan.FromSeconds(1);
+
+    private static readonly HashSet<string> Compiled = new HashSet<string>();
 
     private readonly KimberliteClient client;
     private readonly StreamId stream;
     private readonly string sql;
-    private readonly HashSet<string> compiled = new HashSet<string>();
+    private readonly List<RetainedPage> held = new List<RetainedPage>();
 
     private Sdk(KimberliteClient client, StreamId stream, string name)
     {
@@ -37,13 +34,25 @@ internal sealed class Sdk
     private static async Task<Sdk> StartAsync(KimberliteClient client, string name) =>
         new Sdk(client, await client.CreateStreamAsync(name, DataClass.NonPhi), name);
 
-    private async Task<long> AppendAsync(int batches)
+    private async Task<long> AppendAsync(int batches, Events events)
     {
+        long appended = 0;
         for (int i = 0; i < batches; i++)
         {
-            await client.AppendAsync(stream, Events);
+            appended += (await client.AppendAsync(stream, events)).Count;
         }
-        return (long)batches * Events.Length;
+        return appended;
+    }
+
+    /// <summary>Compiles the append path on another database, so that the measured stream stays as
+    /// long as the Rust program's.</summary>
+    private static async Task WarmUpAppendsAsync(string command)
+    {
+        for (var clock = Stopwatch.StartNew(); clock.Elapsed < WarmUpTime;)
+        {
+            await using KimberliteClient other = await KimberliteClient.ConnectAsync("memory:");
+            await (await StartAsync(other, "compiled")).WorkAsync(new[] { command, "100" });
+        }
     }
 
     private async Task<long> PagesAsync()
@@ -95,7 +104,7 @@ internal sealed class Sdk
     {
         // In a long-running program the code is compiled. The warm-up uses its own stream, so that
         // the measured one stays as long as the Rust program's.
-        if (compiled.Add("latency " + what))
+        if (Compiled.Add("latency " + what))
         {
             StreamId other = await client.CreateStreamAsync("compiled", DataClass.NonPhi);
             var clock = Stopwatch.StartNew();
@@ -123,9 +132,10 @@ internal sealed class Sdk
 
     private Task<long> WorkAsync(string[] words) => words[0] switch
     {
-        "append" => AppendAsync(int.Parse(words[1])),
+        "append" => AppendAsync(int.Parse(words[1]), Batches.Plain),
+        "typed" => AppendAsync(int.Parse(words[1]), Batches.Typed),
         "pages" => PagesAsync(),
-        "views" => ViewsAsync(),
+        "zero" => ViewsAsync(),
         "events" => EventsAsync(),
         "query" => QueryAsync(),
         _ => throw new ArgumentException($"unknown command {words[0]}"),
@@ -137,8 +147,16 @@ internal sealed class Sdk
         {
             return await LatencyAsync(words[1], int.Parse(words[2]));
         }
+        if (words[0] == "hold")
+        {
+            return Format(await HoldAsync());
+        }
+        if ((words[0] == "append" || words[0] == "typed") && Compiled.Add(words[0]))
+        {
+            await WarmUpAppendsAsync(words[0]);
+        }
         var clock = Stopwatch.StartNew();
-        if (words[0] != "append" && compiled.Add(words[0]))
+        if (Compiled.Add(words[0]))
         {
             while (clock.Elapsed < WarmUpTime)
             {
@@ -150,42 +168,17 @@ internal sealed class Sdk
         return Format(done / clock.Elapsed.TotalSeconds);
     }
 
-    private async Task DoAllWorkAsync()
+    /// <summary>Keeps every page of the stream until the program exits.</summary>
+    private async Task<long> HoldAsync()
     {
-        await AppendAsync(100);
-        await PagesAsync();
-        await QueryAsync();
-        for (int offset = 0; offset < 1000; offset++)
+        long events = 0;
+        await client.ForEachPageAsync(stream, page =>
         {
-            await client.ReadAsync(stream, offset, 1);
-        }
-        // Unreachable objects are not part of the memory that the work needs.
+            held.Add(page.Retain());
+            events += page.Count;
+        });
         GC.Collect();
-    }
-
-    /// <summary>The system memory of the managed heap. The runtime reports only the size of
-    /// objects, without the space for new ones, which is as large as the processor's
-    /// cache.</summary>
-    private static long HeapBytes()
-    {
-        var one = GCHandle.Alloc(new byte[1], GCHandleType.Pinned);
-        long address = one.AddrOfPinnedObject().ToInt64();
-        one.Free();
-        return File.ReadLines("/proc/self/smaps")
-            .SkipWhile(line => !Contains(line, address))
-            .Where(line => line.StartsWith("Anonymous:"))
-            .Select(line => long.Parse(line.Split(' ')[^2]) * 1024)
-            .First();
-    }
-
-    /// <summary>Whether a line of smaps begins a mapping, START-END in hexadecimal, that contains
-    /// the address.</summary>
-    private static bool Contains(string line, long address)
-    {
-        string[] range = line.Split(' ')[0].Split('-');
-        return range.Length == 2
-            && long.Parse(range[0], NumberStyles.HexNumber) <= address
-            && address < long.Parse(range[1], NumberStyles.HexNumber);
+        return events;
     }
 
     private static async Task Main()
@@ -195,19 +188,12 @@ internal sealed class Sdk
         while ((line = Console.ReadLine()) != null)
         {
             string[] words = line.Split(' ');
-            if (words[0] == "small" || words[0] == "large")
+            if (words[0] == "open")
             {
-                Console.WriteLine(words[0] == "small" ? HeapBytes() : 0);
-            }
-            else if (words[0] == "nothing")
-            {
-                Console.WriteLine(0);
-            }
-            else if (words[0] == "remote")
-            {
-                var options = new KimberliteOptions(words[1]) { AuthToken = words[2] };
+                work?.client.Dispose();
+                string? token = words[2] == "-" ? null : words[2];
+                var options = new KimberliteOptions(words[1]) { AuthToken = token };
                 work = await StartAsync(await KimberliteClient.ConnectAsync(options), words[3]);
-                await work.DoAllWorkAsync();
                 Console.WriteLine(0);
             }
             else
@@ -221,4 +207,14 @@ internal sealed class Sdk
             await work.client.DisposeAsync();
         }
     }
+}
+
+/// <summary>The appended events, built on first use so that a cold start omits them.</summary>
+internal static class Batches
+{
+    internal static readonly byte[][] Plain =
+        Enumerable.Range(0, 1000).Select(_ => new byte[100]).ToArray();
+
+    internal static readonly NewEvent[] Typed =
+        Plain.Select((data, i) => new NewEvent(data, "visit.recorded", $"patient/{i}")).ToArray();
 }

@@ -49,8 +49,8 @@ internal static class Attributes
     private static async Task FilterAsync(KimberliteClient client, StreamId visits)
     {
         // cut-begin filter
-        EventFilter patient = EventFilter.All.WithSubjects("patient/7");
-        await foreach (Event one in client.ReadAllFilteredAsync(visits, patient))
+        var patient = new ReadOptions { Filter = EventFilter.All.WithSubjects("patient/7") };
+        await foreach (Event one in client.ReadAllWithAsync(visits, patient))
         {
             Console.WriteLine($"about patient/7: {one.Offset} {one.Type}");
         }

@@ -62,7 +62,8 @@ internal static class CompliancePatterns
         await client.AppendAsync(doses, "{\"patient\": 9, \"mg\": 400}"); // another client
         try
         {
-            await client.AppendAtAsync(doses, expected, "{\"decision\": \"discharge\"}");
+            var unchanged = new AppendOptions { ExpectedOffset = expected };
+            await client.AppendWithAsync(doses, "{\"decision\": \"discharge\"}", unchanged);
         }
         catch (OffsetMismatchException e)
         {

@@ -58,7 +58,8 @@ internal static class Crud
             contacts, "{\"id\": 2, \"name\": \"Grace H.\", \"phone\": \"201\"}");
         try
         {
-            await client.AppendAtAsync(contacts, end, "{\"id\": 2}");
+            var unchanged = new AppendOptions { ExpectedOffset = end };
+            await client.AppendWithAsync(contacts, "{\"id\": 2}", unchanged);
         }
         catch (OffsetMismatchException e)
         {

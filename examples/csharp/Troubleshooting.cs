@@ -57,7 +57,7 @@ internal static class Troubleshooting
         {
             // The append was sent, but its outcome is unknown. With the key, this returns the
             // outcome, or appends the events now. Without a key, nothing was sent.
-            result = await client.AppendWithKeyAsync(key, visits, events);
+            result = await client.AppendWithAsync(visits, events, new AppendOptions { Key = key });
         }
         // cut-end
         return result.FirstOffset;

@@ -1,7 +1,6 @@
 using System;
 using System.Buffers;
 using System.Buffers.Binary;
-using System.Text;
 
 namespace Kimberlite.Client
 {
@@ -9,131 +8,78 @@ namespace Kimberlite.Client
     /// attribute that one of them has.</summary>
     internal static class AttributePacker
     {
-        /// <summary>In the order of their numbers, which is that of the columns.</summary>
-        private static readonly Column[] Columns =
+        /// <summary>The attributes by number, for error messages.</summary>
+        private static readonly string[] Members =
         {
-            new TextColumn(Abi.AttributeType, nameof(NewEvent.Type), one => one.Type),
-            new TextColumn(Abi.AttributeSubject, nameof(NewEvent.Subject), one => one.Subject),
-            new TextColumn(Abi.AttributeEventId, nameof(NewEvent.EventId), one => one.EventId),
-            new TimeColumn(),
-            new TextColumn(Abi.AttributeMetadata, nameof(NewEvent.Metadata), one => one.Metadata),
+            "", ".Type", ".Subject", ".EventId", ".Time", ".Metadata",
         };
 
         /// <summary>The array must not change meanwhile.</summary>
         internal static Packed Pack(NewEvent[] events)
         {
-            int count = events.Length;
-            uint[] lengths = ArrayPool<uint>.Shared.Rent(count * (1 + Columns.Length));
-            for (int i = 0; i < count; i++)
+            byte[] packed = Room(events, out uint set);
+            uint[] lengths = ArrayPool<uint>.Shared.Rent(events.Length * Members.Length);
+            int size = 0, values = 0;
+            foreach (NewEvent one in events)
+            {
+                ReadOnlySpan<byte> data = one.Data.Span;
+                data.CopyTo(packed.AsSpan(size));
+                lengths[values++] = (uint)data.Length;
+                size += data.Length;
+            }
+            for (uint attribute = Abi.AttributeType; attribute < Members.Length; attribute++)
+            {
+                for (int i = 0; (set & Bit(attribute, true)) != 0 && i < events.Length; i++)
+                {
+                    int length = Write(events[i], i, attribute, packed.AsSpan(size));
+                    lengths[values++] = (uint)length;
+                    size += length;
+                }
+            }
+            return new Packed(
+                packed.AsMemory(0, size), packed, lengths, events.Length, set, values);
+        }
+
+        /// <summary>Returns a large enough array, and the attributes that occur. Estimating the
+        /// size of text avoids a second pass over it.</summary>
+        private static byte[] Room(NewEvent[] events, out uint set)
+        {
+            long bytes = 0, chars = 0;
+            set = 0;
+            for (int i = 0; i < events.Length; i++)
             {
                 NewEvent one =
                     events[i] ?? throw new InvalidArgumentException($"events[{i}] is null");
-                lengths[i] = (uint)one.Data.Length;
+                bytes += one.Data.Length + (one.TimeNs == null ? 0L : sizeof(long));
+                chars += (one.Type?.Length ?? 0L) + (one.Subject?.Length ?? 0)
+                    + (one.EventId?.Length ?? 0) + (one.Metadata?.Length ?? 0);
+                set |= Bit(Abi.AttributeType, one.Type != null)
+                    | Bit(Abi.AttributeSubject, one.Subject != null)
+                    | Bit(Abi.AttributeEventId, one.EventId != null)
+                    | Bit(Abi.AttributeTime, one.TimeNs != null)
+                    | Bit(Abi.AttributeMetadata, one.Metadata != null);
             }
-            uint set = 0;
-            int values = count;
-            foreach (Column column in Columns)
-            {
-                // The next column overwrites the lengths of one that no event has.
-                if (column.Measure(events, lengths.AsSpan(values, count)))
-                {
-                    set |= column.Bit;
-                    values += count;
-                }
-            }
-            byte[] packed = Packed.Room(lengths.AsSpan(0, values));
-            int size = Write(events, set, packed);
-            return new Packed(packed.AsMemory(0, size), packed, lengths, count, set, values);
+            return Packed.Room(bytes, chars);
         }
 
-        private static int Write(NewEvent[] events, uint set, Span<byte> room)
+        private static uint Bit(uint attribute, bool present) => present ? 1u << (int)attribute : 0;
+
+        private static int Write(NewEvent one, int index, uint attribute, Span<byte> room)
         {
-            int size = 0;
-            foreach (NewEvent one in events)
+            if (attribute == Abi.AttributeTime && one.TimeNs is long ns)
             {
-                one.Data.Span.CopyTo(room.Slice(size));
-                size += one.Data.Length;
+                BinaryPrimitives.WriteInt64LittleEndian(room, ns);
+                return sizeof(long);
             }
-            foreach (Column column in Columns)
+            string? text = attribute switch
             {
-                for (int i = 0; (set & column.Bit) != 0 && i < events.Length; i++)
-                {
-                    size += column.Write(events[i], room.Slice(size));
-                }
-            }
-            return size;
-        }
-
-        private abstract class Column
-        {
-            protected Column(uint attribute) => Bit = 1u << (int)attribute;
-
-            internal uint Bit { get; }
-
-            /// <summary>Writes the length of each value; returns whether there is any.</summary>
-            internal bool Measure(NewEvent[] events, Span<uint> lengths)
-            {
-                uint any = 0;
-                for (int i = 0; i < events.Length; i++)
-                {
-                    any |= lengths[i] = (uint)Length(events[i], i);
-                }
-                return any != 0;
-            }
-
-            /// <summary>Writes an event's value; returns its length.</summary>
-            internal abstract int Write(NewEvent one, Span<byte> room);
-
-            protected abstract int Length(NewEvent one, int index);
-        }
-
-        private sealed class TextColumn : Column
-        {
-            private readonly string name;
-            private readonly Func<NewEvent, string?> value;
-
-            internal TextColumn(uint attribute, string name, Func<NewEvent, string?> value)
-                : base(attribute)
-            {
-                this.name = name;
-                this.value = value;
-            }
-
-            internal override int Write(NewEvent one, Span<byte> room) =>
-                value(one) is string text ? Text.Strict.GetBytes(text, room) : 0;
-
-            protected override int Length(NewEvent one, int index)
-            {
-                try
-                {
-                    return value(one) is string text ? Text.Strict.GetByteCount(text) : 0;
-                }
-                catch (EncoderFallbackException e)
-                {
-                    throw Text.LoneSurrogate($"events[{index}].{name}", e);
-                }
-            }
-        }
-
-        private sealed class TimeColumn : Column
-        {
-            internal TimeColumn()
-                : base(Abi.AttributeTime)
-            {
-            }
-
-            internal override int Write(NewEvent one, Span<byte> room)
-            {
-                if (one.TimeNs is long ns)
-                {
-                    BinaryPrimitives.WriteInt64LittleEndian(room, ns);
-                    return sizeof(long);
-                }
-                return 0;
-            }
-
-            protected override int Length(NewEvent one, int index) =>
-                one.TimeNs.HasValue ? sizeof(long) : 0;
+                Abi.AttributeType => one.Type,
+                Abi.AttributeSubject => one.Subject,
+                Abi.AttributeEventId => one.EventId,
+                Abi.AttributeMetadata => one.Metadata,
+                _ => null,
+            };
+            return Text.Write(text, room, "events", index, Members[attribute]);
         }
     }
 }

@@ -29,6 +29,9 @@ namespace Kimberlite.Client
         private ulong operation;
         private bool done;
 
+        /// <summary>Runs before the caller can see that the operation failed.</summary>
+        private Action? onFailure;
+
         private Call(
             object owner, Decoder<T> decoder, bool adopts, CancellationToken cancellationToken)
             : base(TaskCreationOptions.RunContinuationsAsynchronously)
@@ -44,8 +47,9 @@ namespace Kimberlite.Client
             object owner,
             Submission submit,
             Decoder<T> decoder,
-            CancellationToken cancellationToken) =>
-            Start(owner, submit, decoder, false, cancellationToken);
+            CancellationToken cancellationToken,
+            Action? onFailure = null) =>
+            Start(owner, submit, decoder, false, onFailure, cancellationToken);
 
         /// <summary>Starts an operation whose result the value owns.</summary>
         internal static Task<T> Adopting(
@@ -53,13 +57,14 @@ namespace Kimberlite.Client
             Submission submit,
             Decoder<T> decoder,
             CancellationToken cancellationToken) =>
-            Start(owner, submit, decoder, true, cancellationToken);
+            Start(owner, submit, decoder, true, null, cancellationToken);
 
         private static Task<T> Start(
             object owner,
             Submission submit,
             Decoder<T> decoder,
             bool adopts,
+            Action? onFailure,
             CancellationToken cancellationToken)
         {
             if (cancellationToken.IsCancellationRequested)
@@ -69,11 +74,13 @@ namespace Kimberlite.Client
             try
             {
                 var call = new Call<T>(owner, decoder, adopts, cancellationToken);
+                call.onFailure = onFailure;
                 call.Submit(submit);
                 return call.Task;
             }
             catch (Exception e)
             {
+                onFailure?.Invoke();
                 return System.Threading.Tasks.Task.FromException<T>(e);
             }
         }
@@ -142,12 +149,17 @@ namespace Kimberlite.Client
             {
                 if (completion->Error != 0)
                 {
+                    onFailure?.Invoke();
                     Fail(Failure.Take(completion->Detail));
                 }
                 else
                 {
                     TrySetResult(Decode(completion));
                 }
+            }
+            catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
+            {
+                TrySetCanceled(cancellationToken);
             }
             catch (Exception e)
             {

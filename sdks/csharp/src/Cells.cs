@@ -16,11 +16,11 @@ namespace Kimberlite.Client
         }
 
         /// <summary>Its name or alias.</summary>
-        public string Name { get; }
+        public string Name { get; init; }
 
         /// <summary>Its declared type: INTEGER, REAL, TEXT or BLOB if it comes straight from a
         /// table; otherwise empty.</summary>
-        public string Type { get; }
+        public string Type { get; init; }
 
         /// <inheritdoc/>
         public override string ToString() => Type.Length == 0 ? Name : $"{Name} {Type}";

@@ -27,6 +27,9 @@ namespace Kimberlite.Client
 
         internal IntPtr Value => handle.Value;
 
+        /// <summary>Whether the connected client is closed.</summary>
+        internal bool Closed => (connected ?? this).handle.Closed;
+
         /// <summary>The same client on behalf of a person.</summary>
         internal Connection ActingFor(string user, string? purpose)
         {

@@ -93,10 +93,10 @@ namespace Kimberlite.Client
         public override string ToString() =>
             $"EventFilter({types.Length} types, {subjects.Length} subjects)";
 
-        internal static EventFilter Present(EventFilter filter) =>
-            filter ?? throw new InvalidArgumentException("filter is null");
+        internal static unsafe uint Lend(EventFilter? filter, Borrower borrower) =>
+            filter == null ? borrower(null) : filter.Lend(borrower);
 
-        internal unsafe uint Lend(Borrower borrower)
+        private unsafe uint Lend(Borrower borrower)
         {
             byte[][] values = types.Concat(subjects).ToArray();
             byte[] text = values.Prepend(prefix).SelectMany(value => value).ToArray();

@@ -106,7 +106,7 @@ namespace Kimberlite.Client
                 case List<byte[]> datas:
                     return Packed.Of(datas.ToArray());
                 case IReadOnlyList<string> texts:
-                    return Packed.Of(Encoded(texts));
+                    return Packed.Of(texts.ToArray(), "events");
                 case NewEvent single:
                     return AttributePacker.Pack(new[] { single });
                 case IReadOnlyList<NewEvent> events:
@@ -136,16 +136,6 @@ namespace Kimberlite.Client
                 rest = rest.Slice(length);
             }
             return events;
-        }
-
-        private static byte[][] Encoded(IReadOnlyList<string> texts)
-        {
-            var datas = new byte[texts.Count][];
-            for (int i = 0; i < datas.Length; i++)
-            {
-                datas[i] = Text.Utf8(texts[i], $"events[{i}]");
-            }
-            return datas;
         }
     }
 
@@ -236,19 +226,45 @@ namespace Kimberlite.Client
             return new Packed(packed.AsMemory(0, offset), packed, lengths, events.Length);
         }
 
+        internal static Packed Of(string[] texts, string name)
+        {
+            long chars = 0;
+            for (int i = 0; i < texts.Length; i++)
+            {
+                chars += texts[i]?.Length
+                    ?? throw new InvalidArgumentException($"{name}[{i}] is null");
+            }
+            byte[] packed = Room(0, chars);
+            uint[] lengths = ArrayPool<uint>.Shared.Rent(texts.Length);
+            int size = 0;
+            for (int i = 0; i < texts.Length; i++)
+            {
+                lengths[i] = (uint)Text.Write(texts[i], packed.AsSpan(size), name, i, "");
+                size += (int)lengths[i];
+            }
+            return new Packed(packed.AsMemory(0, size), packed, lengths, texts.Length);
+        }
+
         /// <summary>Returns an array for events of these lengths.</summary>
-        internal static byte[] Room(ReadOnlySpan<uint> lengths)
+        private static byte[] Room(ReadOnlySpan<uint> lengths)
         {
             long size = 0;
             foreach (uint length in lengths)
             {
                 size += length;
             }
+            return Room(size, 0);
+        }
+
+        /// <summary>Returns an array for bytes and for text that is not yet encoded.</summary>
+        internal static byte[] Room(long bytes, long chars)
+        {
+            long size = bytes + (chars * Text.MaxBytesPerChar);
             // An array cannot hold this much, so this refuses it before the library would.
             if (size > int.MaxValue)
             {
                 throw new LimitExceededException(
-                    $"events has {size} bytes, but a batch has at most {Limits.BatchBytes}");
+                    $"events has at least {bytes + chars} bytes; the limit is {Limits.BatchBytes}");
             }
             return ArrayPool<byte>.Shared.Rent((int)size);
         }

@@ -16,6 +16,8 @@ namespace Kimberlite.Client
 
         internal AppendKey Key { get; private set; }
 
+        internal ulong StreamId { get; private set; }
+
         internal string Detail { get; private set; } = "";
 
         internal static Failure Of(uint code, bool retryable, string detail) =>
@@ -42,6 +44,7 @@ namespace Kimberlite.Client
                     Flags = detail->Flags,
                     RetryAfterMs = detail->RetryAfterMs,
                     Value = detail->Value,
+                    StreamId = Native.kmb_detail_stream_id(detail),
                     Key = new AppendKey((long)detail->KeyProducerId, (long)detail->KeySequence),
                     Detail = Text.Of(detail->Message, detail->MessageLen),
                 });

@@ -5,122 +5,30 @@ using System.Threading.Tasks;
 
 namespace Kimberlite.Client
 {
-    /// <content>Filters, followers and named readers. The methods with a filter are no overloads,
-    /// which would make an argument <c>default</c> ambiguous.</content>
+    /// <content>Subscriptions and named readers.</content>
     public sealed unsafe partial class KimberliteClient
     {
-        /// <summary>Reads the events that pass a filter. The next read continues at
-        /// <see cref="Page.NextOffset"/>.</summary>
+        /// <summary>Delivers the events from an offset on, then each new event as it is
+        /// committed.</summary>
         /// <param name="stream">The stream.</param>
-        /// <param name="filter">The wanted types and subjects.</param>
-        /// <param name="fromOffset">The offset at which to begin.</param>
-        /// <param name="maxEvents">The maximum number of events.</param>
-        /// <param name="maxBytes">As for <see cref="ReadAsync"/>.</param>
-        /// <param name="cancellationToken">Cancels the call.</param>
-        /// <returns>The events; empty only if none follows.</returns>
-        public Task<Page> ReadFilteredAsync(
-            StreamId stream,
-            EventFilter filter,
-            long fromOffset = 0,
-            long maxEvents = (long)Abi.ReadEvents,
-            long maxBytes = 0,
-            CancellationToken cancellationToken = default) =>
-            Ask(
-                (client, queue, call, tag, operation, detail) => EventFilter.Present(filter).Lend(
-                    lent => Native.kmb_submit_read_filtered(
-                        client,
-                        queue,
-                        (ulong)stream.Value,
-                        Times.Count(fromOffset, nameof(fromOffset)),
-                        lent,
-                        Times.Count(maxEvents, nameof(maxEvents)),
-                        Times.Count(maxBytes, nameof(maxBytes)),
-                        call,
-                        tag,
-                        operation,
-                        detail)),
-                completion => Page.Copy((KmbPage*)completion->Result),
-                cancellationToken);
-
-        /// <summary>Like <see cref="ReadAllAsync"/>, for the events that pass a filter.</summary>
-        /// <param name="stream">The stream.</param>
-        /// <param name="filter">The wanted types and subjects.</param>
-        /// <param name="fromOffset">The offset at which to begin.</param>
-        /// <param name="cancellationToken">Cancels the reading.</param>
-        /// <returns>The events.</returns>
-        public IAsyncEnumerable<Event> ReadAllFilteredAsync(
-            StreamId stream,
-            EventFilter filter,
-            long fromOffset = 0,
-            CancellationToken cancellationToken = default) =>
-            EventsAsync(ReadFilteredPagesAsync(stream, filter, fromOffset), cancellationToken);
-
-        /// <summary>Like <see cref="ReadPagesAsync"/>, for the events that pass a filter.</summary>
-        /// <param name="stream">The stream.</param>
-        /// <param name="filter">The wanted types and subjects.</param>
-        /// <param name="fromOffset">The offset at which to begin.</param>
-        /// <param name="pageEvents">The maximum number of events per page.</param>
-        /// <param name="cancellationToken">Cancels the reading.</param>
-        /// <returns>The pages.</returns>
-        public IAsyncEnumerable<Page> ReadFilteredPagesAsync(
-            StreamId stream,
-            EventFilter filter,
-            long fromOffset = 0,
-            long pageEvents = (long)Abi.PageEvents,
-            CancellationToken cancellationToken = default) =>
-            PagesAsync(() => Reader(stream, filter, fromOffset, pageEvents), cancellationToken);
-
-        /// <summary>Like <see cref="ForEachPageAsync"/>, for the events that pass a
-        /// filter.</summary>
-        /// <param name="stream">The stream.</param>
-        /// <param name="filter">The wanted types and subjects.</param>
-        /// <param name="body">The function for each page.</param>
-        /// <param name="fromOffset">The offset at which to begin.</param>
-        /// <param name="pageEvents">The maximum number of events per page.</param>
-        /// <param name="cancellationToken">Cancels the reading.</param>
-        /// <returns>A task that completes after the last page.</returns>
-        public Task ForEachFilteredPageAsync(
-            StreamId stream,
-            EventFilter filter,
-            Action<Page> body,
-            long fromOffset = 0,
-            long pageEvents = (long)Abi.PageEvents,
-            CancellationToken cancellationToken = default) =>
-            LendAsync(
-                () => Reader(stream, filter, fromOffset, pageEvents), body, cancellationToken);
-
-        private PageSource Reader(
-            StreamId stream, EventFilter filter, long fromOffset, long pageEvents) =>
-            Reader((client, call, reader, detail) => EventFilter.Present(filter).Lend(
-                lent => Native.kmb_reader_new_filtered(
-                    client,
-                    (ulong)stream.Value,
-                    Times.Count(fromOffset, nameof(fromOffset)),
-                    lent,
-                    Times.Count(pageEvents, nameof(pageEvents)),
-                    call,
-                    reader,
-                    detail)));
-
-        /// <summary>Like <see cref="SubscribeAsync"/>, for the events that pass a filter.</summary>
-        /// <param name="stream">The stream.</param>
-        /// <param name="filter">The wanted types and subjects.</param>
-        /// <param name="fromOffset">The offset at which to begin.</param>
+        /// <param name="fromOffset">The offset of the first event.</param>
         /// <param name="cancellationToken">Cancels the call, but not the subscription.</param>
         /// <returns>The subscription, which must be disposed.</returns>
-        public Task<Subscription> SubscribeFilteredAsync(
+        public Task<Subscription> SubscribeAsync(
+            StreamId stream, long fromOffset = 0, CancellationToken cancellationToken = default) =>
+            SubscribeWithAsync(
+                stream, new SubscribeOptions { FromOffset = fromOffset }, cancellationToken);
+
+        /// <summary><see cref="SubscribeAsync"/> with options.</summary>
+        /// <param name="stream">The stream.</param>
+        /// <param name="options">The options; null for the defaults.</param>
+        /// <param name="cancellationToken">Cancels the call, but not the subscription.</param>
+        /// <returns>The subscription, which must be disposed.</returns>
+        public Task<Subscription> SubscribeWithAsync(
             StreamId stream,
-            EventFilter filter,
-            long fromOffset = 0,
+            SubscribeOptions? options,
             CancellationToken cancellationToken = default) =>
-            Live(
-                (client, queue, call, tag, operation, detail) => EventFilter.Present(filter).Lend(
-                    lent => Native.kmb_submit_subscribe_filtered(
-                        client, queue, (ulong)stream.Value,
-                        Times.Count(fromOffset, nameof(fromOffset)), lent,
-                        call, tag, operation, detail)),
-                source => new Subscription(source),
-                cancellationToken);
+            Open(stream, null, options, buffer => new Subscription(buffer), cancellationToken);
 
         /// <summary>Delivers the events of all of the tenant's streams, also of those that are
         /// created later, in one order that is the same live and replayed.</summary>
@@ -133,16 +41,16 @@ namespace Kimberlite.Client
             EventFilter? filter = null,
             Place from = default,
             CancellationToken cancellationToken = default) =>
-            Live(
-                (client, queue, call, tag, operation, detail) => (filter ?? EventFilter.All).Lend(
-                    lent =>
-                    {
-                        KmbPlace place = from.ToNative();
-                        return Native.kmb_submit_follow(
-                            client, queue, &place, lent, call, tag, operation, detail);
-                    }),
-                source => new Subscription(source),
-                cancellationToken);
+            FollowWithAsync(
+                new SubscribeOptions { Filter = filter, From = from }, cancellationToken);
+
+        /// <summary><see cref="FollowAsync"/> with options.</summary>
+        /// <param name="options">The options; null for the defaults.</param>
+        /// <param name="cancellationToken">Cancels the call, but not the subscription.</param>
+        /// <returns>The subscription, which must be disposed.</returns>
+        public Task<Subscription> FollowWithAsync(
+            SubscribeOptions? options, CancellationToken cancellationToken = default) =>
+            Open(null, null, options, buffer => new Subscription(buffer), cancellationToken);
 
         /// <summary>Follows from the place that the database keeps under a name. A reader has one
         /// owner at a time: this waits until another has disposed it, or has been silent for some
@@ -160,27 +68,49 @@ namespace Kimberlite.Client
             EventFilter? filter = null,
             Place from = default,
             CancellationToken cancellationToken = default) =>
-            Live(
-                (client, queue, call, tag, operation, detail) => (filter ?? EventFilter.All).Lend(
-                    lent =>
-                    {
-                        byte[] utf8 = Text.Utf8(name, nameof(name));
-                        fixed (byte* text = utf8)
-                        {
-                            return Native.kmb_submit_named_reader_open(
-                                client, queue, text, (UIntPtr)utf8.Length, WholePosition(from),
-                                lent, call, tag, operation, detail);
-                        }
-                    }),
-                source => new NamedReader(source),
-                cancellationToken);
+            OpenReaderWithAsync(
+                name, new SubscribeOptions { Filter = filter, From = from }, cancellationToken);
 
-        private static ulong WholePosition(Place from) =>
-            from.StreamId == default && from.Offset == 0
-                ? (ulong)from.Position
-                : throw new InvalidArgumentException(
-                    "from is within a position, but a new reader begins before one; "
-                    + "use Place.Before");
+        /// <summary><see cref="OpenReaderAsync"/> with options.</summary>
+        /// <param name="name">The reader's name.</param>
+        /// <param name="options">The options; null for the defaults.</param>
+        /// <param name="cancellationToken">Cancels the call, but not the subscription.</param>
+        /// <returns>The reader, which must be disposed.</returns>
+        public Task<NamedReader> OpenReaderWithAsync(
+            string name,
+            SubscribeOptions? options,
+            CancellationToken cancellationToken = default) =>
+            name == null
+                ? Task.FromException<NamedReader>(new InvalidArgumentException("name is null"))
+                : Open(
+                    null, name, options, buffer => new NamedReader(buffer, callOptions),
+                    cancellationToken);
+
+        private Task<T> Open<T>(
+            StreamId? stream,
+            string? name,
+            SubscribeOptions? options,
+            Func<SubscriptionBuffer, T> create,
+            CancellationToken cancellationToken)
+        {
+            SubscribeOptions chosen = options ?? new SubscribeOptions();
+            Action<SubscriptionState>? onState = chosen.OnState;
+            return Call<T>.Adopting(
+                connection,
+                Submit((client, queue, call, tag, operation, detail) => chosen.Lend(
+                    stream,
+                    name,
+                    lent => Native.kmb_submit_subscription_open(
+                        client, queue, lent, call, tag, operation, detail))),
+                completion =>
+                {
+                    // The caller may be gone. Throwing frees the result, which releases the lease.
+                    cancellationToken.ThrowIfCancellationRequested();
+                    return create(new SubscriptionBuffer(
+                        connection, completion->Result, name != null, onState));
+                },
+                cancellationToken);
+        }
 
         /// <summary>Lists the tenant's named readers, with how far each is behind.</summary>
         /// <param name="cancellationToken">Cancels the call.</param>

@@ -162,7 +162,7 @@ namespace Kimberlite.Client
         private unsafe Submission Statement(
             StatementFunction function, string sql, IReadOnlyList<object?>? parameters, At at)
         {
-            KmbCallOptions call = options;
+            KmbCallOptions call = callOptions;
             return (queue, tag, operation, detail) =>
             {
                 byte[] utf8 = Text.Utf8(sql, "sql");

@@ -18,32 +18,34 @@ namespace Kimberlite.Client
         /// <exception cref="StreamExistsException">A stream of that name has another data
         /// class.</exception>
         public Task<StreamId> CreateStreamAsync(
-            string name, DataClass dataClass, CancellationToken cancellationToken = default)
-        {
-            KmbCallOptions call = options;
-            return Call<StreamId>.Copying(
-                connection,
-                (queue, tag, operation, detail) =>
+            string name, DataClass dataClass, CancellationToken cancellationToken = default) =>
+            CreateStreamWithAsync(name, dataClass, null, cancellationToken);
+
+        /// <summary><see cref="CreateStreamAsync"/> with options.</summary>
+        /// <param name="name">The stream's name.</param>
+        /// <param name="dataClass">The class of its data.</param>
+        /// <param name="options">The options; null for the defaults.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The stream's id.</returns>
+        public Task<StreamId> CreateStreamWithAsync(
+            string name,
+            DataClass dataClass,
+            CreateStreamOptions? options,
+            CancellationToken cancellationToken = default) =>
+            Ask(
+                (client, queue, call, tag, operation, detail) =>
                 {
-                    byte[] utf8 = Text.Utf8(name, "name");
-                    KmbCallOptions used = call;
+                    byte[] utf8 = Text.Utf8(name, nameof(name));
+                    uint flags = options?.ExactName == true ? Abi.CreateExactName : 0;
                     fixed (byte* text = utf8)
                     {
-                        return Native.kmb_submit_create_stream(
-                            connection.Value,
-                            queue,
-                            text,
-                            (UIntPtr)utf8.Length,
-                            Class(dataClass),
-                            &used,
-                            tag,
-                            operation,
-                            detail);
+                        return Native.kmb_submit_stream_create(
+                            client, queue, text, (UIntPtr)utf8.Length, Class(dataClass), flags,
+                            call, tag, operation, detail);
                     }
                 },
                 completion => new StreamId((long)completion->Values[0]),
                 cancellationToken);
-        }
 
         /// <summary>An invalid number must not become a valid class by losing its upper
         /// bits.</summary>
@@ -66,7 +68,7 @@ namespace Kimberlite.Client
 
         private Submission Submit(Request request) => (queue, tag, operation, detail) =>
         {
-            KmbCallOptions used = options;
+            KmbCallOptions used = callOptions;
             return request(connection.Value, queue, &used, tag, operation, detail);
         };
 

@@ -12,7 +12,7 @@ namespace Kimberlite.Client
         /// <summary>Appends to several streams, all or nothing; the task completes once that is
         /// durable.</summary>
         /// <remarks>The events together have the limits of one append. If the outcome remains
-        /// unknown, <see cref="TransactWithKeyAsync"/> settles it.</remarks>
+        /// unknown, retry with the error's key as <see cref="AppendOptions.Key"/>.</remarks>
         /// <param name="appends">The appends, each to another stream.</param>
         /// <param name="unchanged">The streams that must still end at an offset.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
@@ -23,26 +23,43 @@ namespace Kimberlite.Client
             IEnumerable<StreamAppend> appends,
             IEnumerable<StreamOffset>? unchanged = null,
             CancellationToken cancellationToken = default) =>
-            Transact(default, appends, unchanged, cancellationToken);
+            TransactWithAsync(appends, null, unchanged, cancellationToken);
 
-        /// <summary>Settles a transaction whose outcome is unknown, as
-        /// <see cref="AppendWithKeyAsync"/> settles an append.</summary>
-        /// <param name="key">The key from the error, or one with a producer from
-        /// <see cref="OpenProducerAsync"/>.</param>
-        /// <param name="appends">The appends of the first attempt.</param>
-        /// <param name="unchanged">The conditions of the first attempt.</param>
+        /// <summary><see cref="TransactAsync"/> with options.</summary>
+        /// <param name="appends">The appends, each to a different stream.</param>
+        /// <param name="options">The options; null for the defaults.</param>
+        /// <param name="unchanged">The streams that must still end at an offset.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
-        /// <returns>The outcome of the transaction.</returns>
-        public Task<TransactResult> TransactWithKeyAsync(
-            AppendKey key,
+        /// <returns>The first offset of each append, the position and the time.</returns>
+        public unsafe Task<TransactResult> TransactWithAsync(
             IEnumerable<StreamAppend> appends,
+            AppendOptions? options,
             IEnumerable<StreamOffset>? unchanged = null,
             CancellationToken cancellationToken = default) =>
-            // The library takes zeros for no key, and would append a second time.
-            key.ProducerId == 0
-                ? Task.FromException<TransactResult>(new InvalidArgumentException(
-                    "key.ProducerId is 0; a producer's id is at least 1"))
-                : Transact(key, appends, unchanged, cancellationToken);
+            Ask(
+                (client, queue, call, tag, operation, detail) =>
+                {
+                    var events = new List<NewEvent>();
+                    List<KmbStreamPart> parts = Parts(appends, events);
+                    int appendCount = parts.Count;
+                    parts.AddRange((unchanged ?? Array.Empty<StreamOffset>()).Select(Condition));
+                    using Packed packed = AttributePacker.Pack(events.ToArray());
+                    return (options ?? AppendOptions.Default).Lend(packed.Attributes, lent =>
+                    {
+                        fixed (KmbStreamPart* first = parts.ToArray())
+                        fixed (byte* data = packed.Data.Span)
+                        fixed (uint* lengths = packed.Lengths)
+                        {
+                            return Native.kmb_submit_transact_with(
+                                client, queue,
+                                first, (UIntPtr)appendCount, (UIntPtr)(parts.Count - appendCount),
+                                data, (UIntPtr)packed.Data.Length, lengths, lent,
+                                call, tag, operation, detail);
+                        }
+                    });
+                },
+                completion => new TransactResult(completion),
+                cancellationToken);
 
         /// <summary>Returns the parts of appends, and collects their events.</summary>
         private static List<KmbStreamPart> Parts(
@@ -71,32 +88,5 @@ namespace Kimberlite.Client
             StreamId = (ulong)one.Stream.Value,
             Offset = Times.Count(one.Offset, $"unchanged[{index}].Offset"),
         };
-
-        private unsafe Task<TransactResult> Transact(
-            AppendKey key,
-            IEnumerable<StreamAppend> appends,
-            IEnumerable<StreamOffset>? unchanged,
-            CancellationToken cancellationToken) =>
-            Ask(
-                (client, queue, call, tag, operation, detail) =>
-                {
-                    var events = new List<NewEvent>();
-                    List<KmbStreamPart> parts = Parts(appends, events);
-                    int appendCount = parts.Count;
-                    parts.AddRange((unchanged ?? Array.Empty<StreamOffset>()).Select(Condition));
-                    using Packed packed = AttributePacker.Pack(events.ToArray());
-                    fixed (KmbStreamPart* first = parts.ToArray())
-                    fixed (byte* data = packed.Data.Span)
-                    fixed (uint* lengths = packed.Lengths)
-                    {
-                        return Native.kmb_submit_transact(
-                            client, queue, (ulong)key.ProducerId, (ulong)key.Sequence,
-                            first, (UIntPtr)appendCount, (UIntPtr)(parts.Count - appendCount),
-                            data, (UIntPtr)packed.Data.Length, lengths, packed.Attributes,
-                            call, tag, operation, detail);
-                    }
-                },
-                completion => new TransactResult(completion),
-                cancellationToken);
     }
 }

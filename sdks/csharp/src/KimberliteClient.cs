@@ -29,12 +29,12 @@ namespace Kimberlite.Client
         private readonly Connection connection;
 
         /// <summary>The options of each call.</summary>
-        private readonly KmbCallOptions options;
+        private readonly KmbCallOptions callOptions;
 
-        private KimberliteClient(Connection connection, KmbCallOptions options)
+        private KimberliteClient(Connection connection, KmbCallOptions callOptions)
         {
             this.connection = connection;
-            this.options = options;
+            this.callOptions = callOptions;
         }
 
         internal Connection Connection => connection;
@@ -93,7 +93,7 @@ namespace Kimberlite.Client
             {
                 throw new InvalidArgumentException($"timeout is {timeout}; it must be positive");
             }
-            KmbCallOptions changed = options;
+            KmbCallOptions changed = callOptions;
             changed.TimeoutMs = Times.Ms(timeout);
             return new KimberliteClient(connection, changed);
         }
@@ -105,7 +105,7 @@ namespace Kimberlite.Client
         /// it.</returns>
         public KimberliteClient WithMinPosition(long position)
         {
-            KmbCallOptions changed = options;
+            KmbCallOptions changed = callOptions;
             changed.MinPosition = Times.Count(position, nameof(position));
             return new KimberliteClient(connection, changed);
         }
@@ -116,7 +116,7 @@ namespace Kimberlite.Client
         /// it.</returns>
         public KimberliteClient WithStaleReads()
         {
-            KmbCallOptions changed = options;
+            KmbCallOptions changed = callOptions;
             changed.Flags |= Abi.CallStale;
             return new KimberliteClient(connection, changed);
         }
@@ -129,7 +129,7 @@ namespace Kimberlite.Client
         /// <returns>A client that shares this one's connection. It need not be disposed, and
         /// disposing it ends nothing else.</returns>
         public KimberliteClient ActingFor(string user, string? purpose = null) =>
-            new KimberliteClient(connection.ActingFor(user, purpose), options);
+            new KimberliteClient(connection.ActingFor(user, purpose), callOptions);
 
         /// <summary>Ends every pending call with <see cref="ClosedException"/> and closes the
         /// client; throws an exception if that fails. An embedded database is closed with its last

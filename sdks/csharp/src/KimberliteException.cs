@@ -41,8 +41,13 @@ namespace Kimberlite.Client
         /// statement, or the limit; otherwise 0.</summary>
         public long Value => (long)failure.Value;
 
-        /// <summary>If an append was sent and its outcome is unknown, the key with which
-        /// <see cref="KimberliteClient.AppendWithKeyAsync"/> settles it; otherwise null.</summary>
+        /// <summary>The stream of an <see cref="OffsetMismatchException"/> or
+        /// <see cref="EventIdConflictException"/>; otherwise null.</summary>
+        public StreamId? StreamId =>
+            failure.StreamId == 0 ? null : new StreamId((long)failure.StreamId);
+
+        /// <summary>Set if a write was sent and its outcome is unknown. Retry the same write with
+        /// this as <see cref="AppendOptions.Key"/>.</summary>
         public AppendKey? AppendKey =>
             (failure.Flags & Abi.DetailOutcomeUnknown) != 0 ? failure.Key : (AppendKey?)null;
     }

@@ -9,6 +9,10 @@ namespace Kimberlite.Client
     {
         private readonly Dictionary<string, object> chosen = new Dictionary<string, object>();
 
+        /// <summary>Creates options without an address, as <c>IOptions</c> and configuration
+        /// binding require.</summary>
+        public KimberliteOptions() => Addresses = Array.Empty<string>();
+
         /// <summary>Creates options with the default values.</summary>
         /// <param name="addresses">As for <see cref="Addresses"/>.</param>
         public KimberliteOptions(params string[] addresses) => Addresses = addresses;
@@ -85,7 +89,11 @@ namespace Kimberlite.Client
                 Give(options, "client_name", "kimberlite-csharp");
                 foreach (KeyValuePair<string, object> option in chosen.ToArray())
                 {
-                    Give(options, option.Key, option.Value);
+                    // Configuration binders write back the empty defaults that they have read.
+                    if (option.Value is not "")
+                    {
+                        Give(options, option.Key, option.Value);
+                    }
                 }
                 return options;
             }

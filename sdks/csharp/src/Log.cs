@@ -17,14 +17,14 @@ namespace Kimberlite.Client
         }
 
         /// <summary>How important it is.</summary>
-        public LogLevel Level { get; }
+        public LogLevel Level { get; init; }
 
         /// <summary>The part of the library that logged it.</summary>
-        public string Target { get; }
+        public string Target { get; init; }
 
         /// <summary>What happened. It never contains a token, event data or a parameter's
         /// value.</summary>
-        public string Message { get; }
+        public string Message { get; init; }
 
         /// <inheritdoc/>
         public override string ToString() => $"{Level} {Target}: {Message}";

@@ -10,10 +10,10 @@ namespace Kimberlite.Client
     /// since then again.</remarks>
     public sealed class NamedReader : Subscription
     {
-        private readonly LiveSource source;
+        private readonly KmbCallOptions callOptions;
 
-        internal NamedReader(LiveSource source)
-            : base(source) => this.source = source;
+        internal NamedReader(SubscriptionBuffer buffer, KmbCallOptions callOptions)
+            : base(buffer) => this.callOptions = callOptions;
 
         /// <summary>Stores that this event and all before it were handled.</summary>
         /// <param name="one">An event of this reader.</param>
@@ -35,13 +35,30 @@ namespace Kimberlite.Client
         /// <returns>A task that completes when that is durable.</returns>
         /// <exception cref="ReaderTakenException">The reader has another owner by now, or was
         /// deleted.</exception>
-        public Task CommitAsync(Place place, CancellationToken cancellationToken = default) =>
-            source.CommitAsync(place, cancellationToken);
+        public unsafe Task CommitAsync(
+            Place place, CancellationToken cancellationToken = default) =>
+            Call<bool>.Copying(
+                this,
+                (queue, tag, operation, detail) =>
+                {
+                    KmbPlace reached = place.ToNative();
+                    KmbCallOptions call = callOptions;
+                    return Native.kmb_submit_named_reader_commit(
+                        Buffer.Value, queue, &reached, &call, tag, operation, detail);
+                },
+                completion => true,
+                cancellationToken,
+                onFailure: Buffer.DoubtLease);
     }
 
     /// <summary>Information about a named reader.</summary>
     public sealed class ReaderInfo
     {
+        /// <summary>Creates an empty value, for deserializers and tests.</summary>
+        public ReaderInfo()
+        {
+        }
+
         internal unsafe ReaderInfo(KmbReaderInfo* info)
         {
             Name = Text.Of(info->Name, info->NameLen);
@@ -54,23 +71,23 @@ namespace Kimberlite.Client
         }
 
         /// <summary>Its name.</summary>
-        public string Name { get; }
+        public string Name { get; init; } = "";
 
         /// <summary>Whose it is.</summary>
-        public string Principal { get; }
+        public string Principal { get; init; } = "";
 
         /// <summary>Where it continues.</summary>
-        public Place Place { get; }
+        public Place Place { get; init; }
 
         /// <summary>The events from there on in the streams that it follows, of any type and
         /// subject.</summary>
-        public long LagEvents { get; }
+        public long LagEvents { get; init; }
 
         /// <summary>How long ago the first of them was committed; zero without any.</summary>
-        public TimeSpan Lag { get; }
+        public TimeSpan Lag { get; init; }
 
         /// <summary>Whether it has an owner.</summary>
-        public bool IsActive { get; }
+        public bool IsActive { get; init; }
 
         /// <inheritdoc/>
         public override string ToString() =>

@@ -2,6 +2,7 @@ using System;
 using System.Buffers.Binary;
 using System.Collections;
 using System.Collections.Generic;
+using System.ComponentModel;
 using System.Runtime.Serialization;
 using System.Text;
 #if NETCOREAPP
@@ -30,10 +31,18 @@ namespace Kimberlite.Client
         }
 
         /// <summary>Its offset in the stream, counted from 0.</summary>
-        public long Offset => part.Offset(index);
+        public long Offset
+        {
+            get => part.Offset(index);
+            init => this = Changed(copy => copy.FirstOffset = value);
+        }
 
         /// <summary>When it was committed, in nanoseconds since the Unix epoch.</summary>
-        public long TimestampNs => part.TimestampNs(index);
+        public long TimestampNs
+        {
+            get => part.TimestampNs(index);
+            init => this = Changed(copy => copy.CommittedNs = value);
+        }
 
         /// <summary>When it was committed.</summary>
         public DateTimeOffset Timestamp => Times.Of(TimestampNs);
@@ -42,7 +51,11 @@ namespace Kimberlite.Client
 #if NETCOREAPP
         [JsonConverter(typeof(BytesAsJson))]
 #endif
-        public ReadOnlyMemory<byte> Data => part.Data(index);
+        public ReadOnlyMemory<byte> Data
+        {
+            get => part.Data(index);
+            init => this = Changed(copy => copy.Bytes = value);
+        }
 
         /// <summary>Its data as UTF-8 text.</summary>
         public string Text => Encoding.UTF8.GetString(part.Span(index));
@@ -52,14 +65,26 @@ namespace Kimberlite.Client
 
         /// <summary>What has happened, such as <c>visit.created</c>; null if it has no
         /// type.</summary>
-        public string? Type => TextOf(Abi.AttributeType);
+        public string? Type
+        {
+            get => TextOf(Abi.AttributeType);
+            init => this = Changed(copy => copy.SetText(Abi.AttributeType, value));
+        }
 
         /// <summary>Whom or what it is about, such as <c>patient/7</c>; null if it has no
         /// subject.</summary>
-        public string? Subject => TextOf(Abi.AttributeSubject);
+        public string? Subject
+        {
+            get => TextOf(Abi.AttributeSubject);
+            init => this = Changed(copy => copy.SetText(Abi.AttributeSubject, value));
+        }
 
         /// <summary>The writer's id for it; null if it has none.</summary>
-        public string? EventId => TextOf(Abi.AttributeEventId);
+        public string? EventId
+        {
+            get => TextOf(Abi.AttributeEventId);
+            init => this = Changed(copy => copy.SetText(Abi.AttributeEventId, value));
+        }
 
         /// <summary>When it happened, in nanoseconds since the Unix epoch, negative before 1970;
         /// null if it has no time.</summary>
@@ -70,6 +95,7 @@ namespace Kimberlite.Client
                 ReadOnlySpan<byte> value = part.Value(Abi.AttributeTime, index);
                 return value.IsEmpty ? (long?)null : BinaryPrimitives.ReadInt64LittleEndian(value);
             }
+            init => this = Changed(copy => copy.SetTime(value));
         }
 
         /// <summary>When it happened, rounded down to 100 ns; null if it has no time.</summary>
@@ -77,7 +103,11 @@ namespace Kimberlite.Client
 
         /// <summary>The text of a JSON object, exactly as it was given; null if it has no
         /// metadata.</summary>
-        public string? Metadata => TextOf(Abi.AttributeMetadata);
+        public string? Metadata
+        {
+            get => TextOf(Abi.AttributeMetadata);
+            init => this = Changed(copy => copy.SetText(Abi.AttributeMetadata, value));
+        }
 
         /// <summary>The id of its stream; null without an origin.</summary>
 #if NETCOREAPP
@@ -126,6 +156,15 @@ namespace Kimberlite.Client
         [JsonIgnore]
 #endif
         public string? Purpose => Source?.Purpose;
+
+        /// <summary>Returns a changed copy without an origin; other events may share the original's
+        /// memory.</summary>
+        private Event Changed(Action<DetachedPart> change)
+        {
+            var copy = new DetachedPart(part, index);
+            change(copy);
+            return new Event(copy, 0);
+        }
 
         private Source? Source => part.Origins?.Source(index);
 
@@ -195,8 +234,8 @@ namespace Kimberlite.Client
             this.parts = parts;
             Count = (int)page->Count;
             FirstOffset = (long)page->FirstOffset;
-            NextOffset = (long)page->NextOffset;
-            EndOffset = (long)page->EndOffset;
+            ResumeOffset = (long)page->NextOffset;
+            StreamEndOffset = (long)page->EndOffset;
             Position = (long)page->Position;
             DataBytes = (long)page->DataLen;
         }
@@ -207,8 +246,8 @@ namespace Kimberlite.Client
             Count = page.Count - taken;
             first = page.first + taken;
             FirstOffset = page[taken].Offset;
-            NextOffset = page.NextOffset;
-            EndOffset = page.EndOffset;
+            ResumeOffset = page.ResumeOffset;
+            StreamEndOffset = page.StreamEndOffset;
             Position = page.Position;
             for (int i = 0; i < Count; i++)
             {
@@ -219,19 +258,27 @@ namespace Kimberlite.Client
         /// <summary>The number of events; 0 at the end of the stream.</summary>
         public int Count { get; }
 
-        /// <summary>The offset of the first event. Without a filter, the others follow without
-        /// gaps.</summary>
+        /// <summary>The offset of the first event. In a forward read without a filter, the others
+        /// follow without gaps.</summary>
         public long FirstOffset { get; }
 
-        /// <summary>The offset where the next read continues: after the last event, and after those
-        /// behind it that a filter left out. A follower has a <see cref="Subscription.Place"/>
-        /// instead.</summary>
-        public long NextOffset { get; }
+        /// <summary>Where the next read continues. Pass it as <see cref="ReadOptions.FromOffset"/>,
+        /// or as <see cref="ReadOptions.BeforeOffset"/> when reading backwards. A subscription to
+        /// all streams has a <see cref="Subscription.Place"/> instead.</summary>
+        public long ResumeOffset { get; }
 
         /// <summary>The stream's next offset at the time of the read.</summary>
-        public long EndOffset { get; }
+        public long StreamEndOffset { get; }
 
-        /// <summary>The position that the page reflects; 0 for a page of a subscription.</summary>
+        /// <summary>The deprecated name of <see cref="ResumeOffset"/>.</summary>
+        [EditorBrowsable(EditorBrowsableState.Never)]
+        public long NextOffset => ResumeOffset;
+
+        /// <summary>The deprecated name of <see cref="StreamEndOffset"/>.</summary>
+        [EditorBrowsable(EditorBrowsableState.Never)]
+        public long EndOffset => StreamEndOffset;
+
+        /// <summary>The position that the page reflects.</summary>
         public long Position { get; }
 
         /// <summary>The number of bytes of data of all events.</summary>
@@ -259,6 +306,13 @@ namespace Kimberlite.Client
                 return new Event(parts[i], at - parts[i].FirstIndex);
             }
         }
+
+        /// <summary>Keeps a page of <see cref="KimberliteClient.ForEachPageAsync"/> beyond the
+        /// function that received it, without copying it. Other pages are copies and do not need
+        /// this.</summary>
+        /// <returns>The page's owner, which should be disposed.</returns>
+        public RetainedPage Retain() =>
+            parts.Length == 1 && parts[0] is LentPart lent ? lent.Retain() : new RetainedPage(this);
 
         /// <summary>Copies a page of the library, which its owner still has to free.</summary>
         internal static unsafe Page Copy(KmbPage* page) => new Page(page, CopiedPart.All(page));

@@ -7,14 +7,14 @@ namespace Kimberlite.Client
     /// <summary>A part of a page, with the places of its events.</summary>
     internal abstract class PagePart
     {
-        private readonly long firstOffset;
-
         protected PagePart(long pageOffset, int firstIndex, Origins? origins)
         {
-            firstOffset = pageOffset + firstIndex;
+            FirstOffset = pageOffset + firstIndex;
             FirstIndex = firstIndex;
             Origins = origins;
         }
+
+        internal long FirstOffset { get; set; }
 
         /// <summary>The index of its first event in the library's page.</summary>
         internal int FirstIndex { get; }
@@ -23,7 +23,7 @@ namespace Kimberlite.Client
         internal Origins? Origins { get; }
 
         internal long Offset(int index) =>
-            Origins == null ? firstOffset + index : Origins.Offset(index);
+            Origins == null ? FirstOffset + index : Origins.Offset(index);
 
         internal abstract long TimestampNs(int index);
 
@@ -137,19 +137,28 @@ namespace Kimberlite.Client
     /// <summary>Events in the library's memory, lent to a function until it returns.</summary>
     internal sealed unsafe class LentPart : PagePart
     {
+        private readonly LentPage owner;
         private readonly Loan loan;
         private readonly KmbPage* page;
         private readonly AttributeColumns columns;
 
-        internal LentPart(KmbPage* page)
+        internal LentPart(LentPage owner, KmbPage* page)
             : base((long)page->FirstOffset, 0, new OriginColumns(page).Copy(0, (int)page->Count))
         {
+            this.owner = owner;
             this.page = page;
             columns = new AttributeColumns(page);
             loan = new Loan(page->Data, (int)page->DataLen);
         }
 
         internal void End() => loan.End();
+
+        internal RetainedPage Retain()
+        {
+            loan.Check();
+            owner.Acquire();
+            return new RetainedPage(owner);
+        }
 
         internal override long TimestampNs(int index)
         {

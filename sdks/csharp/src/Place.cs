@@ -32,13 +32,13 @@ namespace Kimberlite.Client
         public static Place Now => new Place(new KmbPlace { Position = Abi.FromNow });
 
         /// <summary>A position.</summary>
-        public long Position { get; }
+        public long Position { get; init; }
 
         /// <summary>A stream within that position; 0 for all.</summary>
-        public StreamId StreamId { get; }
+        public StreamId StreamId { get; init; }
 
         /// <summary>An offset of that stream.</summary>
-        public long Offset { get; }
+        public long Offset { get; init; }
 
         /// <summary>Whether both are the same place.</summary>
         /// <param name="left">The first place.</param>
@@ -73,9 +73,9 @@ namespace Kimberlite.Client
 
         internal KmbPlace ToNative() => new KmbPlace
         {
-            Position = (ulong)Position,
+            Position = this == Now ? Abi.FromNow : Times.Count(Position, nameof(Position)),
             StreamId = (ulong)StreamId.Value,
-            Offset = (ulong)Offset,
+            Offset = Times.Count(Offset, nameof(Offset)),
         };
     }
 }

@@ -17,6 +17,10 @@ namespace Kimberlite.Client
         private QueryResult<T> batch;
         private int taken;
 
+        /// <summary>A batch that could not be converted, which another loop must not
+        /// skip.</summary>
+        private Cells? next;
+
         internal RowCursor(RowSource source, Func<Cells, QueryResult<T>> rows)
         {
             this.source = source;
@@ -35,8 +39,11 @@ namespace Kimberlite.Client
         /// stopped.</summary>
         /// <param name="cancellationToken">Cancels the query.</param>
         /// <returns>The rows.</returns>
-        public async IAsyncEnumerator<T> GetAsyncEnumerator(
-            CancellationToken cancellationToken = default)
+        public IAsyncEnumerator<T> GetAsyncEnumerator(
+            CancellationToken cancellationToken = default) =>
+            new Rethrowing<T>.Enumerator(RowsAsync(cancellationToken));
+
+        private async IAsyncEnumerator<T> RowsAsync(CancellationToken cancellationToken)
         {
             while (true)
             {
@@ -47,12 +54,13 @@ namespace Kimberlite.Client
                     cancellationToken.ThrowIfCancellationRequested();
                     yield return batch[taken++];
                 }
-                Cells? next = await source.NextAsync(cancellationToken).ConfigureAwait(false);
+                next ??= await source.NextAsync(cancellationToken).ConfigureAwait(false);
                 if (next == null)
                 {
                     yield break;
                 }
                 batch = rows(next);
+                next = null;
                 taken = 0;
             }
         }

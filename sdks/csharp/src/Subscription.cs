@@ -1,108 +1,202 @@
 using System;
 using System.Collections.Generic;
+using System.Diagnostics;
 using System.Threading;
 using System.Threading.Tasks;
+using Attempt = Kimberlite.Client.SubscriptionBuffer.Attempt;
 
 namespace Kimberlite.Client
 {
     /// <summary>The events of a stream from an offset on, or of all followed streams from a place
     /// on, then each new event as it is committed.</summary>
     /// <remarks>Iterate over it with <c>await foreach</c>, or read pages with
-    /// <see cref="NextPageAsync"/>. It survives reconnects, and neither skips nor repeats an event:
-    /// after a loop that was left early, or a call that was cancelled, the next one continues at
-    /// the same point. Only one caller at a time may read events; any thread may dispose it, which
-    /// ends a loop.</remarks>
+    /// <see cref="NextPageAsync"/>. It survives reconnects, and neither skips nor repeats an event.
+    /// It is thread-safe: all calls and loops take events from one buffer, in order. No event is
+    /// delivered after cancellation, after the subscription or its client is disposed, or after a
+    /// named reader has lost its lease.</remarks>
     public class Subscription : IAsyncEnumerable<Event>, IAsyncDisposable, IDisposable
     {
-        private readonly LiveSource source;
+        internal Subscription(SubscriptionBuffer buffer) => Buffer = buffer;
 
-        /// <summary>The page that a loop is reading, and the number of its events that were
-        /// taken.</summary>
-        private Page? page;
-        private int taken;
+        /// <summary>The place after the last delivered event, even after disposal.
+        /// <see cref="KimberliteClient.FollowAsync"/> continues from there. It also moves past
+        /// events that the filter skips. For a subscription to one stream, only the offset
+        /// applies.</summary>
+        public Place Place => Buffer.Place;
 
-        internal Subscription(LiveSource source) => this.source = source;
+        /// <summary>The state as of the last call that took or waited for events.</summary>
+        public SubscriptionState State => Buffer.State;
 
-        /// <summary>The place after the events that were returned, from which a later
-        /// <see cref="KimberliteClient.FollowAsync"/> can continue. It also moves past events that
-        /// a filter leaves out. Of one stream, only the offset counts.</summary>
-        /// <remarks>Read it between the calls that take events, or after the last; also after
-        /// disposing.</remarks>
-        public Place Place =>
-            page == null || taken >= page.Count ? source.CurrentPlace()
-                : taken == 0 ? source.PlaceOf(page[0], 0)
-                : source.PlaceOf(page[taken - 1], 1);
+        /// <summary>Whether all events of the last delivered event's append or transaction have
+        /// been delivered. A read model is consistent at those points.</summary>
+        public bool AtTransactionEnd => Buffer.AtTransactionEnd;
 
-        /// <summary>Returns the next events as soon as there are any.</summary>
+        private protected SubscriptionBuffer Buffer { get; }
+
+        /// <summary>Returns the next events as soon as there are any. A page never ends inside a
+        /// transaction.</summary>
+        /// <remarks>Limit the wait with the timeout or the token. <c>Task.WaitAsync</c> and
+        /// <c>Task.WhenAny</c> do not stop this call, so its task still receives the next page; use
+        /// them with <see cref="WaitForEventsAsync"/> instead.</remarks>
         /// <param name="timeout">The maximum time to wait; zero does not wait,
         /// <see cref="Timeout.InfiniteTimeSpan"/> waits without a limit.</param>
         /// <param name="cancellationToken">Cancels the wait, without losing an event.</param>
         /// <returns>The events; null if none arrive in time.</returns>
-        public Task<Page?> NextPageAsync(
+        public async Task<Page?> NextPageAsync(
             TimeSpan timeout, CancellationToken cancellationToken = default)
         {
-            Page? begun = page;
-            if (begun != null && taken < begun.Count)
-            {
-                page = null;
-                return Task.FromResult<Page?>(begun.Without(taken));
-            }
-            return source.NextAsync(Times.Ms(timeout), cancellationToken);
+            Attempt attempt = await TakeAsync(int.MaxValue, Times.Ms(timeout), cancellationToken)
+                .ConfigureAwait(false);
+            return attempt.Page?.Without(attempt.Index);
         }
 
+        /// <summary>Waits until there are events, without consuming any, so the task can safely be
+        /// abandoned. Then call <see cref="NextPageAsync"/> with a zero timeout, which returns null
+        /// if another consumer took them first.</summary>
+        /// <param name="cancellationToken">Cancels the wait.</param>
+        /// <returns>A task that completes when events are available.</returns>
+        public Task WaitForEventsAsync(CancellationToken cancellationToken = default) =>
+            TakeAsync(0, Abi.Forever, cancellationToken);
+
         /// <summary>The events as they are committed, until the subscription is disposed; a loop
-        /// continues where the previous one stopped.</summary>
+        /// continues where the previous one stopped. Disposing the enumerator cancels a pending
+        /// wait.</summary>
         /// <param name="cancellationToken">Ends the loop with an
         /// <see cref="OperationCanceledException"/>.</param>
         /// <returns>The events.</returns>
-        public async IAsyncEnumerator<Event> GetAsyncEnumerator(
-            CancellationToken cancellationToken = default)
-        {
-            while (await FetchAsync(cancellationToken).ConfigureAwait(false))
-            {
-                while (page != null && taken < page.Count)
-                {
-                    cancellationToken.ThrowIfCancellationRequested();
-                    yield return page[taken++];
-                }
-            }
-        }
-
-        /// <summary>Waits until there is an event; returns false once this is disposed.</summary>
-        private async Task<bool> FetchAsync(CancellationToken cancellationToken)
-        {
-            while (page == null || taken >= page.Count)
-            {
-                if (source.Closed)
-                {
-                    return false;
-                }
-                try
-                {
-                    page = await source.NextAsync(Abi.Forever, cancellationToken)
-                        .ConfigureAwait(false);
-                    taken = 0;
-                }
-                catch (ClosedException) when (source.Closed)
-                {
-                    // Disposing the subscription ends the loop; if the client was closed, that is
-                    // an error.
-                }
-            }
-            return true;
-        }
+        public IAsyncEnumerator<Event> GetAsyncEnumerator(
+            CancellationToken cancellationToken = default) =>
+            new Enumerator(this, cancellationToken);
 
         /// <summary>Ends the subscription; a waiting call ends too. Closing it again does
         /// nothing.</summary>
-        public void Dispose() => source.Close();
+        public void Dispose() => Buffer.Close();
 
-        /// <summary>Ends the subscription; a waiting call ends too. Closing it again does
-        /// nothing.</summary>
+        /// <summary>Ends the subscription, like <see cref="Dispose"/>.</summary>
         /// <returns>A completed task.</returns>
         public ValueTask DisposeAsync()
         {
             Dispose();
             return default;
+        }
+
+        private async Task<Attempt> TakeAsync(
+            int limit, ulong timeoutMs, CancellationToken cancellationToken)
+        {
+            var clock = Stopwatch.StartNew();
+            while (true)
+            {
+                Attempt attempt = Buffer.Take(limit, cancellationToken);
+                ulong elapsedMs = timeoutMs == Abi.Forever ? 0 : (ulong)clock.ElapsedMilliseconds;
+                if (attempt.Page != null || elapsedMs >= timeoutMs)
+                {
+                    return attempt;
+                }
+                await Buffer.WaitAsync(attempt.Ticket, timeoutMs - elapsedMs, cancellationToken)
+                    .ConfigureAwait(false);
+            }
+        }
+
+        /// <summary>Unlike a compiler-generated enumerator, it can be disposed while it waits, and
+        /// does not end after an exception.</summary>
+        private sealed class Enumerator : IAsyncEnumerator<Event>
+        {
+            private readonly Subscription owner;
+            private readonly CancellationToken cancellationToken;
+            private readonly CancellationTokenSource stop;
+            private Task<bool>? waiting;
+            private Attempt current;
+
+            /// <summary>Whether an event arrived after a wait, and the caller has not looked at
+            /// it.</summary>
+            private bool unseen;
+            private bool disposed;
+
+            internal Enumerator(Subscription owner, CancellationToken cancellationToken)
+            {
+                this.owner = owner;
+                this.cancellationToken = cancellationToken;
+                stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+            }
+
+            public Event Current
+            {
+                get
+                {
+                    unseen = false;
+                    return current.Page == null ? default : current.Page[current.Index];
+                }
+            }
+
+            public ValueTask<bool> MoveNextAsync()
+            {
+                if (waiting?.IsCompleted == false)
+                {
+                    throw new InvalidOperationException("the previous MoveNextAsync is pending");
+                }
+                unseen = false;
+                try
+                {
+                    current = disposed ? default : owner.Buffer.Take(1, cancellationToken);
+                    return current.Page != null || disposed
+                        ? new ValueTask<bool>(!disposed)
+                        : new ValueTask<bool>(waiting = WaitAsync());
+                }
+                catch (ClosedException) when (owner.Buffer.Disposed)
+                {
+                    return new ValueTask<bool>(false);
+                }
+                catch (Exception e)
+                {
+                    return new ValueTask<bool>(Task.FromException<bool>(e));
+                }
+            }
+
+            public async ValueTask DisposeAsync()
+            {
+                if (disposed)
+                {
+                    return;
+                }
+                disposed = true;
+                stop.Cancel();
+                if (waiting != null)
+                {
+                    // Its exception belongs to the caller of MoveNextAsync.
+                    await Task.WhenAny(waiting).ConfigureAwait(false);
+                }
+                stop.Dispose();
+                if (unseen)
+                {
+                    owner.Buffer.Undo(current);
+                }
+            }
+
+            private async Task<bool> WaitAsync()
+            {
+                try
+                {
+                    while (current.Page == null)
+                    {
+                        await owner.Buffer.WaitAsync(current.Ticket, Abi.Forever, stop.Token)
+                            .ConfigureAwait(false);
+                        cancellationToken.ThrowIfCancellationRequested();
+                        current = owner.Buffer.Take(1, stop.Token);
+                    }
+                    unseen = true;
+                    return true;
+                }
+                catch (ClosedException) when (owner.Buffer.Disposed)
+                {
+                    // Only disposing the subscription ends a loop; a closed client is an error.
+                    return false;
+                }
+                catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
+                {
+                    // Callers compare the exception's token with their own.
+                    throw new OperationCanceledException(cancellationToken);
+                }
+            }
         }
     }
 }

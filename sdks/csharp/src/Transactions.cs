@@ -40,15 +40,20 @@ namespace Kimberlite.Client
         }
 
         /// <summary>The stream.</summary>
-        public StreamId Stream { get; }
+        public StreamId Stream { get; init; }
 
         /// <summary>The next offset that it must have.</summary>
-        public long Offset { get; }
+        public long Offset { get; init; }
     }
 
     /// <summary>The result of a transaction.</summary>
     public sealed class TransactResult
     {
+        /// <summary>Creates an empty value, for deserializers and tests.</summary>
+        public TransactResult()
+        {
+        }
+
         internal unsafe TransactResult(KmbCompletion* completion)
         {
             var found = (KmbTransacted*)completion->Result;
@@ -58,15 +63,15 @@ namespace Kimberlite.Client
         }
 
         /// <summary>For each append, the offset of its first event.</summary>
-        public IReadOnlyList<long> FirstOffsets { get; }
+        public IReadOnlyList<long> FirstOffsets { get; init; } = Array.Empty<long>();
 
         /// <summary>When the events were committed, in nanoseconds since the Unix epoch.</summary>
-        public long TimestampNs { get; }
+        public long TimestampNs { get; init; }
 
         /// <summary>When the events were committed.</summary>
         public DateTimeOffset Timestamp => Times.Of(TimestampNs);
 
         /// <summary>The position of all its events, which no others have.</summary>
-        public long Position { get; }
+        public long Position { get; init; }
     }
 }

@@ -14,7 +14,7 @@ namespace Kimberlite.Client
         public StreamId(long value) => Value = value;
 
         /// <summary>The number.</summary>
-        public long Value { get; }
+        public long Value { get; init; }
 
         /// <summary>Whether both identify the same stream.</summary>
         /// <param name="left">The first id.</param>
@@ -56,10 +56,10 @@ namespace Kimberlite.Client
         }
 
         /// <summary>The id of the producer.</summary>
-        public long ProducerId { get; }
+        public long ProducerId { get; init; }
 
         /// <summary>The append's number.</summary>
-        public long Sequence { get; }
+        public long Sequence { get; init; }
 
         /// <inheritdoc/>
         public override string ToString() => $"AppendKey({ProducerId}, {Sequence})";
@@ -77,19 +77,19 @@ namespace Kimberlite.Client
         }
 
         /// <summary>The offset of the first event; the others follow without gaps.</summary>
-        public long FirstOffset { get; }
+        public long FirstOffset { get; init; }
 
         /// <summary>The number of events appended.</summary>
-        public int Count { get; }
+        public int Count { get; init; }
 
         /// <summary>When they were committed, in nanoseconds since the Unix epoch.</summary>
-        public long TimestampNs { get; }
+        public long TimestampNs { get; init; }
 
         /// <summary>When they were committed.</summary>
         public DateTimeOffset Timestamp => Times.Of(TimestampNs);
 
         /// <summary>The position of the append, for <see cref="At.Position"/>.</summary>
-        public long Position { get; }
+        public long Position { get; init; }
     }
 
     /// <summary>A moment in the past whose state a query sees.</summary>
@@ -99,6 +99,21 @@ namespace Kimberlite.Client
         {
             Kind = (byte)kind;
             Number = number;
+        }
+
+        /// <summary>The position; null unless the moment is one.</summary>
+        public long? AsOfPosition
+        {
+            get => Kind == Abi.AtPosition ? Number : null;
+            init => this = value is long position ? Position(position) : this;
+        }
+
+        /// <summary>The time in nanoseconds since the Unix epoch; null unless the moment is
+        /// one.</summary>
+        public long? AsOfTimestampNs
+        {
+            get => Kind == Abi.AtTimestamp ? Number : null;
+            init => this = value is long time ? TimestampNs(time) : this;
         }
 
         internal byte Kind { get; }
@@ -126,7 +141,12 @@ namespace Kimberlite.Client
     /// <summary>Information about a stream.</summary>
     public sealed class StreamInfo
     {
-        private readonly byte[] head;
+        private readonly byte[] head = Array.Empty<byte>();
+
+        /// <summary>Creates an empty value, for deserializers and tests.</summary>
+        public StreamInfo()
+        {
+        }
 
         internal unsafe StreamInfo(KmbStreamInfo* info)
         {
@@ -141,30 +161,30 @@ namespace Kimberlite.Client
         }
 
         /// <summary>Its id.</summary>
-        public StreamId Id { get; }
+        public StreamId Id { get; init; }
 
         /// <summary>Its name.</summary>
-        public string Name { get; }
+        public string Name { get; init; } = "";
 
         /// <summary>The class of its data.</summary>
-        public DataClass DataClass { get; }
+        public DataClass DataClass { get; init; }
 
         /// <summary>The offset that the next event will get, which is also the number of
         /// events.</summary>
-        public long NextOffset { get; }
+        public long NextOffset { get; init; }
 
         /// <summary>When it was created, in nanoseconds since the Unix epoch.</summary>
-        public long CreatedNs { get; }
+        public long CreatedNs { get; init; }
 
         /// <summary>When it was created.</summary>
         public DateTimeOffset Created => Times.Of(CreatedNs);
 
         /// <summary>When its newest event was committed, in nanoseconds since the Unix epoch; 0 if
         /// it has no events.</summary>
-        public long LastTimestampNs { get; }
+        public long LastTimestampNs { get; init; }
 
         /// <summary>The size of its event data, in bytes.</summary>
-        public long DataBytes { get; }
+        public long DataBytes { get; init; }
 
         /// <summary>The last hash of its chain, 32 bytes.</summary>
         /// <remarks>Newtonsoft.Json cannot read <c>ReadOnlyMemory</c>, so it leaves this out and
@@ -176,7 +196,11 @@ namespace Kimberlite.Client
         public ReadOnlyMemory<byte> Head => head;
 
         /// <summary>The last hash of its chain, as hexadecimal digits.</summary>
-        public string HeadHex => Text.Hex(head);
+        public string HeadHex
+        {
+            get => Text.Hex(head);
+            init => head = Text.FromHex(value, nameof(HeadHex));
+        }
 
         internal static unsafe StreamInfo First(KmbCompletion* completion) =>
             new StreamInfo(((KmbStreamList*)completion->Result)->Streams);
@@ -189,7 +213,12 @@ namespace Kimberlite.Client
     /// <summary>The result of verifying a stream's hash chain.</summary>
     public sealed class Verification
     {
-        private readonly byte[] head;
+        private readonly byte[] head = Array.Empty<byte>();
+
+        /// <summary>Creates an empty value, for deserializers and tests.</summary>
+        public Verification()
+        {
+        }
 
         internal unsafe Verification(KmbCompletion* completion)
         {
@@ -203,17 +232,17 @@ namespace Kimberlite.Client
         }
 
         /// <summary>Whether every block matches the chain, so that nothing was altered.</summary>
-        public bool Valid { get; }
+        public bool Valid { get; init; }
 
         /// <summary>The number of events verified.</summary>
-        public long Count { get; }
+        public long Count { get; init; }
 
         /// <summary>The first offset of the block that does not match the chain; null if all blocks
         /// match.</summary>
-        public long? FirstBadOffset { get; }
+        public long? FirstBadOffset { get; init; }
 
         /// <summary>The position that the result reflects.</summary>
-        public long Position { get; }
+        public long Position { get; init; }
 
         /// <summary>The last hash of the chain that was verified, 32 bytes.</summary>
         /// <remarks>Newtonsoft.Json cannot read <c>ReadOnlyMemory</c>, so it leaves this out and
@@ -225,7 +254,11 @@ namespace Kimberlite.Client
         public ReadOnlyMemory<byte> Head => head;
 
         /// <summary>The last hash of the chain that was verified, as hexadecimal digits.</summary>
-        public string HeadHex => Text.Hex(head);
+        public string HeadHex
+        {
+            get => Text.Hex(head);
+            init => head = Text.FromHex(value, nameof(HeadHex));
+        }
 
         /// <inheritdoc/>
         public override string ToString() =>

@@ -37,6 +37,9 @@ namespace Kimberlite.Client.Tests
             var promises = new Dictionary<string, string>
             {
                 ["Quickstart"] = "verify: valid=True, 3 events",
+                ["Consumers"] = "caught up at offset 1",
+                ["Cluster"] = "connected: 0 streams",
+                ["Hosting"] = "connected as tenant 7, timeout 00:01:00",
                 ["Crud"] = "history: 5 events",
                 ["Attributes"] = "about patient/7: 0 visit.created",
                 ["Transactions"] = "the address is taken",

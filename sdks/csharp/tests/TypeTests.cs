@@ -12,7 +12,7 @@ namespace Kimberlite.Client.Tests
     public sealed class TypeTests
     {
         /// <summary>Rows, tasks and results have their types without casts, and nullable types are
-        /// distinguished.</summary>
+        /// distinguished. No overload makes <c>null</c> or <c>default</c> ambiguous.</summary>
         private const string Accepted = @"
             foreach (Visit visit in await client.QueryAsync<Visit>(""""))
             {
@@ -20,6 +20,12 @@ namespace Kimberlite.Client.Tests
             }
             long offset = (await client.AppendAsync(stream, ""text"")).FirstOffset;
             string text = (await client.ReadAsync(stream, default))[0].Text;
+            await client.AppendAsync(stream, ""text"", default);
+            await client.SubscribeAsync(stream, default, default);
+            await client.FollowAsync(null);
+            await client.OpenReaderAsync(""name"", null, default);
+            await client.TransactAsync(new StreamAppend[0], null);
+            await client.CreateStreamAsync(""name"", default, default);
             await foreach (Event one in await client.SubscribeAsync(stream)) { text = one.Text; }
             (long, string) row = (await client.QueryAsync<(long, string)>(""""))[0];";
 

@@ -13,6 +13,20 @@ namespace Kimberlite.Client
         Deidentified = 2,
     }
 
+    /// <summary>How current a subscription is.</summary>
+    public enum SubscriptionState
+    {
+        /// <summary>Delivering events that were committed before it connected.</summary>
+        CatchingUp = 0,
+        /// <summary>Has delivered every event that was committed before it connected.</summary>
+        CaughtUp = 1,
+        /// <summary>Reconnecting, or waiting to renew its lease. It resumes
+        /// automatically.</summary>
+        Disconnected = 2,
+        /// <summary>Closed, or ended by an error.</summary>
+        Closed = 3,
+    }
+
     /// <summary>The severity of a log message.</summary>
     public enum LogLevel
     {

@@ -49,18 +49,24 @@ namespace Kimberlite.Client.Tests.Scenarios
         private Subscription SubscriptionOf(ScenarioArguments arguments) =>
             Named(subscriptions, arguments.Text("subscription", "sub"), "subscription");
 
-        private async Task<Result> ReadFilteredAsync(ScenarioArguments arguments)
+        /// <summary>Takes the options that appends and transactions share.</summary>
+        private AppendOptions WriteOptions(ScenarioArguments arguments)
         {
-            KimberliteClient client = Client(arguments);
-            StreamId stream = Stream(arguments);
-            long from = arguments.Number("from_offset", 0);
-            long most = arguments.Number("max_events", (long)Abi.ReadEvents);
-            EventFilter filter = Filter(arguments);
-            arguments.Done();
-            Page page = await client.ReadFilteredAsync(stream, filter, from, most);
-            Result fields = All(page.ToList());
-            fields["next_offset"] = Unsigned(page.NextOffset);
-            return fields;
+            List<object?> offsets = Optional(arguments, "condition_offsets");
+            List<object?> names = Optional(arguments, "condition_streams");
+            return new AppendOptions
+            {
+                Key = OptionalNumber(arguments, "producer_id") is long producer
+                    ? new AppendKey(producer, arguments.Number("sequence"))
+                    : (AppendKey?)null,
+                Idempotent = arguments.Take("idempotent") is true,
+                Conditions = Optional(arguments, "condition_subjects")
+                    .Select((subject, i) => new SubjectCondition(
+                        (string)subject!,
+                        ScenarioArguments.Number(offsets[i], "condition_offsets"),
+                        i < names.Count ? StreamOf(names[i]) : (StreamId?)null))
+                    .ToList(),
+            };
         }
 
         private Result ActingFor(ScenarioArguments arguments)
@@ -100,12 +106,9 @@ namespace Kimberlite.Client.Tests.Scenarios
                 .Select((stream, i) => new StreamOffset(
                     StreamOf(stream), ScenarioArguments.Number(offsets[i], "unchanged_offsets")))
                 .ToList();
-            var key =
-                new AppendKey(arguments.Number("producer_id", 0), arguments.Number("sequence", 0));
+            AppendOptions options = WriteOptions(arguments);
             arguments.Done();
-            TransactResult result = key.Equals(default(AppendKey))
-                ? await client.TransactAsync(appends, unchanged)
-                : await client.TransactWithKeyAsync(key, appends, unchanged);
+            TransactResult result = await client.TransactWithAsync(appends, options, unchanged);
             return new Result
             {
                 ["first_offsets"] =

@@ -35,12 +35,12 @@ namespace Kimberlite.Client.Tests.Scenarios
                 "connect" => ConnectAsync(arguments),
                 "close" => CloseAsync(arguments),
                 "create_stream" => CreateStreamAsync(arguments),
-                "append" => AppendAsync(arguments, false),
-                "append_with_key" => AppendAsync(arguments, true),
+                "append" => AppendAsync(arguments),
+                "append_with_key" => AppendAsync(arguments),
                 "open_producer" => OpenProducerAsync(arguments),
-                "read" => ReadAsync(arguments),
+                "read" => ReadAsync(arguments, null),
                 "read_all" => ReadAllAsync(arguments),
-                "read_filtered" => ReadFilteredAsync(arguments),
+                "read_filtered" => ReadAsync(arguments, Filter(arguments)),
                 "acting_for" => Task.FromResult(ActingFor(arguments)),
                 "transact" => TransactAsync(arguments),
                 "follow" => FollowAsync(arguments),
@@ -51,6 +51,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 "delete_reader" => DeleteReaderAsync(arguments),
                 "subscribe" => SubscribeAsync(arguments),
                 "next" => NextAsync(arguments),
+                "take" => TakeAsync(arguments),
                 "from_cloud_events" => Task.FromResult(FromCloudEvents(arguments)),
                 "to_cloud_events" => ToCloudEventsAsync(arguments),
                 "query" => QueryAsync(arguments),
@@ -131,11 +132,13 @@ namespace Kimberlite.Client.Tests.Scenarios
             KimberliteClient client = Client(arguments);
             string name = arguments.Text("name");
             object? value = arguments.Need("data_class");
+            var options =
+                new CreateStreamOptions { ExactName = arguments.Take("exact_name") is true };
             arguments.Done();
             DataClass dataClass = value is string text
                 ? Named(Classes, text, "data class")
                 : (DataClass)ScenarioArguments.Number(value, "data_class");
-            StreamId stream = await client.CreateStreamAsync(name, dataClass);
+            StreamId stream = await client.CreateStreamWithAsync(name, dataClass, options);
             streams[name] = stream;
             return new Result { ["stream_id"] = Unsigned(stream.Value) };
         }
@@ -160,29 +163,15 @@ namespace Kimberlite.Client.Tests.Scenarios
             }).ToArray()[range];
         }
 
-        private async Task<Result> AppendAsync(ScenarioArguments arguments, bool withKey)
+        private async Task<Result> AppendAsync(ScenarioArguments arguments)
         {
             KimberliteClient client = Client(arguments);
             StreamId stream = Stream(arguments);
             Events events = NewEvents(arguments)(..);
-            object? at = arguments.Take("expected_offset");
-            long? expected =
-                at == null ? (long?)null : ScenarioArguments.Number(at, "expected_offset");
-            AppendResult result;
-            if (withKey)
-            {
-                var key = new AppendKey(
-                    arguments.Number("producer_id"), arguments.Number("sequence"));
-                arguments.Done();
-                result = await client.AppendWithKeyAsync(key, stream, events, expected);
-            }
-            else
-            {
-                arguments.Done();
-                result = expected is long offset
-                    ? await client.AppendAtAsync(stream, offset, events)
-                    : await client.AppendAsync(stream, events);
-            }
+            AppendOptions options = WriteOptions(arguments);
+            options.ExpectedOffset = OptionalNumber(arguments, "expected_offset");
+            arguments.Done();
+            AppendResult result = await client.AppendWithAsync(stream, events, options);
             return new Result
             {
                 ["first_offset"] = Unsigned(result.FirstOffset),
@@ -252,33 +241,47 @@ namespace Kimberlite.Client.Tests.Scenarios
             };
         }
 
-        private async Task<Result> ReadAsync(ScenarioArguments arguments)
+        private static long? OptionalNumber(ScenarioArguments arguments, string key) =>
+            arguments.Take(key) is { } value ? ScenarioArguments.Number(value, key) : (long?)null;
+
+        private static ReadOptions Reading(
+            ScenarioArguments arguments, string limit, EventFilter? filter) => new ReadOptions
+            {
+                FromOffset = arguments.Number("from_offset", 0),
+                MaxEvents = arguments.Number(limit, (long)Abi.ReadEvents),
+                MaxBytes = arguments.Number("max_bytes", 0),
+                Filter = filter,
+                Backwards = arguments.Take("backwards") is true,
+                BeforeOffset = OptionalNumber(arguments, "before_offset"),
+            };
+
+        private async Task<Result> ReadAsync(ScenarioArguments arguments, EventFilter? filter)
         {
             KimberliteClient client =
                 Client(arguments).WithMinPosition(arguments.Number("min_position", 0));
             StreamId stream = Stream(arguments);
-            long from = arguments.Number("from_offset", 0);
-            long events = arguments.Number("max_events", (long)Abi.ReadEvents);
-            long size = arguments.Number("max_bytes", 0);
+            ReadOptions options = Reading(arguments, "max_events", filter);
             arguments.Done();
-            return All((await client.ReadAsync(stream, from, events, size)).ToList());
+            Page page = await client.ReadWithAsync(stream, options);
+            Result fields = All(page.ToList());
+            fields["next_offset"] = Unsigned(page.NextOffset);
+            fields["resume_offset"] = Unsigned(page.ResumeOffset);
+            fields["stream_end_offset"] = Unsigned(page.StreamEndOffset);
+            return fields;
         }
 
         private async Task<Result> ReadAllAsync(ScenarioArguments arguments)
         {
             KimberliteClient client = Client(arguments);
             StreamId stream = Stream(arguments);
-            long from = arguments.Number("from_offset", 0);
-            long pageEvents = arguments.Number("page_events", (long)Abi.ReadEvents);
             EventFilter filter = Filter(arguments);
+            ReadOptions options =
+                Reading(arguments, "page_events", filter == EventFilter.All ? null : filter);
             arguments.Done();
-            IAsyncEnumerable<Page> pages = filter == EventFilter.All
-                ? client.ReadPagesAsync(stream, from, pageEvents)
-                : client.ReadFilteredPagesAsync(stream, filter, from, pageEvents);
             var events = new List<Event>();
-            await foreach (Page page in pages)
+            await foreach (Event one in client.ReadAllWithAsync(stream, options))
             {
-                events.AddRange(page);
+                events.Add(one);
             }
             return All(events);
         }
@@ -320,7 +323,31 @@ namespace Kimberlite.Client.Tests.Scenarios
                 }
                 events.AddRange(page);
             }
-            return All(events);
+            Result fields = All(events);
+            fields["state"] = subscription.State.ToString();
+            return fields;
+        }
+
+        private async Task<Result> TakeAsync(ScenarioArguments arguments)
+        {
+            Subscription subscription = SubscriptionOf(arguments);
+            long wanted = arguments.Number("wanted", 1);
+            arguments.Done();
+            var events = new List<Event>();
+            var ends = new List<object?>();
+            await foreach (Event one in subscription)
+            {
+                events.Add(one);
+                ends.Add(subscription.AtTransactionEnd);
+                if (events.Count == wanted)
+                {
+                    Result fields = All(events);
+                    fields["state"] = subscription.State.ToString();
+                    fields["transaction_ends"] = ends;
+                    return fields;
+                }
+            }
+            throw new ClosedException("the loop ended");
         }
 
         private async Task<Result> QueryAsync(ScenarioArguments arguments)

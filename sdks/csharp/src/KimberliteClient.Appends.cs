@@ -1,0 +1,77 @@
+using System;
+using System.Threading;
+using System.Threading.Tasks;
+
+namespace Kimberlite.Client
+{
+    /// <content>Appending.</content>
+    public sealed partial class KimberliteClient
+    {
+        /// <summary>Appends events, all or none; the task completes once they are
+        /// durable.</summary>
+        /// <remarks>If a connection is lost, the library may send a batch again; it is still
+        /// appended only once. If the outcome remains unknown (<see cref="TimedOutException"/>,
+        /// <see cref="ClosedException"/>, or a cancelled call, which has it as its inner
+        /// exception), the error has an <see cref="KimberliteException.AppendKey"/>. Retry with
+        /// that <see cref="AppendOptions.Key"/>, or use
+        /// <see cref="AppendOptions.Idempotent"/>.</remarks>
+        /// <param name="stream">The stream to append to.</param>
+        /// <param name="events">One or more events of text or bytes, or <see cref="NewEvent"/>s
+        /// with attributes: each at most 8 MiB, together at most 65,536 events and 16 MiB.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The first event's offset, the position and the time.</returns>
+        public Task<AppendResult> AppendAsync(
+            StreamId stream, Events events, CancellationToken cancellationToken = default) =>
+            AppendWithAsync(stream, events, null, cancellationToken);
+
+        /// <summary><see cref="AppendAsync"/> with options.</summary>
+        /// <param name="stream">The stream.</param>
+        /// <param name="events">As for <see cref="AppendAsync"/>.</param>
+        /// <param name="options">The options; null for the defaults.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The first event's offset, the position and the time.</returns>
+        public unsafe Task<AppendResult> AppendWithAsync(
+            StreamId stream,
+            Events events,
+            AppendOptions? options,
+            CancellationToken cancellationToken = default)
+        {
+            int appended = 0;
+            return Ask(
+                (client, queue, call, tag, operation, detail) =>
+                {
+                    using Packed packed = events.Pack();
+                    appended = packed.Count;
+                    return (options ?? AppendOptions.Default).Lend(packed.Attributes, lent =>
+                    {
+                        fixed (byte* data = packed.Data.Span)
+                        fixed (uint* lengths = packed.Lengths)
+                        {
+                            return Native.kmb_submit_stream_append(
+                                client, queue, (ulong)stream.Value,
+                                data, (UIntPtr)packed.Data.Length, lengths, (UIntPtr)packed.Count,
+                                lent, call, tag, operation, detail);
+                        }
+                    });
+                },
+                completion => new AppendResult(
+                    (long)completion->Values[0],
+                    appended,
+                    (long)completion->Values[2],
+                    (long)completion->Values[1]),
+                cancellationToken);
+        }
+
+        /// <summary>Opens a producer for <see cref="AppendOptions.Key"/>, so that the caller can
+        /// settle an append even after its own crash. The caller numbers the producer's appends
+        /// from 1. Number n may be sent once the outcome of number n - 1024 is known, which the
+        /// database then forgets.</summary>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The producer's id, for <see cref="AppendKey"/>.</returns>
+        public unsafe Task<long> OpenProducerAsync(CancellationToken cancellationToken = default) =>
+            Ask(
+                Native.kmb_submit_open_producer,
+                completion => (long)completion->Values[0],
+                cancellationToken);
+    }
+}

@@ -1,0 +1,68 @@
+using System;
+
+namespace Kimberlite.Client
+{
+    /// <summary>The options of <see cref="KimberliteClient.SubscribeWithAsync"/>,
+    /// <see cref="KimberliteClient.FollowWithAsync"/> and
+    /// <see cref="KimberliteClient.OpenReaderWithAsync"/>.</summary>
+    public sealed class SubscribeOptions
+    {
+        internal unsafe delegate uint Borrower(KmbSubscribeOptions* options);
+
+        /// <summary>Where a subscription to one stream begins.</summary>
+        public long FromOffset { get; set; }
+
+        /// <summary>Where a subscription to all streams begins, such as
+        /// <see cref="Place.Now"/>.</summary>
+        public Place From { get; set; }
+
+        /// <summary>Selects streams and events; null selects all.</summary>
+        public EventFilter? Filter { get; set; }
+
+        /// <summary>Called when the subscription catches up, falls behind or is disconnected. It
+        /// runs within the call or loop that waits for events, which throws any exception from
+        /// it.</summary>
+        public Action<SubscriptionState>? OnState { get; set; }
+
+        /// <summary>Calls a function of the library with options that are valid until it returns.
+        /// Without a stream they select all streams, and with a name a named reader.</summary>
+        internal unsafe uint Lend(StreamId? stream, string? name, Borrower borrower) =>
+            EventFilter.Lend(stream == null ? Filter ?? EventFilter.All : Filter, filter =>
+            {
+                CheckStart(stream, name);
+                KmbPlace from = From.ToNative();
+                // With the terminator, an empty name is not a null pointer, which means no name.
+                byte[]? utf8 = name == null ? null : Text.Utf8(name + "\0", nameof(name));
+                fixed (byte* text = utf8)
+                {
+                    var options = new KmbSubscribeOptions
+                    {
+                        Size = (uint)sizeof(KmbSubscribeOptions),
+                        Flags = stream == null ? Abi.SubscribeAllStreams : 0,
+                        StreamId = (ulong)(stream?.Value ?? 0),
+                        FromOffset = Times.Count(FromOffset, "fromOffset"),
+                        From = stream == null ? &from : null,
+                        Filter = filter,
+                        Name = text,
+                        NameLen = (UIntPtr)(utf8 == null ? 0 : utf8.Length - 1),
+                    };
+                    return borrower(&options);
+                }
+            });
+
+        private void CheckStart(StreamId? stream, string? name)
+        {
+            if (stream == null ? FromOffset != 0 : From != Place.Start)
+            {
+                throw new InvalidArgumentException(
+                    "FromOffset only applies to one stream, and From only to all streams");
+            }
+            if (name != null && (From.StreamId != default || From.Offset != 0))
+            {
+                throw new InvalidArgumentException(
+                    "from is within a position, but a new reader begins before one; "
+                    + "use Place.Before");
+            }
+        }
+    }
+}
