@@ -40,65 +40,100 @@ func (b *batch) release() {
 	}
 }
 
-func (b *batch) addLength(length int) { b.lengths = append(b.lengths, length32(length)) }
+// nextLengths adds the lengths of one column, which the caller must fill in.
+func (b *batch) nextLengths() []uint32 {
+	start := len(b.lengths)
+	b.lengths = slices.Grow(b.lengths, b.count)[:start+b.count]
+	return b.lengths[start:]
+}
 
 // packData packs events without attributes.
 func packData(events [][]byte) *batch {
 	b, total := newBatch(len(events)), 0
-	for _, event := range events {
+	lengths := b.nextLengths()
+	for i, event := range events {
 		total += len(event)
-		b.addLength(len(event))
+		lengths[i] = length32(len(event))
 	}
 	if len(events) == 1 {
 		b.data = events[0]
 		return b
 	}
-	data := slices.Grow(b.buffer, total)
+	data, end := slices.Grow(b.buffer, total)[:total], 0
 	for _, event := range events {
-		data = append(data, event...)
+		end += copy(data[end:], event)
 	}
 	b.data, b.buffer = data, data
 	return b
 }
 
-// packEvents packs events with their attributes.
+// packEvents packs events with their attributes. It only visits the columns that have a value.
 func packEvents(events []NewEvent) (*batch, error) {
-	b, total := newBatch(len(events)), len(events)*binary.Size(int64(0))
+	var data, types, subjects, ids, times, metadata int
 	for i := range events {
 		e := &events[i]
-		total += len(e.Data) + len(e.Type) + len(e.Subject) + len(e.EventID) + len(e.Metadata)
+		data, types, subjects = data+len(e.Data), types+len(e.Type), subjects+len(e.Subject)
+		ids, metadata = ids+len(e.EventID), metadata+len(e.Metadata)
+		if !e.Time.IsZero() {
+			times += timeBytes
+		}
 	}
-	b.buffer = slices.Grow(b.buffer, total)
+	b := newBatch(len(events))
+	b.buffer = slices.Grow(b.buffer, data+types+subjects+ids+times+metadata)[:data]
+	room, lengths, end := b.buffer, b.nextLengths(), 0
 	for i := range events {
-		b.buffer = append(b.buffer, events[i].Data...)
-		b.addLength(len(events[i].Data))
+		lengths[i] = length32(len(events[i].Data))
+		end += copy(room[end:], events[i].Data)
 	}
-	b.addTexts(native.AttributeType, events, func(e *NewEvent) string { return e.Type })
-	b.addTexts(native.AttributeSubject, events, func(e *NewEvent) string { return e.Subject })
-	b.addTexts(native.AttributeEventID, events, func(e *NewEvent) string { return e.EventID })
-	if err := b.addTimes(events); err != nil {
-		return nil, err
+	b.addTexts(native.AttributeType, types, events)
+	b.addTexts(native.AttributeSubject, subjects, events)
+	b.addTexts(native.AttributeEventID, ids, events)
+	if times > 0 {
+		if err := b.addTimes(events); err != nil {
+			return nil, err
+		}
 	}
-	b.addTexts(native.AttributeMetadata, events, func(e *NewEvent) string { return e.Metadata })
+	b.addTexts(native.AttributeMetadata, metadata, events)
 	b.data = b.buffer
 	return b, nil
 }
 
-func (b *batch) addTexts(attribute int, events []NewEvent, text func(*NewEvent) string) {
-	start := len(b.buffer)
-	for i := range events {
-		value := text(&events[i])
-		b.buffer = append(b.buffer, value...)
-		b.addLength(len(value))
+// addTexts adds a column whose values have this total size, unless it is empty.
+func (b *batch) addTexts(attribute, size int, events []NewEvent) {
+	if size == 0 {
+		return
 	}
-	b.endColumn(attribute, start)
+	b.attributes |= 1 << attribute
+	end := len(b.buffer)
+	room, lengths := b.buffer[:end+size], b.nextLengths()
+	for i := range events {
+		value := events[i].text(attribute)
+		lengths[i] = length32(len(value))
+		end += copy(room[end:], value)
+	}
+	b.buffer = room
 }
+
+func (e *NewEvent) text(attribute int) string {
+	switch attribute {
+	case native.AttributeType:
+		return e.Type
+	case native.AttributeSubject:
+		return e.Subject
+	case native.AttributeEventID:
+		return e.EventID
+	}
+	return e.Metadata
+}
+
+const timeBytes = 8
 
 // The times that fit into 64 bits of nanoseconds.
 var firstTime, lastTime = time.Unix(0, math.MinInt64), time.Unix(0, math.MaxInt64)
 
 func (b *batch) addTimes(events []NewEvent) error {
-	start := len(b.buffer)
+	b.attributes |= 1 << native.AttributeTime
+	lengths := b.nextLengths()
 	for i := range events {
 		before := len(b.buffer)
 		if at := events[i].Time; !at.IsZero() {
@@ -108,17 +143,7 @@ func (b *batch) addTimes(events []NewEvent) error {
 			}
 			b.buffer = binary.LittleEndian.AppendUint64(b.buffer, uint64(at.UnixNano()))
 		}
-		b.addLength(len(b.buffer) - before)
+		lengths[i] = length32(len(b.buffer) - before)
 	}
-	b.endColumn(native.AttributeTime, start)
 	return nil
-}
-
-// endColumn keeps the column that begins at start in the buffer, unless no event has a value in it.
-func (b *batch) endColumn(attribute, start int) {
-	if len(b.buffer) > start {
-		b.attributes |= 1 << attribute
-	} else {
-		b.lengths = b.lengths[:len(b.lengths)-b.count]
-	}
 }
