@@ -1,2 +1,2 @@
-/** The package for `import`: the same objects as for `require`, so that both may be used at once. */
+/** The declarations for `import`. bundle.mjs writes the module, which shares `require`'s objects. */
 export * from './index.js';

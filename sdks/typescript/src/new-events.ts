@@ -83,13 +83,13 @@ export function columnsOf(events: readonly (Data | NewEvent)[]): Columns {
     return { count, attributes: 0, columns: [{ path: '', values: events }] };
   }
   const data = new Array<Data>(count);
-  const byAttribute: (ColumnValue[] | undefined)[] = [];
+  const byAttribute = new AttributeValues(count);
   for (let index = 0; index < count; index += 1) {
     const event: unknown = events[index];
     if (isEventObject(event)) {
       checkProperties(event, index);
       data[index] = dataOf(event.data, index);
-      putAttributes(byAttribute, count, event, index);
+      putAttributes(byAttribute, event, index);
     } else if (typeof event === 'string' || isBytes(event)) {
       data[index] = event;
     } else {
@@ -100,7 +100,7 @@ export function columnsOf(events: readonly (Data | NewEvent)[]): Columns {
   const columns: EventColumn[] = [{ path: '.data', values: data }];
   let attributes = 0;
   for (const [attribute, path] of PATHS) {
-    const values = byAttribute[attribute];
+    const values = byAttribute.columns[attribute];
     if (values !== undefined) {
       attributes |= 1 << attribute;
       columns.push({ path, values });
@@ -113,29 +113,30 @@ export function columnsOf(events: readonly (Data | NewEvent)[]): Columns {
 const isEventObject = (value: unknown): value is NewEvent =>
   (value as object | undefined)?.constructor === Object || tagOf(value) === '[object Object]';
 
-const emptyColumn = (count: number): ColumnValue[] => new Array<ColumnValue>(count).fill('');
+/** Creates an attribute's column when the first event has it. */
+class AttributeValues {
+  readonly columns: (ColumnValue[] | undefined)[] = [];
 
-function putAttributes(
-  columns: (ColumnValue[] | undefined)[],
-  count: number,
-  event: NewEvent,
-  index: number,
-): void {
-  const put = (attribute: Attribute, value: string | bigint): void => {
+  constructor(private readonly count: number) {}
+
+  put(attribute: Attribute, index: number, value: string | bigint): void {
     if (value !== '') {
-      (columns[attribute] ??= emptyColumn(count))[index] = value;
+      (this.columns[attribute] ??= new Array<ColumnValue>(this.count).fill(''))[index] = value;
     }
-  };
-  put(Attribute.Type, textOf(event.type, index, '.type'));
-  put(Attribute.Subject, textOf(event.subject, index, '.subject'));
+  }
+}
+
+function putAttributes(values: AttributeValues, event: NewEvent, index: number): void {
+  values.put(Attribute.Type, index, textOf(event.type, index, '.type'));
+  values.put(Attribute.Subject, index, textOf(event.subject, index, '.subject'));
   if (isGiven(event.eventId)) {
-    put(Attribute.EventId, textOf(event.eventId, index, '.eventId'));
+    values.put(Attribute.EventId, index, textOf(event.eventId, index, '.eventId'));
   }
   if (isGiven(event.timeNs ?? event.time)) {
-    put(Attribute.Time, timeOf(event, index));
+    values.put(Attribute.Time, index, timeOf(event, index));
   }
   if (isGiven(event.metadataJson ?? event.metadata)) {
-    put(Attribute.Metadata, metadataOf(event, index));
+    values.put(Attribute.Metadata, index, metadataOf(event, index));
   }
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { Client } from './client.js';
+import { Client } from './index.js';
 
 /**
  * Opens a client with its own in-memory database; both are closed when it disconnects:

@@ -416,6 +416,9 @@ test('the objects of import and require are the same', () => {
   const names = (module: object): string[] =>
     Object.keys(module).filter((key) => !['default', '__esModule', 'module.exports'].includes(key));
   assert.deepEqual(names(cjs).sort(), names(esm).sort());
+  for (const [name, value] of Object.entries(esm)) {
+    assert.ok(typeof value !== 'function' || value.name === name, `bundling renamed ${name}`);
+  }
 });
 
 /** Waits until the event loop has taken the messages that other threads have queued for it. */
