@@ -1,8 +1,12 @@
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.kimberlite.AppendOptions;
 import com.kimberlite.DataClass;
 import com.kimberlite.Event;
 import com.kimberlite.KimberliteClient;
+import com.kimberlite.NewEvent;
+import com.kimberlite.Page;
+import com.kimberlite.ReadOptions;
 import com.kimberlite.Row;
 import com.kimberlite.RowCursor;
 import com.kimberlite.StreamId;
@@ -10,6 +14,7 @@ import com.kimberlite.StreamId;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
 import java.util.HashSet;
@@ -21,7 +26,7 @@ import java.util.stream.Stream;
 
 /**
  * The Java SDK's benchmark program; it has the commands of src/bin/throughput.rs. Additional
- * commands are {@code views} (pages in the library's memory) and {@code events} (an object and a
+ * commands are {@code zero} (pages in the library's memory) and {@code events} (an object and a
  * copy of the data for each event).
  *
  * <p>With {@code --async}, single calls return futures that are joined. The heap must have a fixed
@@ -30,21 +35,25 @@ import java.util.stream.Stream;
 final class Sdk {
     private static final List<byte[]> EVENTS = Collections.nCopies(1000, new byte[100]);
     private static final byte[] ONE = new byte[100];
+    private final ReadOptions largePages = ReadOptions.DEFAULT.withMaxEvents(10_000);
+    private final ReadOptions firstEvent = ReadOptions.DEFAULT.withMaxEvents(1);
 
     /** The warm-up time of each way of reading, after which its code is compiled. */
     private static final long WARM_UP_NS = 2_000_000_000L;
 
     private final KimberliteClient client;
     private final StreamId stream;
-    private final String sql;
+    private final String name;
     private final boolean async;
 
     private final Set<String> compiled = new HashSet<>();
+    private final List<NewEvent> typedEvents = new ArrayList<>();
+    private final List<Page> held = new ArrayList<>();
 
     private Sdk(KimberliteClient client, String name, boolean async) {
         this.client = client;
         this.stream = client.createStream(name, DataClass.NON_PHI);
-        this.sql = "SELECT id, timestamp, data FROM " + name;
+        this.name = name;
         this.async = async;
     }
 
@@ -55,26 +64,48 @@ final class Sdk {
         return (long) batches * EVENTS.size();
     }
 
+    private long typed(int batches) {
+        for (int i = 0; i < batches; i++) {
+            client.append(stream, typedEvents, AppendOptions.DEFAULT);
+        }
+        return (long) batches * typedEvents.size();
+    }
+
+    private long hold() {
+        ReadOptions options = largePages.withZeroCopy(true);
+        long count = 0;
+        while (true) {
+            Page page = client.read(stream, options.withFromOffset(count));
+            if (page.isEmpty()) {
+                System.gc();
+                return count;
+            }
+            held.add(page);
+            count += page.size();
+        }
+    }
+
     private long pages() {
-        return client.pages(stream, 0, 10_000)
+        return client.pages(stream, largePages)
                 .mapToLong(page -> page.data().remaining() / 100)
                 .sum();
     }
 
-    private long views() {
+    private long zero() {
         LongAdder events = new LongAdder();
-        client.forEachPage(stream, 0, 10_000, page -> events.add(page.data().remaining() / 100));
+        client.forEachPage(stream, largePages, page -> events.add(page.data().remaining() / 100));
         return events.sum();
     }
 
     private long events() {
-        try (Stream<Event> events = client.events(stream, 0)) {
+        try (Stream<Event> events = client.events(stream, largePages)) {
             return events.mapToLong(event -> event.data().length / 100).sum();
         }
     }
 
     private long query() {
         long rows = 0;
+        String sql = "SELECT id, timestamp, data FROM " + name;
         try (RowCursor<Row> cursor = client.queryCursor(sql, List.of())) {
             for (Row row : cursor) {
                 rows +=
@@ -94,9 +125,9 @@ final class Sdk {
                 client.append(stream, ONE);
             }
         } else if (async) {
-            client.async().read(stream, 0, 1).join();
+            client.async().read(stream, firstEvent).join();
         } else {
-            client.read(stream, 0, 1);
+            client.read(stream, firstEvent);
         }
     }
 
@@ -126,17 +157,25 @@ final class Sdk {
         if (words[0].equals("latency")) {
             return latency(words[1], Integer.parseInt(words[2]));
         }
+        if (words[0].equals("hold")) {
+            return String.valueOf(hold());
+        }
+        while (words[0].equals("typed") && typedEvents.size() < EVENTS.size()) {
+            String subject = "patient/" + typedEvents.size();
+            typedEvents.add(NewEvent.of(ONE).withType("visit.recorded").withSubject(subject));
+        }
         LongSupplier work =
                 switch (words[0]) {
                     case "append" -> () -> append(Integer.parseInt(words[1]));
                     case "pages" -> this::pages;
-                    case "views" -> this::views;
+                    case "typed" -> () -> typed(Integer.parseInt(words[1]));
+                    case "zero" -> this::zero;
                     case "events" -> this::events;
                     case "query" -> this::query;
                     default -> throw new IllegalArgumentException("unknown command " + words[0]);
                 };
         long start = System.nanoTime();
-        if (!words[0].equals("append") && compiled.add(words[0])) {
+        if (!List.of("append", "typed").contains(words[0]) && compiled.add(words[0])) {
             while (System.nanoTime() - start < WARM_UP_NS) {
                 work.getAsLong();
             }
@@ -146,33 +185,23 @@ final class Sdk {
         return String.valueOf(done / ((System.nanoTime() - start) / 1e9));
     }
 
-    private void doAllWork() {
-        append(100);
-        pages();
-        query();
-        for (int offset = 0; offset < 1000; offset++) {
-            client.read(stream, offset, 1);
-        }
-    }
-
     public static void main(String[] arguments) throws IOException {
         boolean async = List.of(arguments).contains("--async");
         BufferedReader lines = new BufferedReader(new InputStreamReader(System.in, UTF_8));
         Sdk work = null;
         for (String line = lines.readLine(); line != null; line = lines.readLine()) {
             String[] words = line.split(" ");
-            if (words[0].equals("small")) {
-                System.out.println(Runtime.getRuntime().totalMemory());
-            } else if (words[0].equals("large") || words[0].equals("nothing")) {
+            if (words[0].equals("nothing")) {
                 System.out.println(0);
-            } else if (words[0].equals("remote")) {
-                KimberliteClient client =
-                        KimberliteClient.builder()
-                                .addresses(words[1])
-                                .authToken(words[2])
-                                .connect();
-                work = new Sdk(client, words[3], async);
-                work.doAllWork();
+            } else if (words[0].equals("open")) {
+                if (work != null) {
+                    work.client.close();
+                }
+                KimberliteClient.Builder builder = KimberliteClient.builder().addresses(words[1]);
+                if (!words[2].equals("-")) {
+                    builder.authToken(words[2]);
+                }
+                work = new Sdk(builder.connect(), words[3], async);
                 System.out.println(0);
             } else {
                 if (work == null) {

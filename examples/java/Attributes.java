@@ -1,8 +1,10 @@
+import com.kimberlite.AppendOptions;
 import com.kimberlite.DataClass;
 import com.kimberlite.Event;
 import com.kimberlite.EventFilter;
 import com.kimberlite.KimberliteClient;
 import com.kimberlite.NewEvent;
+import com.kimberlite.ReadOptions;
 import com.kimberlite.StreamId;
 
 import java.nio.file.Path;
@@ -44,8 +46,9 @@ final class Attributes {
                 {"specversion": "1.0", "id": "e-1", "source": "/desk", "type": "visit.closed",
                  "subject": "patient/7", "data": {"room": 7}}
                 """;
-        long offset = client.appendEvents(visits, NewEvent.fromCloudEvents(json)).firstOffset();
-        Event event = client.read(visits, offset, 1).get(0);
+        var events = NewEvent.fromCloudEvents(json);
+        long offset = client.append(visits, events, AppendOptions.DEFAULT).firstOffset();
+        Event event = client.read(visits, ReadOptions.DEFAULT.withFromOffset(offset)).get(0);
         System.out.println(event.toCloudEvent("/clinic/visits"));
         // cut-end
     }
@@ -53,7 +56,7 @@ final class Attributes {
     private static void filter(KimberliteClient client, StreamId visits) {
         // cut-begin filter
         EventFilter patient = EventFilter.ALL.withSubjects("patient/7");
-        for (Event event : client.read(visits, 0, 100, patient)) {
+        for (Event event : client.read(visits, ReadOptions.DEFAULT.withFilter(patient))) {
             System.out.println(
                     "about patient/7: " + event.offset() + " " + event.type().orElse("-"));
         }

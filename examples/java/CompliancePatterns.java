@@ -1,9 +1,11 @@
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.kimberlite.AppendOptions;
 import com.kimberlite.AppendResult;
 import com.kimberlite.At;
 import com.kimberlite.DataClass;
 import com.kimberlite.KimberliteClient;
+import com.kimberlite.NewEvent;
 import com.kimberlite.OffsetMismatchException;
 import com.kimberlite.QueryResult;
 import com.kimberlite.Row;
@@ -73,8 +75,10 @@ final class CompliancePatterns {
         long expected = client.stream(doses).nextOffset();
         client.append(doses, "{\"patient\": 9, \"mg\": 400}".getBytes(UTF_8)); // another client
         try {
-            client.appendAt(
-                    doses, expected, List.of("{\"decision\": \"discharge\"}".getBytes(UTF_8)));
+            client.append(
+                    doses,
+                    List.of(NewEvent.of("{\"decision\": \"discharge\"}")),
+                    AppendOptions.DEFAULT.withExpectedOffset(expected));
         } catch (OffsetMismatchException e) {
             endsAt = e.value();
             System.out.printf(

@@ -1,7 +1,9 @@
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.kimberlite.AppendOptions;
 import com.kimberlite.DataClass;
 import com.kimberlite.KimberliteClient;
+import com.kimberlite.NewEvent;
 import com.kimberlite.OffsetMismatchException;
 import com.kimberlite.StreamId;
 
@@ -62,7 +64,10 @@ final class Crud {
             long end = client.stream(contacts).nextOffset();
             save(client, contacts, "{\"id\": 2, \"name\": \"Grace H.\", \"phone\": \"201\"}");
             try {
-                client.appendAt(contacts, end, List.of("{\"id\": 2}".getBytes(UTF_8)));
+                client.append(
+                        contacts,
+                        List.of(NewEvent.of("{\"id\": 2}")),
+                        AppendOptions.DEFAULT.withExpectedOffset(end));
             } catch (OffsetMismatchException e) {
                 System.out.printf("refused: the next offset is %d, not %d%n", e.value(), end);
             }

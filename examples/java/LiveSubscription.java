@@ -4,6 +4,7 @@ import com.kimberlite.DataClass;
 import com.kimberlite.Event;
 import com.kimberlite.KimberliteClient;
 import com.kimberlite.StreamId;
+import com.kimberlite.SubscribeOptions;
 import com.kimberlite.Subscription;
 
 import java.nio.file.Path;
@@ -21,7 +22,8 @@ final class LiveSubscription {
 
     /** Shows a number of events from an offset on; returns where to continue. */
     private static long watch(KimberliteClient client, StreamId pulse, long from, int enough) {
-        try (Subscription subscription = client.subscribe(pulse, from)) {
+        SubscribeOptions options = SubscribeOptions.DEFAULT.withFromOffset(from);
+        try (Subscription subscription = client.subscribe(pulse, options)) {
             for (Event event : subscription) {
                 System.out.printf("pulse %s (offset %d)%n", event.text(), event.offset());
                 if (event.offset() + 1 == from + enough) {

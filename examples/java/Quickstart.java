@@ -5,8 +5,10 @@ import com.kimberlite.At;
 import com.kimberlite.DataClass;
 import com.kimberlite.Event;
 import com.kimberlite.KimberliteClient;
+import com.kimberlite.ReadOptions;
 import com.kimberlite.Row;
 import com.kimberlite.StreamId;
+import com.kimberlite.SubscribeOptions;
 import com.kimberlite.Subscription;
 import com.kimberlite.Verification;
 
@@ -54,7 +56,8 @@ final class Quickstart {
             AppendResult before = client.append(visits, visit(7, "check-up"));
             client.append(visits, visit(9, "fracture"));
 
-            for (Event event : client.read(visits, before.firstOffset(), 100)) {
+            ReadOptions recent = ReadOptions.DEFAULT.withFromOffset(before.firstOffset());
+            for (Event event : client.read(visits, recent)) {
                 System.out.printf(
                         "read: offset %d at %s: %s%n",
                         event.offset(), event.timestamp(), event.text());
@@ -62,7 +65,8 @@ final class Quickstart {
 
             // A subscription delivers the events from an offset on, then each new one.
             long end = client.stream(visits).nextOffset();
-            try (Subscription subscription = client.subscribe(visits, end)) {
+            SubscribeOptions fromEnd = SubscribeOptions.DEFAULT.withFromOffset(end);
+            try (Subscription subscription = client.subscribe(visits, fromEnd)) {
                 long awaited = client.append(visits, visit(7, "follow-up")).firstOffset();
                 for (Event event : subscription) {
                     System.out.printf("live: offset %d: %s%n", event.offset(), event.text());

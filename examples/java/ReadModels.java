@@ -5,6 +5,7 @@ import com.kimberlite.KimberliteClient;
 import com.kimberlite.NamedReader;
 import com.kimberlite.NewEvent;
 import com.kimberlite.StreamId;
+import com.kimberlite.SubscribeOptions;
 import com.kimberlite.Subscription;
 
 import java.nio.file.Path;
@@ -23,7 +24,8 @@ final class ReadModels {
 
     private static void follow(KimberliteClient client) {
         // cut-begin follow
-        try (Subscription accounts = client.follow(EventFilter.ALL.withPrefix("account-"))) {
+        EventFilter filter = EventFilter.ALL.withPrefix("account-");
+        try (Subscription accounts = client.follow(SubscribeOptions.DEFAULT.withFilter(filter))) {
             Iterator<Event> events = accounts.iterator();
             for (int i = 0; i < 3; i++) {
                 Event event = events.next();
@@ -50,7 +52,8 @@ final class ReadModels {
 
     static void project(KimberliteClient client, Balances balances, int count, boolean crash) {
         EventFilter accounts = EventFilter.ALL.withPrefix("account-");
-        try (NamedReader reader = client.reader("balances", accounts)) {
+        try (NamedReader reader =
+                client.reader("balances", SubscribeOptions.DEFAULT.withFilter(accounts))) {
             Iterator<Event> events = reader.iterator();
             for (int i = 1; i <= count; i++) {
                 Event event = events.next();

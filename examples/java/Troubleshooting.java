@@ -1,8 +1,9 @@
-import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.kimberlite.AppendOptions;
 import com.kimberlite.DataClass;
 import com.kimberlite.KimberliteClient;
 import com.kimberlite.KimberliteException;
+import com.kimberlite.NewEvent;
 import com.kimberlite.StreamId;
 import com.kimberlite.StreamNotFoundException;
 import com.kimberlite.TimedOutException;
@@ -54,17 +55,15 @@ final class Troubleshooting {
 
     private static long settle(KimberliteClient client, StreamId visits) {
         // cut-begin settle
-        List<byte[]> events = List.of("{\"patient\": 7}".getBytes(UTF_8));
+        NewEvent event = NewEvent.of("{\"patient\": 7}");
         long offset;
         try {
-            offset = client.withTimeout(Duration.ofMillis(1)).append(visits, events).firstOffset();
+            offset = client.withTimeout(Duration.ofMillis(1)).append(visits, event).firstOffset();
         } catch (KimberliteException e) {
             // The append was sent, but its outcome is unknown. With the key, this returns the
             // outcome, or appends the events now. Without a key, nothing was sent.
-            offset =
-                    e.appendKey()
-                            .map(key -> client.appendWithKey(key, visits, events).firstOffset())
-                            .orElseThrow(() -> e);
+            AppendOptions retry = AppendOptions.DEFAULT.withKey(e.appendKey().orElseThrow(() -> e));
+            offset = client.append(visits, List.of(event), retry).firstOffset();
         }
         // cut-end
         return offset;

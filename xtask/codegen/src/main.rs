@@ -84,7 +84,7 @@ const FILES: &[(&str, &str, &[&str])] = &[
         "sdks/csharp/src/Generated",
         &["Exceptions.cs", "KimberliteOptions.cs", "Native.cs", "Types.cs"],
     ),
-    ("java", JAVA, &["Abi.java", "Failures.java"]),
+    ("java", JAVA, &["Abi.java", "Failures.java", "SubscriptionState.java"]),
     ("java", JAVA, &["ClientOptions.java", "DataClass.java", "Limits.java"]),
     ("docs", "docs/reference", &["operations.md", "errors.md", "limits.md", "options.md"]),
     ("docs", "docs/reference", &["enums.md", "c-abi.md"]),

@@ -57,9 +57,6 @@ calls! {
     Java_com_kimberlite_Native_listReaders() is kmb_submit_list_readers;
     Java_com_kimberlite_Native_verify(stream) is kmb_submit_verify;
     Java_com_kimberlite_Native_verifyLocally(stream) is kmb_submit_verify_locally;
-    Java_com_kimberlite_Native_subscribe(stream, from_offset) is kmb_submit_subscribe;
-    Java_com_kimberlite_Native_readPage(stream, from_offset, max_events, max_bytes)
-        is kmb_submit_read_page;
 }
 
 /// Calls of a client, cursor, reader or subscription, or of the options that a client is made from.
@@ -90,8 +87,8 @@ steps! {
     Java_com_kimberlite_Native_close(KmbClient, timeout_ms) is kmb_submit_close;
     Java_com_kimberlite_Native_cursorNext(KmbCursor) is kmb_submit_cursor_next;
     Java_com_kimberlite_Native_readerNext(KmbReader) is kmb_submit_reader_next;
-    Java_com_kimberlite_Native_subscriptionNext(KmbSubscription, timeout_ms)
-        is kmb_submit_subscription_next;
+    Java_com_kimberlite_Native_subscriptionWait(KmbSubscription, ticket, timeout_ms)
+        is kmb_submit_subscription_wait;
 }
 
 /// Closes what a client opened. This never waits, and a second close is harmless.
@@ -123,18 +120,20 @@ pub extern "system" fn Java_com_kimberlite_Native_createStream(
     flags: jint,
     name: jbyteArray,
     data_class: jint,
+    create_flags: jint,
 ) -> jlong {
     call_library(|operation, detail| {
         let name = Env::new(env).all_bytes(name);
         let call = options(timeout_ms, min_position, flags);
         // SAFETY: client and queue are handles, and the text has its length.
         unsafe {
-            kmb_submit_create_stream(
+            kmb_submit_stream_create(
                 client as *mut KmbClient,
                 queue as *mut KmbQueue,
                 name.as_ptr().cast(),
                 name.len(),
                 data_class as u8,
+                create_flags as u32,
                 &call,
                 tag as u64,
                 operation,
@@ -224,32 +223,6 @@ pub extern "system" fn Java_com_kimberlite_Native_actingClose(
 ) {
     // SAFETY: client is a handle.
     unsafe { kmb_client_close(client as *mut KmbClient, 0, std::ptr::null_mut()) };
-}
-
-/// Makes a reader and returns its handle.
-#[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_readerNew(
-    _: *mut JNIEnv,
-    _: jclass,
-    client: jlong,
-    timeout_ms: jlong,
-    min_position: jlong,
-    flags: jint,
-    stream: jlong,
-    from_offset: jlong,
-    page_events: jlong,
-) -> jlong {
-    call_library(|reader, detail| {
-        let call = options(timeout_ms, min_position, flags);
-        let mut made = std::ptr::null_mut();
-        let (stream, from, events) = (stream as u64, from_offset as u64, page_events as u64);
-        let client = client as *mut KmbClient;
-        // SAFETY: client is a handle, and the outputs are valid.
-        let code =
-            unsafe { kmb_reader_new(client, stream, from, events, &call, &mut made, detail) };
-        *reader = made as u64;
-        code
-    })
 }
 
 /// Parameters, packed like the cells of a result: a type and a value for each, and a heap.

@@ -1,7 +1,7 @@
 //! Errors.
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jlong, jlongArray};
-use kimberlite_ffi::{KmbDetail, kmb_detail_free};
+use kimberlite_ffi::{KmbDetail, kmb_detail_free, kmb_detail_stream_id};
 
 use crate::environment::{Env, guard, slice_of};
 
@@ -25,6 +25,8 @@ pub extern "system" fn Java_com_kimberlite_Native_detail(
             detail.value,
             detail.key_producer_id,
             detail.key_sequence,
+            // SAFETY: the detail is not freed yet.
+            unsafe { kmb_detail_stream_id(pointer) },
         ];
         env.put_longs(out, &numbers);
         // SAFETY: the message is that long.

@@ -65,6 +65,11 @@ impl Env {
         longs
     }
 
+    /// A copy of a whole array, which must not be null.
+    pub fn all_longs(self, array: jlongArray) -> Vec<u64> {
+        self.longs(array, java!(self, GetArrayLength, array) as usize)
+    }
+
     /// Writes to the beginning of an array.
     pub fn put_longs(self, array: jlongArray, values: &[u64]) {
         java!(self, SetLongArrayRegion, array, 0, values.len() as jint, values.as_ptr().cast());

@@ -25,48 +25,62 @@ impl Events {
     }
 }
 
-#[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_appendEvents(
-    env: *mut JNIEnv,
-    _: jclass,
-    client: jlong,
-    queue: jlong,
-    tag: jlong,
-    timeout_ms: jlong,
-    min_position: jlong,
-    flags: jint,
-    stream: jlong,
-    expected_offset: jlong,
-    data: jbyteArray,
-    lens: jintArray,
-    attributes: jint,
-) -> jlong {
-    call_library(|operation, detail| {
-        let events = Events::new(env, data, lens, attributes);
-        let call = options(timeout_ms, min_position, flags);
-        // SAFETY: client and queue are handles, and the events have their lengths.
-        unsafe {
-            kmb_submit_append_events(
-                client as *mut KmbClient,
-                queue as *mut KmbQueue,
-                stream as u64,
-                expected_offset as u64,
-                events.data.as_ptr(),
-                events.data.len(),
-                events.lens.as_ptr(),
-                events.count(),
-                events.attributes,
-                &call,
-                tag as u64,
-                operation,
-                detail,
-            )
+/// The options of an append or a transaction, copied out of Java's arrays.
+#[derive(Default)]
+struct AppendOptions {
+    /// The flags, the expected offset, and the key's producer and sequence.
+    numbers: [u64; 4],
+    conditions: Vec<KmbSubjectCondition>,
+    _subjects: Vec<u8>,
+}
+
+impl AppendOptions {
+    /// After the four numbers, `packed` has a stream, an offset and the subject's length for each
+    /// condition. It is null for the defaults.
+    fn new(env: *mut JNIEnv, packed: jlongArray, subjects: jbyteArray) -> AppendOptions {
+        if packed.is_null() {
+            return AppendOptions::default();
         }
-    })
+        let env = Env::new(env);
+        let (packed, subjects) = (env.all_longs(packed), env.all_bytes(subjects));
+        let mut rest = subjects.as_slice();
+        let condition = |numbers: &[u64]| {
+            let subject;
+            (subject, rest) = rest.split_at(numbers[2] as usize);
+            KmbSubjectCondition {
+                stream_id: numbers[0],
+                since_offset: numbers[1],
+                subject: subject.as_ptr().cast(),
+                subject_len: subject.len(),
+            }
+        };
+        let conditions = packed[4..].chunks_exact(3).map(condition).collect();
+        AppendOptions {
+            numbers: std::array::from_fn(|i| packed[i]),
+            conditions,
+            _subjects: subjects,
+        }
+    }
+
+    /// The library's form, which points into this one.
+    fn borrowed(&self, events: &Events) -> KmbAppendOptions {
+        let [flags, expected_offset, key_producer_id, key_sequence] = self.numbers;
+        KmbAppendOptions {
+            size: size_of::<KmbAppendOptions>() as u32,
+            flags: flags as u32,
+            expected_offset,
+            key_producer_id,
+            key_sequence,
+            conditions: self.conditions.as_ptr(),
+            condition_count: self.conditions.len(),
+            attributes: events.attributes,
+            reserved: 0,
+        }
+    }
 }
 
 #[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_appendEventsWithKey(
+pub extern "system" fn Java_com_kimberlite_Native_append(
     env: *mut JNIEnv,
     _: jclass,
     client: jlong,
@@ -76,30 +90,27 @@ pub extern "system" fn Java_com_kimberlite_Native_appendEventsWithKey(
     min_position: jlong,
     flags: jint,
     stream: jlong,
-    expected_offset: jlong,
     data: jbyteArray,
     lens: jintArray,
     attributes: jint,
-    producer: jlong,
-    sequence: jlong,
+    packed: jlongArray,
+    subjects: jbyteArray,
 ) -> jlong {
     call_library(|operation, detail| {
         let events = Events::new(env, data, lens, attributes);
+        let append = AppendOptions::new(env, packed, subjects);
         let call = options(timeout_ms, min_position, flags);
         // SAFETY: client and queue are handles, and the events have their lengths.
         unsafe {
-            kmb_submit_append_events_with_key(
+            kmb_submit_stream_append(
                 client as *mut KmbClient,
                 queue as *mut KmbQueue,
-                producer as u64,
-                sequence as u64,
                 stream as u64,
-                expected_offset as u64,
                 events.data.as_ptr(),
                 events.data.len(),
                 events.lens.as_ptr(),
                 events.count(),
-                events.attributes,
+                &append.borrowed(&events),
                 &call,
                 tag as u64,
                 operation,
@@ -111,34 +122,35 @@ pub extern "system" fn Java_com_kimberlite_Native_appendEventsWithKey(
 
 /// Appends on the calling thread and waits. First offset, position and time go to `out`.
 #[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_appendEventsHere(
+pub extern "system" fn Java_com_kimberlite_Native_appendHere(
     env: *mut JNIEnv,
     _: jclass,
     client: jlong,
     timeout_ms: jlong,
     stream: jlong,
-    expected_offset: jlong,
     data: jbyteArray,
     lens: jintArray,
     attributes: jint,
+    packed: jlongArray,
+    subjects: jbyteArray,
     out: jlongArray,
 ) -> jlong {
     call_library(|_, detail| {
         let events = Events::new(env, data, lens, attributes);
+        let append = AppendOptions::new(env, packed, subjects);
         let call = options(timeout_ms, 0, 0);
         let mut appended =
             KmbAppended { first_offset: 0, position: 0, timestamp_ns: 0, count: 0, reserved: 0 };
         // SAFETY: client is a handle, the events have their lengths, and the outputs are valid.
         let code = unsafe {
-            kmb_append_events(
+            kmb_stream_append(
                 client as *mut KmbClient,
                 stream as u64,
-                expected_offset as u64,
                 events.data.as_ptr(),
                 events.data.len(),
                 events.lens.as_ptr(),
                 events.count(),
-                events.attributes,
+                &append.borrowed(&events),
                 &call,
                 &mut appended,
                 detail,
@@ -167,29 +179,28 @@ pub extern "system" fn Java_com_kimberlite_Native_transact(
     data: jbyteArray,
     lens: jintArray,
     attributes: jint,
-    producer: jlong,
-    sequence: jlong,
+    packed: jlongArray,
+    subjects: jbyteArray,
 ) -> jlong {
     call_library(|operation, detail| {
         let events = Events::new(env, data, lens, attributes);
+        let append = AppendOptions::new(env, packed, subjects);
         let (append_count, unchanged_count) = (append_count as usize, unchanged_count as usize);
         let numbers = Env::new(env).longs(parts, 3 * (append_count + unchanged_count));
         let part = |n: &[u64]| KmbStreamPart { stream_id: n[0], offset: n[1], count: n[2] };
         let parts = Vec::from_iter(numbers.chunks_exact(3).map(part));
         // SAFETY: client and queue are handles, and the events are as many as the parts count.
         unsafe {
-            kmb_submit_transact(
+            kmb_submit_transact_with(
                 client as *mut KmbClient,
                 queue as *mut KmbQueue,
-                producer as u64,
-                sequence as u64,
                 parts.as_ptr(),
                 append_count,
                 unchanged_count,
                 events.data.as_ptr(),
                 events.data.len(),
                 events.lens.as_ptr(),
-                events.attributes,
+                &append.borrowed(&events),
                 &options(timeout_ms, min_position, flags),
                 tag as u64,
                 operation,

@@ -1,4 +1,4 @@
-//! What takes a filter or a place: filtered reads, followers and named readers.
+//! Reads, subscriptions and named readers.
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jintArray, jlong, jlongArray};
 use kimberlite_ffi::*;
@@ -14,9 +14,9 @@ struct Filter {
 }
 
 impl Filter {
-    fn new(env: *mut JNIEnv, text: jbyteArray, shape: jintArray) -> Filter {
-        let env = Env::new(env);
-        Filter { text: env.all_bytes(text), shape: env.all_ints(shape) }
+    /// Null arrays mean no filter.
+    fn new(env: Env, text: jbyteArray, shape: jintArray) -> Option<Filter> {
+        (!shape.is_null()).then(|| Filter { text: env.all_bytes(text), shape: env.all_ints(shape) })
     }
 
     /// The library's form, which points into this one.
@@ -38,89 +38,26 @@ fn place(position: jlong, stream: jlong, offset: jlong) -> KmbPlace {
     KmbPlace { position: position as u64, stream_id: stream as u64, offset: offset as u64 }
 }
 
-/// Calls whose own arguments are a filter and numbers. The library's function takes the first list
-/// of expressions before the filter, and the second behind it.
-macro_rules! filtered {
-    ($($method:ident($($argument:ident),*)
-        is $function:ident[$($before:expr),*][$($behind:expr),*];)*) => {$(
-        #[unsafe(no_mangle)]
-        pub extern "system" fn $method(
-            env: *mut JNIEnv,
-            _: jclass,
-            client: jlong,
-            queue: jlong,
-            tag: jlong,
-            timeout_ms: jlong,
-            min_position: jlong,
-            flags: jint,
-            text: jbyteArray,
-            shape: jintArray,
-            $($argument: jlong,)*
-        ) -> jlong {
-            call_library(|operation, detail| {
-                let filter = Filter::new(env, text, shape);
-                let call = options(timeout_ms, min_position, flags);
-                let (client, queue) = (client as *mut KmbClient, queue as *mut KmbQueue);
-                // SAFETY: client and queue are handles, and the filter outlives the call.
-                unsafe {
-                    $function(
-                        client, queue, $($before,)* &filter.borrowed(), $($behind,)* &call,
-                        tag as u64, operation, detail,
-                    )
-                }
-            })
-        }
-    )*};
+fn pointer<T>(value: Option<&T>) -> *const T {
+    value.map_or(std::ptr::null(), std::ptr::from_ref)
 }
 
-filtered! {
-    Java_com_kimberlite_Native_readFiltered(stream, from, max_events, max_bytes)
-        is kmb_submit_read_filtered[stream as u64, from as u64]
-        [max_events as u64, max_bytes as u64];
-    Java_com_kimberlite_Native_subscribeFiltered(stream, from)
-        is kmb_submit_subscribe_filtered[stream as u64, from as u64][];
-    Java_com_kimberlite_Native_follow(position, stream, offset)
-        is kmb_submit_follow[&place(position, stream, offset)][];
-}
-
-/// Makes a reader of the events that pass a filter, and returns its handle.
-#[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_readerNewFiltered(
-    env: *mut JNIEnv,
-    _: jclass,
-    client: jlong,
-    timeout_ms: jlong,
-    min_position: jlong,
-    flags: jint,
-    text: jbyteArray,
-    shape: jintArray,
-    stream: jlong,
-    from_offset: jlong,
-    page_events: jlong,
-) -> jlong {
-    call_library(|reader, detail| {
-        let filter = Filter::new(env, text, shape);
-        let mut made = std::ptr::null_mut();
-        // SAFETY: client is a handle, the filter outlives the call, and the outputs are valid.
-        let code = unsafe {
-            kmb_reader_new_filtered(
-                client as *mut KmbClient,
-                stream as u64,
-                from_offset as u64,
-                &filter.borrowed(),
-                page_events as u64,
-                &options(timeout_ms, min_position, flags),
-                &mut made,
-                detail,
-            )
-        };
-        *reader = made as u64;
-        code
-    })
+/// `packed` has the struct's numbers in order. The result points to the filter.
+fn read_options(env: Env, packed: jlongArray, filter: Option<&KmbFilter>) -> KmbReadOptions {
+    let numbers = env.longs(packed, 5);
+    KmbReadOptions {
+        size: size_of::<KmbReadOptions>() as u32,
+        flags: numbers[0] as u32,
+        from_offset: numbers[1],
+        before_offset: numbers[2],
+        max_events: numbers[3],
+        max_bytes: numbers[4],
+        filter: pointer(filter),
+    }
 }
 
 #[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_namedReaderOpen(
+pub extern "system" fn Java_com_kimberlite_Native_read(
     env: *mut JNIEnv,
     _: jclass,
     client: jlong,
@@ -129,29 +66,146 @@ pub extern "system" fn Java_com_kimberlite_Native_namedReaderOpen(
     timeout_ms: jlong,
     min_position: jlong,
     flags: jint,
+    stream: jlong,
+    packed: jlongArray,
     text: jbyteArray,
     shape: jintArray,
-    name: jbyteArray,
-    from_position: jlong,
 ) -> jlong {
     call_library(|operation, detail| {
+        let env = Env::new(env);
         let filter = Filter::new(env, text, shape);
-        let name = Env::new(env).all_bytes(name);
-        // SAFETY: client and queue are handles, and the name and the filter outlive the call.
+        let filter = filter.as_ref().map(Filter::borrowed);
+        // SAFETY: client and queue are handles, and the filter outlives the call.
         unsafe {
-            kmb_submit_named_reader_open(
+            kmb_submit_stream_read(
                 client as *mut KmbClient,
                 queue as *mut KmbQueue,
-                name.as_ptr().cast(),
-                name.len(),
-                from_position as u64,
-                &filter.borrowed(),
+                stream as u64,
+                &read_options(env, packed, filter.as_ref()),
                 &options(timeout_ms, min_position, flags),
                 tag as u64,
                 operation,
                 detail,
             )
         }
+    })
+}
+
+/// Opens a page reader and returns its handle.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_readerOpen(
+    env: *mut JNIEnv,
+    _: jclass,
+    client: jlong,
+    timeout_ms: jlong,
+    min_position: jlong,
+    flags: jint,
+    stream: jlong,
+    packed: jlongArray,
+    text: jbyteArray,
+    shape: jintArray,
+) -> jlong {
+    call_library(|reader, detail| {
+        let env = Env::new(env);
+        let filter = Filter::new(env, text, shape);
+        let filter = filter.as_ref().map(Filter::borrowed);
+        let mut opened = std::ptr::null_mut();
+        // SAFETY: client is a handle, the filter outlives the call, and the outputs are valid.
+        let code = unsafe {
+            kmb_reader_open(
+                client as *mut KmbClient,
+                stream as u64,
+                &read_options(env, packed, filter.as_ref()),
+                &options(timeout_ms, min_position, flags),
+                &mut opened,
+                detail,
+            )
+        };
+        *reader = opened as u64;
+        code
+    })
+}
+
+/// `packed` has the flags, the stream and the offset, then the three numbers of a place if there is
+/// one. `name` is null except for a named reader.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_subscribe(
+    env: *mut JNIEnv,
+    _: jclass,
+    client: jlong,
+    queue: jlong,
+    tag: jlong,
+    timeout_ms: jlong,
+    min_position: jlong,
+    flags: jint,
+    packed: jlongArray,
+    text: jbyteArray,
+    shape: jintArray,
+    name: jbyteArray,
+) -> jlong {
+    call_library(|operation, detail| {
+        let env = Env::new(env);
+        let filter = Filter::new(env, text, shape);
+        let filter = filter.as_ref().map(Filter::borrowed);
+        let (numbers, name_bytes) = (env.all_longs(packed), env.all_bytes(name));
+        let from =
+            numbers.get(3..6).map(|n| KmbPlace { position: n[0], stream_id: n[1], offset: n[2] });
+        let subscribe = KmbSubscribeOptions {
+            size: size_of::<KmbSubscribeOptions>() as u32,
+            flags: numbers[0] as u32,
+            stream_id: numbers[1],
+            from_offset: numbers[2],
+            from: pointer(from.as_ref()),
+            filter: pointer(filter.as_ref()),
+            name: if name.is_null() { std::ptr::null() } else { name_bytes.as_ptr().cast() },
+            name_len: name_bytes.len(),
+        };
+        // SAFETY: client and queue are handles, and what the options point to outlives the call.
+        unsafe {
+            kmb_submit_subscription_open(
+                client as *mut KmbClient,
+                queue as *mut KmbQueue,
+                &subscribe,
+                &options(timeout_ms, min_position, flags),
+                tag as u64,
+                operation,
+                detail,
+            )
+        }
+    })
+}
+
+/// Returns the address of the next page, or 0. The delivery's action, state, ticket and validity go
+/// to `out`.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_subscriptionPoll(
+    env: *mut JNIEnv,
+    _: jclass,
+    subscription: jlong,
+    flags: jint,
+    out: jlongArray,
+) -> jlong {
+    call_library(|page_out, detail| {
+        let subscription = subscription as *mut KmbSubscription;
+        let (mut delivery, mut page) = (std::mem::MaybeUninit::uninit(), std::ptr::null_mut());
+        // SAFETY: subscription is a handle, and the outputs are valid.
+        let code = unsafe {
+            kmb_subscription_poll(
+                subscription,
+                flags as u32,
+                delivery.as_mut_ptr(),
+                &mut page,
+                detail,
+            )
+        };
+        if code == KMB_OK {
+            // SAFETY: a success fills the delivery.
+            let KmbDelivery { action, state, ticket, valid_ms, .. } =
+                unsafe { delivery.assume_init() };
+            Env::new(env).put_longs(out, &[action.into(), state.into(), ticket, valid_ms]);
+            *page_out = page as u64;
+        }
+        code
     })
 }
 

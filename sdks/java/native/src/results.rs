@@ -1,10 +1,10 @@
 //! Results of operations. Each is read in one or two steps: first the sizes, with which Java makes
 //! the arrays, then the contents. `Native.discard` frees a result.
 
-use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jintArray, jlong, jlongArray};
+use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jintArray, jlong, jlongArray, jobject};
 use kimberlite_ffi::*;
 
-use crate::environment::{Env, call_library, guard, slice_of};
+use crate::environment::{Env, call_library, guard, java, slice_of};
 
 /// A page's numbers: events, first offset, bytes, next offset, the stream's end, position, and the
 /// addresses of its columns data, ends and timestamps. Then those of its attributes: their set,
@@ -150,6 +150,17 @@ pub extern "system" fn Java_com_kimberlite_Native_pageOrigins(
 pub extern "system" fn Java_com_kimberlite_Native_pageFree(_: *mut JNIEnv, _: jclass, page: jlong) {
     // SAFETY: Java gives a page that was not freed yet, once.
     unsafe { kmb_page_free(page as *mut KmbPage) };
+}
+
+/// A direct buffer for a column of a page, which Java frees after the buffer is collected.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_com_kimberlite_Native_buffer(
+    env: *mut JNIEnv,
+    _: jclass,
+    address: jlong,
+    bytes: jlong,
+) -> jobject {
+    java!(Env::new(env), NewDirectByteBuffer, address as *mut std::ffi::c_void, bytes)
 }
 
 /// Copies a page's columns.

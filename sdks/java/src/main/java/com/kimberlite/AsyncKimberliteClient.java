@@ -6,6 +6,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
 import java.util.concurrent.Flow;
 
 /**
@@ -16,8 +17,13 @@ import java.util.concurrent.Flow;
  * operation in the library. A future that fails has a {@link KimberliteException}. Dependent stages
  * run on the client's executor. Appends from one thread to one stream happen in the order of the
  * calls.
+ *
+ * <p>A write that is cancelled may still commit. With {@code orTimeout} on the future that an
+ * append or a transaction returned, the {@link AppendTimeoutException} has the key for a retry.
+ * After {@code cancel} or {@code completeOnTimeout}, only an {@linkplain
+ * AppendOptions#withIdempotent idempotent} write or one with its own key is safe to repeat.
  */
-public final class AsyncKimberliteClient {
+public final class AsyncKimberliteClient extends LegacyAsyncClient {
     private final Operations operations;
 
     AsyncKimberliteClient(Operations operations) {
@@ -25,7 +31,16 @@ public final class AsyncKimberliteClient {
     }
 
     private <T> CompletableFuture<T> start(Operation<T> operation) {
-        return Call.start(operation, operations.connection().executor());
+        return Call.start(operation, executor());
+    }
+
+    private Executor executor() {
+        return operations.connection().executor();
+    }
+
+    @Override
+    Operations operations() {
+        return operations;
     }
 
     /**
@@ -50,14 +65,27 @@ public final class AsyncKimberliteClient {
     }
 
     /**
-     * Like {@link KimberliteClient#createStream}.
+     * Like {@link KimberliteClient#createStream(String, DataClass)}.
      *
      * @param name the stream's name
      * @param dataClass the class of its data
      * @return the stream's id
      */
     public CompletableFuture<StreamId> createStream(String name, DataClass dataClass) {
-        return start(operations.createStream(name, dataClass));
+        return start(operations.createStream(name, dataClass.number()));
+    }
+
+    /**
+     * Like {@link KimberliteClient#createStream(String, DataClass, CreateStreamOptions)}.
+     *
+     * @param name the name
+     * @param dataClass the class of its data
+     * @param options the options
+     * @return the stream's id
+     */
+    public CompletableFuture<StreamId> createStream(
+            String name, DataClass dataClass, CreateStreamOptions options) {
+        return start(operations.createStream(name, dataClass.number(), options.flags()));
     }
 
     /**
@@ -137,50 +165,7 @@ public final class AsyncKimberliteClient {
      * @return the first event's offset, the position and the time
      */
     public CompletableFuture<AppendResult> append(StreamId stream, Collection<byte[]> events) {
-        return start(operations.append(stream, Batch.of(events), Abi.ANY_OFFSET));
-    }
-
-    /**
-     * Like {@link KimberliteClient#appendAt}.
-     *
-     * @param stream the stream to append to
-     * @param expectedOffset the offset that the first event must get
-     * @param events the events
-     * @return the first event's offset, the position and the time
-     */
-    public CompletableFuture<AppendResult> appendAt(
-            StreamId stream, long expectedOffset, Collection<byte[]> events) {
-        return start(
-                operations.append(stream, Batch.of(events), Operations.expected(expectedOffset)));
-    }
-
-    /**
-     * Like {@link KimberliteClient#appendWithKey}.
-     *
-     * @param key the key from the error
-     * @param stream the stream of the first attempt
-     * @param events the events of the first attempt
-     * @return the outcome of the append
-     */
-    public CompletableFuture<AppendResult> appendWithKey(
-            AppendKey key, StreamId stream, Collection<byte[]> events) {
-        return start(operations.appendWithKey(key, stream, Batch.of(events), Abi.ANY_OFFSET));
-    }
-
-    /**
-     * Like {@link KimberliteClient#appendWithKeyAt}.
-     *
-     * @param key the key from the error
-     * @param stream the stream of the first attempt
-     * @param expectedOffset the offset that was expected
-     * @param events the events of the first attempt
-     * @return the outcome of the append
-     */
-    public CompletableFuture<AppendResult> appendWithKeyAt(
-            AppendKey key, StreamId stream, long expectedOffset, Collection<byte[]> events) {
-        return start(
-                operations.appendWithKey(
-                        key, stream, Batch.of(events), Operations.expected(expectedOffset)));
+        return appendBatch(stream, Batch.of(events), AppendOptions.DEFAULT);
     }
 
     /**
@@ -193,63 +178,26 @@ public final class AsyncKimberliteClient {
      */
     public CompletableFuture<AppendResult> append(
             StreamId stream, NewEvent first, NewEvent... more) {
-        return appendEvents(stream, Batch.list(first, more));
+        return append(stream, Batch.list(first, more), AppendOptions.DEFAULT);
     }
 
     /**
-     * Like {@link KimberliteClient#appendEvents}.
+     * Like {@link KimberliteClient#append(StreamId, Collection, AppendOptions)}.
      *
-     * @param stream the stream to append to
-     * @param events the events
+     * @param stream the stream
+     * @param events the events, whose attributes count towards the size limit
+     * @param options the options
      * @return the first event's offset, the position and the time
      */
-    public CompletableFuture<AppendResult> appendEvents(
-            StreamId stream, Collection<NewEvent> events) {
-        return start(operations.append(stream, Batch.ofEvents(events), Abi.ANY_OFFSET));
+    public CompletableFuture<AppendResult> append(
+            StreamId stream, Collection<NewEvent> events, AppendOptions options) {
+        return appendBatch(stream, Batch.ofEvents(events), options);
     }
 
-    /**
-     * Like {@link KimberliteClient#appendEventsAt}.
-     *
-     * @param stream the stream to append to
-     * @param expectedOffset the offset that the first event must get
-     * @param events the events
-     * @return the first event's offset, the position and the time
-     */
-    public CompletableFuture<AppendResult> appendEventsAt(
-            StreamId stream, long expectedOffset, Collection<NewEvent> events) {
-        return start(
-                operations.append(
-                        stream, Batch.ofEvents(events), Operations.expected(expectedOffset)));
-    }
-
-    /**
-     * Like {@link KimberliteClient#appendEventsWithKey}.
-     *
-     * @param key the key from the error
-     * @param stream the stream of the first attempt
-     * @param events the events of the first attempt, with the same attributes
-     * @return the outcome of the append
-     */
-    public CompletableFuture<AppendResult> appendEventsWithKey(
-            AppendKey key, StreamId stream, Collection<NewEvent> events) {
-        return start(operations.appendWithKey(key, stream, Batch.ofEvents(events), Abi.ANY_OFFSET));
-    }
-
-    /**
-     * Like {@link KimberliteClient#appendEventsWithKeyAt}.
-     *
-     * @param key the key from the error
-     * @param stream the stream of the first attempt
-     * @param expectedOffset the offset that was expected
-     * @param events the events of the first attempt, with the same attributes
-     * @return the outcome of the append
-     */
-    public CompletableFuture<AppendResult> appendEventsWithKeyAt(
-            AppendKey key, StreamId stream, long expectedOffset, Collection<NewEvent> events) {
-        return start(
-                operations.appendWithKey(
-                        key, stream, Batch.ofEvents(events), Operations.expected(expectedOffset)));
+    @Override
+    CompletableFuture<AppendResult> appendBatch(
+            StreamId stream, Batch batch, AppendOptions options) {
+        return Call.startWrite(operations.append(stream, batch, options), executor());
     }
 
     /**
@@ -271,20 +219,21 @@ public final class AsyncKimberliteClient {
      */
     public CompletableFuture<TransactResult> transact(
             List<StreamAppend> appends, List<StreamOffset> unchanged) {
-        return start(operations.transact(appends, unchanged));
+        return transact(appends, unchanged, AppendOptions.DEFAULT);
     }
 
     /**
-     * Like {@link KimberliteClient#transactWithKey}.
+     * Like {@link KimberliteClient#transact(List, List, AppendOptions)}.
      *
-     * @param key the key from the error
-     * @param appends the appends of the first attempt
-     * @param unchanged the conditions of the first attempt
-     * @return the outcome of the transaction
+     * @param appends the appends, each to another stream
+     * @param unchanged the streams that must still end at an offset
+     * @param options the options
+     * @return the first offset of each append, the position and the time
      */
-    public CompletableFuture<TransactResult> transactWithKey(
-            AppendKey key, List<StreamAppend> appends, List<StreamOffset> unchanged) {
-        return start(operations.transactWithKey(key, appends, unchanged));
+    @Override
+    public CompletableFuture<TransactResult> transact(
+            List<StreamAppend> appends, List<StreamOffset> unchanged, AppendOptions options) {
+        return Call.startWrite(operations.transact(appends, unchanged, options), executor());
     }
 
     /**
@@ -297,148 +246,65 @@ public final class AsyncKimberliteClient {
     }
 
     /**
-     * Like {@link KimberliteClient#read(StreamId, long, long)}.
+     * Like {@link KimberliteClient#read(StreamId, ReadOptions)}.
      *
      * @param stream the stream
-     * @param fromOffset the offset of the first event
-     * @param maxEvents the maximum number of events
-     * @return the events; empty at the end of the stream
+     * @param options the options
+     * @return the events; empty only if none remains
      */
-    public CompletableFuture<Page> read(StreamId stream, long fromOffset, long maxEvents) {
-        return read(stream, fromOffset, maxEvents, 0);
+    @Override
+    public CompletableFuture<Page> read(StreamId stream, ReadOptions options) {
+        return start(operations.read(stream, options));
     }
 
     /**
-     * Like {@link KimberliteClient#read(StreamId, long, long, long)}.
+     * Like {@link KimberliteClient#events(StreamId, ReadOptions)}.
      *
      * @param stream the stream
-     * @param fromOffset the offset of the first event
-     * @param maxEvents the maximum number of events
-     * @param maxBytes the approximate maximum number of bytes; 0 for 16 MiB
-     * @return the events; empty at the end of the stream
+     * @param options the options
+     * @return a publisher that reads the stream for each subscriber
      */
-    public CompletableFuture<Page> read(
-            StreamId stream, long fromOffset, long maxEvents, long maxBytes) {
-        return start(operations.read(stream, fromOffset, maxEvents, maxBytes));
+    @Override
+    public Flow.Publisher<Event> events(StreamId stream, ReadOptions options) {
+        Objects.requireNonNull(options, "options");
+        return Delivery.publisher(
+                () -> CompletableFuture.completedFuture(operations.reader(stream, options)),
+                executor());
     }
 
     /**
-     * Publishes the events from an offset to the current end of the stream, to each subscriber.
+     * Like {@link KimberliteClient#subscribe(StreamId, SubscribeOptions)}.
      *
      * @param stream the stream
-     * @param fromOffset the offset of the first event
-     * @return the publisher
-     */
-    public Flow.Publisher<Event> events(StreamId stream, long fromOffset) {
-        return EventPublisher.owning(
-                () ->
-                        CompletableFuture.completedFuture(
-                                operations.reader(stream, fromOffset, Abi.PAGE_EVENTS)),
-                operations.connection().executor());
-    }
-
-    /**
-     * Publishes the events from an offset on, then each new event as it is committed, to each
-     * subscriber. A slow subscriber does not slow the others.
-     *
-     * @param stream the stream
-     * @param fromOffset the offset of the first event
-     * @return the publisher
-     */
-    public Flow.Publisher<Event> subscribe(StreamId stream, long fromOffset) {
-        return EventPublisher.owning(
-                () -> start(operations.subscribe(stream, fromOffset, source -> source)),
-                operations.connection().executor());
-    }
-
-    /**
-     * Like {@link KimberliteClient#read(StreamId, long, long, EventFilter)}.
-     *
-     * @param stream the stream
-     * @param fromOffset the offset of the first event
-     * @param maxEvents the maximum number of events
-     * @param filter the wanted types and subjects
-     * @return the events; empty only if none follows
-     */
-    public CompletableFuture<Page> read(
-            StreamId stream, long fromOffset, long maxEvents, EventFilter filter) {
-        return start(operations.read(stream, fromOffset, maxEvents, 0, filter));
-    }
-
-    /**
-     * Like {@link #events(StreamId, long)}, for the events that pass a filter.
-     *
-     * @param stream the stream
-     * @param fromOffset the offset of the first event
-     * @param filter the wanted types and subjects
-     * @return the publisher
-     */
-    public Flow.Publisher<Event> events(StreamId stream, long fromOffset, EventFilter filter) {
-        Objects.requireNonNull(filter, "filter");
-        return EventPublisher.owning(
-                () ->
-                        CompletableFuture.completedFuture(
-                                operations.reader(stream, fromOffset, Abi.PAGE_EVENTS, filter)),
-                operations.connection().executor());
-    }
-
-    /**
-     * Like {@link #subscribe(StreamId, long)}, for the events that pass a filter.
-     *
-     * @param stream the stream
-     * @param fromOffset the offset of the first event
-     * @param filter the wanted types and subjects
-     * @return the publisher
-     */
-    public Flow.Publisher<Event> subscribe(StreamId stream, long fromOffset, EventFilter filter) {
-        Objects.requireNonNull(filter, "filter");
-        return EventPublisher.owning(
-                () -> start(operations.subscribe(stream, fromOffset, filter, source -> source)),
-                operations.connection().executor());
-    }
-
-    /**
-     * Like {@link KimberliteClient#follow(EventFilter)}.
-     *
-     * @param filter the wanted streams and events
+     * @param options the options
      * @return the subscription, which must be closed
      */
-    public CompletableFuture<AsyncSubscription> follow(EventFilter filter) {
-        return follow(filter, Place.START);
+    public CompletableFuture<AsyncSubscription> subscribe(
+            StreamId stream, SubscribeOptions options) {
+        return start(operations.subscribe(stream, options, AsyncSubscription::new));
     }
 
     /**
-     * Like {@link KimberliteClient#follow(EventFilter, Place)}.
+     * Like {@link KimberliteClient#follow(SubscribeOptions)}.
      *
-     * @param filter the wanted streams and events
-     * @param from where to begin
+     * @param options the options
      * @return the subscription, which must be closed
      */
-    public CompletableFuture<AsyncSubscription> follow(EventFilter filter, Place from) {
-        return start(operations.follow(filter, from, AsyncSubscription::new));
+    @Override
+    public CompletableFuture<AsyncSubscription> follow(SubscribeOptions options) {
+        return start(operations.follow(options, AsyncSubscription::new));
     }
 
     /**
-     * Like {@link KimberliteClient#reader(String, EventFilter)}.
+     * Like {@link KimberliteClient#reader(String, SubscribeOptions)}.
      *
-     * @param name the reader's name
-     * @param filter the wanted streams and events
+     * @param name the name
+     * @param options the options
      * @return the reader, which must be closed
      */
-    public CompletableFuture<AsyncNamedReader> reader(String name, EventFilter filter) {
-        return reader(name, filter, Place.START);
-    }
-
-    /**
-     * Like {@link KimberliteClient#reader(String, EventFilter, Place)}.
-     *
-     * @param name the reader's name
-     * @param filter the wanted streams and events
-     * @param from where a new reader begins
-     * @return the reader, which must be closed
-     */
-    public CompletableFuture<AsyncNamedReader> reader(String name, EventFilter filter, Place from) {
-        return start(operations.namedReader(name, filter, from, AsyncNamedReader::new));
+    @Override
+    public CompletableFuture<AsyncNamedReader> reader(String name, SubscribeOptions options) {
+        return start(operations.namedReader(name, options, AsyncNamedReader::new));
     }
 
     /**

@@ -1,25 +1,23 @@
 package com.kimberlite;
 
-import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Flow;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * An open follower that publishes its events to one subscriber, as fast as that requests them.
+ * An open subscription that publishes its events to one subscriber, as fast as that requests them.
  *
  * <p>It stays open when the subscriber cancels, so that a reader can still commit, and must be
- * closed. That completes the subscriber, after the events that have already arrived.
+ * closed. That completes the subscriber, which receives no further events.
  */
 public sealed class AsyncSubscription implements Flow.Publisher<Event>, AutoCloseable
         permits AsyncNamedReader {
     private final LiveSource source;
     private final AtomicBoolean subscribed = new AtomicBoolean();
-    private volatile Place place;
+    private volatile Delivery delivery;
 
     AsyncSubscription(LiveSource source) {
         this.source = source;
-        this.place = source.place();
     }
 
     LiveSource source() {
@@ -33,7 +31,27 @@ public sealed class AsyncSubscription implements Flow.Publisher<Event>, AutoClos
      * @return the place
      */
     public Place place() {
-        return place;
+        return source.place();
+    }
+
+    /**
+     * Whether the consumer is catching up, has caught up or is disconnected. The state is updated
+     * as events are consumed.
+     *
+     * @return the state
+     */
+    public SubscriptionState state() {
+        return source.state();
+    }
+
+    /**
+     * Whether the last delivered event ended its append or transaction, so that a read model is
+     * consistent.
+     *
+     * @return false if more events of the same transaction follow
+     */
+    public boolean atTransactionEnd() {
+        return source.atTransactionEnd();
     }
 
     /**
@@ -43,27 +61,24 @@ public sealed class AsyncSubscription implements Flow.Publisher<Event>, AutoClos
      */
     @Override
     public void subscribe(Flow.Subscriber<? super Event> subscriber) {
-        Objects.requireNonNull(subscriber);
-        EventPublisher.borrowing(this::take, source.executor(), this::publishing)
-                .subscribe(subscriber);
-    }
-
-    private void publishing(Event event, boolean last) {
-        // The next page is not requested yet, and this place is also past what did not pass.
-        place = last ? source.place() : event.nextPlace();
-    }
-
-    private CompletableFuture<PageSource> take() {
+        Delivery created = Delivery.borrowing(subscriber, source.executor());
         if (subscribed.getAndSet(true)) {
-            throw new InvalidArgumentException(
-                    "this follower already had a subscriber; open another one");
+            String detail = "this subscription already had a subscriber; open another one";
+            created.start(CompletableFuture.failedFuture(new InvalidArgumentException(detail)));
+            return;
         }
-        return CompletableFuture.completedFuture(source);
+        delivery = created;
+        created.start(CompletableFuture.completedFuture(source.receiver()));
     }
 
     /** Ends the subscription. Closing it again does nothing. */
     @Override
     public void close() {
         source.close();
+        Delivery current = delivery;
+        if (current != null) {
+            // A subscriber without demand is not waiting in the library.
+            current.signal();
+        }
     }
 }

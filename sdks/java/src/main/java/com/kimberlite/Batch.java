@@ -42,34 +42,42 @@ final class Batch {
         return events;
     }
 
-    static Batch of(Collection<byte[]> events) {
-        return packed(events.toArray(new byte[0][]), 0);
-    }
-
     static Batch ofEvents(Collection<NewEvent> events) {
         NewEvent[] all = events.toArray(new NewEvent[0]);
         int attributes = 0;
+        long size = 0;
         for (int i = 0; i < all.length; i++) {
             if (all[i] == null) {
                 throw new InvalidArgumentException("events[" + i + "] is null");
             }
             attributes |= all[i].attributes();
+            size += all[i].packedBytes();
         }
-        byte[][] values = new byte[all.length * (1 + Integer.bitCount(attributes))][];
-        int next = 0;
+        int[] lengths = new int[all.length * (1 + Integer.bitCount(attributes))];
+        Batch batch = new Batch(allocate(size), lengths, attributes);
+        int index = 0;
+        int offset = 0;
         for (NewEvent event : all) {
-            values[next++] = event.sharedData();
+            offset = batch.put(event.sharedData(), index++, offset);
         }
         for (int rest = attributes; rest != 0; rest &= rest - 1) {
             int attribute = Integer.numberOfTrailingZeros(rest);
             for (NewEvent event : all) {
-                values[next++] = event.value(attribute);
+                offset = batch.put(event.value(attribute), index++, offset);
             }
         }
-        return packed(values, attributes);
+        return batch;
     }
 
-    private static Batch packed(byte[][] all, int attributes) {
+    /** Copies a value to an offset, and returns the offset after it. */
+    private int put(byte[] value, int index, int offset) {
+        System.arraycopy(value, 0, data, offset, value.length);
+        lengths[index] = value.length;
+        return offset + value.length;
+    }
+
+    static Batch of(Collection<byte[]> events) {
+        byte[][] all = events.toArray(new byte[0][]);
         int[] lengths = new int[all.length];
         long size = 0;
         for (int i = 0; i < all.length; i++) {
@@ -79,19 +87,23 @@ final class Batch {
             lengths[i] = all[i].length;
             size += all[i].length;
         }
-        if (size > MOST_BYTES) {
-            throw new LimitExceededException(
-                    "events has " + size + " bytes, but a batch has at most " + Limits.BATCH_BYTES);
-        }
         if (all.length == 1) {
-            return new Batch(all[0], lengths, attributes);
+            return new Batch(all[0], lengths, 0);
         }
-        byte[] data = new byte[(int) size];
+        byte[] data = allocate(size);
         int offset = 0;
         for (byte[] event : all) {
             System.arraycopy(event, 0, data, offset, event.length);
             offset += event.length;
         }
-        return new Batch(data, lengths, attributes);
+        return new Batch(data, lengths, 0);
+    }
+
+    private static byte[] allocate(long size) {
+        if (size > MOST_BYTES) {
+            throw new LimitExceededException(
+                    "events has " + size + " bytes, but a batch has at most " + Limits.BATCH_BYTES);
+        }
+        return new byte[(int) size];
     }
 }

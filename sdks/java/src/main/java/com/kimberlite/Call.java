@@ -2,7 +2,7 @@ package com.kimberlite;
 
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
-import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
@@ -14,58 +14,82 @@ import java.util.concurrent.atomic.AtomicBoolean;
 final class Call<T> extends CompletableFuture<T> implements Completions.Receiver {
     private final Operation<T> operation;
     private final Executor executor;
+    private final boolean write;
     private volatile long id;
 
-    /**
-     * An executor may throw an exception and still run the task: ForkJoinPool queues it before it
-     * starts a thread.
-     */
+    /** Whether the time of a write's {@code orTimeout} has passed. */
+    private volatile boolean expired;
+
+    /** The completion, once it has arrived. */
+    private volatile Completion arrived;
+
+    /** Whether the completion has been handled, by the executor or at a timeout. */
     private final AtomicBoolean taken = new AtomicBoolean();
 
-    private Call(Operation<T> operation, Executor executor) {
+    private Call(Operation<T> operation, Executor executor, boolean write) {
+        this.write = write;
         this.operation = operation;
         this.executor = executor;
     }
 
     /** Starts an operation. If that fails, the future fails, as with any other error. */
     static <T> CompletableFuture<T> start(Operation<T> operation, Executor executor) {
-        Call<T> call = new Call<>(operation, executor);
+        return new Call<>(operation, executor, false).submit();
+    }
+
+    /** Starts an append or a transaction. */
+    static <T> CompletableFuture<T> startWrite(Operation<T> operation, Executor executor) {
+        return new Call<>(operation, executor, true).submit();
+    }
+
+    private CompletableFuture<T> submit() {
         try {
-            call.id = Completions.submit(operation, call);
+            id = Completions.submit(operation, this);
         } catch (KimberliteException e) {
-            call.completeExceptionally(e);
+            completeExceptionally(e);
         }
-        return call;
+        return this;
+    }
+
+    /**
+     * At the timeout, a write is cancelled first and its future completes with the library's
+     * response, which is either the result or the key for a retry.
+     */
+    @Override
+    public CompletableFuture<T> orTimeout(long timeout, TimeUnit unit) {
+        if (!write) {
+            return super.orTimeout(timeout, unit);
+        }
+        CompletableFuture<Void> timer = new CompletableFuture<>();
+        var unusedExpiry = timer.completeOnTimeout(null, timeout, unit).thenRun(this::expire);
+        var unusedCleanup = whenComplete((value, error) -> timer.complete(null));
+        return this;
+    }
+
+    /** A timeout must not depend on the program's executor, which may be busy. */
+    private void expire() {
+        if (isDone()) {
+            return;
+        }
+        expired = true;
+        Native.cancel(id);
+        Completion completion = arrived;
+        if (completion != null) {
+            finish(completion);
+        }
     }
 
     @Override
     public void completed(Completion completion) {
-        Thread deliverer = Thread.currentThread();
-        try {
-            executor.execute(
-                    () -> {
-                        if (Thread.currentThread() == deliverer) {
-                            elsewhere(completion);
-                        } else {
-                            finish(completion);
-                        }
-                    });
-        } catch (Throwable e) {
-            // If the program has shut down its executor, its calls still complete.
-            elsewhere(completion);
+        arrived = completion;
+        if (expired) {
+            // The JDK's timer thread runs it, as it does for every other timeout.
+            CompletableFuture.delayedExecutor(0, TimeUnit.SECONDS, Runnable::run)
+                    .execute(() -> finish(completion));
+            return;
         }
-    }
-
-    /**
-     * A dependent stage may wait for other calls, whose completions only this thread delivers, so
-     * it must run on another one.
-     */
-    private void elsewhere(Completion completion) {
-        try {
-            Executors.common().execute(() -> finish(completion));
-        } catch (RejectedExecutionException | OutOfMemoryError e) {
-            finish(completion);
-        }
+        // A dependent stage may wait for other calls, whose completions only this thread delivers.
+        Executors.dispatch(executor, () -> finish(completion));
     }
 
     private void finish(Completion completion) {
@@ -81,6 +105,8 @@ final class Call<T> extends CompletableFuture<T> implements Completions.Receiver
             if (!super.complete(value) && value instanceof AutoCloseable unwanted) {
                 unwanted.close();
             }
+        } catch (CallCancelledException e) {
+            super.completeExceptionally(expired ? new AppendTimeoutException(e) : e);
         } catch (Throwable e) {
             super.completeExceptionally(e);
         }

@@ -18,15 +18,10 @@ final class Connection {
      * Takes ownership of a client.
      *
      * @param local whether the database is embedded in this process
-     * @param executor completes futures
+     * @param executor completes futures; null for the default
      */
     Connection(long client, boolean local, Executor executor) {
-        this.handle =
-                new Handle(
-                        this,
-                        "KimberliteClient",
-                        client,
-                        value -> Native.discard(Abi.COMPLETION_CONNECT, value, 0));
+        this.handle = new Handle(this, "KimberliteClient", client, Handle.Kind.CLIENT);
         this.local = local;
         this.executor = executor;
         this.connected = null;
@@ -34,7 +29,7 @@ final class Connection {
 
     private Connection(long acting, Connection connected) {
         // No warning: users need not close it.
-        this.handle = new Handle(this, null, acting, Native::actingClose);
+        this.handle = new Handle(this, null, acting, Handle.Kind.ACTING_CLIENT);
         this.local = connected.local;
         this.executor = connected.executor;
         this.connected = connected;
@@ -64,7 +59,19 @@ final class Connection {
     }
 
     Executor executor() {
-        return executor;
+        return Executors.orCommon(executor);
+    }
+
+    /** Whether the connection is closed. Closing a client that acts for a person leaves it open. */
+    boolean closed() {
+        return (connected == null ? handle : connected.handle).closed();
+    }
+
+    /** Keeps events and rows that have already arrived from being delivered after a close. */
+    void checkOpen() {
+        if (closed()) {
+            throw new ClosedException("the client is closed");
+        }
     }
 
     /** Closes the client and waits for it; closing it again does nothing. */
@@ -72,12 +79,16 @@ final class Connection {
         if (connected != null) {
             handle.close();
         } else if (handle.release()) {
-            Waiting.runThrough(
-                    Operation.copying(
-                            this,
-                            (queue, tag) ->
-                                    Native.close(handle(), queue, tag, Abi.CLOSE_TIMEOUT_MS),
-                            completion -> null));
+            Waiting.runThrough(closing());
         }
+    }
+
+    private Operation<Void> closing() {
+        return new Operation<>() {
+            @Override
+            public long start(long queue, long tag) {
+                return Native.close(handle(), queue, tag, Abi.CLOSE_TIMEOUT_MS);
+            }
+        };
     }
 }

@@ -11,6 +11,7 @@ import java.io.Serializable;
  * @param value a number that depends on the error
  * @param keyProducerId the producer of an append whose outcome is unknown
  * @param keySequence the producer's number for the append
+ * @param streamId the stream of a conflict, or 0
  * @param detail what was wrong
  */
 record Failure(
@@ -20,16 +21,17 @@ record Failure(
         long value,
         long keyProducerId,
         long keySequence,
+        long streamId,
         String detail)
         implements Serializable {
 
     /** Returned by a submission that failed without an error detail. */
     private static final long WITHOUT_DETAIL = Long.MIN_VALUE;
 
-    private static final int NUMBERS = 6;
+    private static final int NUMBERS = 7;
 
     static Failure of(int code, boolean retryable, String detail) {
-        return new Failure(code, retryable ? Abi.DETAIL_RETRYABLE : 0, 0, 0, 0, 0, detail);
+        return new Failure(code, retryable ? Abi.DETAIL_RETRYABLE : 0, 0, 0, 0, 0, 0, detail);
     }
 
     /** Returns the exception for an error detail of the library, and frees the detail. */
@@ -47,6 +49,7 @@ record Failure(
                         numbers[3],
                         numbers[4],
                         numbers[5],
+                        numbers[6],
                         Text.of(message)));
     }
 

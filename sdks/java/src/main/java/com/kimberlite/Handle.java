@@ -2,14 +2,22 @@ package com.kimberlite;
 
 import java.lang.ref.Cleaner;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.function.LongConsumer;
 
 /**
  * A handle of an open object in the library, which is closed once: by its owner, or after its owner
  * is collected.
  */
 final class Handle {
-    private static final Cleaner CLEANER = Cleaner.create();
+    /** What a handle refers to. */
+    enum Kind {
+        CLIENT,
+        ACTING_CLIENT,
+        READER,
+        CURSOR,
+        SUBSCRIPTION
+    }
+
+    static final Cleaner CLEANER = Cleaner.create();
 
     private final Forgotten state;
     private final Cleaner.Cleanable cleanable;
@@ -19,10 +27,9 @@ final class Handle {
      *
      * @param name the name of the object in the warning that it was never closed; null for no
      *     warning
-     * @param close closes the handle without waiting
      */
-    Handle(Object owner, String name, long value, LongConsumer close) {
-        state = new Forgotten(name, value, close);
+    Handle(Object owner, String name, long value, Kind kind) {
+        state = new Forgotten(name, value, kind);
         cleanable = CLEANER.register(owner, state);
     }
 
@@ -49,7 +56,7 @@ final class Handle {
     /** Closes it without waiting; closing it again does nothing. */
     void close() {
         if (release()) {
-            state.close.accept(state.value);
+            state.close();
         }
     }
 
@@ -58,19 +65,30 @@ final class Handle {
         private final AtomicBoolean closed = new AtomicBoolean();
         private final String name;
         private final long value;
-        private final LongConsumer close;
+        private final Kind kind;
 
-        Forgotten(String name, long value, LongConsumer close) {
+        Forgotten(String name, long value, Kind kind) {
             this.name = name;
             this.value = value;
-            this.close = close;
+            this.kind = kind;
+        }
+
+        /** Closes the handle without waiting. */
+        void close() {
+            switch (kind) {
+                case CLIENT -> Native.discard(Abi.COMPLETION_CONNECT, value, 0);
+                case ACTING_CLIENT -> Native.actingClose(value);
+                case READER -> Native.readerClose(value);
+                case CURSOR -> Native.cursorClose(value);
+                case SUBSCRIPTION -> Native.subscriptionClose(value);
+            }
         }
 
         @Override
         public void run() {
             if (closed.compareAndSet(false, true)) {
                 // This comes first, because a logger may throw an exception.
-                close.accept(value);
+                close();
                 if (name != null) {
                     Log.warn("a " + name + " was never closed; use it in a try statement");
                 }

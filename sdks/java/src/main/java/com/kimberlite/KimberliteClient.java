@@ -32,7 +32,7 @@ import java.util.stream.Stream;
  * The exception is an append to an embedded database, which only waits for the disk and always
  * finishes.
  */
-public final class KimberliteClient implements AutoCloseable {
+public final class KimberliteClient extends LegacyClient implements AutoCloseable {
     private final Operations operations;
 
     KimberliteClient(Connection connection, CallOptions call) {
@@ -156,7 +156,19 @@ public final class KimberliteClient implements AutoCloseable {
      * @throws StreamExistsException if a stream of that name has another data class
      */
     public StreamId createStream(String name, DataClass dataClass) {
-        return Waiting.run(operations.createStream(name, dataClass));
+        return Waiting.run(operations.createStream(name, dataClass.number()));
+    }
+
+    /**
+     * Like {@link #createStream(String, DataClass)}, with options.
+     *
+     * @param name the name
+     * @param dataClass the class of its data
+     * @param options the options
+     * @return the stream's id
+     */
+    public StreamId createStream(String name, DataClass dataClass, CreateStreamOptions options) {
+        return Waiting.run(operations.createStream(name, dataClass.number(), options.flags()));
     }
 
     /**
@@ -235,60 +247,14 @@ public final class KimberliteClient implements AutoCloseable {
      * <p>If a connection is lost, the library may send a batch again; it is still appended only
      * once. If the outcome remains unknown ({@link TimedOutException}, {@link
      * CallCancelledException}, {@link ClosedException}), the error has an {@link
-     * KimberliteException#appendKey() appendKey}, with which {@link #appendWithKey} settles the
-     * append.
+     * KimberliteException#appendKey() appendKey} for a retry with {@link AppendOptions#withKey}.
      *
      * @param stream the stream to append to
      * @param events each at most 8 MiB; at most 65,536 and 16 MiB together
      * @return the first event's offset, the position and the time
      */
     public AppendResult append(StreamId stream, Collection<byte[]> events) {
-        return operations.appendAndWait(stream, Batch.of(events), Abi.ANY_OFFSET);
-    }
-
-    /**
-     * Appends events only if the stream's next offset is the expected one, so that no other client
-     * has appended meanwhile.
-     *
-     * @param stream the stream to append to
-     * @param expectedOffset the offset that the first event must get
-     * @param events as for {@link #append(StreamId, Collection)}
-     * @return the first event's offset, the position and the time
-     * @throws OffsetMismatchException if the stream has another next offset, which is the error's
-     *     {@link KimberliteException#value() value}
-     */
-    public AppendResult appendAt(StreamId stream, long expectedOffset, Collection<byte[]> events) {
-        return operations.appendAndWait(
-                stream, Batch.of(events), Operations.expected(expectedOffset));
-    }
-
-    /**
-     * Settles an append whose outcome is unknown. Given the same stream and events, it returns the
-     * outcome of the first attempt, or appends them now, but never twice.
-     *
-     * @param key the key from the error, or one with a producer from {@link #openProducer}
-     * @param stream the stream of the first attempt
-     * @param events the events of the first attempt
-     * @return the outcome of the append
-     */
-    public AppendResult appendWithKey(AppendKey key, StreamId stream, Collection<byte[]> events) {
-        return Waiting.run(operations.appendWithKey(key, stream, Batch.of(events), Abi.ANY_OFFSET));
-    }
-
-    /**
-     * Settles an {@link #appendAt} whose outcome is unknown.
-     *
-     * @param key the key from the error, or one with a producer from {@link #openProducer}
-     * @param stream the stream of the first attempt
-     * @param expectedOffset the offset that was expected
-     * @param events the events of the first attempt
-     * @return the outcome of the append
-     */
-    public AppendResult appendWithKeyAt(
-            AppendKey key, StreamId stream, long expectedOffset, Collection<byte[]> events) {
-        return Waiting.run(
-                operations.appendWithKey(
-                        key, stream, Batch.of(events), Operations.expected(expectedOffset)));
+        return appendBatch(stream, Batch.of(events), AppendOptions.DEFAULT);
     }
 
     /**
@@ -300,63 +266,26 @@ public final class KimberliteClient implements AutoCloseable {
      * @return the first event's offset, the position and the time
      */
     public AppendResult append(StreamId stream, NewEvent first, NewEvent... more) {
-        return appendEvents(stream, Batch.list(first, more));
+        return append(stream, Batch.list(first, more), AppendOptions.DEFAULT);
     }
 
     /**
-     * Like {@link #append(StreamId, Collection)}, for events with attributes. The name differs
-     * because Java cannot overload by the type of a collection's elements.
+     * Appends events with an expected offset, a retry key, deduplication or conditions on subjects.
      *
-     * @param stream the stream to append to
-     * @param events the events, whose attributes count towards the 16 MiB
+     * @param stream the stream
+     * @param events the events, whose attributes count towards the size limit
+     * @param options the options
      * @return the first event's offset, the position and the time
+     * @throws OffsetMismatchException if the expected offset or a condition does not hold
      */
-    public AppendResult appendEvents(StreamId stream, Collection<NewEvent> events) {
-        return operations.appendAndWait(stream, Batch.ofEvents(events), Abi.ANY_OFFSET);
+    public AppendResult append(
+            StreamId stream, Collection<NewEvent> events, AppendOptions options) {
+        return appendBatch(stream, Batch.ofEvents(events), options);
     }
 
-    /**
-     * Like {@link #appendAt}, for events with attributes.
-     *
-     * @param stream the stream to append to
-     * @param expectedOffset the offset that the first event must get
-     * @param events the events
-     * @return the first event's offset, the position and the time
-     */
-    public AppendResult appendEventsAt(
-            StreamId stream, long expectedOffset, Collection<NewEvent> events) {
-        return operations.appendAndWait(
-                stream, Batch.ofEvents(events), Operations.expected(expectedOffset));
-    }
-
-    /**
-     * Like {@link #appendWithKey}, for events with attributes.
-     *
-     * @param key the key from the error
-     * @param stream the stream of the first attempt
-     * @param events the events of the first attempt, with the same attributes
-     * @return the outcome of the append
-     */
-    public AppendResult appendEventsWithKey(
-            AppendKey key, StreamId stream, Collection<NewEvent> events) {
-        return Waiting.run(
-                operations.appendWithKey(key, stream, Batch.ofEvents(events), Abi.ANY_OFFSET));
-    }
-
-    /**
-     * Like {@link #appendWithKeyAt}, for events with attributes.
-     *
-     * @param key the key from the error
-     * @param stream the stream of the first attempt
-     * @param expectedOffset the offset that was expected
-     * @param events the events of the first attempt, with the same attributes
-     * @return the outcome of the append
-     */
-    public AppendResult appendEventsWithKeyAt(
-            AppendKey key, StreamId stream, long expectedOffset, Collection<NewEvent> events) {
-        return Waiting.run(
-                operations.appendWithKey(
-                        key, stream, Batch.ofEvents(events), Operations.expected(expectedOffset)));
+    @Override
+    AppendResult appendBatch(StreamId stream, Batch batch, AppendOptions options) {
+        return operations.appendAndWait(stream, batch, options);
     }
 
     /**
@@ -371,8 +300,8 @@ public final class KimberliteClient implements AutoCloseable {
 
     /**
      * Appends to several streams, all or nothing, and returns once that is durable. The events
-     * together have the limits of one append. If the outcome remains unknown, {@link
-     * #transactWithKey} settles it.
+     * together have the limits of one append. If the outcome remains unknown, retry with {@link
+     * AppendOptions#withKey}.
      *
      * @param appends the appends, each to another stream
      * @param unchanged the streams that must still end at an offset
@@ -380,26 +309,28 @@ public final class KimberliteClient implements AutoCloseable {
      * @throws OffsetMismatchException if a stream has another next offset than the expected one
      */
     public TransactResult transact(List<StreamAppend> appends, List<StreamOffset> unchanged) {
-        return Waiting.run(operations.transact(appends, unchanged));
+        return transact(appends, unchanged, AppendOptions.DEFAULT);
     }
 
     /**
-     * Settles a transaction whose outcome is unknown, as {@link #appendWithKey} settles an append.
+     * Like {@link #transact(List, List)}, with a retry key, deduplication or conditions on
+     * subjects.
      *
-     * @param key the key from the error, or one with a producer from {@link #openProducer}
-     * @param appends the appends of the first attempt
-     * @param unchanged the conditions of the first attempt
-     * @return the outcome of the transaction
+     * @param appends the appends, each to another stream
+     * @param unchanged the streams that must still end at an offset
+     * @param options the options
+     * @return the first offset of each append, the position and the time
      */
-    public TransactResult transactWithKey(
-            AppendKey key, List<StreamAppend> appends, List<StreamOffset> unchanged) {
-        return Waiting.run(operations.transactWithKey(key, appends, unchanged));
+    @Override
+    public TransactResult transact(
+            List<StreamAppend> appends, List<StreamOffset> unchanged, AppendOptions options) {
+        return Waiting.run(operations.transact(appends, unchanged, options));
     }
 
     /**
-     * Opens a producer for {@link #appendWithKey}, so that the caller can settle an append even
-     * after its own crash. The caller numbers the producer's appends from 1. Number n may be sent
-     * once the outcome of number n - 1024 is known, which the database then forgets.
+     * Opens a producer for {@link AppendOptions#withKey}, so that the caller can retry an append
+     * even after its own crash. The caller numbers the producer's appends from 1. Number n may be
+     * sent once the outcome of number n - 1024 is known, which the database then forgets.
      *
      * @return the producer's id, for {@link AppendKey}
      */
@@ -416,210 +347,101 @@ public final class KimberliteClient implements AutoCloseable {
      * @return the events; empty at the end of the stream
      */
     public Page read(StreamId stream) {
-        return read(stream, 0, Abi.READ_EVENTS);
+        return read(stream, ReadOptions.DEFAULT);
     }
 
     /**
-     * Reads events in order.
+     * Reads one page of events. The next read continues at {@link Page#resumeOffset}.
      *
      * @param stream the stream
-     * @param fromOffset the offset of the first event
-     * @param maxEvents the maximum number of events; the result is also limited to 16 MiB, but has
-     *     at least one event
-     * @return the events; empty at the end of the stream
-     * @throws OffsetOutOfRangeException beyond the end
+     * @param options the options
+     * @return the events; empty only if none remains
+     * @throws OffsetOutOfRangeException beyond the end of the stream
      */
-    public Page read(StreamId stream, long fromOffset, long maxEvents) {
-        return read(stream, fromOffset, maxEvents, 0);
+    @Override
+    public Page read(StreamId stream, ReadOptions options) {
+        return Waiting.run(operations.read(stream, options));
     }
 
     /**
-     * Reads events in order, up to about a number of bytes.
+     * Returns the events up to the current end of the stream, or backwards to its start, reading
+     * page by page.
      *
      * @param stream the stream
-     * @param fromOffset the offset of the first event
-     * @param maxEvents the maximum number of events
-     * @param maxBytes the approximate maximum number of bytes of data, but at least one event is
-     *     read; 0 for 16 MiB
-     * @return the events; empty at the end of the stream
-     * @throws OffsetOutOfRangeException beyond the end
-     */
-    public Page read(StreamId stream, long fromOffset, long maxEvents, long maxBytes) {
-        return Waiting.run(operations.read(stream, fromOffset, maxEvents, maxBytes));
-    }
-
-    /**
-     * Returns the events from an offset to the current end of the stream, reading page by page.
-     *
-     * @param stream the stream
-     * @param fromOffset the offset of the first event
+     * @param options the options
      * @return a stream; if it is not read to its end, closing it frees memory earlier
      */
-    public Stream<Event> events(StreamId stream, long fromOffset) {
-        return pages(stream, fromOffset, Abi.PAGE_EVENTS).flatMap(Page::stream);
+    @Override
+    public Stream<Event> events(StreamId stream, ReadOptions options) {
+        return operations.reader(stream, options).events();
     }
 
     /**
-     * Returns the pages from an offset to the current end of the stream.
+     * Returns the pages up to the current end of the stream, or backwards to its start.
      *
      * @param stream the stream
-     * @param fromOffset the offset of the first event
-     * @param pageEvents the maximum number of events per page
+     * @param options the options
      * @return a stream; if it is not read to its end, closing it frees memory earlier
      */
-    public Stream<Page> pages(StreamId stream, long fromOffset, long pageEvents) {
-        return operations.reader(stream, fromOffset, pageEvents).pages();
+    @Override
+    public Stream<Page> pages(StreamId stream, ReadOptions options) {
+        return operations.reader(stream, options).pages();
     }
 
     /**
-     * Passes every page from an offset to the current end of the stream to an action, without
-     * copying it. This is the fastest way to read a lot of data.
+     * Passes every page to an action without copying it. This is the fastest way to scan a stream.
      *
-     * <p>A page uses the library's memory. The page, its events and its buffers are only valid on
-     * the action's thread and until the action returns; using them later, or on another thread,
-     * throws an exception. This requires Java 22; older versions copy each page, like {@link
-     * #pages(StreamId, long, long)}.
+     * <p>The page, its events and its buffers are valid only on the action's thread and until the
+     * action returns; any other use throws an exception. This requires Java 22; older versions copy
+     * each page.
      *
      * @param stream the stream
-     * @param fromOffset the offset of the first event
-     * @param pageEvents the maximum number of events per page
+     * @param options the options
      * @param action the action for each page
      */
-    public void forEachPage(
-            StreamId stream, long fromOffset, long pageEvents, Consumer<? super Page> action) {
-        operations.reader(stream, fromOffset, pageEvents).forEachPage(action);
+    @Override
+    public void forEachPage(StreamId stream, ReadOptions options, Consumer<? super Page> action) {
+        operations.reader(stream, options).forEachPage(action);
     }
 
+    // Subscribing.
+
     /**
-     * Delivers the events from an offset on, then each new event as it is committed.
+     * Delivers a stream's existing events, then each new event as it is committed.
      *
      * @param stream the stream
-     * @param fromOffset the offset of the first event
+     * @param options the options
      * @return the subscription, which must be closed
      */
-    public Subscription subscribe(StreamId stream, long fromOffset) {
-        return Waiting.run(operations.subscribe(stream, fromOffset, Subscription::new));
-    }
-
-    // Reading with a filter. The offsets have gaps, and the events have origins.
-
-    /**
-     * Reads the events that pass a filter. The next read continues at {@link Page#nextOffset}.
-     *
-     * @param stream the stream
-     * @param fromOffset the offset of the first event
-     * @param maxEvents the maximum number of events
-     * @param filter the wanted types and subjects
-     * @return the events; empty only if none follows
-     */
-    public Page read(StreamId stream, long fromOffset, long maxEvents, EventFilter filter) {
-        return Waiting.run(operations.read(stream, fromOffset, maxEvents, 0, filter));
+    @Override
+    public Subscription subscribe(StreamId stream, SubscribeOptions options) {
+        return Waiting.run(operations.subscribe(stream, options, Subscription::new));
     }
 
     /**
-     * Like {@link #events(StreamId, long)}, for the events that pass a filter.
+     * Delivers the events of all of the tenant's streams, including streams that are created later,
+     * in one order that is the same live and replayed.
      *
-     * @param stream the stream
-     * @param fromOffset the offset of the first event
-     * @param filter the wanted types and subjects
-     * @return a stream; if it is not read to its end, closing it frees memory earlier
-     */
-    public Stream<Event> events(StreamId stream, long fromOffset, EventFilter filter) {
-        return pages(stream, fromOffset, Abi.PAGE_EVENTS, filter).flatMap(Page::stream);
-    }
-
-    /**
-     * Like {@link #pages(StreamId, long, long)}, for the events that pass a filter.
-     *
-     * @param stream the stream
-     * @param fromOffset the offset of the first event
-     * @param pageEvents the maximum number of events per page
-     * @param filter the wanted types and subjects
-     * @return a stream; if it is not read to its end, closing it frees memory earlier
-     */
-    public Stream<Page> pages(
-            StreamId stream, long fromOffset, long pageEvents, EventFilter filter) {
-        return operations.reader(stream, fromOffset, pageEvents, filter).pages();
-    }
-
-    /**
-     * Like {@link #forEachPage(StreamId, long, long, Consumer)}, for the events that pass a filter.
-     *
-     * @param stream the stream
-     * @param fromOffset the offset of the first event
-     * @param pageEvents the maximum number of events per page
-     * @param filter the wanted types and subjects
-     * @param action the action for each page
-     */
-    public void forEachPage(
-            StreamId stream,
-            long fromOffset,
-            long pageEvents,
-            EventFilter filter,
-            Consumer<? super Page> action) {
-        operations.reader(stream, fromOffset, pageEvents, filter).forEachPage(action);
-    }
-
-    /**
-     * Like {@link #subscribe(StreamId, long)}, for the events that pass a filter.
-     *
-     * @param stream the stream
-     * @param fromOffset the offset of the first event
-     * @param filter the wanted types and subjects
+     * @param options the options
      * @return the subscription, which must be closed
      */
-    public Subscription subscribe(StreamId stream, long fromOffset, EventFilter filter) {
-        return Waiting.run(operations.subscribe(stream, fromOffset, filter, Subscription::new));
-    }
-
-    // Following all streams.
-
-    /**
-     * Like {@link #follow(EventFilter, Place)}, from the start.
-     *
-     * @param filter the wanted streams and events
-     * @return the subscription, which must be closed
-     */
-    public Subscription follow(EventFilter filter) {
-        return follow(filter, Place.START);
+    @Override
+    public Subscription follow(SubscribeOptions options) {
+        return Waiting.run(operations.follow(options, Subscription::new));
     }
 
     /**
-     * Delivers the events of all of the tenant's streams, also of those that are created later, in
-     * one order that is the same live and replayed.
+     * Follows from the place that the database stores under a name. A reader has one owner at a
+     * time: this waits until the previous owner closes it or its lease expires.
      *
-     * @param filter the wanted streams and events
-     * @param from where to begin, such as {@link Place#NOW} or the place of an earlier follower
-     * @return the subscription, which must be closed
-     */
-    public Subscription follow(EventFilter filter, Place from) {
-        return Waiting.run(operations.follow(filter, from, Subscription::new));
-    }
-
-    /**
-     * Like {@link #reader(String, EventFilter, Place)}; a new reader begins at the start.
-     *
-     * @param name the reader's name
-     * @param filter the wanted streams and events
-     * @return the reader, which must be closed
-     */
-    public NamedReader reader(String name, EventFilter filter) {
-        return reader(name, filter, Place.START);
-    }
-
-    /**
-     * Follows from the place that the database keeps under a name. A reader has one owner at a
-     * time: this waits until another has closed it, or has been silent for some seconds.
-     *
-     * @param name the reader's name
-     * @param filter the wanted streams and events
-     * @param from where a new reader begins: {@link Place#START}, {@link Place#NOW} or {@link
-     *     Place#before}
+     * @param name the name
+     * @param options the options
      * @return the reader, which must be closed
      * @throws ReaderTakenException if it still has another owner at the deadline
      */
-    public NamedReader reader(String name, EventFilter filter, Place from) {
-        return Waiting.run(operations.namedReader(name, filter, from, NamedReader::new));
+    @Override
+    public NamedReader reader(String name, SubscribeOptions options) {
+        return Waiting.run(operations.namedReader(name, options, NamedReader::new));
     }
 
     /**
@@ -914,19 +736,7 @@ public final class KimberliteClient implements AutoCloseable {
         }
 
         private Operation<KimberliteClient> connecting() {
-            Executor chosen = executor == null ? Executors.common() : executor;
-            // Embedded databases are in this process; all other addresses are servers.
-            boolean local =
-                    addresses.stream()
-                            .allMatch(a -> a.startsWith("memory:") || a.startsWith("embedded:"));
-            Options options = new Options(addresses, tenantId, authToken, chosen());
-            return Operation.adopting(
-                    options,
-                    options::connect,
-                    completion ->
-                            new KimberliteClient(
-                                    new Connection(completion.result(), local, chosen),
-                                    CallOptions.DEFAULT));
+            return new Connecting(addresses, tenantId, authToken, chosen(), executor);
         }
 
         /**
@@ -945,7 +755,7 @@ public final class KimberliteClient implements AutoCloseable {
          * @return a future with the client
          */
         public CompletableFuture<KimberliteClient> connectAsync() {
-            return Call.start(connecting(), executor == null ? Executors.common() : executor);
+            return Call.start(connecting(), Executors.orCommon(executor));
         }
     }
 }

@@ -94,9 +94,21 @@ public abstract class KimberliteException extends RuntimeException {
     }
 
     /**
-     * If an append was sent and its outcome is unknown, the key that settles it.
+     * The stream on which a write conflicted.
      *
-     * @return the key for {@link KimberliteClient#appendWithKey}; empty for every other error
+     * @return the stream of an {@link OffsetMismatchException} or {@link EventIdConflictException};
+     *     empty for every other error
+     */
+    public Optional<StreamId> streamId() {
+        return failure.streamId() == 0
+                ? Optional.empty()
+                : Optional.of(new StreamId(failure.streamId()));
+    }
+
+    /**
+     * If an append was sent and its outcome is unknown, the key with which to retry it.
+     *
+     * @return the key for {@link AppendOptions#withKey}; empty for every other error
      */
     public Optional<AppendKey> appendKey() {
         if ((failure.flags() & Abi.DETAIL_OUTCOME_UNKNOWN) == 0) {

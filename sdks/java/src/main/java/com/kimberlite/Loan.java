@@ -12,7 +12,7 @@ import java.util.function.Consumer;
  * <p>This requires Java 22. In older versions, only the garbage collector can tell when a buffer is
  * no longer used, which costs more than a copy: see docs/benchmarks/design.md.
  */
-final class Loan implements AutoCloseable {
+final class Loan implements Page.Memory, AutoCloseable {
     private static final boolean POSSIBLE = Runtime.version().feature() >= 22;
 
     private final Object arena = call(Foreign.OPEN, null);
@@ -31,7 +31,8 @@ final class Loan implements AutoCloseable {
     }
 
     /** Returns a buffer that accesses memory, for the thread that opened the loan. */
-    ByteBuffer show(long address, long bytes) {
+    @Override
+    public ByteBuffer show(long address, long bytes) {
         Object start = call(Foreign.AT, null, address);
         Object segment = call(Foreign.SIZED, start, bytes, arena, null);
         return ((ByteBuffer) call(Foreign.BUFFER, segment)).order(ByteOrder.nativeOrder());

@@ -42,7 +42,9 @@ final class Log {
             made = true;
             listen();
         }
-        Target.LOGGER.log(level(level), () -> Text.of(target) + ": " + Text.of(message));
+        if (Target.LOGGER.isLoggable(level(level))) {
+            Target.LOGGER.log(level(level), Text.of(target) + ": " + Text.of(message));
+        }
     }
 
     static void warn(String message) {

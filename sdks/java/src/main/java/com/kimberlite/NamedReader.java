@@ -1,8 +1,8 @@
 package com.kimberlite;
 
 /**
- * A follower whose place the database keeps under a name. Open it with {@link
- * KimberliteClient#reader(String, EventFilter, Place)}; closing it releases the name.
+ * A subscription whose place the database keeps under a name. Open it with {@link
+ * KimberliteClient#reader(String, SubscribeOptions)}; closing it releases the name.
  *
  * <p>The next owner continues after the last commit, so after a crash it gets the events since then
  * again.

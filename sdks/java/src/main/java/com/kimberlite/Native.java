@@ -1,5 +1,7 @@
 package com.kimberlite;
 
+import java.nio.ByteBuffer;
+
 /**
  * The functions of the native library, which are defined in sdks/java/native.
  *
@@ -74,7 +76,8 @@ final class Native {
             long minPosition,
             int flags,
             byte[] name,
-            int dataClass);
+            int dataClass,
+            int createFlags);
 
     static native long listStreams(
             long client, long queue, long tag, long timeoutMs, long minPosition, int flags);
@@ -97,7 +100,7 @@ final class Native {
             int flags,
             byte[] name);
 
-    static native long appendEvents(
+    static native long append(
             long client,
             long queue,
             long tag,
@@ -105,35 +108,22 @@ final class Native {
             long minPosition,
             int flags,
             long stream,
-            long expectedOffset,
-            byte[] data,
-            int[] lengths,
-            int attributes);
-
-    static native long appendEventsWithKey(
-            long client,
-            long queue,
-            long tag,
-            long timeoutMs,
-            long minPosition,
-            int flags,
-            long stream,
-            long expectedOffset,
             byte[] data,
             int[] lengths,
             int attributes,
-            long producer,
-            long sequence);
+            long[] options,
+            byte[] subjects);
 
     /** Appends on the calling thread, and waits for it. */
-    static native long appendEventsHere(
+    static native long appendHere(
             long client,
             long timeoutMs,
             long stream,
-            long expectedOffset,
             byte[] data,
             int[] lengths,
             int attributes,
+            long[] options,
+            byte[] subjects,
             long[] appended);
 
     static native long transact(
@@ -149,13 +139,13 @@ final class Native {
             byte[] data,
             int[] lengths,
             int attributes,
-            long producer,
-            long sequence);
+            long[] options,
+            byte[] subjects);
 
     static native long openProducer(
             long client, long queue, long tag, long timeoutMs, long minPosition, int flags);
 
-    static native long readPage(
+    static native long read(
             long client,
             long queue,
             long tag,
@@ -163,9 +153,9 @@ final class Native {
             long minPosition,
             int flags,
             long stream,
-            long fromOffset,
-            long maxEvents,
-            long maxBytes);
+            long[] options,
+            byte[] filterText,
+            int[] filterShape);
 
     static native long subscribe(
             long client,
@@ -174,8 +164,10 @@ final class Native {
             long timeoutMs,
             long minPosition,
             int flags,
-            long stream,
-            long fromOffset);
+            long[] options,
+            byte[] filterText,
+            int[] filterShape,
+            byte[] name);
 
     static native long query(
             long client,
@@ -244,58 +236,7 @@ final class Native {
     static native long listTenants(
             long client, long queue, long tag, long timeoutMs, long minPosition, int flags);
 
-    // Filters, followers and named readers.
-
-    static native long readFiltered(
-            long client,
-            long queue,
-            long tag,
-            long timeoutMs,
-            long minPosition,
-            int flags,
-            byte[] filterText,
-            int[] filterShape,
-            long stream,
-            long fromOffset,
-            long maxEvents,
-            long maxBytes);
-
-    static native long subscribeFiltered(
-            long client,
-            long queue,
-            long tag,
-            long timeoutMs,
-            long minPosition,
-            int flags,
-            byte[] filterText,
-            int[] filterShape,
-            long stream,
-            long fromOffset);
-
-    static native long follow(
-            long client,
-            long queue,
-            long tag,
-            long timeoutMs,
-            long minPosition,
-            int flags,
-            byte[] filterText,
-            int[] filterShape,
-            long position,
-            long stream,
-            long offset);
-
-    static native long namedReaderOpen(
-            long client,
-            long queue,
-            long tag,
-            long timeoutMs,
-            long minPosition,
-            int flags,
-            byte[] filterText,
-            int[] filterShape,
-            byte[] name,
-            long fromPosition);
+    // Named readers.
 
     static native long namedReaderCommit(
             long subscription,
@@ -320,25 +261,15 @@ final class Native {
 
     // Readers, cursors and subscriptions.
 
-    static native long readerNewFiltered(
+    static native long readerOpen(
             long client,
             long timeoutMs,
             long minPosition,
             int flags,
+            long stream,
+            long[] options,
             byte[] filterText,
-            int[] filterShape,
-            long stream,
-            long fromOffset,
-            long pageEvents);
-
-    static native long readerNew(
-            long client,
-            long timeoutMs,
-            long minPosition,
-            int flags,
-            long stream,
-            long fromOffset,
-            long pageEvents);
+            int[] filterShape);
 
     static native long readerNext(long reader, long queue, long tag);
 
@@ -350,7 +281,11 @@ final class Native {
 
     static native void cursorClose(long cursor);
 
-    static native long subscriptionNext(long subscription, long queue, long tag, long timeoutMs);
+    static native long subscriptionWait(
+            long subscription, long queue, long tag, long ticket, long timeoutMs);
+
+    /** Returns a page for {@link #pageFree} or 0, and writes the delivery to the array. */
+    static native long subscriptionPoll(long subscription, int flags, long[] delivery);
 
     static native long subscriptionPlace(long subscription, long[] numbers);
 
@@ -377,6 +312,8 @@ final class Native {
             long[] streamIds,
             byte[] text,
             int[] textEnds);
+
+    static native ByteBuffer buffer(long address, long bytes);
 
     static native void pageFree(long page);
 

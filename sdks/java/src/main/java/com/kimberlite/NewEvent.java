@@ -17,27 +17,39 @@ import java.util.function.IntFunction;
  * <p>It is immutable. The append checks the attributes' lengths and contents.
  */
 public final class NewEvent {
-    private static final byte[][] NO_ATTRIBUTES = values(attribute -> AttributeValues.ABSENT);
+    private static final byte[][] NO_ATTRIBUTES = new byte[Abi.ATTRIBUTE_METADATA + 1][];
+
+    static {
+        Arrays.fill(NO_ATTRIBUTES, AttributeValues.ABSENT);
+    }
 
     private final byte[] data;
 
     /** The encoded value of each attribute, by its number. Events share these arrays. */
     private final byte[][] values;
 
+    // Computed once, so that packing a batch reads each value only once.
+    private final int attributes;
+    private final long packedBytes;
+
     private NewEvent(byte[] data, byte[][] values) {
         this.data = data;
         this.values = values;
-    }
-
-    private static byte[][] values(IntFunction<byte[]> value) {
-        byte[][] values = new byte[Abi.ATTRIBUTE_METADATA + 1][];
-        Arrays.setAll(values, value);
-        return values;
+        int set = 0;
+        long bytes = data.length;
+        for (int attribute = 0; attribute < values.length; attribute++) {
+            set |= values[attribute].length == 0 ? 0 : 1 << attribute;
+            bytes += values[attribute].length;
+        }
+        attributes = set;
+        packedBytes = bytes;
     }
 
     /** Makes an event of arrays that nobody else changes. */
     static NewEvent owning(byte[] data, IntFunction<byte[]> value) {
-        return new NewEvent(data, values(value));
+        byte[][] values = NO_ATTRIBUTES.clone();
+        Arrays.setAll(values, value);
+        return new NewEvent(data, values);
     }
 
     /**
@@ -224,11 +236,12 @@ public final class NewEvent {
 
     /** The set of the attributes that it has. */
     int attributes() {
-        int set = 0;
-        for (int attribute = 0; attribute < values.length; attribute++) {
-            set |= values[attribute].length == 0 ? 0 : 1 << attribute;
-        }
-        return set;
+        return attributes;
+    }
+
+    /** The size of its data and attributes. */
+    long packedBytes() {
+        return packedBytes;
     }
 
     @Override

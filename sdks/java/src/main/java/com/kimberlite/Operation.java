@@ -5,61 +5,56 @@ import java.lang.ref.Reference;
 /**
  * An operation to submit to the library, and how to read its result.
  *
+ * <p>Operations are anonymous classes because linking a program's first lambdas takes longer than
+ * connecting. This is an interface so that the verifier does not load all of them at once. An
+ * operation must refer to the owner of the handle that it uses, which keeps the handle open.
+ *
  * @param <T> the type of the result
- * @param owner the object that must not be collected meanwhile
- * @param submission starts the operation
- * @param decoder copies the result, which is freed afterwards
- * @param adopts whether the decoded object owns the result from then on
  */
-record Operation<T>(
-        Object owner, Submission submission, Decoder<? extends T> decoder, boolean adopts) {
-
-    /** Starts an operation: a native method with its arguments. */
-    @FunctionalInterface
-    interface Submission {
-        /** Returns the operation's id, or a failure. */
-        long submit(long queue, long tag);
-    }
+interface Operation<T> {
+    /** Calls the native method, and returns the operation's id or a failure. */
+    long start(long queue, long tag);
 
     /** Reads the completion of an operation that succeeded. */
-    @FunctionalInterface
-    interface Decoder<T> {
-        T decode(Completion completion);
+    default T decode(Completion completion) {
+        return null;
     }
 
-    static <T> Operation<T> copying(
-            Object owner, Submission submission, Decoder<? extends T> decoder) {
-        return new Operation<>(owner, submission, decoder, false);
+    /** Whether the decoded object owns the native result, which is otherwise freed. */
+    default boolean adopts() {
+        return false;
     }
 
-    static <T> Operation<T> adopting(
-            Object owner, Submission submission, Decoder<? extends T> decoder) {
-        return new Operation<>(owner, submission, decoder, true);
-    }
+    /** Runs when the operation has failed, before its caller gets the error. */
+    default void failed() {}
 
-    long submit(long queue, long tag) {
+    default long submit(long queue, long tag) {
         try {
-            return Failure.check(submission.submit(queue, tag));
+            return Failure.check(start(queue, tag));
+        } catch (KimberliteException e) {
+            failed();
+            throw e;
         } finally {
-            Reference.reachabilityFence(owner);
+            Reference.reachabilityFence(this);
         }
     }
 
     /** Returns the operation's value, or throws its error. */
-    T finish(Completion completion) {
+    default T finish(Completion completion) {
         if (completion.error() != 0) {
+            failed();
             throw Failure.take(completion.detail());
         }
         boolean kept = false;
         try {
-            T value = decoder.decode(completion);
-            kept = adopts;
+            T value = decode(completion);
+            kept = adopts();
             return value;
         } finally {
             if (!kept) {
                 completion.discard();
             }
-            Reference.reachabilityFence(owner);
+            Reference.reachabilityFence(this);
         }
     }
 }

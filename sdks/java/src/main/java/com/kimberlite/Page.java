@@ -14,6 +14,11 @@ import java.util.RandomAccess;
  * and {@link #end(int)}, which need no object for each event.
  */
 public final class Page extends AbstractList<Event> implements RandomAccess {
+    /** Gives access to the library's memory, and controls its lifetime. */
+    interface Memory {
+        ByteBuffer show(long address, long bytes);
+    }
+
     private static final int NUMBERS = 16;
 
     private final PageValues values;
@@ -46,6 +51,11 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
         long[] numbers = new long[NUMBERS];
         Failure.check(Native.pageNumbers(page, numbers));
         return numbers;
+    }
+
+    /** Adopts a page of the library if {@code zeroCopy} is set, and otherwise copies it. */
+    static Page of(long page, boolean zeroCopy) {
+        return zeroCopy ? RetainedPage.adopt(page) : copy(page);
     }
 
     /** Copies a page of the library. */
@@ -93,19 +103,19 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
         }
     }
 
-    /** Returns a page that uses the library's memory until the loan is closed. */
-    static Page show(long page, Loan loan) {
+    /** Returns a page that uses the library's memory. */
+    static Page show(long page, Memory memory) {
         long[] numbers = numbers(page);
         long count = numbers[0];
         return new Page(
                 numbers,
-                showValues(page, numbers, loan),
-                loan.show(numbers[7], count * Integer.BYTES).asIntBuffer(),
-                loan.show(numbers[8], count * Long.BYTES).asLongBuffer());
+                showValues(page, numbers, memory),
+                memory.show(numbers[7], count * Integer.BYTES).asIntBuffer(),
+                memory.show(numbers[8], count * Long.BYTES).asLongBuffer());
     }
 
-    private static PageValues showValues(long page, long[] numbers, Loan loan) {
-        ByteBuffer data = loan.show(numbers[6], numbers[2]);
+    private static PageValues showValues(long page, long[] numbers, Memory memory) {
+        ByteBuffer data = memory.show(numbers[6], numbers[2]);
         int attributes = (int) numbers[9];
         if (attributes == 0) {
             return new PageValues(data, numbers[1], origins(page, numbers));
@@ -116,8 +126,8 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
                 numbers[1],
                 origins(page, numbers),
                 attributes,
-                loan.show(numbers[11], numbers[10]),
-                loan.show(numbers[12], count * Integer.BYTES).asIntBuffer());
+                memory.show(numbers[11], numbers[10]),
+                memory.show(numbers[12], count * Integer.BYTES).asIntBuffer());
     }
 
     private Page(Page page, int taken) {
@@ -149,7 +159,8 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
     }
 
     /**
-     * The offset of the first event. Without a filter, the others follow without gaps.
+     * The offset of the first event. In a forward read without a filter, the others follow without
+     * gaps.
      *
      * @return the offset
      */
@@ -158,8 +169,27 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
     }
 
     /**
-     * The offset where the next read continues: after the last event, and after those behind it
-     * that a filter left out. A follower has a {@linkplain Subscription#place place} instead.
+     * Where the next read continues: pass it to {@link ReadOptions#withFromOffset}, or to {@link
+     * ReadOptions#withBeforeOffset} when reading backwards. A subscription to all streams has a
+     * {@linkplain Subscription#place place} instead.
+     *
+     * @return the offset
+     */
+    public long resumeOffset() {
+        return nextOffset;
+    }
+
+    /**
+     * The stream's next offset at the time of the read.
+     *
+     * @return the offset
+     */
+    public long streamEndOffset() {
+        return endOffset;
+    }
+
+    /**
+     * A deprecated name for {@link #resumeOffset}.
      *
      * @return the offset
      */
@@ -168,7 +198,7 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
     }
 
     /**
-     * The stream's next offset at the time of the read.
+     * A deprecated name for {@link #streamEndOffset}.
      *
      * @return the offset
      */
@@ -179,7 +209,8 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
     /**
      * The position that the page reflects.
      *
-     * @return the position; 0 for a page of a subscription
+     * @return the position; for a subscription, that of the last event, or 0 if the events have no
+     *     origins
      */
     public long position() {
         return position;

@@ -1,121 +1,137 @@
 package com.kimberlite;
 
-import java.util.Iterator;
-import java.util.NoSuchElementException;
-import java.util.Optional;
+import java.util.Spliterator;
+import java.util.Spliterators;
 import java.util.function.Consumer;
 import java.util.function.LongConsumer;
-import java.util.function.LongFunction;
+import java.util.function.Supplier;
 import java.util.stream.Stream;
 import java.util.stream.StreamSupport;
 
-/** A source of pages: a reader that goes to the current end of a stream, or a subscription. */
-sealed class PageSource permits LiveSource {
-    /** A native method that submits a wait for the next page. */
-    @FunctionalInterface
-    interface Next {
-        long submit(long source, long queue, long tag, long timeoutMs);
-    }
-
-    // Keeps the connection open as long as this object is in use.
-    @SuppressWarnings("UnusedVariable")
+/** Reads a stream page by page, up to its current end. It is for one thread at a time. */
+final class PageSource implements EventSource {
     private final Connection connection;
-
     private final Handle handle;
-    private final Next next;
+    private final boolean zeroCopy;
 
-    /**
-     * Takes ownership of a handle.
-     *
-     * @param name as for {@link Handle}
-     */
-    PageSource(Connection connection, String name, long source, Next next, LongConsumer close) {
+    /** The page with the next event; null if it has not been read yet. */
+    private Page page;
+
+    private int taken;
+    private boolean ended;
+
+    /** Takes ownership of a reader. */
+    PageSource(Connection connection, long reader, boolean zeroCopy) {
         this.connection = connection;
-        this.handle = new Handle(this, name, source, close);
-        this.next = next;
+        // No warning: Java streams are rarely closed, and this one uses few resources.
+        this.handle = new Handle(this, null, reader, Handle.Kind.READER);
+        this.zeroCopy = zeroCopy;
     }
 
-    /** Reads the next page; empty at the end, or if none arrives in time. */
-    Operation<Optional<Page>> next(long timeoutMs) {
-        return next(timeoutMs, Optional.empty(), page -> Optional.of(received(Page.copy(page))));
-    }
-
-    /** Sees each copied page before its caller does. */
-    Page received(Page page) {
-        return page;
-    }
-
-    /** All pages of a reader, which is closed at their end. */
-    Stream<Page> pages() {
-        Iterator<Page> pages =
-                new Iterator<>() {
-                    private Optional<Page> next;
-
-                    @Override
-                    public boolean hasNext() {
-                        if (next == null) {
-                            next = Waiting.run(PageSource.this.next(0));
-                            if (next.isEmpty()) {
-                                close();
-                            }
-                        }
-                        return next.isPresent();
-                    }
-
-                    @Override
-                    public Page next() {
-                        if (!hasNext()) {
-                            throw new NoSuchElementException("the stream is at its end");
-                        }
-                        Page page = next.get();
-                        next = null;
-                        return page;
-                    }
-                };
-        Iterable<Page> iterable = () -> pages;
-        return StreamSupport.stream(iterable.spliterator(), false).onClose(this::close);
-    }
-
-    /** Lends all pages of a reader to an action, and closes it. */
-    void forEachPage(Consumer<? super Page> action) {
-        try {
-            boolean more = true;
-            while (more) {
-                more = Waiting.run(lend(action));
-            }
-        } finally {
-            close();
+    @Override
+    public Event poll() {
+        // After a close, the library reports the error.
+        if (page == null || handle.closed() || connection.closed()) {
+            return null;
         }
+        Event event = page.get(taken++);
+        if (taken == page.size()) {
+            page = null;
+        }
+        return event;
     }
 
-    /** Lends the next page to an action; returns false at the end. */
-    private Operation<Boolean> lend(Consumer<? super Page> action) {
+    private Page pollPage() {
+        Page next = page;
+        page = null;
+        return next;
+    }
+
+    @Override
+    public boolean ended() {
+        return ended;
+    }
+
+    @Override
+    public Operation<Void> await() {
         return next(
-                0,
-                false,
-                page -> {
-                    Loan.page(page, action);
-                    return true;
+                zeroCopy,
+                address -> {
+                    page = Page.of(address, zeroCopy);
+                    taken = 0;
                 });
     }
 
-    /** Converts the library's next page, which is freed afterwards. */
-    private <T> Operation<T> next(long timeoutMs, T none, LongFunction<T> made) {
-        return Operation.copying(
-                this,
-                (queue, tag) -> next.submit(handle.value(), queue, tag, timeoutMs),
-                completion -> completion.result() == 0 ? none : made.apply(completion.result()));
+    /** Passes the library's next page to a receiver, or closes the reader at the end. */
+    private Operation<Void> next(boolean adopts, LongConsumer receiver) {
+        return new Operation<>() {
+            @Override
+            public long start(long queue, long tag) {
+                connection.checkOpen();
+                return Native.readerNext(handle.value(), queue, tag);
+            }
+
+            @Override
+            public Void decode(Completion completion) {
+                if (completion.result() == 0) {
+                    ended = true;
+                    close();
+                } else {
+                    receiver.accept(completion.result());
+                }
+                return null;
+            }
+
+            @Override
+            public boolean adopts() {
+                return adopts;
+            }
+        };
     }
 
-    final long handle() {
-        return handle.value();
+    Stream<Event> events() {
+        return stream(this::poll);
     }
 
-    boolean closed() {
-        return handle.closed();
+    Stream<Page> pages() {
+        return stream(this::pollPage);
     }
 
-    void close() {
+    private <T> Stream<T> stream(Supplier<T> poll) {
+        Spliterator<T> items =
+                new Spliterators.AbstractSpliterator<>(Long.MAX_VALUE, Spliterator.ORDERED) {
+                    @Override
+                    public boolean tryAdvance(Consumer<? super T> action) {
+                        while (!ended) {
+                            Waiting.checkInterrupt();
+                            T item = poll.get();
+                            if (item != null) {
+                                action.accept(item);
+                                return true;
+                            }
+                            Waiting.run(await());
+                        }
+                        return false;
+                    }
+                };
+        return StreamSupport.stream(items, false).onClose(this::close);
+    }
+
+    /** Lends all pages to an action, and closes the reader. */
+    void forEachPage(Consumer<? super Page> action) {
+        try (this) {
+            if (zeroCopy) {
+                pages().forEach(action);
+            }
+            while (!ended) {
+                Waiting.checkInterrupt();
+                Waiting.run(next(false, address -> Loan.page(address, action)));
+            }
+        }
+    }
+
+    @Override
+    public void close() {
         handle.close();
     }
 }

@@ -3,7 +3,6 @@ package com.kimberlite;
 import java.util.Iterator;
 import java.util.List;
 import java.util.NoSuchElementException;
-import java.util.Optional;
 import java.util.function.Function;
 import java.util.stream.Stream;
 import java.util.stream.StreamSupport;
@@ -16,16 +15,16 @@ import java.util.stream.StreamSupport;
  * @param <T> the type of a row
  */
 public final class RowCursor<T> implements Iterable<T>, AutoCloseable {
-    // Keeps the connection open as long as this object is in use.
-    @SuppressWarnings("UnusedVariable")
     private final Connection connection;
-
     private final Handle handle;
     private final Function<Cells, QueryResult<T>> rows;
     private final Cells schema;
 
     private QueryResult<T> batch;
     private int taken;
+
+    /** The next batch, which is kept until its conversion succeeds, so that no row is skipped. */
+    private Cells unconverted;
 
     RowCursor(Connection connection, long cursor, Function<Cells, QueryResult<T>> rows) {
         this.connection = connection;
@@ -38,7 +37,7 @@ public final class RowCursor<T> implements Iterable<T>, AutoCloseable {
         }
         // Checks that the record matches the columns before reading the first row.
         this.batch = rows.apply(schema);
-        this.handle = new Handle(this, "RowCursor", cursor, Native::cursorClose);
+        this.handle = new Handle(this, "RowCursor", cursor, Handle.Kind.CURSOR);
     }
 
     /**
@@ -59,16 +58,19 @@ public final class RowCursor<T> implements Iterable<T>, AutoCloseable {
         return schema.position();
     }
 
-    /** Returns the next batch of rows; empty after the last. */
-    private Optional<QueryResult<T>> nextBatch() {
-        return Waiting.run(
-                Operation.copying(
-                        this,
-                        (queue, tag) -> Native.cursorNext(handle.value(), queue, tag),
-                        completion ->
-                                completion.result() == 0
-                                        ? Optional.empty()
-                                        : Optional.of(rows.apply(new Cells(completion.result())))));
+    /** Reads the next batch of rows; null after the last. */
+    private Operation<Cells> nextBatch() {
+        return new Operation<>() {
+            @Override
+            public long start(long queue, long tag) {
+                return Native.cursorNext(handle.value(), queue, tag);
+            }
+
+            @Override
+            public Cells decode(Completion completion) {
+                return completion.result() == 0 ? null : new Cells(completion.result());
+            }
+        };
     }
 
     /**
@@ -95,14 +97,20 @@ public final class RowCursor<T> implements Iterable<T>, AutoCloseable {
     }
 
     private boolean fetch() {
-        // If the cursor is closed, this calls the library to get its error, even if rows have
-        // already arrived.
-        while (handle.closed() || taken >= batch.size()) {
-            Optional<QueryResult<T>> next = nextBatch();
-            if (next.isEmpty()) {
+        if (handle.closed()) {
+            throw new ClosedException("the cursor is closed");
+        }
+        connection.checkOpen();
+        Waiting.checkInterrupt();
+        while (taken >= batch.size()) {
+            if (unconverted == null) {
+                unconverted = Waiting.run(nextBatch());
+            }
+            if (unconverted == null) {
                 return false;
             }
-            batch = next.get();
+            batch = rows.apply(unconverted);
+            unconverted = null;
             taken = 0;
         }
         return true;

@@ -79,7 +79,8 @@ public final class StreamAppend {
      * @return a new append
      */
     public StreamAppend at(long expectedOffset) {
-        return new StreamAppend(stream, Operations.expected(expectedOffset), events);
+        return new StreamAppend(
+                stream, AppendOptions.checkOffset(expectedOffset, "expectedOffset"), events);
     }
 
     /** Leaves out the data, because the text may end up in a log. */

@@ -15,9 +15,6 @@ public record StreamOffset(StreamId stream, long offset) {
      * @param offset the next offset that it must have: 0, for an empty stream, or more
      */
     public StreamOffset {
-        if (offset < 0) {
-            throw new InvalidArgumentException(
-                    "offset is " + offset + "; it must be 0, for an empty stream, or more");
-        }
+        AppendOptions.checkOffset(offset, "offset");
     }
 }

@@ -3,26 +3,25 @@ package com.kimberlite;
 import java.time.Duration;
 import java.util.Iterator;
 import java.util.NoSuchElementException;
+import java.util.Objects;
 import java.util.Optional;
+import java.util.Spliterator;
+import java.util.Spliterators;
+import java.util.function.Consumer;
+import java.util.function.Function;
 import java.util.stream.Stream;
 import java.util.stream.StreamSupport;
 
 /**
- * The events of a stream from an offset on, or of all followed streams from a place on, then each
- * new event as it is committed.
+ * The existing events of one or all streams, followed by each new event as it is committed.
  *
  * <p>Iterate over it, or read pages with {@link #nextPage}. It survives reconnects, and neither
- * skips nor repeats an event: after a loop that was left early, or a call that was interrupted, the
- * next one continues at the same point. Only one thread at a time may read events; any thread may
- * close it, which ends a loop.
+ * skips nor repeats an event: after a loop that was left early or interrupted, the next one
+ * continues at the same point. It is thread-safe, and each event goes to one consumer. Closing it
+ * ends loops normally; closing the client, an interrupt or a lost lease makes them throw.
  */
 public sealed class Subscription implements Iterable<Event>, AutoCloseable permits NamedReader {
     private final LiveSource source;
-
-    /** The page that a loop is reading, and the number of its events that were taken. */
-    private Page page;
-
-    private int taken;
 
     Subscription(LiveSource source) {
         this.source = source;
@@ -34,77 +33,118 @@ public sealed class Subscription implements Iterable<Event>, AutoCloseable permi
 
     /**
      * The place after the events that were returned, from which a later {@code follow} can
-     * continue. It also moves past events that a filter leaves out. Of one stream, only the offset
-     * counts.
-     *
-     * <p>Call it on the thread that reads events, or when that is done; also after closing.
+     * continue. It also advances past events that the filter excludes, and remains available after
+     * closing. For a single stream, only the offset is meaningful.
      *
      * @return the place
      */
     public Place place() {
-        if (page == null || taken >= page.size()) {
-            return source.place();
-        }
-        return taken == 0 ? source.placeOf(page.get(0), 0) : source.placeOf(page.get(taken - 1), 1);
+        return source.place();
     }
 
     /**
-     * Returns the next events as soon as there are any.
+     * Whether the consumer is catching up, has caught up or is disconnected. The state is updated
+     * as events are consumed.
+     *
+     * @return the state
+     */
+    public SubscriptionState state() {
+        return source.state();
+    }
+
+    /**
+     * Whether the last delivered event ended its append or transaction, so that a read model is
+     * consistent.
+     *
+     * @return false if more events of the same transaction follow
+     */
+    public boolean atTransactionEnd() {
+        return source.atTransactionEnd();
+    }
+
+    /**
+     * Returns the next events as soon as there are any. A page never ends inside a transaction.
      *
      * @param timeout the maximum time to wait; zero does not wait
      * @return the events; empty if none arrive in time
+     * @throws ClosedException if the subscription or its client is closed
      */
     public Optional<Page> nextPage(Duration timeout) {
-        Page begun = page;
-        if (begun != null && taken < begun.size()) {
-            page = null;
-            return Optional.of(begun.without(taken));
+        LiveSource.Receiver receiver = source.receiver();
+        Page page =
+                receiver.next(LiveSource::takePage, timeout.isNegative() ? 0 : Millis.of(timeout));
+        if (page == null && receiver.ended()) {
+            throw new ClosedException("the subscription is closed");
         }
-        return Waiting.run(source.next(timeout.isNegative() ? 0 : Millis.of(timeout)));
+        return Optional.ofNullable(page);
     }
 
     /**
-     * The events as they are committed; the iterator waits for each, until the subscription is
-     * closed.
+     * Returns an iterator that waits for each event, until the subscription is closed.
+     *
+     * <p>{@code hasNext} consumes nothing. If another thread takes the event first, {@code next}
+     * waits again, and throws {@link NoSuchElementException} if the subscription is closed. Threads
+     * that share a subscription should therefore use {@link #forEach} or {@link #stream}.
      *
      * @return an iterator, which continues where the previous one stopped
      */
     @Override
     public Iterator<Event> iterator() {
+        LiveSource.Receiver receiver = source.receiver();
         return new Iterator<>() {
+            private boolean announced;
+
             @Override
             public boolean hasNext() {
-                return fetch();
+                announced = receiver.next(Function.identity(), Abi.FOREVER) != null;
+                return announced;
             }
 
             @Override
             public Event next() {
-                if (!fetch()) {
+                boolean owed = announced;
+                announced = false;
+                Event event = receiver.next(LiveSource::takeEvent, Abi.FOREVER);
+                if (event == null && owed) {
+                    event = source.takeAnnounced();
+                }
+                if (event == null) {
                     throw new NoSuchElementException("the subscription is closed");
                 }
-                return page.get(taken++);
+                return event;
             }
         };
     }
 
-    /** Waits until there is an event; returns false once the subscription is closed. */
-    private boolean fetch() {
-        while (page == null || taken >= page.size()) {
-            if (source.closed()) {
-                return false;
-            }
-            try {
-                page = Waiting.run(source.next(Abi.FOREVER)).orElse(null);
-                taken = 0;
-            } catch (ClosedException e) {
-                // Closing the subscription ends the loop; if the client was closed, that is an
-                // error.
-                if (!source.closed()) {
-                    throw e;
+    /**
+     * Passes each event to an action, until the subscription is closed.
+     *
+     * @param action the action
+     */
+    @Override
+    public void forEach(Consumer<? super Event> action) {
+        spliterator().forEachRemaining(Objects.requireNonNull(action));
+    }
+
+    @Override
+    public Spliterator<Event> spliterator() {
+        LiveSource.Receiver receiver = source.receiver();
+        return new Spliterators.AbstractSpliterator<>(Long.MAX_VALUE, Spliterator.ORDERED) {
+            @Override
+            public boolean tryAdvance(Consumer<? super Event> action) {
+                Event event = receiver.next(LiveSource::takeEvent, Abi.FOREVER);
+                if (event != null) {
+                    action.accept(event);
                 }
+                return event != null;
             }
-        }
-        return true;
+
+            @Override
+            public Spliterator<Event> trySplit() {
+                // A split would take events that a parallel stream might never deliver.
+                return null;
+            }
+        };
     }
 
     /**
@@ -116,7 +156,7 @@ public sealed class Subscription implements Iterable<Event>, AutoCloseable permi
         return StreamSupport.stream(spliterator(), false).onClose(this::close);
     }
 
-    /** Ends the subscription; a waiting call ends too. Closing it again does nothing. */
+    /** Ends the subscription and its loops. Closing it again does nothing. */
     @Override
     public void close() {
         source.close();

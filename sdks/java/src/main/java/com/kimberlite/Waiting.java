@@ -3,7 +3,7 @@ package com.kimberlite;
 import java.lang.invoke.MethodHandle;
 import java.lang.invoke.MethodHandles;
 import java.lang.invoke.MethodType;
-import java.util.concurrent.ConcurrentLinkedDeque;
+import java.util.ArrayDeque;
 import java.util.concurrent.locks.LockSupport;
 
 /**
@@ -21,10 +21,8 @@ final class Waiting {
     /** How long a platform thread may take to notice an interrupt. */
     private static final long SLICE_MS = 100;
 
-    /** {@code Thread.isVirtual}; null before Java 21, which has no virtual threads. */
-    private static final MethodHandle IS_VIRTUAL = isVirtual();
-
-    private static final ConcurrentLinkedDeque<Slot> IDLE = new ConcurrentLinkedDeque<>();
+    /** The idle slots, guarded by their own lock. */
+    private static final ArrayDeque<Slot> IDLE = new ArrayDeque<>();
 
     private Waiting() {}
 
@@ -34,27 +32,39 @@ final class Waiting {
         final long[] completion = new long[Completion.NUMBERS];
     }
 
-    private static MethodHandle isVirtual() {
-        if (Runtime.version().feature() < 21) {
-            return null;
-        }
-        try {
-            return MethodHandles.publicLookup()
-                    .findVirtual(Thread.class, "isVirtual", MethodType.methodType(boolean.class));
-        } catch (ReflectiveOperationException e) {
-            throw new LinkageError("Thread.isVirtual is public since Java 21", e);
+    /** {@code Thread.isVirtual}, which Java 17 lacks. It is linked on first use, which is slow. */
+    private static final class IsVirtual {
+        static final MethodHandle METHOD = find();
+
+        private static MethodHandle find() {
+            try {
+                return MethodHandles.publicLookup()
+                        .findVirtual(
+                                Thread.class, "isVirtual", MethodType.methodType(boolean.class));
+            } catch (ReflectiveOperationException e) {
+                throw new LinkageError("Thread.isVirtual is public since Java 21", e);
+            }
         }
     }
 
     /** Whether the calling thread is virtual. */
     static boolean virtual() {
-        if (IS_VIRTUAL == null) {
+        Thread thread = Thread.currentThread();
+        // Virtual threads are always daemons.
+        if (!thread.isDaemon() || Runtime.version().feature() < 21) {
             return false;
         }
         try {
-            return (boolean) IS_VIRTUAL.invokeExact(Thread.currentThread());
+            return (boolean) IsVirtual.METHOD.invokeExact(thread);
         } catch (Throwable e) {
             throw new AssertionError("Thread.isVirtual throws nothing", e);
+        }
+    }
+
+    /** Stops an interrupted loop, even if its next events or rows have already arrived. */
+    static void checkInterrupt() {
+        if (Thread.currentThread().isInterrupted()) {
+            throw new CallCancelledException("the thread was interrupted");
         }
     }
 
@@ -76,7 +86,10 @@ final class Waiting {
     }
 
     private static Completion poll(Operation<?> operation, boolean interruptible) {
-        Slot slot = IDLE.pollFirst();
+        Slot slot;
+        synchronized (IDLE) {
+            slot = IDLE.pollFirst();
+        }
         if (slot == null) {
             slot = new Slot();
         }
@@ -95,7 +108,9 @@ final class Waiting {
             return Completion.read(slot.completion, 0);
         } finally {
             if (clean) {
-                IDLE.addFirst(slot);
+                synchronized (IDLE) {
+                    IDLE.addFirst(slot);
+                }
             } else {
                 // The queue is not reused, because the next operation could receive this one's
                 // completion.

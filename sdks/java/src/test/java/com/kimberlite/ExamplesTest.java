@@ -63,6 +63,7 @@ class ExamplesTest {
                 "Attributes | about patient/7: 0 visit.created",
                 "Transactions | the address is taken",
                 "ReadModels | balances: {account-1=70, account-2=30}",
+                "Consumers | caught up after 2 events",
                 "AuditTrail | heads equal=true",
                 "LiveSubscription | 10 readings, none missed",
                 "MultiTenant | south: STREAM_NOT_FOUND",

@@ -15,7 +15,8 @@ final class Inbox implements Flow.Subscriber<Event> {
 
     Flow.Subscription subscription;
 
-    private final BlockingQueue<Event> events = new LinkedBlockingQueue<>();
+    /** An empty list marks the end. */
+    private final BlockingQueue<List<Event>> events = new LinkedBlockingQueue<>();
 
     static Inbox of(Flow.Publisher<Event> publisher, long wanted) {
         Inbox inbox = new Inbox();
@@ -25,20 +26,25 @@ final class Inbox implements Flow.Subscriber<Event> {
     }
 
     Event take() throws InterruptedException {
-        return events.take();
+        return checked(events.take()).get(0);
     }
 
-    /** The next event; none if the time is over, unless the publisher has failed. */
+    /** The next event; none if the time is over. Throws if the publisher has ended. */
     List<Event> poll(Duration timeout) {
         try {
-            Event event = events.poll(timeout.toNanos(), TimeUnit.NANOSECONDS);
-            if (event == null && end.isDone()) {
-                ScenarioOperations.joined(end);
-            }
-            return event == null ? List.of() : List.of(event);
+            List<Event> next = events.poll(timeout.toNanos(), TimeUnit.NANOSECONDS);
+            return next == null ? List.of() : checked(next);
         } catch (InterruptedException e) {
             throw new IllegalStateException(e);
         }
+    }
+
+    private List<Event> checked(List<Event> next) {
+        if (next.isEmpty()) {
+            ScenarioOperations.joined(end);
+            throw new ClosedException("the subscription is closed");
+        }
+        return next;
     }
 
     @Override
@@ -48,16 +54,18 @@ final class Inbox implements Flow.Subscriber<Event> {
 
     @Override
     public void onNext(Event event) {
-        events.add(event);
+        events.add(List.of(event));
     }
 
     @Override
     public void onError(Throwable error) {
         end.completeExceptionally(error);
+        events.add(List.of());
     }
 
     @Override
     public void onComplete() {
         end.complete(null);
+        events.add(List.of());
     }
 }

@@ -54,6 +54,18 @@ class LibraryTest {
         }
     }
 
+    /** Connecting links no lambda of this package, which would dominate a cold start. */
+    @Test
+    void connectingLinksNoLambdas(@TempDir Path folder) throws Exception {
+        List<String> loaded =
+                run(folder, "-verbose:class")
+                        .lines()
+                        .filter(line -> line.contains(" com.kimberlite."))
+                        .toList();
+        assertTrue(loaded.size() > 10);
+        assertEquals(List.of(), loaded.stream().filter(line -> line.contains("$$Lambda")).toList());
+    }
+
     /** Runs a command in which programs cannot be run from a folder. */
     private static Programs.Output withNoexec(Path folder, List<String> command) throws Exception {
         List<String> shell =

@@ -10,6 +10,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.function.BiFunction;
+import java.util.function.Function;
 
 /**
  * The arguments of a step. An operation takes those that it knows; any remaining argument is an
@@ -74,6 +75,47 @@ final class ScenarioArguments {
             return number.longValue();
         }
         throw new ScenarioException(what + " is not a 64-bit number: " + value);
+    }
+
+    boolean flag(String key) {
+        return (Boolean) take(key, false);
+    }
+
+    /** Takes the options of a read, whose page size has the given key. */
+    ReadOptions readOptions(String pageSize, boolean alwaysFiltered) {
+        ReadOptions options =
+                ReadOptions.DEFAULT
+                        .withFromOffset(number("from_offset", 0))
+                        .withMaxEvents(number(pageSize, Abi.READ_EVENTS))
+                        .withMaxBytes(number("max_bytes", 0))
+                        .withBackwards(flag("backwards"));
+        if (left.containsKey("before_offset")) {
+            options = options.withBeforeOffset(number("before_offset"));
+        }
+        EventFilter filter = filter();
+        return alwaysFiltered || !filter.equals(EventFilter.ALL)
+                ? options.withFilter(filter)
+                : options;
+    }
+
+    /** Takes the options of an append or a transaction. */
+    AppendOptions appendOptions(Function<Object, StreamId> stream) {
+        List<?> offsets = list("condition_offsets", List.of());
+        List<?> streams = list("condition_streams", List.of());
+        List<SubjectCondition> conditions = new ArrayList<>();
+        for (Object subject : list("condition_subjects", List.of())) {
+            int i = conditions.size();
+            long offset = number(offsets.get(i), "condition_offsets");
+            StreamId id = i < streams.size() ? stream.apply(streams.get(i)) : null;
+            conditions.add(new SubjectCondition((String) subject, offset, id));
+        }
+        AppendOptions options =
+                AppendOptions.DEFAULT.withIdempotent(flag("idempotent")).withConditions(conditions);
+        if (left.containsKey("producer_id")) {
+            options = options.withKey(new AppendKey(number("producer_id"), number("sequence")));
+        }
+        Object at = take("expected_offset", null);
+        return at == null ? options : options.withExpectedOffset(number(at, "expected_offset"));
     }
 
     List<?> list(String key) {

@@ -12,7 +12,6 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
@@ -48,7 +47,7 @@ final class ScenarioOperations implements AutoCloseable {
             case "connect" -> connect(arguments);
             case "close" -> close(arguments);
             case "create_stream" -> createStream(arguments);
-            case "append", "append_with_key" -> append(operation, arguments);
+            case "append", "append_with_key" -> append(arguments);
             case "open_producer" -> {
                 KimberliteClient client = client(arguments);
                 arguments.done();
@@ -60,9 +59,9 @@ final class ScenarioOperations implements AutoCloseable {
                                         KimberliteClient::openProducer,
                                         AsyncKimberliteClient::openProducer)));
             }
-            case "read" -> read(arguments);
+            case "read" -> read(arguments, false);
             case "read_all" -> readAll(arguments);
-            case "read_filtered" -> readFiltered(arguments);
+            case "read_filtered" -> read(arguments, true);
             case "acting_for" -> actingFor(arguments);
             case "transact" -> transact(arguments);
             case "follow", "reader" -> follow(operation, arguments);
@@ -71,6 +70,7 @@ final class ScenarioOperations implements AutoCloseable {
             case "list_readers" -> listReaders(arguments);
             case "delete_reader" -> deleteReader(arguments);
             case "subscribe" -> subscribe(arguments);
+            case "take" -> take(arguments);
             case "next" -> next(arguments);
             case "from_cloud_events" -> fromCloudEvents(arguments);
             case "to_cloud_events" -> toCloudEvents(arguments);
@@ -170,6 +170,8 @@ final class ScenarioOperations implements AutoCloseable {
         KimberliteClient client = client(arguments);
         String name = arguments.text("name");
         Object value = arguments.any("data_class");
+        CreateStreamOptions options =
+                CreateStreamOptions.DEFAULT.withExactName(arguments.flag("exact_name"));
         arguments.done();
         StreamId stream;
         if (value instanceof String className) {
@@ -177,8 +179,8 @@ final class ScenarioOperations implements AutoCloseable {
             stream =
                     of(
                             client,
-                            c -> c.createStream(name, dataClass),
-                            c -> c.createStream(name, dataClass));
+                            c -> c.createStream(name, dataClass, options),
+                            c -> c.createStream(name, dataClass, options));
         } else {
             // The enum has no such class, so this calls the method below it.
             int number = (int) ScenarioArguments.number(value, "data_class");
@@ -188,77 +190,22 @@ final class ScenarioOperations implements AutoCloseable {
         return Map.of("stream_id", unsigned(stream.value()));
     }
 
-    private Map<String, Object> append(String operation, ScenarioArguments arguments) {
+    private Map<String, Object> append(ScenarioArguments arguments) {
         KimberliteClient client = client(arguments);
         StreamId stream = stream(arguments.any("stream"));
-        List<byte[]> data = arguments.events();
-        List<NewEvent> events = arguments.withAttributes(data);
-        Object at = arguments.take("expected_offset", null);
-        Long expected = at == null ? null : ScenarioArguments.number(at, "expected_offset");
-        AppendKey key =
-                operation.equals("append_with_key")
-                        ? new AppendKey(
-                                arguments.number("producer_id"), arguments.number("sequence"))
-                        : null;
+        List<NewEvent> events = arguments.withAttributes(arguments.events());
+        AppendOptions options = arguments.appendOptions(this::stream);
         arguments.done();
         AppendResult result =
-                events.stream().allMatch(event -> event.attributes() == 0)
-                        ? appendBytes(client, key, stream, expected, data)
-                        : appendEvents(client, key, stream, expected, events);
+                of(
+                        client,
+                        c -> c.append(stream, events, options),
+                        c -> c.append(stream, events, options));
         return Map.of(
                 "first_offset", unsigned(result.firstOffset()),
                 "count", BigInteger.valueOf(result.count()),
                 "timestamp_ns", unsigned(result.timestampNs()),
                 "position", unsigned(result.position()));
-    }
-
-    private AppendResult appendBytes(
-            KimberliteClient client, AppendKey key, StreamId stream, Long at, List<byte[]> events) {
-        if (key == null) {
-            return at == null
-                    ? of(client, c -> c.append(stream, events), c -> c.append(stream, events))
-                    : of(
-                            client,
-                            c -> c.appendAt(stream, at, events),
-                            c -> c.appendAt(stream, at, events));
-        }
-        return at == null
-                ? of(
-                        client,
-                        c -> c.appendWithKey(key, stream, events),
-                        c -> c.appendWithKey(key, stream, events))
-                : of(
-                        client,
-                        c -> c.appendWithKeyAt(key, stream, at, events),
-                        c -> c.appendWithKeyAt(key, stream, at, events));
-    }
-
-    private AppendResult appendEvents(
-            KimberliteClient client,
-            AppendKey key,
-            StreamId stream,
-            Long at,
-            List<NewEvent> events) {
-        if (key == null) {
-            return at == null
-                    ? of(
-                            client,
-                            c -> c.appendEvents(stream, events),
-                            c -> c.appendEvents(stream, events))
-                    : of(
-                            client,
-                            c -> c.appendEventsAt(stream, at, events),
-                            c -> c.appendEventsAt(stream, at, events));
-        }
-        return at == null
-                ? of(
-                        client,
-                        c -> c.appendEventsWithKey(key, stream, events),
-                        c -> c.appendEventsWithKey(key, stream, events))
-                : of(
-                        client,
-                        c -> c.appendEventsWithKeyAt(key, stream, at, events),
-                        c -> c.appendEventsWithKeyAt(key, stream, at, events));
     }
 
     private static Map<String, Object> events(List<Event> events) {
@@ -313,44 +260,33 @@ final class ScenarioOperations implements AutoCloseable {
         StreamId stream = stream(arguments.any("stream"));
         String source = arguments.text("source");
         arguments.done();
-        Page page = of(client, c -> c.read(stream), c -> c.read(stream, 0, Abi.READ_EVENTS));
+        Page page = of(client, c -> c.read(stream), c -> c.read(stream, ReadOptions.DEFAULT));
         return Map.of("lines", page.stream().map(event -> event.toCloudEvent(source)).toList());
     }
 
-    private Map<String, Object> read(ScenarioArguments arguments) {
+    private Map<String, Object> read(ScenarioArguments arguments, boolean filtered) {
         long minPosition = arguments.number("min_position", 0);
         KimberliteClient client = client(arguments).withMinPosition(minPosition);
         StreamId stream = stream(arguments.any("stream"));
-        long from = arguments.number("from_offset", 0);
-        long events = arguments.number("max_events", Abi.READ_EVENTS);
-        long size = arguments.number("max_bytes", 0);
+        ReadOptions options = arguments.readOptions("max_events", filtered);
         arguments.done();
-        return events(
-                of(
-                        client,
-                        c -> c.read(stream, from, events, size),
-                        c -> c.read(stream, from, events, size)));
+        Page page = of(client, c -> c.read(stream, options), c -> c.read(stream, options));
+        Map<String, Object> fields = events(page);
+        fields.put("next_offset", unsigned(page.nextOffset()));
+        fields.put("resume_offset", unsigned(page.resumeOffset()));
+        fields.put("stream_end_offset", unsigned(page.streamEndOffset()));
+        return fields;
     }
 
     private Map<String, Object> readAll(ScenarioArguments arguments) {
         KimberliteClient client = client(arguments);
         StreamId stream = stream(arguments.any("stream"));
-        long from = arguments.number("from_offset", 0);
-        long pageEvents = arguments.number("page_events", Abi.READ_EVENTS);
-        EventFilter filter = arguments.filter();
+        ReadOptions options = arguments.readOptions("page_events", false);
         arguments.done();
-        if (!filter.equals(EventFilter.ALL)) {
-            return events(
-                    async
-                            ? Collector.all(client.async().events(stream, from, filter))
-                            : client.pages(stream, from, pageEvents, filter)
-                                    .flatMap(Page::stream)
-                                    .toList());
-        }
-        if (async) {
-            return events(Collector.all(client.async().events(stream, from)));
-        }
-        return events(client.pages(stream, from, pageEvents).flatMap(Page::stream).toList());
+        return events(
+                async
+                        ? Collector.all(client.async().events(stream, options))
+                        : client.events(stream, options).toList());
     }
 
     private Map<String, Object> subscribe(ScenarioArguments arguments) {
@@ -360,11 +296,15 @@ final class ScenarioOperations implements AutoCloseable {
         String name = arguments.text("subscription", "sub");
         EventFilter filter = arguments.filter();
         arguments.done();
-        Subscription opened =
-                filter.equals(EventFilter.ALL)
-                        ? client.subscribe(stream, from)
-                        : client.subscribe(stream, from, filter);
-        subscriptions.put(name, ScenarioSubscription.of(opened));
+        SubscribeOptions plain = SubscribeOptions.DEFAULT.withFromOffset(from);
+        SubscribeOptions options =
+                filter.equals(EventFilter.ALL) ? plain : plain.withFilter(filter);
+        subscriptions.put(
+                name,
+                of(
+                        client,
+                        c -> ScenarioSubscription.of(c.subscribe(stream, options)),
+                        c -> c.subscribe(stream, options).thenApply(ScenarioSubscription::of)));
         return Map.of();
     }
 
@@ -377,23 +317,18 @@ final class ScenarioOperations implements AutoCloseable {
         long wanted = arguments.number("wanted", 1);
         Duration timeout = Duration.ofMillis(arguments.number("timeout_ms", 10_000));
         arguments.done();
-        return events(subscription.next(wanted, timeout));
+        Map<String, Object> fields = events(subscription.next(wanted, timeout));
+        fields.put("state", subscription.state());
+        return fields;
     }
 
-    private Map<String, Object> readFiltered(ScenarioArguments arguments) {
-        KimberliteClient client = client(arguments);
-        StreamId stream = stream(arguments.any("stream"));
-        long from = arguments.number("from_offset", 0);
-        long most = arguments.number("max_events", Abi.READ_EVENTS);
-        EventFilter filter = arguments.filter();
+    private Map<String, Object> take(ScenarioArguments arguments) {
+        ScenarioSubscription subscription = subscription(arguments);
+        long wanted = arguments.number("wanted", 1);
         arguments.done();
-        Page page =
-                of(
-                        client,
-                        c -> c.read(stream, from, most, filter),
-                        c -> c.read(stream, from, most, filter));
-        Map<String, Object> fields = events(page);
-        fields.put("next_offset", unsigned(page.nextOffset()));
+        Map<String, Object> fields = events(subscription.take(wanted));
+        fields.put("transaction_ends", subscription.transactionEnds());
+        fields.put("state", subscription.state());
         return fields;
     }
 
@@ -433,19 +368,13 @@ final class ScenarioOperations implements AutoCloseable {
             long offset = ScenarioArguments.number(offsets.get(unchanged.size()), "the offset");
             unchanged.add(new StreamOffset(stream(stream), offset));
         }
-        AppendKey key =
-                new AppendKey(arguments.number("producer_id", 0), arguments.number("sequence", 0));
+        AppendOptions options = arguments.appendOptions(this::stream);
         arguments.done();
         TransactResult result =
-                key.equals(new AppendKey(0, 0))
-                        ? of(
-                                client,
-                                c -> c.transact(appends, unchanged),
-                                c -> c.transact(appends, unchanged))
-                        : of(
-                                client,
-                                c -> c.transactWithKey(key, appends, unchanged),
-                                c -> c.transactWithKey(key, appends, unchanged));
+                of(
+                        client,
+                        c -> c.transact(appends, unchanged, options),
+                        c -> c.transact(appends, unchanged, options));
         return Map.of(
                 "first_offsets",
                         result.firstOffsets().stream().map(ScenarioValues::unsigned).toList(),
@@ -467,9 +396,9 @@ final class ScenarioOperations implements AutoCloseable {
     private Map<String, Object> follow(String operation, ScenarioArguments arguments) {
         KimberliteClient client = client(arguments);
         String name = arguments.text("subscription", "sub");
-        EventFilter filter = streamFilter(arguments);
+        SubscribeOptions options = SubscribeOptions.DEFAULT.withFilter(streamFilter(arguments));
         Place start = Place.before(arguments.number("from_position", 0));
-        boolean now = Objects.equals(arguments.take("from_now", false), true);
+        boolean now = arguments.flag("from_now");
         Place from = now ? Place.NOW : start;
         ScenarioSubscription opened;
         if (operation.equals("reader")) {
@@ -478,9 +407,9 @@ final class ScenarioOperations implements AutoCloseable {
             opened =
                     of(
                             client,
-                            c -> ScenarioSubscription.of(c.reader(reader, filter, from)),
+                            c -> ScenarioSubscription.of(c.reader(reader, options.withFrom(from))),
                             c ->
-                                    c.reader(reader, filter, from)
+                                    c.reader(reader, options.withFrom(from))
                                             .thenApply(ScenarioSubscription::of));
         } else {
             StreamId stream = stream(arguments.take("from_stream", BigInteger.ZERO));
@@ -489,8 +418,10 @@ final class ScenarioOperations implements AutoCloseable {
             opened =
                     of(
                             client,
-                            c -> ScenarioSubscription.of(c.follow(filter, place)),
-                            c -> c.follow(filter, place).thenApply(ScenarioSubscription::of));
+                            c -> ScenarioSubscription.of(c.follow(options.withFrom(place))),
+                            c ->
+                                    c.follow(options.withFrom(place))
+                                            .thenApply(ScenarioSubscription::of));
         }
         subscriptions.put(name, opened);
         return Map.of();

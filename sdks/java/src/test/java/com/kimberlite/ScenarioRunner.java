@@ -148,9 +148,14 @@ final class ScenarioRunner {
             return operations.run(operation, arguments);
         } catch (KimberliteException e) {
             return Map.of(
-                    "error", e.errorName(),
-                    "error_detail", e.detail(),
-                    "error_retryable", e.retryable());
+                    "error",
+                    e.errorName(),
+                    "error_detail",
+                    e.detail(),
+                    "error_stream_id",
+                    ScenarioValues.unsigned(e.streamId().map(StreamId::value).orElse(0L)),
+                    "error_retryable",
+                    e.retryable());
         }
     }
 

@@ -1,0 +1,155 @@
+package com.kimberlite;
+
+/**
+ * The immutable options of a read.
+ *
+ * <pre>{@code
+ * Page newest = client.read(visits, ReadOptions.DEFAULT.withBackwards(true).withMaxEvents(10));
+ * }</pre>
+ */
+public final class ReadOptions {
+    /** Reads forwards from the start of the stream, without a filter. */
+    public static final ReadOptions DEFAULT =
+            new ReadOptions(0, null, false, null, 0, PackedFilter.NONE, false);
+
+    private final long fromOffset;
+    private final Long beforeOffset;
+    private final boolean backwards;
+    private final Long maxEvents;
+    private final long maxBytes;
+    private final PackedFilter filter;
+    private final boolean zeroCopy;
+
+    private ReadOptions(
+            long fromOffset,
+            Long beforeOffset,
+            boolean backwards,
+            Long maxEvents,
+            long maxBytes,
+            PackedFilter filter,
+            boolean zeroCopy) {
+        this.fromOffset = fromOffset;
+        this.beforeOffset = beforeOffset;
+        this.backwards = backwards;
+        this.maxEvents = maxEvents;
+        this.maxBytes = maxBytes;
+        this.filter = filter;
+        this.zeroCopy = zeroCopy;
+    }
+
+    /**
+     * Sets where a forward read starts. Default: 0.
+     *
+     * @param fromOffset the offset of the first event, such as a {@link Page#resumeOffset}
+     * @return a copy with this option
+     */
+    public ReadOptions withFromOffset(long fromOffset) {
+        return new ReadOptions(
+                fromOffset, beforeOffset, backwards, maxEvents, maxBytes, filter, zeroCopy);
+    }
+
+    /**
+     * Reads the newest event first. The events {@linkplain Event#hasOrigin have origins}.
+     *
+     * @param backwards whether to read backwards
+     * @return a copy with this option
+     */
+    public ReadOptions withBackwards(boolean backwards) {
+        return new ReadOptions(
+                fromOffset, beforeOffset, backwards, maxEvents, maxBytes, filter, zeroCopy);
+    }
+
+    /**
+     * Sets where a backward read starts. Default: the end of the stream.
+     *
+     * @param beforeOffset the exclusive upper bound, such as a {@link Page#resumeOffset}
+     * @return a copy with this option
+     */
+    public ReadOptions withBeforeOffset(long beforeOffset) {
+        return new ReadOptions(
+                fromOffset,
+                AppendOptions.checkOffset(beforeOffset, "beforeOffset"),
+                backwards,
+                maxEvents,
+                maxBytes,
+                filter,
+                zeroCopy);
+    }
+
+    /**
+     * Limits the number of events per page. Default: 1,000 for {@code read}, and 10,000 for the
+     * methods that iterate over all pages.
+     *
+     * @param maxEvents at least 1
+     * @return a copy with this option
+     */
+    public ReadOptions withMaxEvents(long maxEvents) {
+        return new ReadOptions(
+                fromOffset, beforeOffset, backwards, maxEvents, maxBytes, filter, zeroCopy);
+    }
+
+    /**
+     * Limits the approximate size of a page. A page has at least one event, even if that is larger.
+     *
+     * @param maxBytes the size of the data; 0 for 16 MiB
+     * @return a copy with this option
+     */
+    public ReadOptions withMaxBytes(long maxBytes) {
+        return new ReadOptions(
+                fromOffset, beforeOffset, backwards, maxEvents, maxBytes, filter, zeroCopy);
+    }
+
+    /**
+     * Reads only matching events. They {@linkplain Event#hasOrigin have origins}, and their offsets
+     * have gaps.
+     *
+     * @param filter the types and subjects to match
+     * @return a copy with this option
+     */
+    public ReadOptions withFilter(EventFilter filter) {
+        return new ReadOptions(
+                fromOffset,
+                beforeOffset,
+                backwards,
+                maxEvents,
+                maxBytes,
+                PackedFilter.of(filter),
+                zeroCopy);
+    }
+
+    /**
+     * Leaves pages in the library's memory instead of copying them to the heap. As with a direct
+     * buffer, the memory is freed after the page, its events and its buffers have been garbage
+     * collected. Use this for pages that the program keeps; {@code forEachPage} is faster for a
+     * scan.
+     *
+     * @param zeroCopy whether to avoid the copy
+     * @return a copy with this option
+     */
+    public ReadOptions withZeroCopy(boolean zeroCopy) {
+        return new ReadOptions(
+                fromOffset, beforeOffset, backwards, maxEvents, maxBytes, filter, zeroCopy);
+    }
+
+    /** The numbers of the library's options, in order. */
+    long[] numbers(long defaultEvents) {
+        long events = maxEvents == null ? defaultEvents : maxEvents;
+        // The library would read 0 as its default.
+        if (events == 0) {
+            throw new InvalidArgumentException("max_events is 0; ask for at least 1 event");
+        }
+        int flags =
+                (backwards ? Abi.READ_BACKWARDS : 0)
+                        | (beforeOffset == null ? 0 : Abi.READ_BEFORE_OFFSET);
+        long before = beforeOffset == null ? 0 : beforeOffset;
+        return new long[] {flags, fromOffset, before, events, maxBytes};
+    }
+
+    PackedFilter filter() {
+        return filter;
+    }
+
+    boolean zeroCopy() {
+        return zeroCopy;
+    }
+}

@@ -1,0 +1,136 @@
+package com.kimberlite;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.fasterxml.jackson.core.type.TypeReference;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.google.gson.Gson;
+
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
+
+import java.nio.ByteBuffer;
+import java.nio.charset.StandardCharsets;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+
+/** Tests of the options classes, the methods that they supersede, and stored values. */
+class OptionsTest {
+    private final KimberliteClient client = KimberliteClient.connect("memory:");
+    private final StreamId stream = client.createStream("s", DataClass.NON_PHI);
+
+    @AfterEach
+    void close() {
+        client.close();
+    }
+
+    /** What a program might store. */
+    record Checkpoint(
+            List<Place> places,
+            AppendKey key,
+            StreamOffset offset,
+            List<SubjectCondition> conditions,
+            AppendResult appended,
+            TransactResult transacted) {}
+
+    /** Places, ids, keys and results survive Jackson and Gson with all 64 bits. */
+    @Test
+    void valuesSurviveJson() throws Exception {
+        long large = Long.MAX_VALUE - 1;
+        StreamId id = new StreamId(-2);
+        Checkpoint stored =
+                new Checkpoint(
+                        List.of(Place.START, Place.NOW, new Place(large, id, 7)),
+                        new AppendKey(-large, large),
+                        new StreamOffset(id, large),
+                        List.of(new SubjectCondition("a", 1), new SubjectCondition("b", large, id)),
+                        client.append(stream, new byte[1]),
+                        client.transact(StreamAppend.of(stream, new byte[1])));
+        ObjectMapper jackson = new ObjectMapper();
+        Gson gson = new Gson();
+        for (String json : List.of(jackson.writeValueAsString(stored), gson.toJson(stored))) {
+            assertEquals(stored, jackson.readValue(json, Checkpoint.class));
+            assertEquals(stored, gson.fromJson(json, Checkpoint.class));
+        }
+        Map<StreamId, Long> offsets = Map.of(id, large);
+        String json = jackson.writeValueAsString(offsets);
+        assertEquals(offsets, jackson.readValue(json, new TypeReference<Map<StreamId, Long>>() {}));
+    }
+
+    /** The older append methods pass on their key and their expected offset. */
+    @Test
+    void olderMethodsForward() {
+        List<byte[]> data = List.of(new byte[1]);
+        List<NewEvent> events = List.of(NewEvent.of("a").withType("t"));
+        long producer = client.openProducer();
+        AsyncKimberliteClient async = client.async();
+        AppendKey first = new AppendKey(producer, 1);
+        assertEquals(
+                client.appendWithKeyAt(first, stream, 0, data),
+                async.appendWithKeyAt(first, stream, 0, data).join());
+        AppendKey second = new AppendKey(producer, 2);
+        assertEquals(
+                client.appendEventsWithKey(second, stream, events),
+                async.appendEventsWithKey(second, stream, events).join());
+        KimberliteException error =
+                assertThrows(
+                        OffsetMismatchException.class,
+                        () ->
+                                client.appendEventsWithKeyAt(
+                                        new AppendKey(producer, 3), stream, 0, events));
+        assertEquals(Optional.of(stream), error.streamId());
+        assertEquals(2, error.value());
+    }
+
+    /** An option that does not apply to a call is rejected instead of being ignored. */
+    @Test
+    void misplacedOptionsAreRejected() {
+        List<StreamAppend> appends = List.of(StreamAppend.of(stream, new byte[1]));
+        List<Executable> calls =
+                List.of(
+                        () ->
+                                client.subscribe(
+                                        stream, SubscribeOptions.DEFAULT.withFrom(Place.NOW)),
+                        () -> client.follow(SubscribeOptions.DEFAULT.withFromOffset(1)),
+                        () -> client.reader("", SubscribeOptions.DEFAULT),
+                        () -> client.read(stream, ReadOptions.DEFAULT.withBeforeOffset(0)),
+                        () -> client.read(stream, ReadOptions.DEFAULT.withMaxEvents(0)),
+                        () ->
+                                client.transact(
+                                        appends,
+                                        List.of(),
+                                        AppendOptions.DEFAULT.withExpectedOffset(1)),
+                        () -> new SubjectCondition("a", -1));
+        for (Executable call : calls) {
+            assertThrows(InvalidArgumentException.class, call, "call " + calls.indexOf(call));
+        }
+    }
+
+    /** A slice of a zero-copy page stays valid after the page and its client are gone. */
+    @Test
+    void zeroCopyBuffersOutliveTheirPage() {
+        ReadOptions options = ReadOptions.DEFAULT.withZeroCopy(true);
+        assertEquals(0, client.read(stream, options).size());
+        client.append(
+                stream,
+                NewEvent.of("a".repeat(1000)).withType("t"),
+                NewEvent.of("b".repeat(1000)).withType("t"));
+        assertEquals(client.read(stream), client.events(stream, options).toList());
+        ReadOptions one = options.withMaxEvents(1);
+        ByteBuffer kept = client.read(stream, one).get(0).buffer();
+        assertTrue(kept.isDirect() && kept.isReadOnly());
+        for (int i = 0; i < 200; i++) {
+            if (i % 50 == 0) {
+                System.gc();
+            }
+            // These pages would reuse the memory if it had been freed.
+            client.read(stream, one.withFromOffset(1));
+        }
+        client.close();
+        assertEquals("a".repeat(1000), StandardCharsets.UTF_8.decode(kept).toString());
+    }
+}
