@@ -5,30 +5,25 @@ import java.nio.file.Path;
 /**
  * Connects to a cluster. The client finds the leader and follows it after a failover.
  *
- * <p>Arguments: ADDRESS ADDRESS ADDRESS TOKEN CA_FILE.
+ * <p>Arguments: [ADDRESS,ADDRESS,ADDRESS [TOKEN CA_FILE]].
  */
 final class Cluster {
     private Cluster() {}
 
-    private static void connect(
-            String first, String second, String third, String token, Path caFile) {
+    public static void main(String[] arguments) {
+        String[] members = (arguments.length > 0 ? arguments[0] : "memory:").split(",");
+        String token = arguments.length > 2 ? arguments[1] : "";
+        Path caFile = Path.of(arguments.length > 2 ? arguments[2] : "");
         // cut-begin connect
+        // members: tls://db1.internal:5432, tls://db2.internal:5432 and tls://db3.internal:5432
         try (KimberliteClient client =
                 KimberliteClient.builder()
-                        .addresses(first, second, third) // such as tls://db1.example.com
+                        .addresses(members)
                         .authToken(token)
                         .tlsCaFile(caFile)
                         .connect()) {
             System.out.println("connected: " + client.streams().size() + " streams");
         }
         // cut-end
-    }
-
-    public static void main(String[] arguments) {
-        if (arguments.length != 5) {
-            System.err.println("usage: Cluster ADDRESS ADDRESS ADDRESS TOKEN CA_FILE");
-            System.exit(2);
-        }
-        connect(arguments[0], arguments[1], arguments[2], arguments[3], Path.of(arguments[4]));
     }
 }

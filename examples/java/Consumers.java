@@ -40,7 +40,7 @@ final class Consumers {
         // cut-begin condition
         EventFilter account = EventFilter.ALL.withSubjects("account/7");
         Page history = client.read(ledger, ReadOptions.DEFAULT.withFilter(account));
-        SubjectCondition unchanged = new SubjectCondition("account/7", history.streamEndOffset());
+        SubjectCondition unchanged = new SubjectCondition("account/7", history.resumeOffset());
         List<NewEvent> withdrawal = List.of(NewEvent.of("-30").withSubject("account/7"));
         client.append(ledger, withdrawal, AppendOptions.DEFAULT.withConditions(unchanged));
         // cut-end

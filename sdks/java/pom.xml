@@ -207,6 +207,9 @@
               junit.jupiter.execution.timeout.thread.mode.default = SEPARATE_THREAD
             </configurationParameters>
           </properties>
+          <systemPropertyVariables>
+            <kimberlite.server>${native.folder}/kimberlite-server</kimberlite.server>
+          </systemPropertyVariables>
           <useModulePath>false</useModulePath>
         </configuration>
       </plugin>

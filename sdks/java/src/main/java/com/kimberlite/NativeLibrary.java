@@ -1,9 +1,13 @@
 package com.kimberlite;
 
 import java.io.File;
+import java.io.FileInputStream;
+import java.io.FileOutputStream;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.OutputStream;
+import java.io.UncheckedIOException;
+import java.net.URISyntaxException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.FileAlreadyExistsException;
 import java.nio.file.Files;
@@ -11,11 +15,13 @@ import java.nio.file.Path;
 import java.nio.file.attribute.FileAttribute;
 import java.nio.file.attribute.PosixFilePermission;
 import java.nio.file.attribute.PosixFilePermissions;
+import java.security.CodeSource;
 import java.util.ArrayList;
-import java.util.EnumSet;
 import java.util.List;
 import java.util.Locale;
+import java.util.Set;
 import java.util.zip.CRC32;
+import java.util.zip.ZipFile;
 
 /**
  * Finds and loads the native library.
@@ -29,7 +35,7 @@ final class NativeLibrary {
     static final String PATH_PROPERTY = "kimberlite.native.path";
 
     private static final String NAME = System.mapLibraryName("kimberlite_jni");
-    private static final int BUFFER_BYTES = 256 * 1024;
+    private static final int BUFFER_BYTES = 64 * 1024;
     private static final int ATTEMPTS = 100;
     private static boolean loaded;
 
@@ -117,9 +123,8 @@ final class NativeLibrary {
 
     /** Whether this process runs on musl, as on Alpine; a system may have glibc beside it. */
     private static boolean usesMusl() {
-        try {
-            Path maps = Path.of("/proc/self/maps");
-            String mapped = Files.readString(maps, StandardCharsets.ISO_8859_1);
+        try (InputStream maps = new FileInputStream("/proc/self/maps")) {
+            String mapped = new String(maps.readAllBytes(), StandardCharsets.ISO_8859_1);
             return mapped.contains("/ld-musl-") || mapped.contains("-linux-musl/libc.so");
         } catch (IOException e) {
             return Files.exists(Path.of("/etc/alpine-release"));
@@ -128,7 +133,46 @@ final class NativeLibrary {
 
     private static String extract(List<Path> folders) {
         String resource = "/native/" + platform() + "/" + NAME;
-        if (NativeLibrary.class.getResource(resource) == null) {
+        try (ZipFile jar = jarWith(resource)) {
+            return extract(jar, resource, folders);
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
+    }
+
+    /**
+     * Opens this class's jar if it is a plain file that has the resource, and otherwise returns
+     * null. A class loader would first search all modules of the JDK, which takes longer than the
+     * copy.
+     */
+    private static ZipFile jarWith(String resource) {
+        try {
+            CodeSource source = NativeLibrary.class.getProtectionDomain().getCodeSource();
+            if (source == null || source.getLocation() == null) {
+                return null;
+            }
+            ZipFile jar = new ZipFile(new File(source.getLocation().toURI()));
+            if (jar.getEntry(resource.substring(1)) == null) {
+                jar.close();
+                return null;
+            }
+            return jar;
+        } catch (IOException
+                | URISyntaxException
+                | IllegalArgumentException
+                | SecurityException e) {
+            return null;
+        }
+    }
+
+    private static InputStream open(ZipFile jar, String resource) throws IOException {
+        return jar == null
+                ? NativeLibrary.class.getResourceAsStream(resource)
+                : jar.getInputStream(jar.getEntry(resource.substring(1)));
+    }
+
+    private static String extract(ZipFile jar, String resource, List<Path> folders) {
+        if (jar == null && NativeLibrary.class.getResource(resource) == null) {
             throw new UnsatisfiedLinkError(
                     String.format(
                             "this jar has no resource %s; use the jar without a classifier, or that"
@@ -139,7 +183,7 @@ final class NativeLibrary {
         StringBuilder tried = new StringBuilder();
         for (Path folder : folders) {
             try {
-                return copyAndLoad(resource, folder);
+                return copyAndLoad(jar, resource, folder);
             } catch (IOException | UnsatisfiedLinkError e) {
                 tried.append("\n  ").append(folder).append(": ").append(e);
             }
@@ -152,17 +196,18 @@ final class NativeLibrary {
                         PATH_PROPERTY, tried));
     }
 
-    private static String copyAndLoad(String resource, Path folder) throws IOException {
+    private static String copyAndLoad(ZipFile jar, String resource, Path folder)
+            throws IOException {
         Path own = privateFolder(folder);
         Path file = own.resolve(NAME);
         try {
             long written;
-            try (InputStream from = NativeLibrary.class.getResourceAsStream(resource);
-                    OutputStream to = Files.newOutputStream(file)) {
+            try (InputStream from = open(jar, resource);
+                    OutputStream to = new FileOutputStream(file.toFile())) {
                 written = checksum(from, to);
             }
             // Without this check, a full or faulty disk would crash the process later.
-            try (InputStream from = Files.newInputStream(file)) {
+            try (InputStream from = new FileInputStream(file.toFile())) {
                 if (checksum(from, OutputStream.nullOutputStream()) != written) {
                     throw new IOException(file + " does not contain what was written");
                 }
@@ -187,7 +232,7 @@ final class NativeLibrary {
                 posix
                         ? new FileAttribute<?>[] {
                             PosixFilePermissions.asFileAttribute(
-                                    EnumSet.of(
+                                    Set.of(
                                             PosixFilePermission.OWNER_READ,
                                             PosixFilePermission.OWNER_WRITE,
                                             PosixFilePermission.OWNER_EXECUTE))

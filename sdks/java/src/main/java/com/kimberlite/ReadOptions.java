@@ -134,10 +134,6 @@ public final class ReadOptions {
     /** The numbers of the library's options, in order. */
     long[] numbers(long defaultEvents) {
         long events = maxEvents == null ? defaultEvents : maxEvents;
-        // The library would read 0 as its default.
-        if (events == 0) {
-            throw new InvalidArgumentException("max_events is 0; ask for at least 1 event");
-        }
         int flags =
                 (backwards ? Abi.READ_BACKWARDS : 0)
                         | (beforeOffset == null ? 0 : Abi.READ_BEFORE_OFFSET);

@@ -7,8 +7,8 @@ import java.util.Objects;
  * expected offset, it does not conflict with writes for other subjects.
  *
  * @param subject the subject
- * @param sinceOffset the {@link Page#streamEndOffset} of the read that the write is based on, or 0
- *     if the subject must have no events yet
+ * @param sinceOffset the {@link Page#resumeOffset} of the forward read that the write is based on,
+ *     or 0 if the subject must have no events yet
  * @param stream the stream, which a transaction requires; null for the stream of the append
  */
 public record SubjectCondition(String subject, long sinceOffset, StreamId stream) {

@@ -8,7 +8,11 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.DisabledOnOs;
+import org.junit.jupiter.api.condition.OS;
+import org.junit.jupiter.api.io.TempDir;
 
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
@@ -196,6 +200,23 @@ class ConsumerTest {
         try (AsyncSubscription live = client.async().follow(options).join()) {
             Throwable error = assertThrows(CompletionException.class, () -> Collector.all(live));
             assertInstanceOf(IllegalStateException.class, error.getCause());
+        }
+    }
+
+    /** A waiting subscriber learns that its server is gone. */
+    @Test
+    @DisabledOnOs(OS.WINDOWS)
+    void aDisconnectIsReported(@TempDir Path directory) throws Exception {
+        BlockingQueue<SubscriptionState> states = new LinkedBlockingQueue<>();
+        try (TestServer server = new TestServer(directory);
+                KimberliteClient remote = server.connect();
+                AsyncSubscription live =
+                        remote.async().follow(ALL.withOnState(states::add)).join()) {
+            Inbox.of(live, 1);
+            assertEquals(SubscriptionState.CAUGHT_UP, states.take());
+            server.signal("KILL");
+            assertEquals(SubscriptionState.DISCONNECTED, states.take());
+            assertEquals(SubscriptionState.DISCONNECTED, live.state());
         }
     }
 

@@ -2,22 +2,23 @@ package com.kimberlite;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.ValueSource;
+import org.junit.jupiter.api.condition.DisabledOnOs;
+import org.junit.jupiter.api.condition.OS;
+import org.junit.jupiter.api.io.TempDir;
 
-import java.util.Collections;
+import java.nio.file.Path;
+import java.time.Duration;
 import java.util.List;
-import java.util.Optional;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
-import java.util.function.Function;
 
 /** Tests that a write which Java times out or cancels can be retried exactly once. */
 class RetryTest {
@@ -29,32 +30,53 @@ class RetryTest {
         client.close();
     }
 
-    /** After orTimeout, the exception's key makes a retry safe, for appends and transactions. */
-    @ParameterizedTest
-    @ValueSource(booleans = {false, true})
-    void aTimeoutHasTheKey(boolean transaction) {
-        // The batch is large so that timeouts fall while it is being committed.
-        List<NewEvent> events = Collections.nCopies(1000, NewEvent.of(new byte[200]));
-        List<StreamAppend> appends = List.of(StreamAppend.ofEvents(stream, events));
-        Function<AppendOptions, CompletableFuture<?>> write =
-                options ->
-                        transaction
-                                ? client.async().transact(appends, List.of(), options)
-                                : client.async().append(stream, events, options);
-        long writes = 0;
-        for (int keys = 0; keys < 3; writes++) {
-            assertTrue(writes < 1000, "no timeout had a key");
-            try {
-                write.apply(AppendOptions.DEFAULT).orTimeout(0, TimeUnit.SECONDS).join();
-            } catch (CompletionException e) {
-                Optional<AppendKey> key =
-                        assertInstanceOf(AppendTimeoutException.class, e.getCause()).appendKey();
-                keys += key.isPresent() ? 1 : 0;
-                write.apply(key.map(AppendOptions.DEFAULT::withKey).orElse(AppendOptions.DEFAULT))
-                        .join();
-            }
+    /** After orTimeout or an interrupt, the exception's key makes a retry safe. */
+    @Test
+    @DisabledOnOs(OS.WINDOWS)
+    void theExceptionHasTheKey(@TempDir Path directory) throws Exception {
+        try (TestServer server = new TestServer(directory);
+                KimberliteClient remote = server.connect()) {
+            StreamId id = remote.createStream("s", DataClass.NON_PHI);
+            NewEvent event = NewEvent.of("once");
+            StreamAppend part = StreamAppend.of(id, event);
+            remote.append(id, event);
+
+            server.signal("STOP");
+            // The signal takes effect asynchronously.
+            KimberliteClient hurried = remote.withTimeout(Duration.ofMillis(100));
+            assertThrows(
+                    TimedOutException.class,
+                    () -> {
+                        while (true) {
+                            hurried.streams();
+                        }
+                    });
+            AppendOptions append = afterTimeout(remote.async().append(id, event));
+            AppendOptions transaction = afterTimeout(remote.async().transact(part));
+            Thread.currentThread().interrupt();
+            KimberliteException interrupted =
+                    assertThrows(CallCancelledException.class, () -> remote.append(id, event));
+            assertTrue(Thread.interrupted());
+            server.signal("CONT");
+
+            remote.append(id, List.of(event), append);
+            remote.transact(List.of(part), List.of(), transaction);
+            remote.append(
+                    id,
+                    List.of(event),
+                    AppendOptions.DEFAULT.withKey(interrupted.appendKey().orElseThrow()));
+            assertEquals(4, remote.stream(id).nextOffset());
         }
-        assertEquals(writes * events.size(), client.stream(stream).nextOffset());
+    }
+
+    private static AppendOptions afterTimeout(CompletableFuture<?> write) {
+        Throwable error =
+                assertThrows(
+                        CompletionException.class,
+                        write.orTimeout(100, TimeUnit.MILLISECONDS)::join);
+        AppendTimeoutException timeout =
+                assertInstanceOf(AppendTimeoutException.class, error.getCause());
+        return AppendOptions.DEFAULT.withKey(timeout.appendKey().orElseThrow());
     }
 
     /** A timeout does not wait for a busy executor, and does not hide a known result. */

@@ -12,9 +12,10 @@ final class ScenarioSubscription {
     private final Subscription blocking;
     private final AsyncSubscription async;
 
-    /** The events of the last step, and whether each one ended a transaction. */
+    /** The events of the last step {@code next}. */
     private final List<Event> last = new ArrayList<>();
 
+    /** Whether each event of the last step {@code take} ended a transaction. */
     private final List<Boolean> transactionEnds = new ArrayList<>();
 
     private ScenarioSubscription(Subscription blocking, AsyncSubscription async) {
@@ -48,11 +49,11 @@ final class ScenarioSubscription {
     }
 
     List<Event> take(long wanted) {
-        last.clear();
+        List<Event> taken = new ArrayList<>();
         transactionEnds.clear();
-        while (last.size() < wanted) {
+        while (taken.size() < wanted) {
             if (async != null) {
-                last.addAll(published(Duration.ofDays(1), false));
+                taken.addAll(published(Duration.ofDays(1), false));
                 transactionEnds.add(async.atTransactionEnd());
                 continue;
             }
@@ -60,10 +61,10 @@ final class ScenarioSubscription {
             if (!events.hasNext()) {
                 throw new ClosedException("the subscription is closed");
             }
-            last.add(events.next());
+            taken.add(events.next());
             transactionEnds.add(blocking.atTransactionEnd());
         }
-        return last;
+        return taken;
     }
 
     /**

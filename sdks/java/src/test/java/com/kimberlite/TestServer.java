@@ -1,0 +1,48 @@
+package com.kimberlite;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.concurrent.TimeUnit;
+
+/** A server process on the loopback interface, which a test can suspend or kill. */
+final class TestServer implements AutoCloseable {
+    private static final String TOKEN = "the-token-of-the-java-tests";
+
+    private final Process process;
+    private final String address;
+
+    TestServer(Path directory) throws IOException, InterruptedException {
+        Path port = directory.resolve("port");
+        process =
+                new ProcessBuilder(
+                                System.getProperty("kimberlite.server"),
+                                "--listen=127.0.0.1:0",
+                                "--dev-token=" + TOKEN,
+                                "--port-file=" + port,
+                                "--data-dir=" + directory.resolve("data"))
+                        .redirectErrorStream(true)
+                        .redirectOutput(ProcessBuilder.Redirect.DISCARD)
+                        .start();
+        while (!Files.exists(port) || Files.readString(port).isBlank()) {
+            if (process.waitFor(10, TimeUnit.MILLISECONDS)) {
+                throw new IOException("the server exited with " + process.exitValue());
+            }
+        }
+        address = "127.0.0.1:" + Files.readString(port).strip();
+    }
+
+    KimberliteClient connect() {
+        return KimberliteClient.builder().addresses(address).authToken(TOKEN).connect();
+    }
+
+    /** Sends a signal, such as STOP. */
+    void signal(String name) throws IOException, InterruptedException {
+        new ProcessBuilder("sh", "-c", "kill -" + name + " " + process.pid()).start().waitFor();
+    }
+
+    @Override
+    public void close() {
+        process.destroyForcibly().onExit().join();
+    }
+}
