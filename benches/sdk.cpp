@@ -8,9 +8,6 @@
 #include <sstream>
 #include <string>
 #include <vector>
-#ifdef __GLIBC__
-#include <malloc.h>
-#endif
 
 #include <kimberlite/kimberlite.hpp>
 
@@ -35,12 +32,11 @@ class Work {
     return batches * events_.size();
   }
 
-  std::size_t pages(bool copied) {
+  std::size_t pages() {
     std::size_t events = 0;
     auto reader = client_.events(stream_);
     while (const auto page = reader.next()) {
       events += page->data().size() / event_bytes;
-      if (copied) seen = static_cast<std::int64_t>(page->data().copy().size());
     }
     return events;
   }
@@ -73,16 +69,26 @@ class Work {
     return std::to_string(at(50)) + " " + std::to_string(at(99));
   }
 
-  /// Does the work after which the memory of each SDK is measured.
-  void do_all_work() {
-    append(100);
-    pages(true);
-    query();
-    for (kimberlite::Offset offset = 0; offset < 1000; ++offset) client_.read(stream_, {offset, 1});
-#ifdef __GLIBC__
-    // Otherwise chance decides how much free memory the allocator keeps.
-    malloc_trim(0);
-#endif
+  /// Builds the events of `typed`, outside its measurement.
+  void prepare_typed() {
+    while (typed_.size() < events_.size()) {
+      typed_.push_back({events_[0], "visit.recorded", "patient/" + std::to_string(typed_.size())});
+    }
+  }
+
+  std::size_t typed(std::size_t batches) {
+    for (std::size_t batch = 0; batch < batches; ++batch) client_.append(stream_, typed_);
+    return batches * typed_.size();
+  }
+
+  std::size_t hold() {
+    std::size_t events = 0;
+    auto reader = client_.events(stream_);
+    while (auto page = reader.next()) {
+      events += page->size();
+      held_.push_back(*std::move(page));
+    }
+    return events;
   }
 
  private:
@@ -96,6 +102,8 @@ class Work {
   kimberlite::Client client_;
   kimberlite::StreamId stream_;
   std::string sql_;
+  std::vector<kimberlite::NewEvent> typed_;
+  std::vector<kimberlite::Page> held_;
   std::vector<std::string> events_ = std::vector<std::string>(1000, std::string(event_bytes, '\0'));
 };
 
@@ -103,18 +111,20 @@ std::string answer(std::optional<Work> &work, const std::string &line) {
   std::istringstream words(line);
   std::string what, first, second, third;
   words >> what >> first >> second >> third;
-  if (what == "small") return "0";  // C++ has no managed heap.
-  if (what == "remote") {
-    work.emplace(first, second, third);
-    work->do_all_work();
+  if (what == "open") {
+    work.emplace(first, second == "-" ? "" : second, third);
     return "0";
   }
   if (!work) work.emplace("memory:", "", "events");
   if (what == "latency") return work->latency(first, std::stoi(second));
+  if (what == "hold") return std::to_string(work->hold());
+  if (what == "typed") work->prepare_typed();
   const auto start = Clock::now();
+  // Pages are never copied, so `pages` and `zero` are the same.
   const std::size_t done = what == "append"  ? work->append(std::stoul(first))
-                           : what == "pages" ? work->pages(false)
-                                             : work->query();
+                           : what == "typed" ? work->typed(std::stoul(first))
+                           : what == "query" ? work->query()
+                                             : work->pages();
   const std::chrono::duration<double> taken = Clock::now() - start;
   return std::to_string(static_cast<double>(done) / taken.count());
 }

@@ -43,9 +43,9 @@ void exchange(Client &client, StreamId visits) {
 
 void read_patient(Client &client, StreamId visits) {
   // cut-begin filter
-  kimberlite::Filter filter;
-  filter.subjects = {"patient/7"};
-  for (const auto event : client.events_filtered(visits, filter)) {
+  kimberlite::PageOptions options;
+  options.filter.emplace().subjects = {"patient/7"};
+  for (const auto event : client.events(visits, options)) {
     std::cout << event.offset << " " << event.data << "\n";
   }
   // cut-end

@@ -67,7 +67,8 @@ void only_if_unchanged(Client &client, StreamId doses) {
   const auto other_event = R"({"patient": 9, "drug": "ibuprofen", "mg": 400})";
   client.append(doses, {other_event});
   try {
-    client.append(doses, {R"({"decision": "discharge"})"}, {info.next_offset});
+    client.append(doses, {R"({"decision": "discharge"})"},
+                  kimberlite::WriteOptions{info.next_offset});
   } catch (const kimberlite::OffsetMismatchError &error) {
     ends_at = error.value();
     std::cout << "read the events since " << info.next_offset << " first: the next offset is now "

@@ -53,7 +53,8 @@ void keep_contacts(const kimberlite::Options &options) {
   const auto info = client.stream_info(contacts);
   client.append(contacts, {state({2, "Grace H.", "201"})});
   try {
-    client.append(contacts, {state({2, "G. Hopper", "201"})}, {info.next_offset});
+    client.append(contacts, {state({2, "G. Hopper", "201"})},
+                  kimberlite::WriteOptions{info.next_offset});
     throw std::logic_error("the outdated append was not refused");
   } catch (const kimberlite::OffsetMismatchError &refused) {
     std::cout << "refused: the next offset is " << refused.value() << ", not " << info.next_offset

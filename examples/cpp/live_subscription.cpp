@@ -22,7 +22,7 @@ void write(kimberlite::Client &client, kimberlite::StreamId monitor, int bed) {
 /// Handles the events from one offset up to another, and returns where to continue.
 kimberlite::Offset follow(kimberlite::Client &client, kimberlite::StreamId monitor,
                           kimberlite::Offset from, kimberlite::Offset end) {
-  for (const auto event : client.subscribe(monitor, from)) {
+  for (const auto event : client.subscribe(monitor, kimberlite::SubscribeOptions{from})) {
     if (event.offset != from) {
       throw std::logic_error("an event was skipped or repeated");
     }

@@ -24,7 +24,9 @@ struct Visit {
 
 void follow(kimberlite::Client &client, kimberlite::StreamId visits) {
   // A subscription delivers the events from an offset on, then each new one.
-  auto subscription = client.subscribe(visits, client.stream_info(visits).next_offset);
+  kimberlite::SubscribeOptions options;
+  options.from_offset = client.stream_info(visits).next_offset;
+  auto subscription = client.subscribe(visits, options);
   const auto awaited = client.append(visits, {R"({"patient": 7, "reason": "follow-up"})"});
   for (const auto event : subscription) {
     std::cout << "live: offset " << event.offset << ": " << event.data << "\n";
@@ -40,7 +42,7 @@ void run(const kimberlite::Options &options) {
   const auto before = client.append(visits, {R"({"patient": 7, "reason": "check-up"})"});
   client.append(visits, {R"({"patient": 9, "reason": "fracture"})"});
 
-  kimberlite::ReadOptions from;
+  kimberlite::PageOptions from;
   from.from_offset = before.first_offset;
   for (const auto event : client.read(visits, from)) {
     std::cout << "read: offset " << event.offset << ": " << event.data << "\n";

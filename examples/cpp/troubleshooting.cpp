@@ -45,7 +45,7 @@ auto with_retries(int attempts, Call call) {
 kimberlite::AppendResult settle(Client &client, kimberlite::StreamId visits) {
   // cut-begin settle
   const kimberlite::Batch events = {R"({"patient": 7})"};
-  kimberlite::AppendOptions hurried;
+  kimberlite::WriteOptions hurried;
   hurried.timeout = 1ms;
   try {
     return client.append(visits, events, hurried);
@@ -55,7 +55,9 @@ kimberlite::AppendResult settle(Client &client, kimberlite::StreamId visits) {
     }
     // The append was sent, but its outcome is unknown. With the key, this returns the outcome, or
     // appends the events now.
-    return client.append_with_key(*error.append_key(), visits, events);
+    kimberlite::WriteOptions retry;
+    retry.key = error.append_key();
+    return client.append(visits, events, retry);
   }
   // cut-end
 }

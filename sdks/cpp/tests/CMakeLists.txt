@@ -21,8 +21,8 @@ include_directories(${includes})
 link_libraries("${library}" Threads::Threads)
 add_compile_options(-Wall -Wextra -Wpedantic -Wconversion -Wshadow -Werror)
 
-add_executable(tests async_test.cpp attributes_test.cpp client_test.cpp following_test.cpp
-  values_test.cpp)
+add_executable(tests async_test.cpp attributes_test.cpp client_test.cpp consumer_test.cpp
+  following_test.cpp options_test.cpp values_test.cpp)
 target_link_libraries(tests PRIVATE GTest::gmock GTest::gtest_main)
 # A sanitized program starts slowly on a busy machine.
 gtest_discover_tests(tests DISCOVERY_TIMEOUT 60)
@@ -64,6 +64,8 @@ example(multi_tenant "tenant 1 sees neither")
 example(attributes "visit.created patient/7")
 example(transactions "the address is taken")
 example(read_models "balances: 70 and 50")
+example(consumers "caught up after 2 events")
+example(cluster "connected: 0 streams")
 example(connection_pooling "100 appends from 100 threads")
 example(compliance_patterns "every pattern held")
 example(troubleshooting "every error was understood")

@@ -64,6 +64,19 @@ class Arguments {
     return events;
   }
 
+  bool flag(const char *key) const { return has(key) && (*this)[key].get<bool>(); }
+
+  kimberlite::PageOptions page_options(const char *page_size) const {
+    kimberlite::PageOptions options{number("from_offset", 0), number(page_size, 1000),
+                                    number("max_bytes", 0)};
+    if (has_filter()) options.filter = filter();
+    options.backwards = flag("backwards");
+    if (has("before_offset")) options.before_offset = number("before_offset", 0);
+    options.min_position = number("min_position", 0);
+    options.timeout = timeout();
+    return options;
+  }
+
   bool has_filter() const { return has("with_types") || has("with_subjects"); }
 
   kimberlite::Filter filter() const { return {texts("with_types"), texts("with_subjects")}; }
@@ -97,23 +110,31 @@ class Arguments {
 const std::map<std::string, std::vector<std::string>> operations = {
     {"connect", {"tenant", "token", "addresses", "options"}},
     {"close", {"subscription"}},
-    {"create_stream", {"name", "data_class"}},
+    {"create_stream", {"name", "data_class", "exact_name"}},
     {"append",
-     {"stream", "events", "types", "subjects", "event_ids", "times", "metadata",
-      "expected_offset"}},
+     {"stream", "events", "types", "subjects", "event_ids", "times", "metadata", "expected_offset",
+      "idempotent", "condition_subjects", "condition_offsets"}},
     {"open_producer", {}},
     {"append_with_key",
      {"stream", "events", "types", "subjects", "event_ids", "times", "metadata", "expected_offset",
-      "producer_id", "sequence"}},
-    {"read", {"stream", "from_offset", "max_events", "max_bytes", "min_position"}},
-    {"read_all", {"stream", "from_offset", "page_events", "with_types", "with_subjects"}},
+      "producer_id", "sequence", "idempotent", "condition_subjects", "condition_offsets"}},
+    {"read",
+     {"stream", "backwards", "before_offset", "from_offset", "max_events", "max_bytes",
+      "min_position"}},
+    {"read_all",
+     {"stream", "backwards", "before_offset", "from_offset", "page_events", "with_types",
+      "with_subjects"}},
     {"subscribe", {"stream", "from_offset", "subscription", "with_types", "with_subjects"}},
     {"next", {"subscription", "wanted"}},
+    {"take", {"subscription", "wanted"}},
     {"acting_for", {"user", "purpose", "as"}},
     {"transact",
-     {"streams", "counts", "offsets", "events", "types", "subjects", "unchanged_streams",
-      "unchanged_offsets", "producer_id", "sequence"}},
-    {"read_filtered", {"stream", "from_offset", "max_events", "with_types", "with_subjects"}},
+     {"streams", "counts", "event_ids", "condition_streams", "offsets", "events", "types",
+      "subjects", "unchanged_streams", "unchanged_offsets", "producer_id", "sequence", "idempotent",
+      "condition_subjects", "condition_offsets"}},
+    {"read_filtered",
+     {"stream", "backwards", "before_offset", "from_offset", "max_events", "with_types",
+      "with_subjects"}},
     {"follow",
      {"subscription", "prefix", "data_classes", "with_types", "with_subjects", "from_position",
       "from_now", "from_stream", "from_offset"}},
@@ -145,6 +166,7 @@ class World {
     } catch (const kimberlite::Error &error) {
       return {{"error", error.name()},
               {"error_detail", std::string(error.detail())},
+              {"error_stream_id", error.stream_id().value_or(kimberlite::StreamId{}).value},
               {"error_retryable", error.retryable()}};
     }
   }
@@ -153,6 +175,7 @@ class World {
   Json operate(const std::string &operation, const Arguments &a) {
     if (operation == "connect") return connect(a);
     if (operation == "next") return next(a);
+    if (operation == "take") return take(a);
     if (operation == "place") return place(a);
     if (operation == "commit") return commit(a);
     if (operation == "from_cloud_events") return from_cloud_events(a);
@@ -279,19 +302,29 @@ class World {
   Json create_stream(Client &client, const Arguments &a) {
     const std::string name = a.text("name", "");
     const kimberlite::DataClass data_class = class_of(a["data_class"]);
-    const kimberlite::StreamId id = client.create_stream(name, data_class, {a.timeout()});
+    const kimberlite::StreamId id =
+        client.create_stream(name, data_class, {a.flag("exact_name"), a.timeout()});
     streams_[name] = id;
     return {{"stream_id", scenario::integer(id.value)}};
   }
 
-  Json append(Client &client, const Arguments &a) {
-    kimberlite::AppendOptions options;
+  kimberlite::WriteOptions write_options(const Arguments &a) {
+    kimberlite::WriteOptions options;
     options.timeout = a.timeout();
     if (a.has("expected_offset")) options.expected_offset = a.number("expected_offset", 0);
-    const kimberlite::AppendKey key{a.number("producer_id", 0), a.number("sequence", 0)};
-    const kimberlite::AppendResult done =
-        a.has("sequence") ? client.append_with_key(key, stream(a), a.events(), options)
-                          : client.append(stream(a), a.events(), options);
+    if (a.has("sequence")) options.key = {a.number("producer_id", 0), a.number("sequence", 0)};
+    options.idempotent = a.flag("idempotent");
+    for (const Json &subject : a["condition_subjects"]) {
+      const std::size_t index = options.conditions.size();
+      options.conditions.push_back({subject.get<std::string>(),
+                                    scenario::unsigned_of(a.element("condition_offsets", index)),
+                                    stream_of(a.element("condition_streams", index))});
+    }
+    return options;
+  }
+
+  Json append(Client &client, const Arguments &a) {
+    const kimberlite::AppendResult done = client.append(stream(a), a.events(), write_options(a));
     return {{"first_offset", scenario::integer(done.first_offset)},
             {"count", done.count},
             {"timestamp_ns", nanoseconds(done.timestamp)},
@@ -320,20 +353,17 @@ class World {
       const Json offset = a.element("unchanged_offsets", unchanged.size());
       unchanged.push_back({stream_of(name), scenario::unsigned_of(offset)});
     }
-    const kimberlite::AppendKey key{a.number("producer_id", 0), a.number("sequence", 0)};
-    const kimberlite::TransactResult done =
-        a.has("sequence") ? client.transact_with_key(key, appends, unchanged, {a.timeout()})
-                          : client.transact(appends, unchanged, {a.timeout()});
+    const kimberlite::TransactResult done = client.transact(appends, unchanged, write_options(a));
     return {{"first_offsets", done.first_offsets},
             {"timestamp_ns", nanoseconds(done.timestamp)},
             {"position", scenario::integer(done.position)}};
   }
 
   Json subscribe(Client &client, const Arguments &a) {
-    const kimberlite::Offset from = a.number("from_offset", 0);
-    return keep(a, a.has_filter()
-                       ? client.subscribe_filtered(stream(a), a.filter(), from, {a.timeout()})
-                       : client.subscribe(stream(a), from, {a.timeout()}));
+    kimberlite::SubscribeOptions options{a.number("from_offset", 0)};
+    if (a.has_filter()) options.filter = a.filter();
+    options.timeout = a.timeout();
+    return keep(a, client.subscribe(stream(a), options));
   }
 
   kimberlite::FollowOptions follow_options(const Arguments &a) {
@@ -437,7 +467,7 @@ class World {
   }
 
   Json to_cloud_events(Client &client, const Arguments &a) {
-    kimberlite::ReadOptions options;
+    kimberlite::PageOptions options;
     options.timeout = a.timeout();
     Json lines = Json::array();
     for (const kimberlite::Event event : client.read(stream(a), options)) {
@@ -447,28 +477,20 @@ class World {
   }
 
   Json read(Client &client, const Arguments &a, const std::string &operation) {
-    kimberlite::ReadOptions options;
-    options.from_offset = a.number("from_offset", 0);
-    options.max_events = a.number("max_events", 1000);
-    options.max_bytes = a.number("max_bytes", 0);
-    options.min_position = a.number("min_position", 0);
-    options.timeout = a.timeout();
+    kimberlite::PageOptions options = a.page_options("max_events");
+    if (operation == "read_filtered") options.filter = a.filter();
     Json result = no_events();
-    const kimberlite::Page page = operation == "read"
-                                      ? client.read(stream(a), options)
-                                      : client.read_filtered(stream(a), a.filter(), options);
+    const kimberlite::Page page = client.read(stream(a), options);
     for (const kimberlite::Event event : page) add(result, event);
     result["next_offset"] = scenario::integer(page.next_offset());
+    result["resume_offset"] = scenario::integer(page.resume_offset());
+    result["stream_end_offset"] = scenario::integer(page.stream_end_offset());
     return result;
   }
 
   Json read_all(Client &client, const Arguments &a) {
-    const kimberlite::IterationOptions options{a.number("from_offset", 0),
-                                               a.number("page_events", 1000), a.timeout()};
     Json result = no_events();
-    kimberlite::Events events = a.has_filter()
-                                    ? client.events_filtered(stream(a), a.filter(), options)
-                                    : client.events(stream(a), options);
+    kimberlite::Events events = client.events(stream(a), a.page_options("page_events"));
     for (const kimberlite::Event event : events) add(result, event);
     return result;
   }
@@ -487,6 +509,18 @@ class World {
       for (const kimberlite::Event event : *page) add(result, event);
       live(a).pages.push_back(*std::move(page));
     }
+    result["state"] = kimberlite::name(subscription(a).state());
+    return result;
+  }
+
+  Json take(const Arguments &a) {
+    Json result = no_events();
+    for (const kimberlite::Event event : subscription(a)) {
+      add(result, event);
+      result["transaction_ends"].push_back(subscription(a).at_transaction_end());
+      if (result["count"] == a.number("wanted", 1)) break;
+    }
+    result["state"] = kimberlite::name(subscription(a).state());
     return result;
   }
 

@@ -12,6 +12,7 @@
 
 #include "call.hpp"
 #include "client.hpp"
+#include "next_task.hpp"
 
 namespace kimberlite {
 inline namespace KIMBERLITE_MODE {
@@ -19,10 +20,37 @@ inline namespace KIMBERLITE_MODE {
 /// The asynchronous calls of a client: thousands can be pending, without needing threads.
 ///
 /// It has the calls of `Client`, except for connecting and closing, which the client does, and
-/// `events` and `events_filtered`, which send no request. Arguments are copied before a call
+/// `events`, which sends no request. Arguments are copied before a call
 /// returns. Appends from one thread to one stream happen in the order of the calls.
-class AsyncClient {
+class AsyncClient : public internal::LegacyCalls<AsyncClient> {
+  /// Returns a function that submits a packed request. It comes first because its type is deduced.
+  template <typename T, typename Submit>
+  auto sender(Submit submit, typename internal::Pending<T>::Decode decode) {
+    return [this, submit, decode = std::move(decode)](auto... arguments) {
+      return this->start<T>(
+          decode, [&](KmbQueue *queue, std::uint64_t tag, std::uint64_t *id, KmbDetail **detail) {
+            return submit(client_, queue, arguments..., tag, id, detail);
+          });
+    };
+  }
+
+  template <typename T>
+  auto opener(const StateCallback &on_state) {
+    return sender<T>(kmb_submit_subscription_open,
+                     [closed = closed_, on_state](KmbCompletion &completion) {
+                       return T(internal::taken<KmbSubscription>(completion), closed, on_state);
+                     });
+  }
+
  public:
+  /// @cond
+  using internal::LegacyCalls<AsyncClient>::append;
+  using internal::LegacyCalls<AsyncClient>::create_stream;
+  using internal::LegacyCalls<AsyncClient>::read;
+  using internal::LegacyCalls<AsyncClient>::subscribe;
+  using internal::LegacyCalls<AsyncClient>::transact;
+  /// @endcond
+
   /// Which thread receives completions.
   enum class Completions {
     /// A thread of this client.
@@ -45,8 +73,8 @@ class AsyncClient {
     }
     const auto shared = std::make_shared<internal::Queue>(queue);
     const bool is_acting = client.handle_ && client.handle_->connected;
-    AsyncClient made(client.get(), is_acting ? client.handle_ : nullptr, shared,
-                     std::make_shared<const internal::QueueOwner>(shared));
+    AsyncClient made(client.get(), client.closed_flag(), is_acting ? client.handle_ : nullptr,
+                     shared, std::make_shared<const internal::QueueOwner>(shared));
     if (!polled) {
       made.queue_->start_thread();
     }
@@ -64,8 +92,8 @@ class AsyncClient {
     if (!acting) {
       return Failures::give(Result<AsyncClient>(acting.error()));
     }
-    return Failures::give(
-        Result<AsyncClient>(AsyncClient((*acting)->client.get(), *acting, queue_, owner_)));
+    return Failures::give(Result<AsyncClient>(
+        AsyncClient((*acting)->client.get(), closed_, *acting, queue_, owner_)));
   }
 
   /// It can be moved.
@@ -75,6 +103,7 @@ class AsyncClient {
     if (this != &other) {
       const AsyncClient old(std::move(*this));
       client_ = other.client_;
+      closed_ = std::move(other.closed_);
       acting_ = std::move(other.acting_);
       queue_ = std::move(other.queue_);
       owner_ = std::move(other.owner_);
@@ -103,61 +132,53 @@ class AsyncClient {
   }
 
   /// Creates a stream, or returns the id of the existing one with the same name and class.
+  template <typename = void>
   Call<StreamId> create_stream(std::string_view name, DataClass data_class,
-                               const CallOptions &options = {}) {
+                               const CreateStreamOptions &options = {}) {
     return request<StreamId>(
-        options, [](KmbCompletion &completion) { return StreamId{completion.values[0]}; },
+        {options.timeout}, [](KmbCompletion &completion) { return StreamId{completion.values[0]}; },
         [&](KmbQueue *queue, auto... end) {
-          return kmb_submit_create_stream(client_, queue, name.data(), name.size(),
-                                          static_cast<std::uint8_t>(data_class), end...);
+          return kmb_submit_stream_create(client_, queue, name.data(), name.size(),
+                                          static_cast<std::uint8_t>(data_class),
+                                          options.exact_name ? KMB_CREATE_EXACT_NAME : 0U, end...);
         });
   }
 
   /// Appends events, all or none; completes once they are durable.
+  template <typename = void>
   Call<AppendResult> append(StreamId stream, const Batch &events,
-                            const AppendOptions &options = {}) {
-    return append_by(events, options, [&](KmbQueue *queue, auto... arguments) {
-      return kmb_submit_append_events(client_, queue, stream.value, arguments...);
-    });
-  }
-
-  /// Settles an append whose outcome is unknown; see `Client::append_with_key`.
-  Call<AppendResult> append_with_key(const AppendKey &key, StreamId stream, const Batch &events,
-                                     const AppendOptions &options = {}) {
-    return append_by(events, options, [&](KmbQueue *queue, auto... arguments) {
-      return kmb_submit_append_events_with_key(client_, queue, key.producer_id, key.sequence,
-                                               stream.value, arguments...);
-    });
+                            const WriteOptions &options = {}) {
+    const auto decode = [count = events.size()](KmbCompletion &completion) {
+      return AppendResult{completion.values[0], count, internal::time_of(completion.values[2]),
+                          completion.values[1]};
+    };
+    return started(internal::pass_append<Call<AppendResult>>(
+        stream, events, options, sender<AppendResult>(kmb_submit_stream_append, decode)));
   }
 
   /// Appends to several streams, all or nothing; see `Client::transact`.
+  template <typename = void>
   Call<TransactResult> transact(const std::vector<StreamAppend> &appends,
                                 const std::vector<Unchanged> &unchanged = {},
-                                const CallOptions &options = {}) {
-    return transact_by(internal::PackedTransaction::of(std::nullopt, appends, unchanged), options);
+                                const WriteOptions &options = {}) {
+    const auto decode = [](KmbCompletion &completion) {
+      return internal::transact_result(internal::taken<KmbTransacted>(completion));
+    };
+    return started(internal::pass_transaction<Call<TransactResult>>(
+        appends, unchanged, options, sender<TransactResult>(kmb_submit_transact_with, decode)));
   }
 
-  /// Settles a transaction whose outcome is unknown; see `Client::transact_with_key`.
-  Call<TransactResult> transact_with_key(const AppendKey &key,
-                                         const std::vector<StreamAppend> &appends,
-                                         const std::vector<Unchanged> &unchanged = {},
-                                         const CallOptions &options = {}) {
-    return transact_by(internal::PackedTransaction::of(key, appends, unchanged), options);
+  /// Reads one page; see `Client::read`.
+  template <typename = void>
+  Call<Page> read(StreamId stream, const PageOptions &options = {}) {
+    const auto decode = [](KmbCompletion &completion) {
+      return Page(internal::taken<KmbPage>(completion));
+    };
+    return started(internal::pass_read<Call<Page>>(stream, options, KMB_READ_EVENTS,
+                                                   sender<Page>(kmb_submit_stream_read, decode)));
   }
 
-  /// Reads events in order; returns none at the end of the stream.
-  Call<Page> read(StreamId stream, const ReadOptions &options = {}) {
-    const KmbCallOptions call =
-        internal::call_options(options.timeout, options.min_position, options.stale);
-    return start<Page>(
-        [](KmbCompletion &completion) { return Page(internal::taken<KmbPage>(completion)); },
-        [&](KmbQueue *queue, auto... end) {
-          return kmb_submit_read_page(client_, queue, stream.value, options.from_offset,
-                                      options.max_events, options.max_bytes, &call, end...);
-        });
-  }
-
-  /// Opens a producer for `append_with_key`; see `Client::open_producer`.
+  /// Opens a producer for `WriteOptions::key`; see `Client::open_producer`.
   Call<std::uint64_t> open_producer(const CallOptions &options = {}) {
     return request<std::uint64_t>(
         options, [](KmbCompletion &completion) { return completion.values[0]; },
@@ -166,63 +187,22 @@ class AsyncClient {
         });
   }
 
-  /// Delivers the events from an offset on, then each new event as it is committed.
-  Call<Subscription> subscribe(StreamId stream, Offset from_offset = 0,
-                               const CallOptions &options = {}) {
-    return request<Subscription>(
-        options,
-        [](KmbCompletion &completion) {
-          return Subscription(internal::taken<KmbSubscription>(completion));
-        },
-        [&](KmbQueue *queue, auto... end) {
-          return kmb_submit_subscribe(client_, queue, stream.value, from_offset, end...);
-        });
-  }
-
-  /// `read` for the events that pass a filter; see `Client::read_filtered`.
-  Call<Page> read_filtered(StreamId stream, const Filter &filter, const ReadOptions &options = {}) {
-    const KmbCallOptions call =
-        internal::call_options(options.timeout, options.min_position, options.stale);
-    return filtered<Page, KmbPage>(internal::PackedFilter::of(filter),
-                                   [&](KmbQueue *queue, const KmbFilter *raw, auto... end) {
-                                     return kmb_submit_read_filtered(
-                                         client_, queue, stream.value, options.from_offset, raw,
-                                         options.max_events, options.max_bytes, &call, end...);
-                                   });
-  }
-
-  /// `subscribe` for the events that pass a filter.
-  Call<Subscription> subscribe_filtered(StreamId stream, const Filter &filter,
-                                        Offset from_offset = 0, const CallOptions &options = {}) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    return filtered<Subscription, KmbSubscription>(
-        internal::PackedFilter::of(filter),
-        [&](KmbQueue *queue, const KmbFilter *raw, auto... end) {
-          return kmb_submit_subscribe_filtered(client_, queue, stream.value, from_offset, raw,
-                                               &call, end...);
-        });
+  /// Delivers a stream's existing events, then each new event as it is committed.
+  Call<Subscription> subscribe(StreamId stream, const SubscribeOptions &options = {}) {
+    return started(internal::pass_subscribe<Call<Subscription>>(
+        stream, options, opener<Subscription>(options.on_state)));
   }
 
   /// Delivers the events of all streams in one order; see `Client::follow`.
   Call<Subscription> follow(const FollowOptions &options = {}) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    const KmbPlace from = internal::raw_place(options.from);
-    return filtered<Subscription, KmbSubscription>(
-        internal::PackedFilter::of(options),
-        [&](KmbQueue *queue, const KmbFilter *raw, auto... end) {
-          return kmb_submit_follow(client_, queue, &from, raw, &call, end...);
-        });
+    return started(internal::pass_follow<Call<Subscription>>(
+        std::nullopt, options, opener<Subscription>(options.on_state)));
   }
 
-  /// Follows from the place that the database keeps under a name; see `Client::reader`.
+  /// Follows from the place that the database stores under a name; see `Client::reader`.
   Call<NamedReader> reader(std::string_view name, const FollowOptions &options = {}) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    return filtered<NamedReader, KmbSubscription>(
-        internal::PackedFilter::of_reader(options),
-        [&](KmbQueue *queue, const KmbFilter *raw, auto... end) {
-          return kmb_submit_named_reader_open(client_, queue, name.data(), name.size(),
-                                              options.from.position, raw, &call, end...);
-        });
+    return started(internal::pass_follow<Call<NamedReader>>(name, options,
+                                                            opener<NamedReader>(options.on_state)));
   }
 
   /// Stores that a named reader has handled an event and all before it.
@@ -237,10 +217,16 @@ class AsyncClient {
   template <typename Failures>
   Call<void> commit(BasicNamedReader<Failures> &named, const Place &place,
                     const CallOptions &options = {}) {
+    if (!queue_ || !named.buffer()) {
+      return refused<void>(queue_ ? internal::moved_from() : internal::Queue::closed());
+    }
     const KmbPlace raw = internal::raw_place(place);
-    return request<void>(options, nullptr, [&](KmbQueue *queue, auto... end) {
-      return kmb_submit_named_reader_commit(named.get(), queue, &raw, end...);
-    });
+    const KmbCallOptions call = internal::call_options(options.timeout);
+    const auto submit = [&](KmbQueue *queue, auto... end) {
+      return kmb_submit_named_reader_commit(named.get(), queue, &raw, &call, end...);
+    };
+    return Call<void>(queue_->start<void>(nullptr, submit,
+                                          [buffer = named.buffer()] { buffer->commit_failed(); }));
   }
 
   /// Lists the tenant's named readers by name, with how far each is behind.
@@ -267,27 +253,20 @@ class AsyncClient {
   template <typename Failures>
   Call<std::optional<Page>> next(BasicSubscription<Failures> &subscription,
                                  std::chrono::milliseconds timeout = forever) {
-    return next_of<Page, KmbPage>(subscription, [&](KmbQueue *queue, auto... end) {
-      return kmb_submit_subscription_next(subscription.get(), queue,
-                                          internal::milliseconds(timeout), end...);
-    });
+    return next_of<Page>(subscription.buffer(), timeout);
   }
 
   /// Returns the next page of a stream, or nothing at its end. The events object must live until
   /// then.
   template <typename Failures>
   Call<std::optional<Page>> next(BasicEvents<Failures> &events) {
-    return next_of<Page, KmbPage>(events, [&](KmbQueue *queue, auto... end) {
-      return kmb_submit_reader_next(events.get(), queue, end...);
-    });
+    return next_of<Page>(events.buffer(), forever);
   }
 
   /// Returns the next rows of a query, or nothing after the last. The cursor must live until then.
   template <typename Failures>
   Call<std::optional<QueryResult>> next(BasicCursor<Failures> &cursor) {
-    return next_of<QueryResult, KmbQueryResult>(cursor, [&](KmbQueue *queue, auto... end) {
-      return kmb_submit_cursor_next(cursor.get(), queue, end...);
-    });
+    return next_of<QueryResult>(cursor.buffer(), forever);
   }
 
   /// Runs one SELECT statement over the newest state, or as of a moment in the past.
@@ -299,7 +278,7 @@ class AsyncClient {
   /// Runs one SELECT statement and returns its rows in batches, for results of any size.
   Call<Cursor> query_cursor(std::string_view sql, const Params &params = {},
                             const QueryOptions &options = {}, At at = At::now()) {
-    return run<Cursor, KmbCursor>(kmb_submit_query_cursor, sql, params, options, at);
+    return run<Cursor, KmbCursor>(kmb_submit_query_cursor, sql, params, options, at, closed_);
   }
 
   /// Returns information about a stream, given its id.
@@ -365,10 +344,11 @@ class AsyncClient {
   }
 
  private:
-  AsyncClient(KmbClient *client, internal::SharedClient acting,
+  AsyncClient(KmbClient *client, internal::ClosedFlag closed, internal::SharedClient acting,
               std::shared_ptr<internal::Queue> queue,
               std::shared_ptr<const internal::QueueOwner> owner) noexcept
       : client_(client),
+        closed_(std::move(closed)),
         acting_(std::move(acting)),
         queue_(std::move(queue)),
         owner_(std::move(owner)) {}
@@ -390,98 +370,54 @@ class AsyncClient {
                     [&](KmbQueue *queue, auto... end) { return submit(queue, &call, end...); });
   }
 
-  /// Returns the next batch: first the rest of the current one after a loop that was left early.
-  template <typename Batch, typename Raw, typename Source, typename Submit>
-  Call<std::optional<Batch>> next_of(Source &source, Submit submit) {
-    using Next = std::optional<Batch>;
-    if (Next rest = source.rest()) {
-      return Call<Next>(queue_,
-                        std::make_shared<internal::Pending<Next>>(Result<Next>(std::move(rest))));
+  template <typename Items>
+  Call<std::optional<Items>> next_of(std::shared_ptr<internal::Buffer<Items>> buffer,
+                                     std::chrono::milliseconds timeout) {
+    using Next = std::optional<Items>;
+    if (!queue_ || !buffer) {
+      return refused<Next>(queue_ ? internal::moved_from() : internal::Queue::closed());
     }
-    return start<Next>(
-        [](KmbCompletion &completion) {
-          auto *raw = internal::taken<Raw>(completion);
-          return raw == nullptr ? Next() : Next(Batch(raw));
-        },
-        submit);
+    return Call<Next>(
+        std::make_shared<internal::NextTask<Items>>(std::move(buffer), queue_, timeout));
   }
 
-  template <typename T, typename Raw, typename Submit>
+  template <typename T, typename Raw, typename Submit, typename... More>
   Call<T> run(Submit submit, std::string_view sql, const Params &params,
-              const QueryOptions &options, At at) {
+              const QueryOptions &options, At at, const More &...more) {
     const Result<std::vector<KmbQueryParam>> raw = internal::raw_params(params);
     if (!raw) {
       return refused<T>(raw.error());
     }
     const KmbCallOptions call =
         internal::call_options(options.timeout, options.min_position, options.stale);
-    return start<T>([](KmbCompletion &completion) { return T(internal::taken<Raw>(completion)); },
-                    [&](KmbQueue *queue, auto... end) {
-                      return submit(client_, queue, sql.data(), sql.size(), raw->data(),
-                                    raw->size(), at.kind(), at.value(), &call, end...);
-                    });
+    return start<T>(
+        [more...](KmbCompletion &completion) {
+          return T(internal::taken<Raw>(completion), more...);
+        },
+        [&](KmbQueue *queue, auto... end) {
+          return submit(client_, queue, sql.data(), sql.size(), raw->data(), raw->size(), at.kind(),
+                        at.value(), &call, end...);
+        });
   }
 
   template <typename T, typename Submit>
   Call<T> start(typename internal::Pending<T>::Decode decode, Submit submit) {
     // A moved-from object has no queue.
-    return queue_ ? Call<T>(queue_, queue_->start<T>(std::move(decode), submit))
+    return queue_ ? Call<T>(queue_->start<T>(std::move(decode), submit))
                   : refused<T>(internal::Queue::closed());
   }
 
   template <typename T>
-  Call<T> refused(const Error &error) {
-    return Call<T>(queue_, std::make_shared<internal::Pending<T>>(Result<T>(error)));
+  static Call<T> refused(const Error &error) {
+    auto failed = std::make_shared<internal::Pending<T>>();
+    failed->fail(error);
+    return Call<T>(std::move(failed));
   }
 
-  template <typename Submit>
-  Call<AppendResult> append_by(const Batch &events, const AppendOptions &options, Submit submit) {
-    const Result<std::uint64_t> expected = internal::expected(options.expected_offset);
-    if (!expected) {
-      return refused<AppendResult>(expected.error());
-    }
-    const Result<internal::PackedBatch> packed = internal::PackedBatch::of(events);
-    if (!packed) {
-      return refused<AppendResult>(packed.error());
-    }
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    return start<AppendResult>(
-        [count = events.size()](KmbCompletion &completion) {
-          return AppendResult{completion.values[0], count, internal::time_of(completion.values[2]),
-                              completion.values[1]};
-        },
-        [&](KmbQueue *queue, auto... end) {
-          return submit(queue, *expected, packed->data().data(), packed->data().size(),
-                        packed->lengths(), events.size(), packed->attributes(), &call, end...);
-        });
-  }
-
-  Call<TransactResult> transact_by(const Result<internal::PackedTransaction> &transaction,
-                                   const CallOptions &options) {
-    if (!transaction) {
-      return refused<TransactResult>(transaction.error());
-    }
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    return start<TransactResult>(
-        [](KmbCompletion &completion) {
-          return internal::transact_result(internal::taken<KmbTransacted>(completion));
-        },
-        [&](KmbQueue *queue, std::uint64_t tag, std::uint64_t *id, KmbDetail **detail) {
-          return transaction->pass([&](auto... arguments) {
-            return kmb_submit_transact(client_, queue, arguments..., &call, tag, id, detail);
-          });
-        });
-  }
-
-  /// Starts a call that takes a filter, which `submit` gets after the queue.
-  template <typename T, typename Raw, typename Submit>
-  Call<T> filtered(const Result<internal::PackedFilter> &filter, Submit submit) {
-    if (!filter) {
-      return refused<T>(filter.error());
-    }
-    const KmbFilter raw = filter->raw();
-    return start<T>([](KmbCompletion &completion) { return T(internal::taken<Raw>(completion)); },
-                    [&](KmbQueue *queue, auto... end) { return submit(queue, &raw, end...); });
+  /// Reports an invalid argument through the call, like any other error.
+  template <typename T>
+  static Call<T> started(Result<Call<T>> call) {
+    return call ? *std::move(call) : refused<T>(call.error());
   }
 
   template <typename Submit>
@@ -495,6 +431,7 @@ class AsyncClient {
   }
 
   KmbClient *client_;
+  internal::ClosedFlag closed_;
   /// Keeps `client_` if that acts for a person. A connected one belongs to its Client alone.
   internal::SharedClient acting_;
   std::shared_ptr<internal::Queue> queue_;

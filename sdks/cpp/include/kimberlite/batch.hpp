@@ -197,7 +197,7 @@ inline Result<std::uint64_t> expected(const std::optional<Offset> &offset) {
   return offset.value_or(KMB_ANY_OFFSET);
 }
 
-/// A batch as `kmb_append_events` takes it. Without attributes, it is a view of the batch.
+/// A batch as `kmb_stream_append` takes it. Without attributes, it is a view of the batch.
 class PackedBatch {
  public:
   static Result<PackedBatch> of(const Batch &batch) {

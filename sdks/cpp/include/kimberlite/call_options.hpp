@@ -25,6 +25,29 @@ inline std::uint64_t deadline(const Timeout &timeout) noexcept {
   return timeout ? std::max<std::uint64_t>(1, milliseconds(*timeout)) : 0;
 }
 
+/// The rest of a timeout.
+class Countdown {
+ public:
+  explicit Countdown(std::chrono::milliseconds timeout) noexcept
+      : timeout_(timeout), start_(timeout == forever ? Clock::time_point() : Clock::now()) {}
+
+  std::chrono::milliseconds left() const noexcept {
+    if (timeout_ == forever) {
+      return forever;
+    }
+    const auto elapsed = std::chrono::floor<std::chrono::milliseconds>(Clock::now() - start_);
+    return (std::max)(timeout_, elapsed) - elapsed;
+  }
+
+  bool is_over() const noexcept { return left().count() == 0; }
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  std::chrono::milliseconds timeout_;
+  Clock::time_point start_;
+};
+
 inline KmbCallOptions call_options(const Timeout &timeout, Position min_position = 0,
                                    bool stale = false) noexcept {
   KmbCallOptions options{};

@@ -19,9 +19,11 @@
 #include "error.hpp"
 #include "feeds.hpp"
 #include "filter.hpp"
+#include "legacy.hpp"
 #include "named_reader.hpp"
 #include "page.hpp"
 #include "param.hpp"
+#include "requests.hpp"
 #include "rows.hpp"
 #include "transaction.hpp"
 #include "types.hpp"
@@ -127,7 +129,7 @@ class AsyncClient;
 /// `Client` throws errors, and `TryClient` returns a Result from each call. In a program without
 /// exceptions, both return results.
 template <typename Failures>
-class BasicClient {
+class BasicClient : public internal::LegacyCalls<BasicClient<Failures>> {
  public:
   /// What a call returns: its value, or a Result.
   template <typename T>
@@ -138,8 +140,18 @@ class BasicClient {
   using Subscription = BasicSubscription<Failures>;
   /// The rows of a query, read in batches.
   using Cursor = BasicCursor<Failures>;
-  /// A follower whose place the database keeps.
+  /// A subscription whose place the database keeps.
   using NamedReader = BasicNamedReader<Failures>;
+
+  /// @cond
+  using internal::LegacyCalls<BasicClient>::append;
+  using internal::LegacyCalls<BasicClient>::create_stream;
+  using internal::LegacyCalls<BasicClient>::events;
+  using internal::LegacyCalls<BasicClient>::events_filtered;
+  using internal::LegacyCalls<BasicClient>::read;
+  using internal::LegacyCalls<BasicClient>::subscribe;
+  using internal::LegacyCalls<BasicClient>::transact;
+  /// @endcond
 
   /// It can be moved.
   BasicClient(BasicClient &&) noexcept = default;
@@ -173,63 +185,55 @@ class BasicClient {
   /// it again does nothing.
   Returned<void> close(
       std::chrono::milliseconds timeout = std::chrono::milliseconds(KMB_CLOSE_TIMEOUT_MS)) {
+    if (handle_) {
+      handle_->mark_closed();
+    }
     KmbDetail *detail = nullptr;
     const KmbError error = kmb_client_close(get(), internal::milliseconds(timeout), &detail);
     return finish(error, detail);
   }
 
   /// Creates a stream, or returns the id of the existing one with the same name and class.
+  template <typename = void>
   Returned<StreamId> create_stream(std::string_view name, DataClass data_class,
-                                   const CallOptions &options = {}) {
+                                   const CreateStreamOptions &options = {}) {
     const KmbCallOptions call = internal::call_options(options.timeout);
     StreamId id;
     KmbDetail *detail = nullptr;
-    const KmbError error =
-        kmb_create_stream(get(), name.data(), name.size(), static_cast<std::uint8_t>(data_class),
-                          &call, &id.value, &detail);
+    const KmbError error = kmb_stream_create(
+        get(), name.data(), name.size(), static_cast<std::uint8_t>(data_class),
+        options.exact_name ? KMB_CREATE_EXACT_NAME : 0U, &call, &id.value, &detail);
     return finish(error, detail, [&] { return id; });
   }
 
   /// Appends events, all or none, and returns once they are durable.
   ///
   /// If a connection is lost, the library may send a batch again; it is still appended only once.
-  /// If the outcome remains unknown, the error has an `append_key()`, with which `append_with_key`
-  /// settles the append.
+  /// If the outcome remains unknown, the error has an `append_key()` for `WriteOptions::key`.
+  template <typename = void>
   Returned<AppendResult> append(StreamId stream, const Batch &events,
-                                const AppendOptions &options = {}) {
-    return append_by(stream, events, options,
-                     [&](auto... arguments) { return kmb_append_events(get(), arguments...); });
-  }
-
-  /// Settles an append whose outcome is unknown, using the key from its error. Given the same
-  /// stream and events, it returns the outcome of the first attempt, or appends them now, but never
-  /// twice. A key with a producer from `open_producer` lets the caller repeat an append safely,
-  /// even after a crash.
-  Returned<AppendResult> append_with_key(const AppendKey &key, StreamId stream, const Batch &events,
-                                         const AppendOptions &options = {}) {
-    return append_by(stream, events, options, [&](auto... arguments) {
-      return kmb_append_events_with_key(get(), key.producer_id, key.sequence, arguments...);
-    });
+                                const WriteOptions &options = {}) {
+    const auto decode = [](const KmbAppended &done) {
+      return AppendResult{done.first_offset, done.count, internal::time_of(done.timestamp_ns),
+                          done.position};
+    };
+    return Failures::give(internal::pass_append<AppendResult>(
+        stream, events, options, sender<KmbAppended>(kmb_stream_append, decode)));
   }
 
   /// Appends to several streams, all or nothing, if every expected offset and condition holds.
   /// Otherwise the error is OFFSET_MISMATCH, whose `value()` is that stream's next offset:
   /// `client.transact({{from, {"-30"}, 4}, {to, {"+30"}}}, {{frozen, 0}})`.
+  template <typename = void>
   Returned<TransactResult> transact(const std::vector<StreamAppend> &appends,
                                     const std::vector<Unchanged> &unchanged = {},
-                                    const CallOptions &options = {}) {
-    return transact_by(internal::PackedTransaction::of(std::nullopt, appends, unchanged), options);
+                                    const WriteOptions &options = {}) {
+    return Failures::give(internal::pass_transaction<TransactResult>(
+        appends, unchanged, options,
+        sender<KmbTransacted *>(kmb_transact_with, internal::transact_result)));
   }
 
-  /// Settles a transaction whose outcome is unknown, as `append_with_key` does for an append.
-  Returned<TransactResult> transact_with_key(const AppendKey &key,
-                                             const std::vector<StreamAppend> &appends,
-                                             const std::vector<Unchanged> &unchanged = {},
-                                             const CallOptions &options = {}) {
-    return transact_by(internal::PackedTransaction::of(key, appends, unchanged), options);
-  }
-
-  /// Opens a producer for `append_with_key`. The caller numbers the producer's appends from 1.
+  /// Opens a producer for `WriteOptions::key`. The caller numbers the producer's appends from 1.
   Returned<std::uint64_t> open_producer(const CallOptions &options = {}) {
     const KmbCallOptions call = internal::call_options(options.timeout);
     std::uint64_t id = 0;
@@ -238,96 +242,43 @@ class BasicClient {
     return finish(error, detail, [&] { return id; });
   }
 
-  /// Reads events in order; returns none at the end of the stream.
-  Returned<Page> read(StreamId stream, const ReadOptions &options = {}) {
-    const KmbCallOptions call =
-        internal::call_options(options.timeout, options.min_position, options.stale);
-    KmbPage *page = nullptr;
-    KmbDetail *detail = nullptr;
-    const KmbError error =
-        kmb_read_page(get(), stream.value, options.from_offset, options.max_events,
-                      options.max_bytes, &call, &page, &detail);
-    return finish(error, detail, [&] { return Page(page); });
+  /// Reads one page, which is empty only if no event remains. The next read continues at its
+  /// `resume_offset()`.
+  template <typename = void>
+  Returned<Page> read(StreamId stream, const PageOptions &options = {}) {
+    return Failures::give(internal::pass_read<Page>(
+        stream, options, KMB_READ_EVENTS,
+        sender<KmbPage *>(kmb_stream_read, [](KmbPage *page) { return Page(page); })));
   }
 
   /// Returns the events up to the end of the stream, which are read page by page:
   /// `for (const auto event : client.events(visits))`.
-  Returned<Events> events(StreamId stream, const IterationOptions &options = {}) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    KmbReader *reader = nullptr;
-    KmbDetail *detail = nullptr;
-    const KmbError error = kmb_reader_new(get(), stream.value, options.from_offset,
-                                          options.page_events, &call, &reader, &detail);
-    return finish(error, detail, [&] { return Events(reader); });
+  template <typename = void>
+  Returned<Events> events(StreamId stream, const PageOptions &options = {}) {
+    const auto decode = [this](KmbReader *raw) { return Events(raw, closed_flag()); };
+    return Failures::give(internal::pass_read<Events>(
+        stream, options, KMB_PAGE_EVENTS, sender<KmbReader *>(kmb_reader_open, decode)));
   }
 
-  /// Delivers the events from an offset on, then each new event as it is committed:
+  /// Delivers a stream's existing events, then each new event as it is committed:
   /// `for (const auto event : client.subscribe(visits))`.
-  Returned<Subscription> subscribe(StreamId stream, Offset from_offset = 0,
-                                   const CallOptions &options = {}) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    KmbSubscription *subscription = nullptr;
-    KmbDetail *detail = nullptr;
-    const KmbError error =
-        kmb_subscribe(get(), stream.value, from_offset, &call, &subscription, &detail);
-    return finish(error, detail, [&] { return Subscription(subscription); });
+  Returned<Subscription> subscribe(StreamId stream, const SubscribeOptions &options = {}) {
+    return Failures::give(internal::pass_subscribe<Subscription>(
+        stream, options, opener<Subscription>(options.on_state)));
   }
 
-  /// `read` for the events that pass a filter. The page is empty only if none follows; continue at
-  /// its `next_offset()`.
-  Returned<Page> read_filtered(StreamId stream, const Filter &filter,
-                               const ReadOptions &options = {}) {
-    const KmbCallOptions call =
-        internal::call_options(options.timeout, options.min_position, options.stale);
-    return filtered<Page, KmbPage>(
-        internal::PackedFilter::of(filter), [&](const KmbFilter *raw, auto... end) {
-          return kmb_read_filtered(get(), stream.value, options.from_offset, raw,
-                                   options.max_events, options.max_bytes, &call, end...);
-        });
-  }
-
-  /// `events` for those that pass a filter.
-  Returned<Events> events_filtered(StreamId stream, const Filter &filter,
-                                   const IterationOptions &options = {}) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    return filtered<Events, KmbReader>(
-        internal::PackedFilter::of(filter), [&](const KmbFilter *raw, auto... end) {
-          return kmb_reader_new_filtered(get(), stream.value, options.from_offset, raw,
-                                         options.page_events, &call, end...);
-        });
-  }
-
-  /// `subscribe` for the events that pass a filter.
-  Returned<Subscription> subscribe_filtered(StreamId stream, const Filter &filter,
-                                            Offset from_offset = 0,
-                                            const CallOptions &options = {}) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    return filtered<Subscription, KmbSubscription>(
-        internal::PackedFilter::of(filter), [&](const KmbFilter *raw, auto... end) {
-          return kmb_subscribe_filtered(get(), stream.value, from_offset, raw, &call, end...);
-        });
-  }
-
-  /// Delivers the events of all streams, also of those that are created later, in one order: by
+  /// Delivers the events of all streams, including streams that are created later, in one order: by
   /// position, stream and offset.
   Returned<Subscription> follow(const FollowOptions &options = {}) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    const KmbPlace from = internal::raw_place(options.from);
-    return filtered<Subscription, KmbSubscription>(
-        internal::PackedFilter::of(options), [&](const KmbFilter *raw, auto... end) {
-          return kmb_follow(get(), &from, raw, &call, end...);
-        });
+    return Failures::give(internal::pass_follow<Subscription>(
+        std::nullopt, options, opener<Subscription>(options.on_state)));
   }
 
-  /// Follows from the place that the database keeps under a name. A reader has one owner at a time:
-  /// this waits until another has left, and fails with READER_TAKEN at the deadline.
+  /// Follows from the place that the database stores under a name. A reader has one owner at a
+  /// time: this waits until another has left, and fails with READER_TAKEN at the deadline.
   Returned<NamedReader> reader(std::string_view name, const FollowOptions &options = {}) {
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    return filtered<NamedReader, KmbSubscription>(
-        internal::PackedFilter::of_reader(options), [&](const KmbFilter *raw, auto... end) {
-          return kmb_named_reader_open(get(), name.data(), name.size(), options.from.position, raw,
-                                       &call, end...);
-        });
+    return Failures::give(
+        internal::pass_follow<NamedReader>(name, options, opener<NamedReader>(options.on_state)));
   }
 
   /// Lists the tenant's named readers by name, with how far each is behind.
@@ -362,7 +313,7 @@ class BasicClient {
   /// Runs one SELECT statement and returns its rows in batches, for results of any size.
   Returned<Cursor> query_cursor(std::string_view sql, const Params &params = {},
                                 const QueryOptions &options = {}, At at = At::now()) {
-    return run<Cursor, KmbCursor>(kmb_query_cursor, at, sql, params, options);
+    return run<Cursor, KmbCursor>(kmb_query_cursor, at, sql, params, options, closed_flag());
   }
 
   /// Returns information about a stream, given its id.
@@ -453,59 +404,30 @@ class BasicClient {
                                           : Result<void>(Error::take(error, detail)));
   }
 
-  template <typename Append>
-  Returned<AppendResult> append_by(StreamId stream, const Batch &events,
-                                   const AppendOptions &options, Append append) {
-    const Result<std::uint64_t> expected = internal::expected(options.expected_offset);
-    if (!expected) {
-      return Failures::give(Result<AppendResult>(expected.error()));
-    }
-    const Result<internal::PackedBatch> packed = internal::PackedBatch::of(events);
-    if (!packed) {
-      return Failures::give(Result<AppendResult>(packed.error()));
-    }
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    KmbAppended done{};
-    KmbDetail *detail = nullptr;
-    const KmbError error =
-        append(stream.value, *expected, packed->data().data(), packed->data().size(),
-               packed->lengths(), events.size(), packed->attributes(), &call, &done, &detail);
-    return finish(error, detail, [&] {
-      return AppendResult{done.first_offset, done.count, internal::time_of(done.timestamp_ns),
-                          done.position};
-    });
+  internal::ClosedFlag closed_flag() const { return handle_ ? handle_->closed : nullptr; }
+
+  /// Returns a function that sends a packed request, and decodes its output.
+  template <typename Output, typename Function, typename Decode>
+  auto sender(Function function, Decode decode) const {
+    using T = std::invoke_result_t<Decode, Output>;
+    return [client = get(), function, decode](auto... arguments) {
+      Output output{};
+      KmbDetail *detail = nullptr;
+      const KmbError error = function(client, arguments..., &output, &detail);
+      return error == KMB_OK ? Result<T>(decode(output)) : Result<T>(Error::take(error, detail));
+    };
   }
 
-  Returned<TransactResult> transact_by(const Result<internal::PackedTransaction> &transaction,
-                                       const CallOptions &options) {
-    if (!transaction) {
-      return Failures::give(Result<TransactResult>(transaction.error()));
-    }
-    const KmbCallOptions call = internal::call_options(options.timeout);
-    KmbTransacted *done = nullptr;
-    KmbDetail *detail = nullptr;
-    const KmbError error = transaction->pass([&](auto... arguments) {
-      return kmb_transact(get(), arguments..., &call, &done, &detail);
-    });
-    return finish(error, detail, [&] { return internal::transact_result(done); });
+  template <typename T>
+  auto opener(const StateCallback &on_state) const {
+    return sender<KmbSubscription *>(
+        kmb_subscription_open,
+        [this, &on_state](KmbSubscription *raw) { return T(raw, closed_flag(), on_state); });
   }
 
-  /// Calls a function of the library with a filter and the two outputs.
-  template <typename T, typename Raw, typename Open>
-  static Returned<T> filtered(const Result<internal::PackedFilter> &filter, Open open) {
-    if (!filter) {
-      return Failures::give(Result<T>(filter.error()));
-    }
-    const KmbFilter raw = filter->raw();
-    Raw *opened = nullptr;
-    KmbDetail *detail = nullptr;
-    const KmbError error = open(&raw, &opened, &detail);
-    return finish(error, detail, [&] { return T(opened); });
-  }
-
-  template <typename T, typename Raw, typename Query>
+  template <typename T, typename Raw, typename Query, typename... More>
   Returned<T> run(Query function, At at, std::string_view sql, const Params &params,
-                  const QueryOptions &options) {
+                  const QueryOptions &options, const More &...more) {
     const Result<std::vector<KmbQueryParam>> values = internal::raw_params(params);
     if (!values) {
       return Failures::give(Result<T>(values.error()));
@@ -516,7 +438,7 @@ class BasicClient {
     KmbDetail *detail = nullptr;
     const KmbError error = function(get(), sql.data(), sql.size(), values->data(), values->size(),
                                     at.kind(), at.value(), &call, &raw, &detail);
-    return finish(error, detail, [&] { return T(raw); });
+    return finish(error, detail, [&] { return T(raw, more...); });
   }
 
   template <typename Verify>
@@ -548,7 +470,7 @@ using Events = Client::Events;
 using Subscription = Client::Subscription;
 /// The rows of a query, read in batches.
 using Cursor = Client::Cursor;
-/// A follower whose place the database keeps.
+/// A subscription whose place the database keeps.
 using NamedReader = Client::NamedReader;
 
 /// The version of the library that this program uses.

@@ -13,6 +13,7 @@
 
 #include "generated.hpp"
 #include "mode.hpp"
+#include "types.hpp"
 
 namespace kimberlite {
 inline namespace KIMBERLITE_MODE {
@@ -54,8 +55,13 @@ class Error : public std::exception {
   /// Depending on the code, the actual next offset, the byte offset in the statement, or the limit;
   /// otherwise 0.
   std::uint64_t value() const noexcept { return state_->more.value; }
-  /// If an append or a transaction was sent and its outcome is unknown, the key that settles it;
-  /// otherwise nothing. Pass it to `append_with_key` or `transact_with_key` with the same events.
+  /// The stream of an OFFSET_MISMATCH or EVENT_ID_CONFLICT; otherwise nothing.
+  std::optional<StreamId> stream_id() const noexcept {
+    const std::uint64_t id = state_->more.stream_id;
+    return id == 0 ? std::nullopt : std::optional(StreamId{id});
+  }
+  /// If a write was sent and its outcome is unknown, the key for `WriteOptions::key` with which to
+  /// retry it; otherwise nothing.
   const std::optional<AppendKey> &append_key() const noexcept { return state_->more.append_key; }
 
   /// Creates an error from a code and a detail of the library, and frees the detail.
@@ -80,6 +86,7 @@ class Error : public std::exception {
     std::chrono::milliseconds retry_after{0};
     std::uint64_t value = 0;
     std::optional<AppendKey> append_key{};
+    std::uint64_t stream_id = 0;
   };
 
   struct State {
@@ -104,7 +111,8 @@ class Error : public std::exception {
       return {code, "", More{}};
     }
     More more{(detail->flags & KMB_DETAIL_RETRYABLE) != 0,
-              std::chrono::milliseconds(detail->retry_after_ms), detail->value, std::nullopt};
+              std::chrono::milliseconds(detail->retry_after_ms), detail->value, std::nullopt,
+              kmb_detail_stream_id(detail)};
     if ((detail->flags & KMB_DETAIL_OUTCOME_UNKNOWN) != 0) {
       more.append_key = AppendKey{detail->key_producer_id, detail->key_sequence};
     }

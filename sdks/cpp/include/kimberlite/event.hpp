@@ -71,7 +71,7 @@ struct NewEvent {
   std::optional<std::string> type{};
   /// Whom or what it is about: a pseudonym such as `patient/7`, never a name.
   std::optional<std::string> subject{};
-  /// The writer's id for it. The database does not compare ids.
+  /// The writer's id for it. Idempotent appends deduplicate by it.
   std::optional<std::string> event_id{};
   /// When it happened, which may be before 1970.
   EventTime time{};

@@ -11,10 +11,12 @@
 #include <utility>
 #include <vector>
 
+#include "buffer.hpp"
 #include "call_options.hpp"
 #include "error.hpp"
 #include "page.hpp"
 #include "rows.hpp"
+#include "subscription_buffer.hpp"
 #include "types.hpp"
 
 namespace kimberlite {
@@ -22,23 +24,10 @@ inline namespace KIMBERLITE_MODE {
 
 namespace internal {
 
-/// Closes a handle, ignoring errors, because a destructor cannot report them.
-template <auto Close>
-struct Closed {
-  template <typename Handle>
-  void operator()(Handle *handle) const noexcept {
-    static_cast<void>(Close(handle, nullptr));
-  }
-};
+using ReaderBuffer = FetchBuffer<Page, KmbPage, KmbReader>;
+using CursorBuffer = FetchBuffer<QueryResult, KmbQueryResult, KmbCursor>;
 
-/// Returns the result of a function, or its error.
-template <typename T, typename Raw>
-Result<std::optional<T>> maybe(KmbError error, Raw *raw, KmbDetail *detail) {
-  if (error != KMB_OK) {
-    return Error::take(error, detail);
-  }
-  return raw == nullptr ? std::optional<T>() : std::optional<T>(T(raw));
-}
+inline Error moved_from() { return {ErrorCode::NullPointer, "the object was moved from"}; }
 
 }  // namespace internal
 
@@ -55,7 +44,23 @@ class Feed {
   /// The item in a loop. It is valid until the next iteration.
   using Item = decltype(std::declval<const Batch &>()[0]);
 
-  /// Iterates over the items, once.
+  /// It can be moved.
+  Feed(Feed &&) noexcept = default;
+  /// Closes this object first.
+  Feed &operator=(Feed &&other) noexcept {
+    Feed moved(std::move(other));
+    buffer_.swap(moved.buffer_);
+    error_.swap(moved.error_);
+    return *this;
+  }
+  /// Closes the source, and ends the calls that wait for it.
+  ~Feed() {
+    if (buffer_) {
+      buffer_->close();
+    }
+  }
+
+  /// Iterates over the items, once. Creating or advancing an iterator consumes an item.
   class Iterator {
    public:
     /// Each item can be read only once.
@@ -74,10 +79,10 @@ class Feed {
     /// Creates an iterator at the next item, or after the last one if there is no feed.
     explicit Iterator(Feed *feed) : feed_(feed) { ++*this; }
     /// The item.
-    Item operator*() const noexcept { return (*feed_->batch_)[feed_->next_ - 1]; }
+    Item operator*() const noexcept { return (*slot_.batch)[slot_.index]; }
     /// Advances to the next item, waiting for it if necessary.
     Iterator &operator++() {
-      if (feed_ != nullptr && !feed_->advance()) {
+      if (feed_ != nullptr && !feed_->advance(slot_)) {
         feed_ = nullptr;
       }
       return *this;
@@ -95,10 +100,14 @@ class Feed {
 
    private:
     Feed *feed_ = nullptr;
+    typename Source::Slot slot_;
   };
 
   /// The next item.
-  Iterator begin() { return Iterator(this); }
+  Iterator begin() {
+    set_error(std::nullopt);
+    return Iterator(this);
+  }
   /// The position after the last.
   Iterator end() { return Iterator(nullptr); }
 
@@ -108,175 +117,149 @@ class Feed {
  protected:
   friend class AsyncClient;
 
-  /// Returns the rest of the current batch after a loop that was left early, or nothing if it has
-  /// been read.
-  std::optional<Batch> rest() {
-    std::optional<Batch> rest = std::exchange(batch_, std::nullopt);
-    if (rest) {
-      rest->drop_front(std::exchange(next_, 0));
-    }
-    return rest && !rest->empty() ? std::move(rest) : std::nullopt;
-  }
+  /// Takes ownership of a source.
+  explicit Feed(std::shared_ptr<Source> source) noexcept : buffer_(std::move(source)) {}
 
-  /// Returns a loop's last item if its batch has further ones.
-  std::optional<Item> last_before_rest() const {
-    return batch_ && next_ < batch_->size() ? std::optional<Item>((*batch_)[next_ - 1])
-                                            : std::nullopt;
+  /// The source and what has arrived from it; null after a move.
+  const std::shared_ptr<Source> &buffer() const noexcept { return buffer_; }
+
+  /// The source's handle in the library; null after a move.
+  auto *handle() const noexcept { return buffer_ ? buffer_->handle : nullptr; }
+
+  /// Returns the rest of the current batch or the next one; nothing at the end or after the
+  /// timeout.
+  Result<std::optional<Batch>> next_batch(std::chrono::milliseconds timeout) {
+    std::optional<Batch> batch;
+    const Result<bool> found = buffer_ ? buffer_->next(timeout, [&] { buffer_->take_batch(batch); })
+                                       : internal::moved_from();
+    if (!found) {
+      return found.error();
+    }
+    return batch;
   }
 
  private:
-  bool advance() {
-    error_.reset();
-    while (!batch_ || next_ >= batch_->size()) {
-      batch_.reset();
-      next_ = 0;
-      Result<std::optional<Batch>> fetched = static_cast<Source *>(this)->fetch(forever);
-      if (!fetched) {
-        error_ = fetched.error();
-        static_cast<void>(Failures::give(Result<void>(*error_)));
-        return false;
-      }
-      if (!*fetched) {
-        return false;
-      }
-      batch_ = *std::move(fetched);
+  bool advance(typename Source::Slot &slot) {
+    const Result<bool> found = buffer_ ? buffer_->next(forever, [&] { buffer_->take_item(slot); })
+                                       : internal::moved_from();
+    if (!found) {
+      set_error(found.error());
+      static_cast<void>(Failures::give(Result<void>(found.error())));
     }
-    ++next_;
-    return true;
+    return found && *found;
   }
 
-  std::optional<Batch> batch_;
-  /// The index in the batch after the loop's current item.
-  std::size_t next_ = 0;
+  void set_error(std::optional<Error> failure) {
+    const auto guard = buffer_ ? buffer_->lock() : decltype(buffer_->lock())();
+    error_ = std::move(failure);
+  }
+
+  std::shared_ptr<Source> buffer_;
   std::optional<Error> error_;
 };
 
-/// The events of a stream up to its end, read page by page. Created by `events` and
-/// `events_filtered`.
+/// The events of a stream up to its end, read page by page. Created by `events`.
 template <typename Failures>
-class BasicEvents : public Feed<Failures, BasicEvents<Failures>, Page> {
+class BasicEvents : public Feed<Failures, internal::ReaderBuffer, Page> {
  public:
   /// Takes ownership of a reader of the library.
-  explicit BasicEvents(KmbReader *reader) noexcept : reader_(reader) {}
+  explicit BasicEvents(KmbReader *reader, internal::ClosedFlag client_closed = nullptr)
+      : BasicEvents::Feed(std::make_shared<internal::ReaderBuffer>(
+            reader,
+            internal::ReaderBuffer::Functions{kmb_reader_next, kmb_submit_reader_next,
+                                              kmb_reader_close},
+            std::move(client_closed))) {}
 
   /// Returns the next page, or nothing at the end.
   typename Failures::template Returned<std::optional<Page>> next() {
-    std::optional<Page> rest = this->rest();
-    return Failures::give(rest ? Result<std::optional<Page>>(std::move(rest)) : fetch(forever));
+    return Failures::give(this->next_batch(forever));
   }
 
   /// The reader for functions of the C ABI, such as `kmb_reader_arrow`; this object still owns it.
-  KmbReader *get() const noexcept { return reader_.get(); }
-
- private:
-  friend class Feed<Failures, BasicEvents, Page>;
-
-  Result<std::optional<Page>> fetch(std::chrono::milliseconds /*timeout*/) {
-    KmbPage *page = nullptr;
-    KmbDetail *detail = nullptr;
-    const KmbError error = kmb_reader_next(reader_.get(), &page, &detail);
-    return internal::maybe<Page>(error, page, detail);
-  }
-
-  std::unique_ptr<KmbReader, internal::Closed<kmb_reader_close>> reader_;
+  KmbReader *get() const noexcept { return this->handle(); }
 };
 
-/// The events that are there, then each new event as it is committed: those of one stream from
-/// `subscribe` and `subscribe_filtered`, and those of many from `follow`.
+/// The existing events of one stream (`subscribe`) or all streams (`follow`), followed by each new
+/// event as it is committed.
 ///
-/// It survives reconnects, and neither skips nor repeats an event.
+/// It survives reconnects, and neither skips nor repeats an event. Threads can share it, except for
+/// `error()`, and each event goes to one of them. After a close or a lost lease, loops fail.
 template <typename Failures>
-class BasicSubscription : public Feed<Failures, BasicSubscription<Failures>, Page> {
+class BasicSubscription : public Feed<Failures, internal::SubscriptionBuffer, Page> {
  public:
   /// Takes ownership of a subscription of the library.
-  explicit BasicSubscription(KmbSubscription *subscription) noexcept
-      : subscription_(subscription) {}
+  explicit BasicSubscription(KmbSubscription *subscription,
+                             internal::ClosedFlag client_closed = nullptr,
+                             StateCallback on_state = nullptr)
+      : BasicSubscription::Feed(std::make_shared<internal::SubscriptionBuffer>(
+            subscription, std::move(client_closed), std::move(on_state))) {}
 
-  /// Returns the next events as soon as there are any, or nothing if none arrive in time.
+  /// Returns the next events as soon as there are any, or nothing if none arrive in time. A page
+  /// never ends inside a transaction.
   typename Failures::template Returned<std::optional<Page>> next(
       std::chrono::milliseconds timeout = forever) {
-    std::optional<Page> rest = this->rest();
-    return Failures::give(rest ? Result<std::optional<Page>>(std::move(rest)) : fetch(timeout));
+    return Failures::give(this->next_batch(timeout));
   }
 
-  /// The place after the last event that a loop or `next` has given, from which `follow` continues.
-  /// While a call waits, it moves past events that do not pass the filter. For one stream, only its
-  /// offset counts. After `close` the error is CLOSED.
+  /// The place after the last delivered event, from which `follow` continues. While a call waits,
+  /// it advances past events that the filter excludes. For a single stream, only the offset is
+  /// meaningful. After `close` the error is CLOSED.
   typename Failures::template Returned<Place> place() const {
-    KmbPlace raw{};
-    KmbDetail *detail = nullptr;
-    const KmbError error = kmb_subscription_place(subscription_.get(), &raw, &detail);
-    if (error != KMB_OK) {
-      return Failures::give(Result<Place>(Error::take(error, detail)));
-    }
-    Place found{raw.position, StreamId{raw.stream_id}, raw.offset};
-    // The library counts the whole page as given.
-    if (const std::optional<Event> last = this->last_before_rest()) {
-      found.offset = last->offset + 1;
-      found = last->place_after().value_or(found);
-    }
-    return Failures::give(Result<Place>(found));
+    return Failures::give(this->buffer() ? this->buffer()->place() : internal::moved_from());
   }
 
-  /// Ends the subscription, from any thread; a waiting call fails with CLOSED. Closing it again
-  /// does nothing.
-  void close() noexcept { static_cast<void>(kmb_subscription_close(subscription_.get(), nullptr)); }
+  /// Whether the consumer is catching up, has caught up or is disconnected. The state is updated as
+  /// events are consumed.
+  SubscriptionState state() const {
+    return this->buffer() ? this->buffer()->state() : SubscriptionState::Closed;
+  }
+
+  /// Whether the last delivered event ended its append or transaction.
+  bool at_transaction_end() const {
+    return !this->buffer() || this->buffer()->at_transaction_end();
+  }
+
+  /// Ends the subscription, from any thread; loops and waiting calls fail with CLOSED. Closing it
+  /// again does nothing.
+  void close() noexcept {
+    if (this->buffer()) {
+      this->buffer()->close();
+    }
+  }
 
   /// The subscription for functions of the C ABI; this object still owns it.
-  KmbSubscription *get() const noexcept { return subscription_.get(); }
-
- private:
-  friend class Feed<Failures, BasicSubscription, Page>;
-
-  Result<std::optional<Page>> fetch(std::chrono::milliseconds timeout) {
-    KmbPage *page = nullptr;
-    KmbDetail *detail = nullptr;
-    const std::uint64_t timeout_ms = internal::milliseconds(timeout);
-    const KmbError error = kmb_subscription_next(subscription_.get(), timeout_ms, &page, &detail);
-    return internal::maybe<Page>(error, page, detail);
-  }
-
-  std::unique_ptr<KmbSubscription, internal::Closed<kmb_subscription_close>> subscription_;
+  KmbSubscription *get() const noexcept { return this->handle(); }
 };
 
 /// The rows of a query, read in batches, for results of any size. Created by `query_cursor`.
 template <typename Failures>
-class BasicCursor : public Feed<Failures, BasicCursor<Failures>, QueryResult> {
+class BasicCursor : public Feed<Failures, internal::CursorBuffer, QueryResult> {
  public:
   /// Takes ownership of a cursor of the library.
-  explicit BasicCursor(KmbCursor *cursor) noexcept : cursor_(cursor) {}
+  explicit BasicCursor(KmbCursor *cursor, internal::ClosedFlag client_closed = nullptr)
+      : BasicCursor::Feed(std::make_shared<internal::CursorBuffer>(
+            cursor,
+            internal::CursorBuffer::Functions{kmb_cursor_next, kmb_submit_cursor_next,
+                                              kmb_cursor_close},
+            std::move(client_closed))) {}
 
   /// Returns the next rows, or nothing after the last.
   typename Failures::template Returned<std::optional<QueryResult>> next() {
-    std::optional<QueryResult> rest = this->rest();
-    return Failures::give(rest ? Result<std::optional<QueryResult>>(std::move(rest))
-                               : fetch(forever));
+    return Failures::give(this->next_batch(forever));
   }
 
   /// The columns in order.
   typename Failures::template Returned<std::vector<Column>> columns() const {
     KmbQueryResult *schema = nullptr;
     KmbDetail *detail = nullptr;
-    const KmbError error = kmb_cursor_schema(cursor_.get(), &schema, &detail);
+    const KmbError error = kmb_cursor_schema(get(), &schema, &detail);
     return Failures::give(error == KMB_OK
                               ? Result<std::vector<Column>>(QueryResult(schema).columns())
                               : Result<std::vector<Column>>(Error::take(error, detail)));
   }
 
   /// The cursor for functions of the C ABI, such as `kmb_cursor_arrow`; this object still owns it.
-  KmbCursor *get() const noexcept { return cursor_.get(); }
-
- private:
-  friend class Feed<Failures, BasicCursor, QueryResult>;
-
-  Result<std::optional<QueryResult>> fetch(std::chrono::milliseconds /*timeout*/) {
-    KmbQueryResult *rows = nullptr;
-    KmbDetail *detail = nullptr;
-    const KmbError error = kmb_cursor_next(cursor_.get(), &rows, &detail);
-    return internal::maybe<QueryResult>(error, rows, detail);
-  }
-
-  std::unique_ptr<KmbCursor, internal::Closed<kmb_cursor_close>> cursor_;
+  KmbCursor *get() const noexcept { return this->handle(); }
 };
 
 }  // namespace KIMBERLITE_MODE

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <initializer_list>
 #include <iterator>
 #include <limits>
@@ -53,6 +54,11 @@ struct Filter {
   OneOf<std::string> subjects = OneOf<std::string>::any();
 };
 
+/// Called between events, by the call that consumes them, when a subscription catches up, falls
+/// behind or disconnects. A blocking call propagates its exceptions; an asynchronous one ignores
+/// them.
+using StateCallback = std::function<void(SubscriptionState)>;
+
 /// What `follow` and `reader` deliver: the events that pass all tests.
 struct FollowOptions {
   /// Where to begin: by default the start; `{position}`, `Place::now()`, or, only for `follow`, any
@@ -68,6 +74,8 @@ struct FollowOptions {
   OneOf<std::string> subjects = OneOf<std::string>::any();
   /// The deadline for opening; a named reader waits this long for another owner to leave.
   Timeout timeout = std::nullopt;
+  /// Reports changes of the state.
+  StateCallback on_state{};
 };
 
 namespace internal {
@@ -75,29 +83,21 @@ namespace internal {
 /// A filter as the library takes it.
 class PackedFilter {
  public:
-  static Result<PackedFilter> of(const Filter &filter) {
-    return of({}, OneOf<DataClass>::any(), filter.types, filter.subjects);
+  static Result<PackedFilter> of(const std::optional<Filter> &filter) {
+    return filter ? of({}, OneOf<DataClass>::any(), filter->types, filter->subjects)
+                  : PackedFilter();
   }
 
   static Result<PackedFilter> of(const FollowOptions &options) {
     return of(options.prefix, options.data_classes, options.types, options.subjects);
   }
 
-  static Result<PackedFilter> of_reader(const FollowOptions &options) {
-    if (options.from != Place{options.from.position}) {
-      return Error(ErrorCode::InvalidArgument,
-                   "from has a stream or an offset, but a named reader begins at a position");
-    }
-    return of(options);
-  }
-
-  /// The result points into this object.
-  KmbFilter raw() const noexcept {
-    KmbFilter made = counts_;
-    made.text = text_.data();
-    made.text_len = text_.size();
-    made.lens = lengths_.data();
-    return made;
+  /// Null if there is no filter. The result points into this object.
+  const KmbFilter *raw() noexcept {
+    raw_.text = text_.data();
+    raw_.text_len = text_.size();
+    raw_.lens = lengths_.data();
+    return is_set_ ? &raw_ : nullptr;
   }
 
  private:
@@ -113,14 +113,15 @@ class PackedFilter {
       }
     }
     PackedFilter made;
+    made.is_set_ = true;
     made.text_ = prefix;
-    made.counts_.prefix_len = length_of(prefix);
-    made.counts_.type_count = made.add(types);
-    made.counts_.subject_count = made.add(subjects);
+    made.raw_.prefix_len = length_of(prefix);
+    made.raw_.type_count = made.add(types);
+    made.raw_.subject_count = made.add(subjects);
     // A number without a bit becomes the highest one, which the library refuses as unknown.
     constexpr unsigned highest = std::numeric_limits<std::uint32_t>::digits - 1;
     for (const DataClass data_class : classes.values().value_or(std::vector<DataClass>())) {
-      made.counts_.data_classes |= 1U << (std::min)(static_cast<unsigned>(data_class), highest);
+      made.raw_.data_classes |= 1U << (std::min)(static_cast<unsigned>(data_class), highest);
     }
     return made;
   }
@@ -141,7 +142,8 @@ class PackedFilter {
     return static_cast<std::uint32_t>(list.values()->size());
   }
 
-  KmbFilter counts_{};
+  bool is_set_ = false;
+  KmbFilter raw_{};
   std::string text_;
   std::vector<std::uint32_t> lengths_;
 };

@@ -28,6 +28,15 @@ template <typename Json>
 struct IsJson<Json, std::void_t<typename Json::object_t, typename Json::array_t,
                                 typename Json::number_integer_t>> : std::true_type {};
 
+/// The library's own conversion would silently round a fraction and wrap a negative number.
+template <typename Json>
+std::uint64_t exact_number(const Json &json, const char *name) {
+  if (!json.is_number_unsigned() && !(json.is_number_integer() && json >= 0)) {
+    raise({ErrorCode::InvalidArgument, std::string(name) + " must be an unsigned 64-bit integer"});
+  }
+  return json.template get<std::uint64_t>();
+}
+
 }  // namespace internal
 
 /// Converts a value to nlohmann::json: `nlohmann::json json = row["id"]`. Bytes become text, so
@@ -86,6 +95,46 @@ void to_json(Json &json, const Event &event) {
   if (const std::optional<Timestamp> time = event.time()) {
     json["time"] = internal::iso(internal::parts_of(*time));
   }
+}
+
+/// Converts a StreamId to nlohmann::json.
+template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
+void to_json(Json &json, const StreamId &id) {
+  json = id.value;
+}
+
+/// Reads a StreamId from nlohmann::json.
+template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
+void from_json(const Json &json, StreamId &id) {
+  id = {internal::exact_number(json, "a stream id")};
+}
+
+/// Converts a Place to nlohmann::json.
+template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
+void to_json(Json &json, const Place &place) {
+  json = Json{
+      {"position", place.position}, {"stream_id", place.stream_id.value}, {"offset", place.offset}};
+}
+
+/// Reads a Place from nlohmann::json.
+template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
+void from_json(const Json &json, Place &place) {
+  place = {internal::exact_number(json.at("position"), "position"),
+           StreamId{internal::exact_number(json.at("stream_id"), "stream_id")},
+           internal::exact_number(json.at("offset"), "offset")};
+}
+
+/// Converts an AppendKey to nlohmann::json.
+template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
+void to_json(Json &json, const AppendKey &key) {
+  json = Json{{"producer_id", key.producer_id}, {"sequence", key.sequence}};
+}
+
+/// Reads an AppendKey from nlohmann::json.
+template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
+void from_json(const Json &json, AppendKey &key) {
+  key = {internal::exact_number(json.at("producer_id"), "producer_id"),
+         internal::exact_number(json.at("sequence"), "sequence")};
 }
 
 }  // namespace KIMBERLITE_MODE

@@ -14,6 +14,7 @@
 #include "error.hpp"
 #include "event.hpp"
 #include "feeds.hpp"
+#include "requests.hpp"
 #include "types.hpp"
 
 namespace kimberlite {
@@ -51,10 +52,6 @@ inline std::vector<ReaderInfo> reader_infos(KmbReaderList *list) {
   return readers;
 }
 
-inline KmbPlace raw_place(const Place &place) noexcept {
-  return {place.position, place.stream_id.value, place.offset};
-}
-
 inline Error event_without_place() {
   return {ErrorCode::InvalidArgument,
           "the event has no place, because it is from a plain read or subscription; commit one "
@@ -63,7 +60,7 @@ inline Error event_without_place() {
 
 }  // namespace internal
 
-/// A follower whose place the database keeps under a name. Created by `reader`.
+/// A subscription whose place the database keeps under a name. Created by `reader`.
 ///
 /// The next owner gets every event after the last commit, so an event may come twice. Closing or
 /// destroying the reader lets that owner begin at once.
@@ -71,8 +68,7 @@ template <typename Failures>
 class BasicNamedReader : public BasicSubscription<Failures> {
  public:
   /// Takes ownership of a named reader of the library.
-  explicit BasicNamedReader(KmbSubscription *reader) noexcept
-      : BasicSubscription<Failures>(reader) {}
+  using BasicSubscription<Failures>::BasicSubscription;
 
   /// Stores that an event and all before it are handled, and returns once that is durable. The
   /// error is READER_TAKEN if the reader has another owner by now.
@@ -91,6 +87,9 @@ class BasicNamedReader : public BasicSubscription<Failures> {
     const KmbPlace raw = internal::raw_place(place);
     KmbDetail *detail = nullptr;
     const KmbError error = kmb_named_reader_commit(this->get(), &raw, &call, &detail);
+    if (error != KMB_OK && this->buffer()) {
+      this->buffer()->commit_failed();
+    }
     return Failures::give(error == KMB_OK ? Result<void>()
                                           : Result<void>(Error::take(error, detail)));
   }

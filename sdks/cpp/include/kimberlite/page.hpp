@@ -15,6 +15,7 @@
 #include "bytes.hpp"
 #include "error.hpp"
 #include "event.hpp"
+#include "receipt.hpp"
 #include "types.hpp"
 
 namespace kimberlite {
@@ -42,7 +43,8 @@ inline Timestamp time_of(std::uint64_t nanoseconds) {
 class Page {
  public:
   /// Takes ownership of a page of the library.
-  explicit Page(KmbPage *page) noexcept : page_(page), columns_(internal::PageColumns::of(page)) {}
+  explicit Page(KmbPage *page) noexcept
+      : page_(page, internal::Freed<kmb_page_free>()), columns_(internal::PageColumns::of(page)) {}
 
   /// Iterates over the events.
   class Iterator {
@@ -88,7 +90,10 @@ class Page {
   };
 
   /// The number of events.
-  std::size_t size() const noexcept { return page_ ? page_->count - skipped_ : 0; }
+  std::size_t size() const noexcept {
+    receipt_.confirm();
+    return page_ ? page_->count - skipped_ : 0;
+  }
   /// Whether it is empty.
   bool empty() const noexcept { return size() == 0; }
   /// Returns the event at an index below `size()`. Any other index throws InvalidArgumentError, or
@@ -110,17 +115,23 @@ class Page {
   Iterator end() const noexcept { return {this, size()}; }
 
   /// The offset of the first event. Those of a filter or a follower have gaps: ask each event.
-  Offset first_offset() const noexcept { return empty() ? next_offset() : offset_at(skipped_); }
-  /// Where the next read continues: after the last event, and after those that a filter left out
-  /// behind it. It means nothing in a page of a follower.
-  Offset next_offset() const noexcept { return page_ ? page_->next_offset : 0; }
+  Offset first_offset() const noexcept { return empty() ? resume_offset() : offset_at(skipped_); }
+  /// Where the next read continues: pass it as `from_offset`, or as `before_offset` when reading
+  /// backwards. A subscription to all streams has a `place()` instead.
+  Offset resume_offset() const noexcept { return page_ ? page_->next_offset : 0; }
   /// The stream's next offset at the time of the read.
-  Offset end_offset() const noexcept { return page_ ? page_->end_offset : 0; }
-  /// The position that the page reflects; 0 for a page of a subscription.
+  Offset stream_end_offset() const noexcept { return page_ ? page_->end_offset : 0; }
+  /// A deprecated name for `resume_offset`.
+  Offset next_offset() const noexcept { return resume_offset(); }
+  /// A deprecated name for `stream_end_offset`.
+  Offset end_offset() const noexcept { return stream_end_offset(); }
+  /// The position that the page reflects. For a subscription, that of the last event, or 0 if the
+  /// events have no origins.
   Position position() const noexcept { return page_ ? page_->position : 0; }
 
   /// The data of all events, concatenated.
   ByteView data() const noexcept {
+    receipt_.confirm();
     if (!page_) {
       return {};
     }
@@ -128,15 +139,27 @@ class Page {
     return {page_->data + start, page_->data_len - start};
   }
   /// The length of each event, `size()` of them.
-  const std::uint32_t *lengths() const noexcept { return page_ ? page_->lens + skipped_ : nullptr; }
+  const std::uint32_t *lengths() const noexcept {
+    receipt_.confirm();
+    return page_ ? page_->lens + skipped_ : nullptr;
+  }
 
   /// Removes the first events, at most all.
   void drop_front(std::size_t count) noexcept { skipped_ += (std::min)(count, size()); }
 
   /// The page for functions of the C ABI, such as `kmb_page_arrow`; this object still owns it.
-  const KmbPage *get() const noexcept { return page_.get(); }
+  const KmbPage *get() const noexcept {
+    receipt_.confirm();
+    return page_.get();
+  }
 
  private:
+  friend class internal::Buffer<Page>;
+
+  /// Shares the memory of another page, without its first events.
+  Page(const Page &other, std::size_t skip) noexcept
+      : page_(other.page_), columns_(other.columns_), skipped_(other.skipped_ + skip) {}
+
   Offset offset_at(std::size_t at) const noexcept {
     const bool has_gaps = columns_ != nullptr && columns_->origins.count != 0;
     return has_gaps ? columns_->origins.offsets[at] : page_->first_offset + at;
@@ -152,9 +175,10 @@ class Page {
 #endif
   }
 
-  std::unique_ptr<KmbPage, internal::Freed<kmb_page_free>> page_;
-  std::unique_ptr<const internal::PageColumns> columns_;
+  std::shared_ptr<KmbPage> page_;
+  std::shared_ptr<const internal::PageColumns> columns_;
   std::size_t skipped_ = 0;
+  internal::Receipt receipt_;
 };
 
 }  // namespace KIMBERLITE_MODE

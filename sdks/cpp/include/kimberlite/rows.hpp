@@ -19,6 +19,7 @@
 #include "bytes.hpp"
 #include "error.hpp"
 #include "page.hpp"
+#include "receipt.hpp"
 #include "time.hpp"
 #include "types.hpp"
 
@@ -334,7 +335,8 @@ struct Typed {
 class QueryResult {
  public:
   /// Takes ownership of a result of the library.
-  explicit QueryResult(KmbQueryResult *result) noexcept : result_(result) {}
+  explicit QueryResult(KmbQueryResult *result) noexcept
+      : result_(result, internal::Freed<kmb_query_result_free>()) {}
 
   /// Iterates over the rows.
   class Iterator {
@@ -380,13 +382,16 @@ class QueryResult {
   };
 
   /// The number of rows.
-  std::size_t size() const noexcept { return result_ ? result_->row_count - skipped_ : 0; }
+  std::size_t size() const noexcept {
+    receipt_.confirm();
+    return result_ ? result_->row_count - skipped_ : 0;
+  }
   /// Whether it is empty.
   bool empty() const noexcept { return size() == 0; }
   /// Returns the row at an index below `size()`.
-  Row operator[](std::size_t row) const noexcept { return {result_.get(), skipped_ + row}; }
+  Row operator[](std::size_t row) const noexcept { return {get(), skipped_ + row}; }
   /// The first row.
-  Iterator begin() const noexcept { return {result_.get(), skipped_}; }
+  Iterator begin() const noexcept { return {get(), skipped_}; }
   /// The position after the last row.
   Iterator end() const noexcept { return {result_.get(), skipped_ + size()}; }
 
@@ -412,7 +417,10 @@ class QueryResult {
 
   /// The result for functions of the C ABI, such as `kmb_query_result_arrow`; this object still
   /// owns it.
-  const KmbQueryResult *get() const noexcept { return result_.get(); }
+  const KmbQueryResult *get() const noexcept {
+    receipt_.confirm();
+    return result_.get();
+  }
 
   /// Converts every row: to a struct that names its columns (see Field), to a single value, or to a
   /// tuple of the values in order. If a value does not match its type, that is the error.
@@ -446,6 +454,12 @@ class QueryResult {
 #endif
 
  private:
+  friend class internal::Buffer<QueryResult>;
+
+  /// Shares the memory of another result, without its first rows.
+  QueryResult(const QueryResult &other, std::size_t skip) noexcept
+      : result_(other.result_), skipped_(other.skipped_ + skip) {}
+
   template <typename Get>
   std::string text(Get read, std::size_t column) const {
     const char *found = "";
@@ -454,8 +468,9 @@ class QueryResult {
     return {found, length};
   }
 
-  std::unique_ptr<KmbQueryResult, internal::Freed<kmb_query_result_free>> result_;
+  std::shared_ptr<KmbQueryResult> result_;
   std::size_t skipped_ = 0;
+  internal::Receipt receipt_;
 };
 
 }  // namespace KIMBERLITE_MODE

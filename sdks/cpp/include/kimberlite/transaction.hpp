@@ -54,17 +54,11 @@ inline TransactResult transact_result(KmbTransacted *done) {
           done->position};
 }
 
-/// A transaction as `kmb_transact` takes it.
+/// A transaction as `kmb_transact_with` takes it.
 class PackedTransaction {
  public:
-  static Result<PackedTransaction> of(const std::optional<AppendKey> &key,
-                                      const std::vector<StreamAppend> &appends,
+  static Result<PackedTransaction> of(const std::vector<StreamAppend> &appends,
                                       const std::vector<Unchanged> &unchanged) {
-    // The library would take zeros for no key, and carry out every repetition.
-    if (key && key->producer_id == 0) {
-      return Error(ErrorCode::InvalidArgument,
-                   "the key's producer_id is 0; use that of open_producer or of an error");
-    }
     auto events = std::make_unique<Batch>();
     std::vector<KmbStreamPart> parts;
     parts.reserve(appends.size() + unchanged.size());
@@ -83,21 +77,10 @@ class PackedTransaction {
     if (!packed) {
       return packed.error();
     }
-    return PackedTransaction{key.value_or(AppendKey{}), std::move(parts), appends.size(),
-                             std::move(events), *std::move(packed)};
+    return PackedTransaction{std::move(parts), std::move(events), *std::move(packed)};
   }
 
-  /// Calls a function with the arguments of `kmb_transact` from the key to the attributes.
-  template <typename Transact>
-  KmbError pass(Transact transact) const {
-    return transact(key.producer_id, key.sequence, parts.data(), append_count,
-                    parts.size() - append_count, packed.data().data(), packed.data().size(),
-                    packed.lengths(), packed.attributes());
-  }
-
-  AppendKey key;
   std::vector<KmbStreamPart> parts;
-  std::size_t append_count;
   /// `packed` points to it, so it must not move with this object.
   std::unique_ptr<const Batch> events;
   PackedBatch packed;

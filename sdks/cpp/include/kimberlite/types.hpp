@@ -115,42 +115,6 @@ struct CallOptions {
   Timeout timeout = std::nullopt;
 };
 
-/// The options of an append.
-struct AppendOptions {
-  /// Appends only if this is the stream's next offset. Otherwise the error is OFFSET_MISMATCH,
-  /// whose `value()` is the actual next offset.
-  std::optional<Offset> expected_offset = std::nullopt;
-  /// The call's deadline.
-  Timeout timeout = std::nullopt;
-};
-
-/// The options of a read.
-struct ReadOptions {
-  /// The offset of the first event.
-  Offset from_offset = 0;
-  /// The maximum number of events.
-  std::uint64_t max_events = KMB_READ_EVENTS;
-  /// The approximate maximum number of bytes, but at least one event is read; 0 means the limit of
-  /// the database.
-  std::uint64_t max_bytes = 0;
-  /// Waits until the result reflects at least this position, which another call returned.
-  Position min_position = 0;
-  /// Allows older data, from a member of a cluster that lags behind.
-  bool stale = false;
-  /// The call's deadline.
-  Timeout timeout = std::nullopt;
-};
-
-/// The options of an iteration over a stream.
-struct IterationOptions {
-  /// The offset of the first event.
-  Offset from_offset = 0;
-  /// The number of events to read at a time.
-  std::uint64_t page_events = KMB_PAGE_EVENTS;
-  /// The deadline of each page.
-  Timeout timeout = std::nullopt;
-};
-
 /// The options of a query.
 struct QueryOptions {
   /// Waits until the result reflects at least this position, which another call returned.

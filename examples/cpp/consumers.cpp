@@ -1,0 +1,78 @@
+// Retries an append safely, appends on a condition, reads backwards and detects catching up.
+
+#include <iostream>
+#include <kimberlite/kimberlite.hpp>
+#include <stdexcept>
+
+#include "arguments.hpp"
+
+void check(bool holds) {
+  if (!holds) throw std::logic_error("unexpected result");
+}
+
+void deposit(kimberlite::Client &client, kimberlite::StreamId ledger) {
+  // cut-begin idempotent
+  kimberlite::NewEvent event{"100", "deposited", "account/7"};
+  event.event_id = "deposit-1";
+  kimberlite::WriteOptions options;
+  options.idempotent = true;
+  const auto first = client.append(ledger, {event}, options);
+  const auto repeat = client.append(ledger, {event}, options);  // appends nothing
+  // cut-end
+  check(repeat.position == first.position);
+}
+
+void withdraw(kimberlite::Client &client, kimberlite::StreamId ledger) {
+  // cut-begin condition
+  kimberlite::PageOptions account;
+  account.filter.emplace().subjects = {"account/7"};
+  const auto history = client.read(ledger, account);
+  kimberlite::WriteOptions options;
+  options.conditions = {{"account/7", history.resume_offset()}};
+  const kimberlite::NewEvent event{"-30", "withdrawn", "account/7"};
+  client.append(ledger, {event}, options);
+  // cut-end
+  try {
+    client.append(ledger, {event}, options);
+    check(false);
+  } catch (const kimberlite::OffsetMismatchError &error) {
+    check(error.stream_id() == ledger);
+  }
+}
+
+void latest(kimberlite::Client &client, kimberlite::StreamId ledger) {
+  // cut-begin backwards
+  kimberlite::PageOptions options;
+  options.backwards = true;
+  options.max_events = 1;
+  const auto newest = client.read(ledger, options);
+  options.before_offset = newest.resume_offset();
+  const auto older = client.read(ledger, options);
+  // cut-end
+  check(newest[0].data == "-30" && older[0].data == "100");
+}
+
+void catch_up(kimberlite::Client &client, kimberlite::StreamId ledger) {
+  // cut-begin state
+  kimberlite::SubscribeOptions options;
+  options.on_state = [](auto state) { std::cout << kimberlite::name(state) << "\n"; };
+  auto subscription = client.subscribe(ledger, options);
+  for (const auto event : subscription) {
+    if (subscription.state() == kimberlite::SubscriptionState::CaughtUp) {
+      std::cout << "caught up after " << event.offset + 1 << " events\n";
+      break;
+    }
+  }
+  // cut-end
+}
+
+int main(int argc, char **argv) {
+  return run([&] {
+    auto client = kimberlite::Client::connect(options_of(argc, argv));
+    const auto ledger = client.create_stream("ledger", kimberlite::DataClass::NonPHI);
+    deposit(client, ledger);
+    withdraw(client, ledger);
+    latest(client, ledger);
+    catch_up(client, ledger);
+  });
+}

@@ -1,0 +1,89 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "error.hpp"
+#include "filter.hpp"
+#include "types.hpp"
+
+namespace kimberlite {
+inline namespace KIMBERLITE_MODE {
+
+/// The options of `create_stream`.
+struct CreateStreamOptions {
+  /// Fails with STREAM_EXISTS if an existing stream's name differs only in case. By default, that
+  /// stream is returned and a warning is logged.
+  bool exact_name = false;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
+/// A condition of a write: a stream has no event for a subject at or after an offset.
+struct SubjectCondition {
+  /// The subject.
+  std::string subject{};
+  /// The `resume_offset()` of the forward read that the write is based on, or 0 if the subject must
+  /// have no events yet.
+  Offset since_offset = 0;
+  /// The stream, which a transaction requires; by default the stream of the append.
+  std::optional<StreamId> stream = std::nullopt;
+};
+
+/// The options of `append` and `transact`.
+struct WriteOptions {
+  /// Appends only if this is the stream's next offset, and otherwise fails with OFFSET_MISMATCH. A
+  /// transaction has one in each StreamAppend instead.
+  std::optional<Offset> expected_offset = std::nullopt;
+  /// Retries a write whose outcome is unknown, with the error's `append_key()`. Given the same
+  /// events, the call returns the outcome of the first attempt or appends them now, but never
+  /// twice.
+  std::optional<AppendKey> key = std::nullopt;
+  /// Deduplicates by `event_id`, which every event must have. A repeat returns the first result;
+  /// the same id with other content fails with EVENT_ID_CONFLICT.
+  bool idempotent = false;
+  /// Appends only if all conditions hold, and otherwise fails with OFFSET_MISMATCH.
+  std::vector<SubjectCondition> conditions{};
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
+/// The options of `read` and `events`.
+struct PageOptions {
+  /// Where a forward read starts.
+  Offset from_offset = 0;
+  /// The maximum number of events per page; by default 1,000 for `read` and 10,000 for `events`.
+  std::optional<std::uint64_t> max_events = std::nullopt;
+  /// The approximate maximum size of a page, which has at least one event; 0 for the database's
+  /// limit.
+  std::uint64_t max_bytes = 0;
+  /// Reads only matching events. They have origins, and their offsets have gaps.
+  std::optional<Filter> filter = std::nullopt;
+  /// Reads the newest event first. The events have origins.
+  bool backwards = false;
+  /// The exclusive upper bound of a backward read; by default the end of the stream.
+  std::optional<Offset> before_offset = std::nullopt;
+  /// Waits until the result reflects at least this position, which another call returned.
+  Position min_position = 0;
+  /// Allows older data, from a member of a cluster that lags behind.
+  bool stale = false;
+  /// The deadline of each page.
+  Timeout timeout = std::nullopt;
+};
+
+/// The options of `subscribe`.
+struct SubscribeOptions {
+  /// The offset of the first event.
+  Offset from_offset = 0;
+  /// Delivers only matching events. They have origins, and their offsets have gaps.
+  std::optional<Filter> filter = std::nullopt;
+  /// Reports changes of the state.
+  StateCallback on_state{};
+  /// The deadline for opening.
+  Timeout timeout = std::nullopt;
+};
+
+}  // namespace KIMBERLITE_MODE
+}  // namespace kimberlite

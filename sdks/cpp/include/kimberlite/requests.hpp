@@ -1,0 +1,139 @@
+#pragma once
+
+#include <kimberlite-ffi.h>
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "batch.hpp"
+#include "call_options.hpp"
+#include "error.hpp"
+#include "filter.hpp"
+#include "request_options.hpp"
+#include "transaction.hpp"
+
+namespace kimberlite {
+inline namespace KIMBERLITE_MODE {
+namespace internal {
+
+// Each `pass_` function packs a request, and calls `send` with the arguments that the blocking and
+// the submitting function of the library have in common. `send` returns a Result.
+
+inline KmbPlace raw_place(const Place &place) noexcept {
+  return {place.position, place.stream_id.value, place.offset};
+}
+
+/// The result points to `options` and to `conditions`, which this fills.
+inline KmbAppendOptions raw_write(const WriteOptions &options, const PackedBatch &events,
+                                  std::vector<KmbSubjectCondition> &conditions) {
+  for (const SubjectCondition &condition : options.conditions) {
+    conditions.push_back({condition.stream.value_or(StreamId{}).value, condition.since_offset,
+                          condition.subject.data(), condition.subject.size()});
+  }
+  const AppendKey key = options.key.value_or(AppendKey{});
+  KmbAppendOptions raw{};
+  raw.size = sizeof raw;
+  raw.flags |= options.expected_offset ? KMB_APPEND_EXPECT_OFFSET : 0U;
+  raw.flags |= options.idempotent ? KMB_APPEND_IDEMPOTENT : 0U;
+  raw.flags |= options.key ? KMB_APPEND_WITH_KEY : 0U;
+  raw.expected_offset = options.expected_offset.value_or(0);
+  raw.key_producer_id = key.producer_id;
+  raw.key_sequence = key.sequence;
+  raw.conditions = conditions.data();
+  raw.condition_count = conditions.size();
+  raw.attributes = events.attributes();
+  return raw;
+}
+
+template <typename T, typename Send>
+Result<T> pass_append(StreamId stream, const Batch &events, const WriteOptions &options,
+                      Send send) {
+  const Result<PackedBatch> packed = PackedBatch::of(events);
+  if (!packed) {
+    return packed.error();
+  }
+  std::vector<KmbSubjectCondition> conditions;
+  const KmbAppendOptions raw = raw_write(options, *packed, conditions);
+  const KmbCallOptions call = call_options(options.timeout);
+  return send(stream.value, packed->data().data(), packed->data().size(), packed->lengths(),
+              events.size(), &raw, &call);
+}
+
+template <typename T, typename Send>
+Result<T> pass_transaction(const std::vector<StreamAppend> &appends,
+                           const std::vector<Unchanged> &unchanged, const WriteOptions &options,
+                           Send send) {
+  const Result<PackedTransaction> transaction = PackedTransaction::of(appends, unchanged);
+  if (!transaction) {
+    return transaction.error();
+  }
+  const PackedBatch &packed = transaction->packed;
+  std::vector<KmbSubjectCondition> conditions;
+  const KmbAppendOptions raw = raw_write(options, packed, conditions);
+  const KmbCallOptions call = call_options(options.timeout);
+  return send(transaction->parts.data(), appends.size(), unchanged.size(), packed.data().data(),
+              packed.data().size(), packed.lengths(), &raw, &call);
+}
+
+template <typename T, typename Send>
+Result<T> pass_read(StreamId stream, const PageOptions &options, std::uint64_t default_events,
+                    Send send) {
+  Result<PackedFilter> filter = PackedFilter::of(options.filter);
+  if (!filter) {
+    return filter.error();
+  }
+  KmbReadOptions raw{};
+  raw.size = sizeof raw;
+  raw.flags |= options.backwards ? KMB_READ_BACKWARDS : 0U;
+  raw.flags |= options.before_offset ? KMB_READ_BEFORE_OFFSET : 0U;
+  raw.from_offset = options.from_offset;
+  raw.before_offset = options.before_offset.value_or(0);
+  raw.max_events = options.max_events.value_or(default_events);
+  raw.max_bytes = options.max_bytes;
+  raw.filter = filter->raw();
+  const KmbCallOptions call = call_options(options.timeout, options.min_position, options.stale);
+  return send(stream.value, &raw, &call);
+}
+
+template <typename T, typename Send>
+Result<T> pass_subscribe(StreamId stream, const SubscribeOptions &options, Send send) {
+  Result<PackedFilter> filter = PackedFilter::of(options.filter);
+  if (!filter) {
+    return filter.error();
+  }
+  KmbSubscribeOptions raw{};
+  raw.size = sizeof raw;
+  raw.stream_id = stream.value;
+  raw.from_offset = options.from_offset;
+  raw.filter = filter->raw();
+  const KmbCallOptions call = call_options(options.timeout);
+  return send(&raw, &call);
+}
+
+template <typename T, typename Send>
+Result<T> pass_follow(std::optional<std::string_view> name, const FollowOptions &options,
+                      Send send) {
+  Result<PackedFilter> filter = PackedFilter::of(options);
+  if (!filter) {
+    return filter.error();
+  }
+  const KmbPlace from = raw_place(options.from);
+  KmbSubscribeOptions raw{};
+  raw.size = sizeof raw;
+  raw.flags = KMB_SUBSCRIBE_ALL_STREAMS;
+  raw.from = &from;
+  raw.filter = filter->raw();
+  if (name) {
+    // An empty view may be null, which the library would read as an unnamed subscription.
+    raw.name = name->empty() ? "" : name->data();
+    raw.name_len = name->size();
+  }
+  const KmbCallOptions call = call_options(options.timeout);
+  return send(&raw, &call);
+}
+
+}  // namespace internal
+}  // namespace KIMBERLITE_MODE
+}  // namespace kimberlite

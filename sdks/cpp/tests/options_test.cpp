@@ -1,0 +1,91 @@
+// Tests of the options structs, the overloads that they supersede, retries and stored values.
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <cstdint>
+#include <nlohmann/json.hpp>
+#include <string>
+#include <tuple>
+#include <vector>
+
+#include <kimberlite/kimberlite.hpp>
+#include <kimberlite/testing.hpp>
+
+namespace {
+
+using namespace std::chrono_literals;
+using kimberlite::AsyncClient;
+
+class OptionsTest : public testing::Test {
+ protected:
+  kimberlite::Client client = kimberlite::testing::open();
+  kimberlite::StreamId stream = client.create_stream("s", kimberlite::DataClass::NonPHI);
+  AsyncClient async = AsyncClient::of(client);
+};
+
+// Released initializers are still constant expressions, and braced lists keep their meaning.
+TEST_F(OptionsTest, ReleasedInitializersCompile) {
+  constexpr kimberlite::AppendOptions empty{0, 1min};
+  constexpr kimberlite::ReadOptions second{1, 1, 0, 0, false, 1min};
+  constexpr kimberlite::IterationOptions single{0, 1, 1min};
+  EXPECT_EQ(client.create_stream("S", kimberlite::DataClass::NonPHI, {1min}), stream);
+  EXPECT_EQ(async.create_stream("S", kimberlite::DataClass::NonPHI, {}).get(), stream);
+  client.append(stream, {"a"}, empty);
+  client.append(stream, {"b"}, {});
+  client.transact({{stream, {"c"}}}, {}, {std::nullopt});
+  EXPECT_EQ(async.append(stream, {"d"}, {1}).wait().error().stream_id(), stream);
+  EXPECT_EQ(client.read(stream, second).data(), "b");
+  EXPECT_EQ(client.read(stream, {}).size(), 3U);
+  EXPECT_EQ(client.events(stream, single).next().value().data(), "a");
+  EXPECT_EQ(client.subscribe(stream, {}).place().offset, 0U);
+  EXPECT_EQ(client.subscribe(stream, 2, {1min}).next().value().data(), "c");
+#if __cplusplus >= 202002L
+  EXPECT_EQ(client.read(stream, {.from_offset = 2}).data(), "c");
+  EXPECT_EQ(client.read(stream, {.max_events = 1, .backwards = true}).data(), "c");
+  EXPECT_EQ(client.events(stream, {.max_events = 1}).next().value().data(), "a");
+  EXPECT_EQ(client.subscribe(stream, {.from_offset = 2}).next().value().data(), "c");
+  EXPECT_THROW(client.append(stream, {"d"}, {.idempotent = true}),
+               kimberlite::InvalidArgumentError);
+#endif
+}
+
+// A cancelled or abandoned append happens once when it is retried, however far it got.
+TEST_F(OptionsTest, RetriesAppendOnce) {
+  const kimberlite::Batch events(std::vector<std::string>(1000, std::string(200, 'x')));
+  constexpr std::uint64_t writes = 20;
+  for (std::uint64_t write = 0; write < writes; ++write) {
+    auto call = async.append(stream, events);
+    call.cancel();
+    if (const auto outcome = std::move(call).wait(); !outcome) {
+      kimberlite::WriteOptions retry;
+      retry.key = outcome.error().append_key();
+      client.append(stream, events, retry);
+    }
+  }
+  kimberlite::NewEvent payment{"paid"};
+  payment.event_id = "payment-1";
+  kimberlite::WriteOptions once;
+  once.idempotent = true;
+  async.append(stream, {payment}, once).future().wait_for(0ms);
+  async.append(stream, {payment}, once).get();
+  EXPECT_EQ(client.stream_info(stream).next_offset, writes * events.size() + 1);
+}
+
+// Places, ids and keys survive JSON with all 64 bits, and damaged ones are rejected.
+TEST_F(OptionsTest, ValuesSurviveJson) {
+  using kimberlite::Place;
+  const auto reparsed = [](const nlohmann::json &json) {
+    return nlohmann::json::parse(json.dump());
+  };
+  const Place place{UINT64_MAX, {UINT64_MAX - 1}, 7};
+  EXPECT_EQ(reparsed(place).get<Place>(), place);
+  EXPECT_EQ(reparsed(place.stream_id).get<kimberlite::StreamId>(), place.stream_id);
+  const auto key = reparsed(kimberlite::AppendKey{UINT64_MAX - 2, 3}).get<kimberlite::AppendKey>();
+  EXPECT_EQ(std::tuple(key.producer_id, key.sequence), std::tuple(UINT64_MAX - 2, 3U));
+  EXPECT_THROW(nlohmann::json::object().get<Place>(), nlohmann::json::out_of_range);
+  EXPECT_THROW(reparsed(-1).get<kimberlite::StreamId>(), kimberlite::InvalidArgumentError);
+  EXPECT_THROW(reparsed(1e18).get<kimberlite::StreamId>(), kimberlite::InvalidArgumentError);
+}
+
+}  // namespace
