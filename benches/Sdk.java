@@ -29,8 +29,7 @@ import java.util.stream.Stream;
  * commands are {@code zero} (pages in the library's memory) and {@code events} (an object and a
  * copy of the data for each event).
  *
- * <p>With {@code --async}, single calls return futures that are joined. The heap must have a fixed
- * size and be touched from the start, so that native memory can be distinguished from it.
+ * <p>With {@code --async}, single calls return futures that are joined.
  */
 final class Sdk {
     private static final List<byte[]> EVENTS = Collections.nCopies(1000, new byte[100]);
@@ -39,14 +38,15 @@ final class Sdk {
     private final ReadOptions firstEvent = ReadOptions.DEFAULT.withMaxEvents(1);
 
     /** The warm-up time of each way of reading, after which its code is compiled. */
-    private static final long WARM_UP_NS = 2_000_000_000L;
+    private static final long WARM_UP_NS = 1_000_000_000L;
 
     private final KimberliteClient client;
     private final StreamId stream;
     private final String name;
     private final boolean async;
 
-    private final Set<String> compiled = new HashSet<>();
+    private static final Set<String> compiled = new HashSet<>();
+
     private final List<NewEvent> typedEvents = new ArrayList<>();
     private final List<Page> held = new ArrayList<>();
 
@@ -191,9 +191,7 @@ final class Sdk {
         Sdk work = null;
         for (String line = lines.readLine(); line != null; line = lines.readLine()) {
             String[] words = line.split(" ");
-            if (words[0].equals("nothing")) {
-                System.out.println(0);
-            } else if (words[0].equals("open")) {
+            if (words[0].equals("open")) {
                 if (work != null) {
                     work.client.close();
                 }

@@ -1,4 +1,3 @@
-
 import com.kimberlite.AppendOptions;
 import com.kimberlite.DataClass;
 import com.kimberlite.KimberliteClient;

@@ -11,6 +11,7 @@ import java.util.concurrent.Flow;
  * programs compiling and linking, and are not annotated as deprecated because those programs may
  * treat warnings as errors.
  */
+@SuppressWarnings("InvalidBlockTag") // Error Prone does not know the standard tag @hidden.
 abstract class LegacyAsyncClient {
     abstract CompletableFuture<AppendResult> appendBatch(
             StreamId stream, Batch batch, AppendOptions options);

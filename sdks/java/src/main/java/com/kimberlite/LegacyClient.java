@@ -10,6 +10,7 @@ import java.util.stream.Stream;
  * programs compiling and linking, and are not annotated as deprecated because those programs may
  * treat warnings as errors.
  */
+@SuppressWarnings("InvalidBlockTag") // Error Prone does not know the standard tag @hidden.
 abstract class LegacyClient {
     abstract AppendResult appendBatch(StreamId stream, Batch batch, AppendOptions options);
 

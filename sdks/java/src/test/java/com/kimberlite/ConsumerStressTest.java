@@ -52,7 +52,7 @@ class ConsumerStressTest {
         assertEquals(
                 LongStream.range(0, end).boxed().toList(), delivered.stream().sorted().toList());
         while (client.readers().get(0).active()) {
-            Thread.yield();
+            Thread.sleep(1);
         }
     }
 
