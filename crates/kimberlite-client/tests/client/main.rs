@@ -14,6 +14,7 @@ mod lying;
 mod network;
 mod operations;
 mod process;
+mod revocation;
 #[cfg(target_os = "linux")]
 mod threads;
 mod tls;

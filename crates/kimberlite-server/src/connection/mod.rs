@@ -294,7 +294,8 @@ impl Connection {
     /// Ends the connection with an error frame, and its in-flight requests with CLOSED.
     fn fail_connection(&mut self, request_id: u64, error: Error) {
         let closed = Error::new(ErrorCode::Closed, "the server is closing the connection");
-        self.fail_requests(|_| true, &closed);
+        // Writes may still commit, so the cause itself would be mistaken for their rejection.
+        self.fail_requests(|_| true, &closed.with_value(error.number.into()));
         let operation = 0;
         self.outbound.error(operation, request_id, &error);
         self.phase = ConnectionPhase::Closing(error.code, error.to_string());

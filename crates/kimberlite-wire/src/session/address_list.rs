@@ -131,7 +131,12 @@ impl AddressList {
     }
 
     pub(super) fn set_error(&mut self, index: usize, error: Error) {
-        self.addresses[index].error = Some(error);
+        // A server throttles a client whose token it has rejected too often.
+        let last = &mut self.addresses[index].error;
+        let was_rejected = last.as_ref().is_some_and(|last| last.code == ErrorCode::AuthFailed);
+        if !(was_rejected && error.code == ErrorCode::Overloaded) {
+            *last = Some(error);
+        }
     }
 
     /// Starts the next round at this address.

@@ -369,6 +369,14 @@ impl Session {
             call.copy_lost = true;
         }
         let expired = error.code == ErrorCode::ProducerExpired && call.key.is_some();
+        if error.code == ErrorCode::Closed && error.value == ErrorCode::AuthFailed as u64 {
+            let revoked = Error::new(ErrorCode::AuthFailed, "the token was changed or revoked");
+            // Other calls and subscriptions reconnect, because a changed token still works.
+            if call.answered && !call.request.operation().is_endless() {
+                return self.fail(id, revoked);
+            }
+            self.rejection = Some(revoked);
+        }
         if call.answered {
             // A stream that has begun cannot be restarted.
             self.fail(id, as_unavailable(error));
@@ -463,6 +471,9 @@ impl Session {
         let Some(call) = self.calls.get(&id.0) else {
             return Error::new(ErrorCode::Timeout, "");
         };
+        if let (Some(rejection), None) = (&self.rejection, call.connection()) {
+            return rejection.clone();
+        }
         if let Some(error) = self.leaderless_error(id) {
             return error;
         }
@@ -505,7 +516,8 @@ impl Session {
             }
             self.deadlines.pop_first();
             if self.connects.contains_key(&id) {
-                self.fail_connect(id, self.addresses.unreachable(self.log_id.is_some()));
+                let unreachable = self.addresses.unreachable(self.log_id.is_some());
+                self.fail_connect(id, self.rejection.clone().unwrap_or(unreachable));
             } else {
                 let error = self.timeout_error(id);
                 self.fail(id, error);

@@ -179,6 +179,7 @@ impl Session {
         if !self.is_cluster() || view.role == MemberRole::Leader {
             self.drop_dials_except(address);
         }
+        self.rejection = None;
         self.usable.push(id);
         self.addresses.reached(address);
         self.log_id = Some(welcome.log_id);
@@ -320,6 +321,9 @@ impl Session {
         for call in sorted(conn.requests.into_values().filter_map(call_of).collect()) {
             self.connection_lost(call, &error);
         }
+        if was_usable && error.code == ErrorCode::AuthFailed {
+            self.rejection = Some(error.clone());
+        }
         if was_usable && self.usable.is_empty() {
             self.leader = None;
             self.grow = false;
@@ -357,6 +361,7 @@ impl Session {
     /// the first connection. Calls wait for the next round until their deadlines.
     fn round_failed(&mut self, now_ms: u64) {
         self.addresses.round_failed(now_ms);
+        self.rejection = None;
         let rounds = self.addresses.failed_rounds;
         let tried = |connect: &PendingConnect| connect.failed_rounds < rounds;
         let tried: Vec<CallId> =
@@ -371,6 +376,7 @@ impl Session {
     fn give_up(&mut self, error: &Error, now_ms: u64) {
         self.addresses.round_failed(now_ms);
         self.needs_connection = false;
+        self.rejection = Some(error.clone());
         for id in self.connects.keys().copied().collect::<Vec<CallId>>() {
             self.fail_connect(id, error.clone());
         }

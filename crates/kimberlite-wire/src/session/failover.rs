@@ -32,7 +32,7 @@ impl Session {
 
     /// CLUSTER_UNAVAILABLE while the members that were reached last had no leader.
     pub fn outage(&self) -> Option<Error> {
-        self.leadership.outage.clone().filter(|_| self.is_cluster())
+        self.leadership.outage.clone().filter(|_| self.is_cluster() && self.rejection.is_none())
     }
 
     /// Whether writes wait, because the member in use would refuse them.
@@ -115,6 +115,9 @@ impl Session {
 
     /// Notes that a member has served this operation, which shows that the cluster works.
     pub(super) fn note_served(&mut self, id: ConnectionId, served: Option<Operation>, now_ms: u64) {
+        if served.is_some() {
+            self.rejection = None;
+        }
         match served {
             // A member describes the cluster without a leader too.
             None | Some(Operation::ClusterStatus) => {}
@@ -208,7 +211,9 @@ impl Session {
             return Some(error);
         }
         if call.is_write() && self.holds_writes() {
-            return Some(self.addresses.no_leader());
+            // The leader may have revoked the token before the member in use.
+            let rejection = self.addresses.find_error(|error| error.code == ErrorCode::AuthFailed);
+            return rejection.or_else(|| Some(self.addresses.no_leader()));
         }
         // An append may wait for a producer that no leader opens.
         let lacks_producer = call.append_stream().is_some() && self.producers.needs_producer();

@@ -59,6 +59,9 @@ pub struct Session {
     closed: bool,
     /// A caller needs a connection, and since then no server has refused the client for good.
     needs_connection: bool,
+    /// Why the servers last rejected this client. Calls that expire before the next handshake
+    /// report it rather than an outage.
+    rejection: Option<Error>,
 
     calls: IdMap<CallState>,
     next_call: u64,
@@ -109,6 +112,7 @@ impl Session {
             config,
             closed: false,
             needs_connection: false,
+            rejection: None,
             calls: IdMap::default(),
             next_call: 0,
             deadlines: BTreeSet::new(),

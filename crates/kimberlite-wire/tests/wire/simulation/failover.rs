@@ -379,3 +379,17 @@ fn connecting_continues_after_a_rejection() {
         assert_eq!(world.finish(id).err().map(|error| error.code), expected, "{other:?}");
     }
 }
+
+/// Writes report a token that the leader rejects, although a follower still accepts it.
+#[test]
+fn only_the_leader_rejects_the_token() {
+    let mut world = ClusterWorld::new(1, 3, &["server1:5432"]);
+    world.cluster.refuses_token = Some(0);
+    for _ in 0..20 {
+        let id = world.append(500);
+        assert_eq!(world.finish(id).unwrap_err().code, ErrorCode::AuthFailed);
+    }
+    world.cluster.refuses_token = None;
+    let id = world.append(30_000);
+    world.finish(id).unwrap();
+}
