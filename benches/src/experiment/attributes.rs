@@ -1,9 +1,13 @@
 //! What a type, a subject and a time add to events of 100 bytes: to the time of appending and
-//! reading them, and to their size. The database is embedded.
+//! reading them, and to their size. Also the cost of idempotent and conditional appends. The
+//! database is embedded.
 
 use std::time::Instant;
 
-use kimberlite_client::{CallOptions, Config, EventBatch, ExpectedOffset, NewEvent, blocking};
+use kimberlite_client::{
+    AppendOptions, CallOptions, Config, EventBatch, ExpectedOffset, NewEvent, SubjectCondition,
+    blocking,
+};
 
 use crate::context::{BenchContext, remove};
 use crate::report::Report;
@@ -42,6 +46,11 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
             add("bytes that they add", with.bytes - without.bytes, "bytes", "≤ 40");
             add("reading without attributes", without.read_ns, "ns", "");
             add("reading with them", with.read_ns / without.read_ns, "×", "");
+            let checked =
+                measure_checks(&client, &format!("{count}_{round}"), &described, appends)?;
+            for (name, figure, unit) in checked {
+                add(name, figure, unit, "");
+            }
         }
     }
     client.close(60_000)?;
@@ -74,4 +83,42 @@ fn measure(
     let read_ns = start.elapsed().as_nanos() as f64 / count;
     let bytes = client.stream_info(stream, &options)?.data_bytes as f64 / count;
     Ok(Cost { append_ns, read_ns, bytes })
+}
+
+/// Appends the same events to one stream per kind of check, in turn, so that all see the same disk.
+fn measure_checks(
+    client: &blocking::Client,
+    name: &str,
+    events: &[NewEvent],
+    appends: usize,
+) -> Result<[(&'static str, f64, &'static str); 4], Failure> {
+    let (call, new, mut seconds) = (CallOptions::default(), AppendOptions::default, [0.0; 4]);
+    let streams = (0..seconds.len()).map(|kind| work::stream(client, &format!("if_{name}_{kind}")));
+    let streams = streams.collect::<Result<Vec<_>, _>>()?;
+    let timed = |stream, batch: &EventBatch, options: &AppendOptions| {
+        let start = Instant::now();
+        client.append_with(stream, batch.clone(), options, &call)?;
+        Ok::<f64, Failure>(start.elapsed().as_secs_f64())
+    };
+    for offset in (0u64..).step_by(events.len()).take(appends) {
+        let numbered = events.iter().cloned().zip(offset..);
+        let batch = EventBatch::from_events(numbered.map(|(e, n)| e.event_id(format!("{n:036}"))))?;
+        let kinds = [
+            new(),
+            new().idempotent(),
+            new().condition(SubjectCondition::new("patient/100000", offset)),
+            new().condition(SubjectCondition::new(format!("new/{offset}"), 0u64)),
+        ];
+        for (kind, options) in kinds.iter().enumerate() {
+            seconds[kind] += timed(streams[kind], &batch, options)?;
+        }
+    }
+    let last = EventBatch::from_events([NewEvent::new("x").event_id("last")])?;
+    let cold = timed(streams[0], &last, &new().idempotent())?;
+    Ok([
+        ("time if idempotent, versus unchecked", seconds[1] / seconds[0], "×"),
+        ("time with a condition on recent events", seconds[2] / seconds[0], "×"),
+        ("time with a condition on the whole stream", seconds[3] / seconds[0], "×"),
+        ("loading the stream's ids into the cache", cold * 1e3, "ms"),
+    ])
 }

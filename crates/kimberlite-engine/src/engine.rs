@@ -14,6 +14,7 @@ use crate::audit::{AdminAct, Attempt};
 use crate::caller::{Caller, LOCAL_PRINCIPAL};
 use crate::clock::CommitClock;
 use crate::commit::{Committer, Decider, WritePath, checks};
+use crate::conditional::{self, LookupQueue};
 use crate::may_block::may_block;
 use crate::options::{EngineOptions, Storage};
 use crate::panics::log_panic;
@@ -31,6 +32,9 @@ use crate::wait::block_on;
 
 /// The bounds of a segment's size: a block's position in it is stored in 32 bits.
 const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 1 << 16..=2 << 30;
+
+/// The size limit of the tail cache, as a multiple of `index_cache_bytes`.
+const TAIL_CACHE_FACTOR: u64 = 16;
 
 /// How long a refusal waits for its audit record at most.
 const REFUSAL_PATIENCE: Duration = Duration::from_secs(1);
@@ -50,6 +54,7 @@ struct EngineInner {
     is_read_only: bool,
     allows_deletions: bool,
     writes: Arc<WritePath>,
+    lookups: Arc<LookupQueue>,
     reads: Arc<ReadPath>,
     log_reads: Arc<LogReads>,
     scrubber: Arc<Scrubber>,
@@ -74,6 +79,7 @@ impl EngineInner {
         self.writes.queue.close();
         self.reads.applied.close();
         self.reads.pool.close();
+        self.lookups.close();
         self.queries.statements.clear();
         if let Some(thread) = commit_thread.take()
             && thread.thread().id() != current().id()
@@ -115,6 +121,9 @@ impl Engine {
         let log_reads = Arc::new(LogReads::new(log_id, log.clone(), options.clock.clone()));
         let reads = Arc::new(ReadPath { applied, audit, loader: BlockLoader::new(log), pool });
         let queries = Arc::new(QueryPath::new(options, &reads, &writes, &clock));
+        let lookups = Arc::new(LookupQueue::new(&reads, &writes));
+        let tail_bytes = options.index_cache_bytes.saturating_mul(TAIL_CACHE_FACTOR);
+        lock(&reads.applied.tails).max_bytes = usize::try_from(tail_bytes).unwrap_or(usize::MAX);
         let commit_thread = Mutex::new(None);
         let inner = EngineInner {
             log_id,
@@ -122,6 +131,7 @@ impl Engine {
             is_read_only: options.read_only,
             allows_deletions: options.allow_delete_tenant,
             writes,
+            lookups,
             reads,
             log_reads,
             scrubber,
@@ -357,11 +367,11 @@ impl Engine {
         timeout: Option<Duration>,
         may_block: bool,
     ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
-        let EngineInner { writes, reads, queries, allows_deletions, .. } = &*self.inner;
+        let EngineInner { writes, lookups, reads, queries, allows_deletions, .. } = &*self.inner;
         let applied = &reads.applied;
         let deadline = Deadline::after(timeout, &writes.queue);
         let write = |checked| match checked {
-            Ok(operation) => writes.submit(operation, deadline.at(), may_block),
+            Ok(operation) => lookups.submit(operation, deadline.at(), may_block),
             Err(error) => ready(Err(error)),
         };
         if let Err(error) = permissions::check_actor(caller, request.operation()) {
@@ -373,7 +383,10 @@ impl Engine {
                 let done = write(checks::transact(applied, caller, &request, payload));
                 Box::pin(read::with_first_offsets(reads.clone(), caller.clone(), request, done))
             }
-            Request::AppendIf(_) => ready(Err(Error::protocol("append_if is not supported yet"))),
+            Request::AppendIf(request) => {
+                conditional::append_if(lookups, caller, (request, payload), deadline, may_block)
+                    .unwrap_or_else(|error| ready(Err(error)))
+            }
             Request::ClaimReader(request) => change_reader(ReaderChange::Claim(request)),
             Request::CommitReader(request) => change_reader(ReaderChange::Commit(request)),
             Request::DeleteReader(request) => {

@@ -4,14 +4,15 @@
 //! them, writes them to the log in groups, applies them and responds once they are durable. Reads
 //! look at the applied state alone and take no part in that.
 //!
-//! Each folder uses only those after it: `query`, `read`, `pool`, `commit`, `audit`, `queue`,
-//! `sql`, `state`. `engine.rs` stands above them all, and [`member`] above that.
+//! Each folder uses only those after it: `query`, `conditional`, `read`, `pool`, `commit`, `audit`,
+//! `queue`, `sql`, `state`. `engine.rs` stands above them all, and [`member`] above that.
 #![deny(unsafe_code)]
 
 mod audit;
 mod caller;
 mod clock;
 mod commit;
+mod conditional;
 mod engine;
 #[cfg(all(test, shuttle))]
 mod engine_schedules;

@@ -62,7 +62,8 @@ pub struct EngineOptions {
     /// one stream, or runs of one statement.
     pub audit_window_ms: u64,
     /// How much memory the recently used parts of the index may take, in bytes. The locations of
-    /// the blocks in the newest segments are in memory besides that.
+    /// the blocks in the newest segments are in memory besides that. Idempotent and conditional
+    /// appends cache event ids and subjects in up to 16 times as much.
     pub index_cache_bytes: u64,
     /// How many streams a tenant may have besides its audit stream. Each takes about 1 KB of memory
     /// for as long as the tenant exists.

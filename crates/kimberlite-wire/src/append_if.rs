@@ -6,8 +6,8 @@ use crate::error::Error;
 use crate::messages::{AppendIfRequest, SubjectCondition};
 
 impl SubjectCondition {
-    /// A condition on the stream that is appended to. `since_offset` is the stream's end offset in
-    /// the read that the decision is based on, or 0 if the subject must have no events yet.
+    /// A condition on the stream that is appended to. `since_offset` is the resume offset of the
+    /// forward read that the decision is based on, or 0 if the subject must be new.
     pub fn new(subject: impl Into<String>, since_offset: impl Into<u64>) -> SubjectCondition {
         let (subject, since_offset) = (subject.into(), since_offset.into());
         SubjectCondition { stream_id: 0, since_offset, subject }

@@ -65,17 +65,55 @@ fn value<'a>(attribute: Option<u32>, input: &mut Input<'a>) -> &'a [u8] {
 }
 
 impl World {
+    /// For half of the calls, options and the conditions that they point to.
+    fn append_options(
+        &mut self,
+        attributes: u32,
+        input: &mut Input<'_>,
+    ) -> Option<(KmbAppendOptions, Vec<KmbSubjectCondition>)> {
+        if !input.flag() {
+            return None;
+        }
+        let mut conditions = Vec::new();
+        for _ in 0..input.below(3) {
+            let (subject, subject_len) = self.arena.text(input, &["x", "y"]);
+            let (stream_id, since_offset) = (stream_id(input), input.number());
+            conditions.push(KmbSubjectCondition { stream_id, since_offset, subject, subject_len });
+        }
+        let (flags, shape) = (input.below(9) as u32, input.u8());
+        let has = |flag| flags & flag != 0 || shape == 250;
+        let key = if has(KMB_APPEND_WITH_KEY) { self.key(input) } else { (0, 0) };
+        let size = size_of::<KmbAppendOptions>();
+        let options = KmbAppendOptions {
+            size: if shape == 251 { input.below(size) } else { size } as u32,
+            flags,
+            expected_offset: if has(KMB_APPEND_EXPECT_OFFSET) { expected(input) } else { 0 },
+            key_producer_id: key.0,
+            key_sequence: key.1,
+            conditions: if shape == 252 { std::ptr::null() } else { conditions.as_ptr() },
+            condition_count: if shape == 253 { usize::MAX } else { conditions.len() },
+            attributes,
+            reserved: u32::from(shape == 254),
+        };
+        Some((options, conditions))
+    }
+
     pub(super) fn append_events(&mut self, submit: bool, input: &mut Input<'_>) {
         let (client, with_key) = (self.handle(&self.clients, input), input.flag());
         let (stream, at, call) = (stream_id(input), expected(input), self.arena.call(input));
         let ((producer, sequence), count) = (self.key(input), (1 + input.below(5)) % 5);
         let Packed { data, data_len: len, lens, count, attributes: set } =
             Packed::new(&mut self.arena, count, input);
+        let options = self.append_options(set, input);
         let appended: Option<KmbAppended> = self.either(
             submit,
             input,
             |out, detail| unsafe {
-                if with_key {
+                if let Some((options, _)) = &options {
+                    kmb_stream_append(
+                        client, stream, data, len, lens, count, options, call, out, detail,
+                    )
+                } else if with_key {
                     kmb_append_events_with_key(
                         client, producer, sequence, stream, at, data, len, lens, count, set, call,
                         out, detail,
@@ -87,7 +125,12 @@ impl World {
                 }
             },
             |queue, out, detail| unsafe {
-                if with_key {
+                if let Some((options, _)) = &options {
+                    kmb_submit_stream_append(
+                        client, queue, stream, data, len, lens, count, options, call, 0, out,
+                        detail,
+                    )
+                } else if with_key {
                     kmb_submit_append_events_with_key(
                         client, queue, producer, sequence, stream, at, data, len, lens, count, set,
                         call, 0, out, detail,
@@ -122,16 +165,29 @@ impl World {
             _ => {}
         }
         let parts = if shape == 255 { std::ptr::null() } else { parts.as_ptr() };
+        let options = self.append_options(set, input);
         let done: Option<*mut KmbTransacted> = self.either(
             submit,
             input,
             |out, detail| unsafe {
+                if let Some((options, _)) = &options {
+                    return kmb_transact_with(
+                        client, parts, appends, unchanged, data, len, lens, options, call, out,
+                        detail,
+                    );
+                }
                 kmb_transact(
                     client, producer, sequence, parts, appends, unchanged, data, len, lens, set,
                     call, out, detail,
                 )
             },
             |queue, out, detail| unsafe {
+                if let Some((options, _)) = &options {
+                    return kmb_submit_transact_with(
+                        client, queue, parts, appends, unchanged, data, len, lens, options, call,
+                        0, out, detail,
+                    );
+                }
                 kmb_submit_transact(
                     client, queue, producer, sequence, parts, appends, unchanged, data, len, lens,
                     set, call, 0, out, detail,

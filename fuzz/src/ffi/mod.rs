@@ -221,6 +221,8 @@ impl World {
         unsafe {
             assert_eq!((*detail).code, error, "a detail of another error");
             results::check_text((*detail).message, (*detail).message_len);
+            let is_conflict = [KMB_ERR_OFFSET_MISMATCH, KMB_ERR_EVENT_ID_CONFLICT].contains(&error);
+            assert_eq!(kmb_detail_stream_id(detail) != 0, is_conflict, "a conflict's stream");
             kmb_detail_free(detail);
         }
         error

@@ -5,6 +5,7 @@ mod cluster;
 mod cluster_audit;
 mod cluster_recovery;
 mod common;
+mod conditional;
 mod consumers;
 mod credentials;
 mod embedded;

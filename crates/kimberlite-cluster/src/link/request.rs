@@ -250,8 +250,11 @@ fn put_relayed(write: &RelayedWrite, out: &mut Vec<u8>) {
     write.actor.iter().for_each(|actor| actor.put(out));
 }
 
+/// Members compare the errors of older leaders with this text, so it must not change.
+pub(crate) const UNKNOWN_WRITE: &str = "a relayed write has an unknown role or operation";
+
 fn take_relayed(reader: &mut Reader<'_>) -> Result<RelayedWrite, Error> {
-    let unknown = || Error::protocol("a relayed write has an unknown role or operation");
+    let unknown = || Error::protocol(UNKNOWN_WRITE);
     Ok(RelayedWrite {
         principal: reader.required("principal")?,
         tenant_id: reader.required("tenant_id")?,

@@ -16,7 +16,7 @@ use super::state::{Node, Role};
 use crate::environment::{lock, unavailable};
 use crate::link::client::Link;
 use crate::link::reply::RelayReply;
-use crate::link::request::{RelayedWrite, Request};
+use crate::link::request::{RelayedWrite, Request, UNKNOWN_WRITE};
 
 /// The most identities whose writes come over one link; its peer then opens another.
 const MAX_CALLERS: usize = 65_536;
@@ -85,7 +85,7 @@ impl WriteRelay {
         Box::pin(async move {
             let reply = tokio::select! {
                 biased;
-                reply = reply => reply.ok(),
+                reply = reply => reply.map_or_else(|error| rejection(operation, &error), Some),
                 () = node.role_ends(Role::Follower { leader }) => None,
             };
             let lost =
@@ -101,6 +101,15 @@ impl WriteRelay {
             Ok(EngineResponse { body: Response::decode(operation, &result?)?, payload: None })
         })
     }
+}
+
+/// The result of a write that an older leader could not decode. Any other failure of the link
+/// leaves the outcome unknown.
+fn rejection(operation: Operation, error: &Error) -> Option<RelayReply> {
+    (error.detail == UNKNOWN_WRITE).then(|| {
+        let detail = format!("the leader does not support {}; upgrade it", operation.name());
+        RelayReply(Err(Error::new(ErrorCode::VersionMismatch, detail)))
+    })
 }
 
 /// The callers whose writes have come over one link.

@@ -34,10 +34,7 @@ impl CommitGroup<'_> {
             Some(outcome) => outcome,
             None => {
                 first_offsets = self.check_conditions(transaction)?;
-                self.finish_append_entry();
-                let outcome = self.accept(request, appends, 0)?;
-                self.finish_append_entry();
-                outcome
+                self.accept_alone(request, appends)?
             }
         };
         let AppendOutcome { timestamp_ns, position, .. } = outcome;
@@ -46,7 +43,10 @@ impl CommitGroup<'_> {
 
     /// The offsets that the appends get. Of several mismatches, one that can never pass is named,
     /// which tells the client that no lost copy of the request can succeed either.
-    fn check_conditions(&mut self, transaction: &Transaction) -> Result<Vec<u64>, Error> {
+    pub(super) fn check_conditions(
+        &mut self,
+        transaction: &Transaction,
+    ) -> Result<Vec<u64>, Error> {
         let Transaction { request, appends, unchanged } = transaction;
         let (mut first_offsets, mut refusals) = (Vec::new(), Vec::new());
         let mut note = |checked: Result<(), Error>, is_beyond: bool| {
@@ -67,7 +67,11 @@ impl CommitGroup<'_> {
     }
 
     /// The next offset of a stream that the request may use.
-    fn next_offset(&mut self, request: &EventsRequest, stream_id: u64) -> Result<u64, Error> {
+    pub(super) fn next_offset(
+        &mut self,
+        request: &EventsRequest,
+        stream_id: u64,
+    ) -> Result<u64, Error> {
         let tenant_id = request.caller.tenant_id();
         match self.stream(stream_id) {
             Some(end) if end.tenant_id == tenant_id && !end.is_audit => Ok(end.next_offset),
@@ -75,12 +79,12 @@ impl CommitGroup<'_> {
         }
     }
 
-    fn repeated(&self, request: &EventsRequest) -> Result<Option<AppendOutcome>, Error> {
+    pub(super) fn repeated(&self, request: &EventsRequest) -> Result<Option<AppendOutcome>, Error> {
         if request.producer_id == 0 { Ok(None) } else { self.earlier_outcome(request) }
     }
 
     /// Adds the events of a request to one entry, unless there is no room for its outcome.
-    fn accept(
+    pub(super) fn accept(
         &mut self,
         request: &EventsRequest,
         appends: &[StreamEvents],
@@ -109,6 +113,18 @@ impl CommitGroup<'_> {
             self.add_events(*stream_id, events, writer.as_ref().unwrap_or(&by_number));
         }
         self.bytes += request.payload_len;
+        Ok(outcome)
+    }
+
+    /// [`CommitGroup::accept`] in an entry without other requests.
+    pub(super) fn accept_alone(
+        &mut self,
+        request: &EventsRequest,
+        appends: &[StreamEvents],
+    ) -> Result<AppendOutcome, Error> {
+        self.finish_append_entry();
+        let outcome = self.accept(request, appends, 0)?;
+        self.finish_append_entry();
         Ok(outcome)
     }
 

@@ -21,7 +21,7 @@ const MAX_WRITER_BYTES: u64 = 8 << 10;
 
 /// A member may not have applied the tenant's creation yet, so it leaves the tenant to the
 /// committer, who decides on a state that a majority confirms.
-fn check_caller(
+pub(crate) fn check_caller(
     applied: &AppliedState,
     caller: &Caller,
     operation: Operation,
@@ -57,13 +57,24 @@ pub(crate) fn transact(
     payload: Bytes,
 ) -> Result<WriteOperation, Error> {
     check_caller(applied, caller, Operation::Transact)?;
+    Ok(WriteOperation::Transact(transaction(caller, request, payload)?.0))
+}
+
+/// Also returns the events of each append.
+pub(crate) fn transaction(
+    caller: &Arc<Caller>,
+    request: &TransactRequest,
+    payload: Bytes,
+) -> Result<(Transaction, Vec<EventBatch>), Error> {
     request.check()?;
     let TransactRequest { producer_id, sequence, acked_below, .. } = *request;
     let numbers = (AppendKey { producer_id, sequence }, acked_below);
     let (mut checked, batch) =
         events(caller, numbers, request.count, payload, request.payload_crc)?;
     let counts: Vec<u32> = request.appends.iter().map(|append| append.count).collect();
-    let parts = request.appends.iter().zip(batch.split_by_counts(&counts)?);
+    let batches =
+        if counts == [batch.count()] { vec![batch] } else { batch.split_by_counts(&counts)? };
+    let parts = request.appends.iter().zip(batches.iter().cloned());
     let appends = parts.map(|(append, batch)| {
         // The same events for other streams are no repeat.
         checked.digest = crc32c::crc32c_append(checked.digest, &append.stream_id.to_le_bytes());
@@ -71,7 +82,7 @@ pub(crate) fn transact(
         bodies::stream_events(caller, append.stream_id, append.expected_offset, batch)
     });
     let (appends, unchanged) = (appends.collect(), request.unchanged.clone());
-    Ok(WriteOperation::Transact(Transaction { request: checked, appends, unchanged }))
+    Ok((Transaction { request: checked, appends, unchanged }, batches))
 }
 
 /// What appends and transactions have in common.

@@ -4,6 +4,7 @@
 //! Invariant: no caller gets a response before the state on which it was decided is durable.
 
 mod admin;
+mod append_if;
 mod appends;
 mod bodies;
 pub(crate) mod checks;
@@ -16,6 +17,7 @@ pub(crate) mod member;
 mod named_readers;
 mod sequencer;
 mod staged;
+mod staged_values;
 #[cfg(test)]
 mod tests;
 mod write_path;

@@ -127,6 +127,7 @@ impl<'a> CommitGroup<'a> {
         match operation {
             WriteOperation::Append(append) => self.append(append).map(Some),
             WriteOperation::Transact(transaction) => self.transact(transaction).map(Some),
+            WriteOperation::AppendIf(write, guards) => self.append_if(write, guards).map(Some),
             WriteOperation::Reader { caller, change } => self.change_reader(caller, change),
             WriteOperation::CreateStream { caller, name, data_class } => {
                 self.create_stream(caller.tenant_id(), name, *data_class).map(Some)

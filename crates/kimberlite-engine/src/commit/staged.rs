@@ -7,6 +7,7 @@ use kimberlite_wire::block::{BlockDraft, BlockWriter, Hash, write_block_by};
 use kimberlite_wire::{DataClass, EventBatch};
 
 use super::bodies;
+use super::staged_values::StagedValues;
 use crate::queue::BlockBody;
 use crate::state::{AppendOutcome, ReaderRecord};
 
@@ -26,6 +27,7 @@ pub(super) struct StagedStream {
     waiting_count: u32,
     /// Whether the current append entry has events of this stream.
     pub(super) is_in_entry: bool,
+    pub(super) values: StagedValues,
 }
 
 impl StagedStream {
@@ -46,6 +48,7 @@ impl StagedStream {
             waiting_bytes: 0,
             waiting_count: 0,
             is_in_entry: false,
+            values: StagedValues::default(),
         }
     }
 
@@ -65,7 +68,7 @@ impl StagedStream {
         }
         self.waiting_bytes += bytes;
         self.waiting_count += batch.count();
-        self.next_offset += u64::from(batch.count());
+        self.advance(batch);
         self.waiting.push(batch.clone());
     }
 
@@ -74,8 +77,16 @@ impl StagedStream {
         let BlockBody { events, digests } = body;
         self.flush(sink);
         let first_offset = self.next_offset;
-        self.next_offset += u64::from(events.count());
+        self.advance(events);
         self.write(first_offset, events.count(), *digests, events.payload(), sink);
+    }
+
+    fn advance(&mut self, batch: &EventBatch) {
+        // Events with attributes always have their writer in a field.
+        if matches!(self.writer, BlockWriter::Field(_)) {
+            self.values.add(self.next_offset, batch);
+        }
+        self.next_offset += u64::from(batch.count());
     }
 
     /// Writes the block of the small batches that wait.

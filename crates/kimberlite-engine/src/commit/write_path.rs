@@ -69,9 +69,7 @@ impl WritePath {
         deadline: Option<Instant>,
         may_block: bool,
     ) -> BoxFuture<'static, OperationResult> {
-        let (sender, receiver) = reply::channel();
-        let append_key = operation.append_key();
-        let job = CommitJob { operation, reply: ReplyTo::Caller(sender), deadline };
+        let (job, response) = self.new_job(operation, deadline);
         match self.queue.push(job, may_block || !self.has_disk) {
             Ok(None) => {}
             Ok(Some(job)) => {
@@ -81,8 +79,20 @@ impl WritePath {
             }
             Err(error) => return ready(Err(error.without_effect())),
         }
+        response
+    }
+
+    /// A job that is not queued yet, and its response.
+    pub(crate) fn new_job(
+        &self,
+        operation: WriteOperation,
+        deadline: Option<Instant>,
+    ) -> (CommitJob, BoxFuture<'static, OperationResult>) {
+        let (sender, receiver) = reply::channel();
+        let append_key = operation.append_key();
+        let job = CommitJob { operation, reply: ReplyTo::Caller(sender), deadline };
         let applied = self.applied.clone();
-        Box::pin(async move {
+        let response = Box::pin(async move {
             match receiver.await {
                 Some(result) => match result? {
                     Some(response) => Ok(EngineResponse::new(response)),
@@ -95,7 +105,8 @@ impl WritePath {
                     Err(error)
                 }
             }
-        })
+        });
+        (job, response)
     }
 
     /// Has the commit thread process an operation, and waits for the result. An error instead of a

@@ -58,6 +58,21 @@ impl QueueState {
         self.failure.clone().unwrap_or_else(errors::closed)
     }
 
+    fn check_room(&self, held_bytes: usize) -> Result<(), Error> {
+        if self.closed {
+            return Err(self.end_error());
+        }
+        let bytes = self.bytes + held_bytes;
+        if bytes > MAX_QUEUED_BYTES {
+            let detail = format!(
+                "{bytes} bytes of requests wait to be committed, but the limit is \
+                 {MAX_QUEUED_BYTES}; try again shortly"
+            );
+            return Err(errors::overloaded(detail, RETRY_AFTER_MS));
+        }
+        Ok(())
+    }
+
     /// Puts jobs back at the front.
     fn put_back(&mut self, jobs: VecDeque<CommitJob>) {
         for job in jobs.into_iter().rev() {
@@ -92,22 +107,35 @@ impl CommitQueue {
         may_commit: bool,
     ) -> Result<Option<CommitJob>, Error> {
         let mut state = lock(&self.state);
-        if state.closed {
-            return Err(state.end_error());
-        }
-        if state.bytes > MAX_QUEUED_BYTES {
-            let detail = format!(
-                "{} bytes of requests wait to be committed, but the limit is {MAX_QUEUED_BYTES}; \
-                 try again shortly",
-                state.bytes
-            );
-            return Err(errors::overloaded(detail, RETRY_AFTER_MS));
-        }
+        state.check_room(0)?;
         let is_quick = job.is_quick();
         if may_commit && is_quick && state.sleeping && !state.inline && state.jobs.is_empty() {
             state.inline = true;
             return Ok(Some(job));
         }
+        self.enqueue(state, job);
+        Ok(None)
+    }
+
+    /// Admits a job that will be queued later, behind `held_bytes` of other such jobs. Fails as
+    /// [`CommitQueue::push`] does.
+    pub(crate) fn admit(&self, held_bytes: usize) -> Result<(), Error> {
+        lock(&self.state).check_room(held_bytes)
+    }
+
+    /// Adds a job that was admitted earlier, or replies to it if the queue is closed.
+    pub(crate) fn push_admitted(&self, job: CommitJob) {
+        let state = lock(&self.state);
+        if !state.closed {
+            return self.enqueue(state, job);
+        }
+        let error = state.end_error().without_effect();
+        drop(state);
+        job.reply.send(Err(error));
+    }
+
+    fn enqueue(&self, mut state: MutexGuard<'_, QueueState>, job: CommitJob) {
+        let is_quick = job.is_quick();
         // A caller that commits on its own thread also takes jobs that are as quick as its own.
         let is_taken = state.inline && is_quick && state.jobs.iter().all(CommitJob::is_quick);
         state.bytes += job.bytes();
@@ -119,7 +147,6 @@ impl CommitQueue {
             self.changed.notify_one();
         }
         member.into_iter().for_each(Waker::wake);
-        Ok(None)
     }
 
     /// Ends a commit on the caller's thread; `undone` goes back to the queue. If the caller would

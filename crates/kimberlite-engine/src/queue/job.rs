@@ -11,6 +11,7 @@ use kimberlite_wire::{
 };
 use tokio::sync::watch;
 
+use super::guards::WriteGuards;
 use super::reply::ReplySender;
 use crate::caller::Caller;
 
@@ -31,6 +32,8 @@ pub(crate) struct CommitJob {
 pub(crate) enum WriteOperation {
     Append(AppendOperation),
     Transact(Transaction),
+    /// A transaction or, if its request names a stream, a single append.
+    AppendIf(Transaction, Box<WriteGuards>),
     /// Changes a named reader.
     Reader {
         caller: Arc<Caller>,
@@ -183,7 +186,9 @@ impl WriteOperation {
     pub(crate) fn events_request(&self) -> Option<&EventsRequest> {
         match self {
             WriteOperation::Append(append) => Some(&append.request),
-            WriteOperation::Transact(transaction) => Some(&transaction.request),
+            WriteOperation::Transact(transaction) | WriteOperation::AppendIf(transaction, _) => {
+                Some(&transaction.request)
+            }
             _ => None,
         }
     }
@@ -208,6 +213,9 @@ impl CommitJob {
         OVERHEAD
             + match &self.operation {
                 WriteOperation::Audit { events, .. } => events.payload().len(),
+                WriteOperation::AppendIf(write, guards) => {
+                    write.request.payload_len + guards.bytes()
+                }
                 other => other.events_request().map_or(0, |request| request.payload_len),
             }
     }

@@ -5,11 +5,13 @@
 
 mod commit_queue;
 mod deadline;
+mod guards;
 mod job;
 pub(crate) mod reply;
 
 pub(crate) use self::commit_queue::{CommitQueue, Wakeup};
 pub(crate) use self::deadline::Deadline;
+pub(crate) use self::guards::{IdGuard, MatchedEvent, SubjectGuard, WriteGuards};
 pub(crate) use self::job::{
     AppendEvents, AppendOperation, BlockBody, CommitJob, CommitResult, EventsRequest, ReaderChange,
     ReplyTo, StreamEvents, Transaction, WriteOperation,

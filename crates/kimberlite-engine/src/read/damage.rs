@@ -42,7 +42,7 @@ impl Damage {
     }
 
     /// Notes a damaged block, and logs it the first time. Returns the caller's error.
-    pub(super) fn note(&self, block: &BlockLocation, stream_id: u64, why: &str) -> Error {
+    pub(crate) fn note(&self, block: &BlockLocation, stream_id: u64, why: &str) -> Error {
         self.note_block(block, stream_id, why, None)
     }
 

@@ -91,7 +91,7 @@ fn delivery(
 }
 
 /// An access to a stream, for its audit record.
-pub(super) fn stream_access<'a>(
+pub(crate) fn stream_access<'a>(
     stream: &'a Stream,
     operation: &'static str,
     delivery: Delivery,

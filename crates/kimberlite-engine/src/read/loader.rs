@@ -48,7 +48,7 @@ impl BlockLoader {
     /// Loads whole blocks one after the other, and checks them. CORRUPTION if one is damaged.
     /// Damage is only noted if it is the only block, so that a caller who narrows it down counts
     /// once. The blocks are as readers get them.
-    pub(super) fn load_checked(
+    pub(crate) fn load_checked(
         &self,
         stream: &Stream,
         blocks: &[BlockLocation],

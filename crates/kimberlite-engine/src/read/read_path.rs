@@ -44,9 +44,19 @@ impl ReadPath {
         caller: &Caller,
         work: impl FnOnce(&Pipe) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
+        self.on(&self.pool, caller, work).await
+    }
+
+    /// [`ReadPath::on_pool`] with another pool.
+    pub(crate) async fn on<T: Send + 'static>(
+        &self,
+        pool: &QueryPool,
+        caller: &Caller,
+        work: impl FnOnce(&Pipe) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
         let guard = PipeReader(Arc::new(Pipe::new(caller.tenant_id(), None)));
         let (pipe, (sender, response)) = (guard.0.clone(), oneshot::channel());
-        self.pool.submit(&guard.0, Box::new(move || drop(sender.send(guarded(|| work(&pipe))))))?;
+        pool.submit(&guard.0, Box::new(move || drop(sender.send(guarded(|| work(&pipe))))))?;
         // The pool drops waiting work when it closes.
         response.await.unwrap_or_else(|_| Err(self.applied.end_error()))
     }

@@ -9,6 +9,7 @@ use kimberlite_wire::{Error, ErrorCode};
 use super::catalogue::Catalogue;
 use super::recent_times::RecentTimes;
 use super::stream::Stream;
+use super::tail_cache::TailCache;
 use crate::errors;
 use crate::sync::{AtomicBool, AtomicU64, Mutex, Ordering, RwLock, RwLockReadGuard, lock};
 use crate::waiters::Waiters;
@@ -29,6 +30,8 @@ pub(crate) struct AppliedState {
     pub(super) times: RwLock<RecentTimes>,
     /// By segment: the streams that keep the locations of their blocks in it in memory.
     pub(super) streams_by_segment: Mutex<BTreeMap<u64, Vec<Arc<Stream>>>>,
+    /// The committer waits while this is locked.
+    pub(crate) tails: Mutex<TailCache>,
     position: AtomicU64,
     /// Woken when the position has grown, and when the engine closes.
     pub(crate) waiters: Waiters,
@@ -45,6 +48,7 @@ impl AppliedState {
             catalogue: RwLock::default(),
             times: RwLock::default(),
             streams_by_segment: Mutex::default(),
+            tails: Mutex::default(),
             position: AtomicU64::new(0),
             waiters: Waiters::default(),
             closed: AtomicBool::new(false),

@@ -141,6 +141,7 @@ impl EngineStateMachine {
             self.producers.record(&row, entry.index, entry.timestamp_ns);
         }
         let catalogue = self.applied.catalogue();
+        let mut tails = lock(&self.applied.tails);
         let mut at = 0;
         while entry.blocks.len() - at >= BLOCK_HEADER_BYTES {
             let header = BlockHeader::decode(&entry.blocks[at..])?;
@@ -157,6 +158,7 @@ impl EngineStateMachine {
                 let mut by_segment = lock(&self.applied.streams_by_segment);
                 by_segment.entry(entry.segment).or_default().push(stream.clone());
             }
+            tails.add_block(&header, &entry.blocks[at..]);
             self.history_digest ^= digest ^ stream.digest();
             if last_index != entry.index
                 && !stream.is_audit()

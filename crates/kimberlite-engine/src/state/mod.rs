@@ -22,6 +22,8 @@ mod stream;
 mod stream_changes;
 mod stream_info;
 pub(crate) mod stream_names;
+mod tail_cache;
+mod value_window;
 
 pub(crate) use self::applied::{AppliedState, check_position};
 pub(crate) use self::block_lookup::CachedPage;
@@ -38,3 +40,5 @@ pub(crate) use self::producers::{AppendOutcome, Producers};
 pub(crate) use self::producers::{IDLE_EXPIRY, SETTLING_TIME};
 pub(crate) use self::stream::{Stream, StreamIdentity};
 pub(crate) use self::stream_changes::StreamChanges;
+pub(crate) use self::tail_cache::{TailCache, parse_block};
+pub(crate) use self::value_window::{ValueHash, ValueWindow, column_values};

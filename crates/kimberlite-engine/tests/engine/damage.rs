@@ -8,12 +8,12 @@ use kimberlite_wire::*;
 
 use crate::support::*;
 
-fn on(disk: &FaultyDisk) -> EngineOptions {
+pub fn on(disk: &FaultyDisk) -> EngineOptions {
     EngineOptions { storage: Storage::Disk(Arc::new(disk.clone())), ..small() }
 }
 
 /// Flips one bit in the middle of an event and returns the name of its file.
-fn flip(disk: &FaultyDisk, event: &[u8]) -> String {
+pub fn flip(disk: &FaultyDisk, event: &[u8]) -> String {
     for name in disk.list().unwrap() {
         let content = disk.content(&name).unwrap();
         if let Some(at) = content.windows(event.len()).position(|window| window == event) {

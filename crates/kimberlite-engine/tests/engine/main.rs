@@ -9,6 +9,8 @@ mod audit_subjects;
 mod auditor;
 mod caller_commits;
 mod catalogue;
+mod conditional;
+mod conditional_model;
 mod damage;
 mod defects;
 mod exactly_once;

@@ -28,7 +28,7 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 19] = [
+const OPERATIONS: [(Operation, Role); 22] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
@@ -39,7 +39,10 @@ const OPERATIONS: [(Operation, Role); 19] = [
     (Operation::StreamInfo, Role::Reader),
     (Operation::OpenProducer, Role::Writer),
     (Operation::Transact, Role::Writer),
+    (Operation::AppendIf, Role::Writer),
     (Operation::ReadFiltered, Role::Reader),
+    (Operation::ReadBackwards, Role::Reader),
+    (Operation::CheckReader, Role::Reader),
     (Operation::Follow, Role::Reader),
     (Operation::ClaimReader, Role::Reader),
     (Operation::CommitReader, Role::Reader),
@@ -142,6 +145,13 @@ fn request(operation: Operation, target: Target, (stream_id, name): (u64, String
             let action = ClusterChange::Transfer.number();
             Request::ChangeCluster(ChangeClusterRequest { action, member: String::new() })
         }
+        Operation::AppendIf => Request::AppendIf(AppendIfRequest {
+            appends: vec![StreamAppend { stream_id, expected_offset: ANY, count: 1 }],
+            conditions: vec![SubjectCondition::new("patient/1", 0u64)],
+            count: 1,
+            payload_crc: events(["x"]).crc(),
+            ..Default::default()
+        }),
         Operation::Transact => Request::Transact(TransactRequest {
             appends: vec![StreamAppend { stream_id, expected_offset: ANY, count: 1 }],
             count: 1,
@@ -153,6 +163,13 @@ fn request(operation: Operation, target: Target, (stream_id, name): (u64, String
             max_events: 1,
             ..Default::default()
         }),
+        Operation::ReadBackwards => Request::ReadBackwards(ReadBackwardsRequest {
+            stream_id,
+            before_offset: ANY,
+            max_events: 1,
+            ..Default::default()
+        }),
+        Operation::CheckReader => Request::CheckReader(CheckReaderRequest { name, owner: 1 }),
         Operation::Follow => Request::Follow(FollowRequest { stream_id, ..Default::default() }),
         Operation::ClaimReader => {
             Request::ClaimReader(ClaimReaderRequest { name, owner: 1, ..Default::default() })
@@ -197,7 +214,9 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         Verify | StreamInfo if target == Target::Audit && role == Role::Admin => Ok,
         Verify | StreamInfo if target == Target::Audit => PermissionDenied,
         Append | Read | Subscribe | Verify | StreamInfo if target != Target::Own => StreamNotFound,
-        Transact | ReadFiltered | Follow if target != Target::Own => StreamNotFound,
+        AppendIf | Transact | ReadFiltered | ReadBackwards | Follow if target != Target::Own => {
+            StreamNotFound
+        }
         // Nobody has claimed it.
         CommitReader => ReaderTaken,
         Query if target == Target::Others => QuerySyntax,
@@ -209,7 +228,7 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
 /// Runs a request to its end and returns its error code, or OK.
 fn outcome(client: &Client, request: Request) -> ErrorCode {
     let payload = match request {
-        Request::Append(_) | Request::Transact(_) => events(["x"]).payload().clone(),
+        _ if request.operation().has_events() => events(["x"]).payload().clone(),
         _ => Bytes::new(),
     };
     let streams = matches!(request, Request::Subscribe(_));
@@ -252,7 +271,7 @@ fn every_combination_has_the_expected_result() {
             }
         }
     }
-    assert_eq!(checked, 19 * 5 * 5 * 3);
+    assert_eq!(checked, OPERATIONS.len() * 5 * 5 * 3);
     let known =
         Operation::ALL.iter().filter(|o| **o != Operation::Hello && !FOR_OPERATORS.contains(o));
     assert!(

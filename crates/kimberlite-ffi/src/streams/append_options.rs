@@ -18,7 +18,7 @@ use crate::generated::{
 pub struct KmbSubjectCondition {
     /// The stream. In an append, 0 means the stream that is appended to.
     pub stream_id: u64,
-    /// The end_offset of the page that the decision is based on; 0 if the subject must be new.
+    /// The next_offset of the last page that was read forwards; 0 if the subject must be new.
     pub since_offset: u64,
     /// The subject, in UTF-8.
     pub subject: *const c_char,

@@ -69,6 +69,26 @@ static void offsets_and_keys(Way w) {
   for (int i = 0; i < 2; i++) CHECK(OK(append(w, s, "cs1", &options, DETAIL)) && offset == 2);
 }
 
+static void ids_and_subjects(Way w) {
+  uint64_t s = stream_for(w.client, own_name(w, "conditional"));
+  uint64_t t = stream_for(w.client, own_name(w, "conditional other"));
+  KmbSubjectCondition conditions[] = {{s, 0, TEXT("r")}, {s, 0, TEXT("s")}};
+  KmbAppendOptions options = defaults;
+  options.flags = KMB_APPEND_IDEMPOTENT;
+  options.conditions = conditions;
+  options.condition_count = 2;
+  for (int i = 0; i < 2; i++) {
+    CHECK(OK(transact_one(w, t, "as1", &options, DETAIL)) && offset == 0);
+    CHECK(OK(append(w, s, "as1", &options, DETAIL)) && offset == 0);
+  }
+  EXPECT(KMB_ERR_EVENT_ID_CONFLICT, transact_one(w, t, "bs1", &options, DETAIL));
+  CHECK(kmb_detail_stream_id(last_detail) == t);
+  NAMES(KMB_ERR_OFFSET_MISMATCH, "condition 1", transact_one(w, t, "bs2", &options, DETAIL));
+  CHECK(kmb_detail_stream_id(last_detail) == s && last_detail->value == 1);
+  conditions[1].since_offset = 1;
+  CHECK(OK(append(w, s, "bs2", &options, DETAIL)) && offset == 1);
+}
+
 #define REJECTED(number, argument, function, change)                                               \
   do {                                                                                             \
     KmbSubjectCondition condition = {s, 0, TEXT("s")};                                             \
@@ -102,5 +122,6 @@ static void bad_options(Way w) {
 /* Each option takes effect, and invalid options append nothing. */
 void test_append_options(const Backend *backend) {
   both_ways(backend, offsets_and_keys);
+  both_ways(backend, ids_and_subjects);
   both_ways(backend, bad_options);
 }

@@ -2,8 +2,8 @@
 
 use kimberlite::core::{Stop, block_on};
 use kimberlite::{
-    CallOptions, Client, DataClass, Offset, Page, ReadOptions, StreamId, SubscribeOptions,
-    Transaction, blocking,
+    AppendOptions, CallOptions, Client, DataClass, Error, Offset, Page, ReadOptions, StreamId,
+    SubjectCondition, SubscribeOptions, Transaction, blocking,
 };
 use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::block::hide_writer_number;
@@ -17,11 +17,13 @@ const NONE: CallOptions = CallOptions { timeout_ms: None, min_position: 0, stale
 const JUDGED: &str = "takes every value; the call judges it";
 
 /// Why functions of kimberlite-wire have no row.
-pub const WIRE_EXEMPT: [(&str, &str); 14] = [
+pub const WIRE_EXEMPT: [(&str, &str); 16] = [
     ("EventFilter::data_class", JUDGED),
     ("EventFilter::event_type", JUDGED),
     ("EventFilter::stream_prefix", JUDGED),
     ("EventFilter::subject", JUDGED),
+    ("SubjectCondition::new", JUDGED),
+    ("SubjectCondition::in_stream", JUDGED),
     ("Origin::new", JUDGED),
     ("Place::before", JUDGED),
     ("Request::set_append_key", JUDGED),
@@ -68,6 +70,11 @@ pub fn of_wire(t: &mut Table) {
         hide_writer_number(&mut header);
         header == [1; 128]
     });
+    t.holds("Error::conflict", "the largest id, and a code without a stream", || {
+        let stream_id =
+            |code| Error::conflict(code, "offset 3", u64::MAX, "of stream 4").stream_id();
+        (stream_id(ErrorCode::EventIdConflict), stream_id(INVALID)) == (Some(u64::MAX), None)
+    });
     let protocol = ErrorCode::Protocol;
     t.refused("runs::RunView::min_len", "huge lengths", protocol, &["lengths"], || {
         RunView::min_len(&[255; 56])
@@ -84,7 +91,36 @@ macro_rules! both {
     };
 }
 
+fn append_options(t: &mut Table) {
+    let core = blocking::Client::connect("memory:").expect("connects").to_core();
+    let (client, s, stop) = (core.to_async(), StreamId(2), Stop::default());
+    let (new, batch) = (AppendOptions::default, || EventBatch::from_events(["x"]).expect("fits"));
+    for (name, options, words) in [
+        ("expected_offset", new().expected_offset(u64::MAX), "expected_offset"),
+        ("key", new().key(AppendKey { producer_id: 0, sequence: 1 }), "producer_id is 0"),
+        ("condition", new().condition(SubjectCondition::new("", 0u64)), "subject"),
+    ] {
+        let transaction = || Transaction::new().append(s, ["x"]);
+        for function in [format!("AppendOptions::{name}").as_str(), "blocking::Client::append_with"]
+        {
+            t.refused(function, name, INVALID, &[words], || {
+                core.append_with(s, batch(), &options, &NONE)
+            });
+        }
+        t.refused("Client::append_with", name, INVALID, &[words], || {
+            block_on(client.append_with(&stop, s, batch(), &options, &NONE))
+        });
+        t.refused("blocking::Client::transact_with", name, INVALID, &[words], || {
+            core.transact_with(transaction(), &options, &NONE)
+        });
+        t.refused("Client::transact_with", name, INVALID, &[words], || {
+            block_on(client.transact_with(&stop, transaction(), &options, &NONE))
+        });
+    }
+}
+
 pub fn of_client(t: &mut Table) {
+    append_options(t);
     let friendly = blocking::Client::connect("memory:").expect("connects");
     let (c, s) = ((friendly.to_core().to_async(), friendly.to_core()), StreamId(2));
     t.refused("Client::acting_for", "nobody", INVALID, &["user"], || c.0.acting_for(" ", ""));
@@ -199,6 +235,9 @@ pub fn of_friendly(t: &mut Table, c: (&Client, &blocking::Client), s: StreamId) 
     t.refused("blocking::Client::acting_for", "nobody", INVALID, &["user"], || {
         c.1.acting_for("", "")
     });
+    let once = AppendOptions::default().idempotent();
+    both!(t, c, append_with(s, ["x"], &once), "no id", "no event_id");
+    both!(t, c, transact_with(Transaction::new().append(s, ["x"]), &once), "no id", "no event_id");
     both!(t, c, transact(Transaction::new()), "no appends", "appends is empty");
     both!(
         t,

@@ -110,6 +110,9 @@ fn messages(table: &mut Table) {
         ReaderInfo: [1; 7], "name";
         StreamAppend: [1; 7], "stream_id";
         StreamOffset: [1; 7], "stream_id";
+        AppendIfRequest: [1], "appends";
+        AppendIfResponse: [1], "first_offsets";
+        SubjectCondition: [1], "stream_id";
         TransactRequest: [1; 7], "appends";
         TransactResponse: [1; 7], "first_offsets";
         AppendRequest: [1; 9], "expected_offset";

@@ -1,0 +1,51 @@
+//! Idempotent and conditional appends from concurrent clients, across a failover.
+
+use kimberlite_client::blocking::Client;
+use kimberlite_client::{
+    AppendOptions, Appended, Error, ErrorCode, EventBatch, NewEvent, StreamId, SubjectCondition,
+};
+
+use crate::common::cluster::Cluster;
+use crate::common::{NO_DEADLINE, NONE, stream};
+
+const SEATS: usize = 40;
+
+fn reserve(client: &Client, seats: StreamId, seat: usize, guest: usize) -> Result<Appended, Error> {
+    let subject = format!("seat/{seat}");
+    let event = NewEvent::new("reserved").subject(&subject).event_id(format!("{seat}-{guest}"));
+    let options =
+        AppendOptions::default().idempotent().condition(SubjectCondition::new(subject, 0u64));
+    client.append_with(seats, EventBatch::from_events([event])?, &options, &NO_DEADLINE)
+}
+
+/// Two guests, with two clients each, race for every seat while the leader stops. One guest wins,
+/// and both of its clients get the same result, as does a new client after all members restart.
+#[test]
+fn each_seat_is_reserved_once() {
+    let mut cluster = Cluster::start();
+    let clients = [0, 1, 2, 0].map(|number| cluster.client(number));
+    let (seats, leader) = (stream(&clients[0], "seats"), cluster.leader());
+    let mut leader = cluster.servers[leader].take();
+    let results = std::thread::scope(|scope| {
+        let threads = [0, 1, 2, 3].map(|number| {
+            let (client, mut leader) = (&clients[number], leader.take());
+            let attempt = move |seat| {
+                drop(leader.take_if(|_| seat == SEATS / 2));
+                reserve(client, seats, seat, number % 2).map_err(|e| (e.code, e.stream_id()))
+            };
+            scope.spawn(|| (0..SEATS).map(attempt).collect::<Vec<_>>())
+        });
+        threads.map(|thread| thread.join().unwrap())
+    });
+    assert_eq!(results[..2], results[2..]);
+    cluster.servers.fill_with(|| None);
+    cluster.start_all();
+    let client = cluster.client(0);
+    for (seat, (first, second)) in results[0].iter().zip(&results[1]).enumerate() {
+        let (guest, won, lost) =
+            if first.is_ok() { (0, first, second) } else { (1, second, first) };
+        assert_eq!(*lost, Err((ErrorCode::OffsetMismatch, Some(seats.0))));
+        assert_eq!(reserve(&client, seats, seat, guest), Ok(won.unwrap()));
+    }
+    assert_eq!(client.stream_info(seats, &NONE).unwrap().next_offset, SEATS as u64);
+}

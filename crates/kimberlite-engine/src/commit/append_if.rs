@@ -1,0 +1,132 @@
+//! Validates idempotent and conditional writes, using only memory: pinned tails for applied events,
+//! and the group for staged ones. A group starts only when all earlier entries are applied.
+
+use kimberlite_wire::{
+    Attribute, Error, ErrorCode, Response, SubjectCondition, TransactResponse, limit,
+};
+
+use super::sequencer::CommitGroup;
+use crate::queue::{IdGuard, MatchedEvent, SubjectGuard, Transaction, WriteGuards};
+use crate::state::{AppendOutcome, TailCache, ValueWindow};
+use crate::sync::lock;
+
+impl CommitGroup<'_> {
+    /// Responds as [`CommitGroup::transact`] does. Any known event id is EVENT_ID_CONFLICT here,
+    /// because recognizing a repeat requires reading the stored events.
+    pub(super) fn append_if(
+        &mut self,
+        write: &Transaction,
+        guards: &WriteGuards,
+    ) -> Result<Response, Error> {
+        let Transaction { request, appends, .. } = write;
+        *lock(&guards.matched) = None;
+        self.check_tenant(request.caller.tenant_id())?;
+        let is_transaction = request.stream_id == 0;
+        let (first_offsets, outcome) = match self.repeated(request)? {
+            Some(outcome) if is_transaction => (Vec::new(), outcome),
+            Some(outcome) => (vec![outcome.first_offset], outcome),
+            None => {
+                let first_offsets = self.check_guards(write, guards)?;
+                let outcome = match first_offsets[..] {
+                    [first] if !is_transaction => self.accept(request, appends, first)?,
+                    _ => self.accept_alone(request, appends)?,
+                };
+                (first_offsets, outcome)
+            }
+        };
+        let AppendOutcome { timestamp_ns, position, .. } = outcome;
+        Ok(Response::Transact(TransactResponse { first_offsets, timestamp_ns, position }))
+    }
+
+    /// Returns the offsets that the appends get. Ids come first, because a repeat's other
+    /// conditions are usually stale.
+    fn check_guards(
+        &mut self,
+        write: &Transaction,
+        guards: &WriteGuards,
+    ) -> Result<Vec<u64>, Error> {
+        let tails = lock(&guards.applied.tails);
+        for guard in &guards.ids {
+            let next_offset = self.next_offset(&write.request, guard.stream_id)?;
+            if let Some(matched) = self.find_id(&tails, guard, next_offset)? {
+                *lock(&guards.matched) = Some(matched);
+                return Err(id_conflict(matched));
+            }
+        }
+        let first_offsets = self.check_conditions(write)?;
+        for (index, guard) in guards.subjects.iter().enumerate() {
+            let SubjectCondition { stream_id, since_offset, .. } = guard.condition;
+            let next_offset = self.next_offset(&write.request, stream_id)?;
+            if since_offset > next_offset {
+                let detail = format!(
+                    "since_offset of condition {index} is {since_offset}, but the next offset of \
+                     stream {stream_id} is {next_offset}"
+                );
+                return Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(next_offset));
+            }
+            if let Some(offset) = self.find_subject(&tails, guard)? {
+                let matched = MatchedEvent { stream_id, offset, index };
+                *lock(&guards.matched) = Some(matched);
+                return Err(subject_conflict(matched, since_offset).with_value(next_offset));
+            }
+        }
+        Ok(first_offsets)
+    }
+
+    /// The first id that is in the window. If plain appends have repeated it, its oldest use.
+    fn find_id(
+        &mut self,
+        tails: &TailCache,
+        guard: &IdGuard,
+        next_offset: u64,
+    ) -> Result<Option<MatchedEvent>, Error> {
+        let stream_id = guard.stream_id;
+        let applied = tails.get((stream_id, Attribute::EventId))?.window();
+        let staged = self.staged_values(stream_id, Attribute::EventId)?;
+        let start = next_offset.saturating_sub(limit::IDEMPOTENCY_WINDOW_EVENTS);
+        Ok(guard.ids.iter().enumerate().find_map(|(index, id)| {
+            let oldest =
+                |window: &ValueWindow| window.offsets(*id).filter(|at| *at >= start).last();
+            let offset = oldest(applied).or_else(|| oldest(staged?))?;
+            Some(MatchedEvent { stream_id, offset, index })
+        }))
+    }
+
+    /// The offset of an event that violates the condition.
+    fn find_subject(
+        &mut self,
+        tails: &TailCache,
+        guard: &SubjectGuard,
+    ) -> Result<Option<u64>, Error> {
+        let SubjectCondition { stream_id, since_offset, .. } = guard.condition;
+        let applied = tails.get((stream_id, Attribute::Subject))?.newest(guard.hash);
+        let staged = self.staged_values(stream_id, Attribute::Subject)?;
+        let staged = staged.and_then(|window| window.offsets(guard.hash).next());
+        Ok(staged.or(applied).or(guard.found).filter(|offset| *offset >= since_offset))
+    }
+
+    fn staged_values(
+        &mut self,
+        stream_id: u64,
+        attribute: Attribute,
+    ) -> Result<Option<&ValueWindow>, Error> {
+        self.stream(stream_id).map_or(Ok(None), |stream| stream.values.window(attribute))
+    }
+}
+
+fn id_conflict(MatchedEvent { stream_id, offset, index }: MatchedEvent) -> Error {
+    let rest = format!(
+        "has the id of event {index}, but was appended with other content or in another batch; \
+         retry with exactly the original events, or use new ids"
+    );
+    let what = format!("the event at offset {offset}");
+    Error::conflict(ErrorCode::EventIdConflict, &what, stream_id, &rest).with_value(offset)
+}
+
+/// The condition can never hold again, so no delayed copy of the request can commit either.
+fn subject_conflict(matched: MatchedEvent, since_offset: u64) -> Error {
+    let MatchedEvent { stream_id, offset, index } = matched;
+    let what = format!("since_offset of condition {index} is {since_offset}, but offset {offset}");
+    let rest = "has an event with its subject; read the subject's new events and retry";
+    Error::conflict(ErrorCode::OffsetMismatch, &what, stream_id, rest).without_effect()
+}

@@ -1,0 +1,103 @@
+//! Reads from the log what a write's guards need and the cached tails lack.
+
+use kimberlite_log::{AttributeFilter, BlockLocation};
+use kimberlite_wire::block::BlockView;
+use kimberlite_wire::{Attribute, Error};
+
+use crate::caller::Caller;
+use crate::queue::{SubjectGuard, WriteGuards};
+use crate::read::ReadPath;
+use crate::state::{Stream, ValueHash, column_values, parse_block};
+use crate::sync::lock;
+
+/// How much one step reads, unless a single block is larger.
+pub(super) const STEP_BYTES: usize = 256 << 10;
+
+/// Does a bounded part of the work, and clears `needs_lookup` when none remains.
+pub(super) fn step(
+    reads: &ReadPath,
+    caller: &Caller,
+    guards: &mut WriteGuards,
+) -> Result<(), Error> {
+    for guard in &guards.ids {
+        let key = (guard.stream_id, Attribute::EventId);
+        let Some(offsets) = lock(&reads.applied.tails).get(key)?.unloaded() else { continue };
+        let (stream, mut ids) = (reads.stream(caller, guard.stream_id)?, Vec::new());
+        let (mut blocks, mut bytes) = (Vec::new(), 0);
+        if !offsets.is_empty() {
+            stream.walk_back(reads.loader.index(), &mut None, offsets.end - 1, |block| {
+                blocks.push(*block);
+                bytes += block.len();
+                bytes < STEP_BYTES && block.first_offset > offsets.start
+            })?;
+            blocks.reverse();
+        }
+        visit_blocks(reads, &stream, &blocks, |view| {
+            ids.extend(ValueHash::of_column(view.attributes(), key.1, view.header.count)?);
+            Ok(())
+        })?;
+        // A window that is not full starts at a block boundary.
+        lock(&reads.applied.tails).load(key, offsets.end, &ids);
+        return Ok(());
+    }
+    match guards.subjects.iter_mut().find(|guard| !guard.unsearched.is_empty()) {
+        Some(guard) => search(reads, &*reads.stream(caller, guard.condition.stream_id)?, guard)?,
+        None => guards.needs_lookup = false,
+    }
+    Ok(())
+}
+
+/// One step of a search for the subject's newest event.
+fn search(reads: &ReadPath, stream: &Stream, guard: &mut SubjectGuard) -> Result<(), Error> {
+    let subject = guard.condition.subject.as_bytes();
+    let filter = AttributeFilter::new(&[] as &[&[u8]], &[subject]);
+    let candidates =
+        stream.candidates_back(reads.loader.index(), &filter, guard.unsearched.clone())?;
+    let mut bytes = 0;
+    for block in candidates.blocks {
+        visit_blocks(reads, stream, &[block], |view| {
+            let subjects = column_values(view.attributes(), Attribute::Subject, block.count)?;
+            let index = subjects.iter().rposition(|value| *value == subject);
+            guard.found = index.map(|index| block.first_offset + index as u64);
+            Ok(())
+        })?;
+        bytes += block.len();
+        if guard.found.is_some() || bytes >= STEP_BYTES {
+            guard.unsearched.end = if guard.found.is_some() { 0 } else { block.first_offset };
+            return Ok(());
+        }
+    }
+    guard.unsearched = candidates.rest;
+    Ok(())
+}
+
+/// Loads and verifies blocks, and visits them in order.
+pub(super) fn visit_blocks(
+    reads: &ReadPath,
+    stream: &Stream,
+    blocks: &[BlockLocation],
+    mut visit: impl FnMut(BlockView<'_>) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let bytes = reads.loader.load_checked(stream, blocks).or_else(|error| {
+        // Only the failure of a single block is located and recorded for repair.
+        for block in blocks.iter().filter(|_| blocks.len() > 1) {
+            reads.loader.load_checked(stream, &[*block])?;
+        }
+        Err(error)
+    })?;
+    let mut start = 0;
+    for block in blocks {
+        let view = parse_block(&bytes[start..])?;
+        if (view.header.first_offset, view.header.count) != (block.first_offset, block.count) {
+            let stream_id = stream.identity.stream_id;
+            return Err(reads.loader.damage().note(
+                block,
+                stream_id,
+                "another block is in its place",
+            ));
+        }
+        visit(view)?;
+        start += block.len();
+    }
+    Ok(())
+}

@@ -1,0 +1,169 @@
+//! Holds writes whose lookups are unfinished, and the writes that must not overtake them.
+
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use kimberlite_wire::{Error, ErrorCode};
+
+use super::lookup;
+use crate::commit::WritePath;
+use crate::errors;
+use crate::panics::guarded;
+use crate::pool::{Pipe, QueryPool};
+use crate::queue::{CommitJob, WriteOperation};
+use crate::read::ReadPath;
+use crate::response::{BoxFuture, OperationResult, ready};
+use crate::sync::{AtomicU64, Mutex, Ordering, lock};
+
+const THREADS: usize = 4;
+/// How long a lane keeps its thread before other lanes get a turn.
+const TIME_SLICE: Duration = Duration::from_millis(10);
+/// No lookup starts while pinned tails exceed the cache's size limit by this much.
+const MAX_EXCESS_BYTES: usize = 128 << 20;
+const RETRY_AFTER_MS: u32 = 100;
+
+/// Identifies writes that commit in call order: one connection's appends to one stream, or its
+/// transactions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Lane {
+    tenant_id: u64,
+    connection: usize,
+    stream_id: u64,
+}
+
+#[derive(Debug)]
+pub(crate) struct LookupQueue {
+    pub(super) reads: Arc<ReadPath>,
+    writes: Arc<WritePath>,
+    /// Separate from the pool for queries, so that slow queries cannot delay writes.
+    pub(super) pool: QueryPool,
+    /// Each lane has exactly one task in the pool, which removes the lane when it is empty.
+    lanes: Mutex<HashMap<Lane, VecDeque<CommitJob>>>,
+    /// The size of the jobs that have not reached the commit queue. At 0, writes skip the lock.
+    held_bytes: AtomicU64,
+}
+
+impl LookupQueue {
+    pub(crate) fn new(reads: &Arc<ReadPath>, writes: &Arc<WritePath>) -> LookupQueue {
+        LookupQueue {
+            reads: reads.clone(),
+            writes: writes.clone(),
+            pool: QueryPool::new(THREADS, THREADS),
+            lanes: Mutex::default(),
+            held_bytes: AtomicU64::new(0),
+        }
+    }
+
+    /// [`WritePath::submit`], after the operation's lookups and the earlier writes of its lane.
+    pub(crate) fn submit(
+        self: &Arc<Self>,
+        operation: WriteOperation,
+        deadline: Option<Instant>,
+        may_block: bool,
+    ) -> BoxFuture<'static, OperationResult> {
+        let needs_lookup =
+            matches!(&operation, WriteOperation::AppendIf(_, guards) if guards.needs_lookup);
+        if (needs_lookup || self.held_bytes.load(Ordering::SeqCst) > 0)
+            && let Some(request) = operation.events_request()
+        {
+            let lane = Lane {
+                tenant_id: request.caller.tenant_id(),
+                connection: Arc::as_ptr(request.caller.connection()).addr(),
+                stream_id: request.stream_id,
+            };
+            let mut lanes = lock(&self.lanes);
+            if needs_lookup || lanes.contains_key(&lane) {
+                let (job, response) = self.writes.new_job(operation, deadline);
+                return match self.hold(lanes.entry(lane), job) {
+                    Ok(()) => response,
+                    Err(error) => ready(Err(error.without_effect())),
+                };
+            }
+        }
+        self.writes.submit(operation, deadline, may_block)
+    }
+
+    /// Fails the held writes. The commit queue must be closed already.
+    pub(crate) fn close(&self) {
+        self.pool.close();
+        let lanes = std::mem::take(&mut *lock(&self.lanes));
+        for job in lanes.into_values().flatten() {
+            job.reply.send(Err(errors::closed().without_effect()));
+        }
+    }
+
+    fn hold(
+        self: &Arc<Self>,
+        lane: Entry<'_, Lane, VecDeque<CommitJob>>,
+        job: CommitJob,
+    ) -> Result<(), Error> {
+        self.writes.queue.admit(self.held_bytes.load(Ordering::SeqCst) as usize)?;
+        if matches!(lane, Entry::Vacant(_)) {
+            self.schedule(*lane.key())?;
+        }
+        self.held_bytes.fetch_add(job.bytes() as u64, Ordering::SeqCst);
+        lane.or_default().push_back(job);
+        Ok(())
+    }
+
+    fn schedule(self: &Arc<Self>, lane: Lane) -> Result<(), Error> {
+        let queue = self.clone();
+        let task = move || while queue.run_slice(lane) && queue.schedule(lane).is_err() {};
+        self.pool.submit(&Arc::new(Pipe::new(lane.tenant_id, None)), Box::new(task))
+    }
+
+    /// Returns whether the lane still exists.
+    fn run_slice(&self, lane: Lane) -> bool {
+        let yield_at = Instant::now() + TIME_SLICE;
+        while Instant::now() < yield_at {
+            let Some(mut job) = self.pop(lane) else { return false };
+            let bytes = job.bytes() as u64;
+            match guarded(|| self.look_up(&mut job, yield_at)) {
+                Ok(true) => self.writes.queue.push_admitted(job),
+                Ok(false) => {
+                    lock(&self.lanes).entry(lane).or_default().push_front(job);
+                    break;
+                }
+                Err(error) => job.reply.send(Err(error.without_effect())),
+            }
+            self.held_bytes.fetch_sub(bytes, Ordering::SeqCst);
+        }
+        true
+    }
+
+    fn pop(&self, lane: Lane) -> Option<CommitJob> {
+        let mut lanes = lock(&self.lanes);
+        let job = lanes.get_mut(&lane)?.pop_front();
+        if job.is_none() {
+            lanes.remove(&lane);
+        }
+        job
+    }
+
+    /// Returns whether the job is ready for the committer.
+    fn look_up(&self, job: &mut CommitJob, yield_at: Instant) -> Result<bool, Error> {
+        let WriteOperation::AppendIf(write, guards) = &mut job.operation else { return Ok(true) };
+        let excess_bytes = || lock(&self.reads.applied.tails).excess_bytes();
+        if guards.needs_lookup && excess_bytes() > MAX_EXCESS_BYTES {
+            let detail = "pending idempotent appends use too much memory; try again shortly";
+            return Err(errors::overloaded(detail.to_string(), RETRY_AFTER_MS));
+        }
+        while guards.needs_lookup {
+            self.reads.applied.check_open()?;
+            let now = Instant::now();
+            if job.deadline.is_some_and(|deadline| deadline <= now) {
+                let detail = "the deadline passed while event ids or subjects were looked up; \
+                              nothing was written";
+                return Err(Error::new(ErrorCode::Timeout, detail));
+            }
+            // With a full cache, finishing this write frees memory, and starting others pins more.
+            if now >= yield_at && excess_bytes() == 0 {
+                return Ok(false);
+            }
+            lookup::step(&self.reads, &write.request.caller, guards)?;
+        }
+        Ok(true)
+    }
+}

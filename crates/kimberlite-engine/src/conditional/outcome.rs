@@ -1,0 +1,155 @@
+//! Completes the committer's result: recognizes repeats, and audits what a match discloses.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use kimberlite_wire::block::BlockView;
+use kimberlite_wire::{
+    AppendIfResponse, Attribute, DataClass, Error, ErrorCode, EventBatch, Operation, Place,
+    Response, TransactResponse,
+};
+
+use super::lookup::{STEP_BYTES, visit_blocks};
+use super::lookup_queue::LookupQueue;
+use crate::audit::Delivery;
+use crate::caller::Caller;
+use crate::queue::{Deadline, MatchedEvent};
+use crate::read::{ReadPath, stream_access};
+use crate::response::{EngineResponse, OperationResult};
+use crate::state::{Stream, column_values};
+use crate::sync::{Mutex, lock};
+
+/// A submitted write.
+#[derive(Clone)]
+pub(super) struct PendingOutcome {
+    pub(super) lookups: Arc<LookupQueue>,
+    pub(super) caller: Arc<Caller>,
+    /// Each append's stream id and events; empty unless the write is idempotent.
+    pub(super) batches: Vec<(u64, EventBatch)>,
+    pub(super) matched: Arc<Mutex<Option<MatchedEvent>>>,
+}
+
+impl PendingOutcome {
+    pub(super) async fn finish(
+        self,
+        committed: OperationResult,
+        mut deadline: Deadline,
+    ) -> OperationResult {
+        let matched = *lock(&self.matched);
+        let body = match (committed.map(|response| response.body), matched) {
+            (Ok(Response::Transact(body)), _) => {
+                let TransactResponse { first_offsets, timestamp_ns, position } = body;
+                AppendIfResponse { first_offsets, timestamp_ns, position }
+            }
+            (Ok(_), _) => return Err(Error::new(ErrorCode::Internal, "append_if has no result")),
+            (Err(conflict), Some(matched)) if conflict.stream_id().is_some() => {
+                // Boxed, because it is large and rarely needed.
+                let resolved = Box::pin(self.resolve(conflict, matched));
+                let resolved = deadline.bound("checking the matching events", resolved).await;
+                resolved.map_err(Error::without_effect)?
+            }
+            (Err(error), _) => return Err(error),
+        };
+        Ok(EngineResponse::new(Response::AppendIf(body)))
+    }
+
+    async fn resolve(
+        &self,
+        conflict: Error,
+        matched: MatchedEvent,
+    ) -> Result<AppendIfResponse, Error> {
+        let LookupQueue { reads, pool, .. } = &*self.lookups;
+        if conflict.code == ErrorCode::EventIdConflict {
+            let write = self.clone();
+            let original = reads.on(pool, &self.caller, move |_| write.original(matched)).await?;
+            if let Some(original) = original {
+                let mut disclosed = Vec::new();
+                for ((stream_id, batch), &first) in self.batches.iter().zip(&original.first_offsets)
+                {
+                    disclosed.push((*stream_id, first..first + u64::from(batch.count())));
+                }
+                return self.audit(disclosed).await.map(|()| original);
+            }
+        }
+        self.audit(vec![(matched.stream_id, matched.offset..matched.offset + 1)]).await?;
+        Err(conflict)
+    }
+
+    /// The result of the write that this one repeats. One match locates all of its events,
+    /// including those that have left the window.
+    fn original(&self, matched: MatchedEvent) -> Result<Option<AppendIfResponse>, Error> {
+        let reads = &self.lookups.reads;
+        let stream = reads.stream(&self.caller, matched.stream_id)?;
+        let blocks = reads.loader.find_blocks_back(&stream, &mut None, matched.offset, 0)?;
+        let first_matched = matched.offset.checked_sub(matched.index as u64);
+        let (Some(block), Some(first_matched)) = (blocks.first(), first_matched) else {
+            return Ok(None);
+        };
+        let (position, mut first_offsets) = (block.index, Vec::new());
+        for (stream_id, batch) in &self.batches {
+            let stream = reads.stream(&self.caller, *stream_id)?;
+            let start = stream.offset_at(reads.loader.index(), Place::before(position))?;
+            let end = stream.end_at(reads.loader.index(), position)?;
+            // Appends may share a position, but a transaction has its own.
+            let first = if *stream_id == matched.stream_id { first_matched } else { start };
+            let is_at_position = start <= first && first + u64::from(batch.count()) <= end;
+            if !is_at_position || !is_stored(reads, &stream, first, batch)? {
+                return Ok(None);
+            }
+            first_offsets.push(first);
+        }
+        Ok(Some(AppendIfResponse { first_offsets, timestamp_ns: block.timestamp_ns, position }))
+    }
+
+    /// A match confirms that a subject, an id or an event exists. Without a record, writers could
+    /// probe PHI streams and leave no trace.
+    async fn audit(&self, disclosed: Vec<(u64, Range<u64>)>) -> Result<(), Error> {
+        let (reads, mut audited) = (&self.lookups.reads, Vec::new());
+        for (stream_id, offsets) in disclosed {
+            let stream = reads.stream(&self.caller, stream_id)?;
+            if stream.identity.data_class == DataClass::Phi {
+                audited.push((stream, offsets));
+            }
+        }
+        let accesses = audited.iter().map(|(stream, offsets)| {
+            stream_access(stream, Operation::AppendIf.name(), Delivery::exactly(offsets.clone()))
+        });
+        let accesses: Vec<_> = accesses.collect();
+        let tickets = reads.audit.accesses(&self.caller, &accesses).await?;
+        for (ticket, (_, offsets)) in tickets.iter().zip(&audited) {
+            ticket.add(offsets.start, offsets.end);
+        }
+        Ok(())
+    }
+}
+
+/// Whether the stream has exactly these data and attributes, starting at an offset.
+fn is_stored(
+    reads: &ReadPath,
+    stream: &Stream,
+    first: u64,
+    batch: &EventBatch,
+) -> Result<bool, Error> {
+    let mut columns = Vec::new();
+    for attribute in Attribute::ALL {
+        columns.push((attribute, column_values(batch.attributes(), attribute, batch.count())?));
+    }
+    let (mut next, end, mut is_equal) = (first, first + u64::from(batch.count()), true);
+    while is_equal && next < end {
+        let blocks = reads.loader.find_blocks(stream, &mut None, next..end, STEP_BYTES)?;
+        is_equal = !blocks.is_empty();
+        visit_blocks(reads, stream, &blocks, |view: BlockView<'_>| {
+            let upto = view.end_offset().min(end);
+            let indexes = |base: u64| (next - base) as usize..(upto - base) as usize;
+            let (stored, sent) = (indexes(view.header.first_offset), indexes(first));
+            for (attribute, values) in &columns {
+                let column = column_values(view.attributes(), *attribute, view.header.count)?;
+                is_equal &= column[stored.clone()] == values[sent.clone()];
+            }
+            is_equal &= stored.zip(sent).all(|(at, index)| view.event(at) == batch.event(index));
+            next = upto;
+            Ok(())
+        })?;
+    }
+    Ok(is_equal)
+}

@@ -1,0 +1,105 @@
+//! The event ids and subjects that must be absent for a conditional write to commit.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use kimberlite_wire::{Attribute, SubjectCondition};
+
+use crate::state::{AppliedState, ValueHash};
+use crate::sync::{Mutex, lock};
+
+/// The event ids of one append.
+#[derive(Debug)]
+pub(crate) struct IdGuard {
+    pub(crate) stream_id: u64,
+    pub(crate) ids: Vec<ValueHash>,
+}
+
+#[derive(Debug)]
+pub(crate) struct SubjectGuard {
+    pub(crate) condition: SubjectCondition,
+    pub(crate) hash: ValueHash,
+    /// The offsets before the stream's tail that remain to be searched.
+    pub(crate) unsearched: Range<u64>,
+    /// The offset of an event that the search has found.
+    pub(crate) found: Option<u64>,
+}
+
+/// The stored event because of which a write was rejected.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MatchedEvent {
+    pub(crate) stream_id: u64,
+    pub(crate) offset: u64,
+    /// The index of the condition, or of the event within its append.
+    pub(crate) index: usize,
+}
+
+/// Pins the tails that the committer needs for a write, until it is dropped.
+#[derive(Debug)]
+pub(crate) struct WriteGuards {
+    pub(crate) applied: Arc<AppliedState>,
+    /// Empty unless the write is idempotent.
+    pub(crate) ids: Vec<IdGuard>,
+    pub(crate) subjects: Vec<SubjectGuard>,
+    /// Whether the log must be read before the committer can check them.
+    pub(crate) needs_lookup: bool,
+    /// The committer sets it whenever it validates the write, which may happen more than once.
+    pub(crate) matched: Arc<Mutex<Option<MatchedEvent>>>,
+}
+
+impl WriteGuards {
+    pub(crate) fn pin(
+        applied: &Arc<AppliedState>,
+        ids: Vec<IdGuard>,
+        conditions: Vec<SubjectCondition>,
+    ) -> WriteGuards {
+        let catalogue = applied.catalogue();
+        let mut tails = lock(&applied.tails);
+        // A lagging member may not have the stream yet. Its tail then receives all of its events.
+        let end = |stream_id| catalogue.stream(stream_id).map_or(0, |stream| stream.head().0);
+        let mut needs_lookup = false;
+        for &IdGuard { stream_id, .. } in &ids {
+            let tail = tails.pin((stream_id, Attribute::EventId), None, end(stream_id));
+            needs_lookup |= tail.unloaded().is_some();
+        }
+        let mut subjects = Vec::with_capacity(conditions.len());
+        for condition in conditions {
+            let (stream_id, hash) =
+                (condition.stream_id, ValueHash::of(condition.subject.as_bytes()));
+            let tail = tails.pin((stream_id, Attribute::Subject), Some(hash), end(stream_id));
+            // If the subject's newest event is known, older ones do not matter.
+            let unsearched = match tail.newest(hash) {
+                Some(_) => 0..0,
+                None => condition.since_offset..tail.window().start(),
+            };
+            needs_lookup |= !unsearched.is_empty();
+            subjects.push(SubjectGuard { condition, hash, unsearched, found: None });
+        }
+        WriteGuards {
+            applied: applied.clone(),
+            ids,
+            subjects,
+            needs_lookup,
+            matched: Arc::default(),
+        }
+    }
+
+    /// Approximately how much memory they use.
+    pub(super) fn bytes(&self) -> usize {
+        let ids = self.ids.iter().map(|guard| size_of_val(guard.ids.as_slice()));
+        let subjects = self.subjects.iter().map(|s| size_of_val(s) + s.condition.subject.len());
+        ids.chain(subjects).sum()
+    }
+}
+
+impl Drop for WriteGuards {
+    fn drop(&mut self) {
+        let mut tails = lock(&self.applied.tails);
+        for guard in &self.ids {
+            tails.unpin((guard.stream_id, Attribute::EventId), None);
+        }
+        for guard in &self.subjects {
+            tails.unpin((guard.condition.stream_id, Attribute::Subject), Some(guard.hash));
+        }
+    }
+}

@@ -1,0 +1,243 @@
+//! The event ids and subjects at the end of streams, which let the committer check conditional
+//! writes without reading the log.
+//!
+//! A tail exists only for a stream with such writes. It is derived from the log, so it can be
+//! evicted whenever no write has pinned it. Invariant: a tail ends at its stream's applied end,
+//! because the cache is locked while blocks are applied.
+
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
+
+use kimberlite_wire::block::{BlockHeader, BlockView};
+use kimberlite_wire::{Attribute, Error, ErrorCode, limit};
+
+use super::value_window::{ValueHash, ValueWindow};
+
+/// Conditions that reach back further search the attribute index.
+const SUBJECT_WINDOW_EVENTS: u32 = 16_384;
+/// The approximate size of an empty tail and its map entries.
+const TAIL_OVERHEAD_BYTES: usize = 768;
+
+/// A stream id, and either `EventId` or `Subject`.
+pub(crate) type TailKey = (u64, Attribute);
+
+#[derive(Debug)]
+pub(crate) struct Tail {
+    window: ValueWindow,
+    /// The subjects of pending conditions. Unlike the window, these entries outlast any number of
+    /// appends, so a slow index search never has to be repeated.
+    watched: HashMap<ValueHash, WatchedSubject>,
+    /// Whether the window is full, or starts at offset 0, and is searchable throughout.
+    is_loaded: bool,
+    /// Set if a block could not be decoded, which leaves the window incomplete.
+    failure: Option<Error>,
+    pins: usize,
+    /// Its key in `TailCache::unpinned`, and the stream's end at that time.
+    released: (u64, u64),
+}
+
+#[derive(Debug)]
+struct WatchedSubject {
+    pins: usize,
+    newest: Option<u64>,
+}
+
+impl Tail {
+    fn new(attribute: Attribute, end: u64) -> Tail {
+        Tail {
+            window: ValueWindow::new(end, window_events(attribute)),
+            watched: HashMap::new(),
+            is_loaded: end == 0,
+            failure: None,
+            pins: 0,
+            released: (0, end),
+        }
+    }
+
+    pub(crate) fn window(&self) -> &ValueWindow {
+        &self.window
+    }
+
+    /// The offsets to pass to [`TailCache::load`], possibly none; `None` once it is loaded.
+    pub(crate) fn unloaded(&self) -> Option<Range<u64>> {
+        let start = self.window.start();
+        (!self.is_loaded).then(|| start - self.window.missing()..start)
+    }
+
+    /// The newest offset of a pinned subject, among those in the window at or after the pinning.
+    pub(crate) fn newest(&self, subject: ValueHash) -> Option<u64> {
+        self.watched.get(&subject)?.newest
+    }
+
+    fn add_block(
+        &mut self,
+        attribute: Attribute,
+        header: &BlockHeader,
+        bytes: &[u8],
+    ) -> Result<(), Error> {
+        if !header.has_attributes() {
+            (0..header.count).for_each(|_| self.window.push(ValueHash::ABSENT));
+            return Ok(());
+        }
+        let section = parse_block(bytes)?.attributes();
+        for hash in ValueHash::of_column(section, attribute, header.count)? {
+            if let Some(watched) = self.watched.get_mut(&hash) {
+                watched.newest = Some(self.window.end());
+            }
+            self.window.push(hash);
+        }
+        Ok(())
+    }
+}
+
+/// The block at the start of `bytes`.
+pub(crate) fn parse_block(bytes: &[u8]) -> Result<BlockView<'_>, Error> {
+    let parsed = BlockView::parse(bytes)?.map(|(view, _)| view);
+    parsed.ok_or_else(|| Error::new(ErrorCode::Corruption, "a block is truncated"))
+}
+
+fn window_events(attribute: Attribute) -> u32 {
+    match attribute {
+        Attribute::EventId => limit::IDEMPOTENCY_WINDOW_EVENTS as u32,
+        _ => SUBJECT_WINDOW_EVENTS,
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct TailCache {
+    tails: HashMap<TailKey, Tail>,
+    /// The tails that may be evicted, least recently used first.
+    unpinned: BTreeMap<u64, TailKey>,
+    releases: u64,
+    bytes: usize,
+    pub(crate) max_bytes: usize,
+}
+
+impl TailCache {
+    /// A pinned tail.
+    pub(crate) fn get(&self, key: TailKey) -> Result<&Tail, Error> {
+        let missing = || Error::new(ErrorCode::Internal, "a stream's tail is not pinned");
+        let tail = self.tails.get(&key).ok_or_else(missing)?;
+        tail.failure.clone().map_or(Ok(tail), Err)
+    }
+
+    /// How far pinned tails exceed the size limit.
+    pub(crate) fn excess_bytes(&self) -> usize {
+        self.bytes.saturating_sub(self.max_bytes)
+    }
+
+    /// Keeps a tail, and tracks a subject in it, until [`TailCache::unpin`]. `end` is the stream's
+    /// next offset, read under this cache's lock.
+    pub(crate) fn pin(&mut self, key: TailKey, subject: Option<ValueHash>, end: u64) -> &Tail {
+        let tail = self.tails.entry(key).or_insert_with(|| {
+            let tail = Tail::new(key.1, end);
+            self.bytes += TAIL_OVERHEAD_BYTES + tail.window.bytes();
+            tail
+        });
+        self.unpinned.remove(&tail.released.0);
+        tail.pins += 1;
+        if let Some(subject) = subject {
+            let newest = tail.window.offsets(subject).next();
+            tail.watched.entry(subject).or_insert(WatchedSubject { pins: 0, newest }).pins += 1;
+        }
+        tail
+    }
+
+    pub(crate) fn unpin(&mut self, key: TailKey, subject: Option<ValueHash>) {
+        let Some(tail) = self.tails.get_mut(&key) else { return };
+        if let Some(subject) = subject
+            && let Some(watched) = tail.watched.get_mut(&subject)
+        {
+            watched.pins -= 1;
+            if watched.pins == 0 {
+                tail.watched.remove(&subject);
+            }
+        }
+        tail.pins -= 1;
+        if tail.pins > 0 {
+            return;
+        }
+        if tail.failure.is_some() {
+            return self.remove(key);
+        }
+        self.releases += 1;
+        tail.released = (self.releases, tail.window.end());
+        tail.watched.shrink_to(1);
+        self.unpinned.insert(self.releases, key);
+        self.evict();
+    }
+
+    /// Adds the values of the events just before `end`, unless another thread has done so.
+    pub(crate) fn load(&mut self, key: TailKey, end: u64, hashes: &[ValueHash]) {
+        let Some(tail) = self.tails.get_mut(&key).filter(|tail| !tail.is_loaded) else { return };
+        self.bytes -= tail.window.bytes();
+        if tail.window.start() == end {
+            tail.window.prepend(hashes);
+        }
+        if tail.window.missing() == 0 {
+            tail.window.reindex();
+            tail.is_loaded = true;
+        }
+        self.bytes += tail.window.bytes();
+        self.evict();
+    }
+
+    /// Extends a stream's tails, if it has any, by the block at the start of `bytes`.
+    pub(super) fn add_block(&mut self, header: &BlockHeader, bytes: &[u8]) {
+        for attribute in [Attribute::EventId, Attribute::Subject] {
+            let key = (header.stream_id, attribute);
+            let Some(tail) = self.tails.get_mut(&key) else { continue };
+            // Plain appends stop paying for a tail that has gone unused for a whole window.
+            let unused_events = header.first_offset - tail.released.1;
+            if tail.pins == 0 && unused_events > window_events(attribute).into() {
+                self.remove(key);
+                continue;
+            }
+            self.bytes -= tail.window.bytes();
+            if let Err(error) = tail.add_block(attribute, header, bytes) {
+                tail.failure = Some(error);
+            }
+            self.bytes += tail.window.bytes();
+            self.evict();
+        }
+    }
+
+    fn evict(&mut self) {
+        while self.bytes > self.max_bytes
+            && let Some((_, key)) = self.unpinned.pop_first()
+        {
+            self.remove(key);
+        }
+    }
+
+    fn remove(&mut self, key: TailKey) {
+        if let Some(tail) = self.tails.remove(&key) {
+            self.unpinned.remove(&tail.released.0);
+            self.bytes -= TAIL_OVERHEAD_BYTES + tail.window.bytes();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The cache stays within its limit by evicting the oldest tails, but never a pinned one.
+    #[test]
+    fn evicts_only_unpinned_tails() {
+        let mut cache = TailCache { max_bytes: 100_000, ..TailCache::default() };
+        let key = |stream_id| (stream_id, Attribute::EventId);
+        cache.pin(key(1), None, 1_000);
+        for stream_id in 1..=50 {
+            cache.pin(key(stream_id), None, 1_000);
+            cache.load(key(stream_id), 1_000, &[ValueHash::of(b"id"); 1_000]);
+            cache.unpin(key(stream_id), None);
+            assert_eq!(cache.excess_bytes(), 0);
+        }
+        let kept: Vec<u64> = (1..=50).filter(|id| cache.get(key(*id)).is_ok()).collect();
+        assert_eq!(kept, [1, 48, 49, 50]);
+        cache.max_bytes = 0;
+        cache.unpin(key(1), None);
+        assert_eq!((cache.bytes, cache.tails.len(), cache.unpinned.len()), (0, 0, 0));
+    }
+}
