@@ -6,19 +6,26 @@ split into ``bytes``), ``views`` (a view of each event) and ``arrow`` (pages as 
 
 from __future__ import annotations
 
+import gc
 import sys
 import time
 from collections.abc import Awaitable, Iterator
+from functools import cache
 from typing import TYPE_CHECKING, Any, Callable
 
-import runtime
-from kimberlite import Client, DataClass
+from kimberlite import Client, DataClass, NewEvent
 
 if TYPE_CHECKING:
     from kimberlite import AsyncClient
 
 EVENTS = [bytes(100) for _ in range(1000)]
 ONE = [b"x" * 100]
+
+
+@cache
+def typed_events() -> list[NewEvent]:
+    kind = "visit.recorded"
+    return [NewEvent(data, type=kind, subject=f"patient/{i}") for i, data in enumerate(EVENTS)]
 
 
 def percentiles(seconds: list[float]) -> str:
@@ -77,12 +84,18 @@ class Work:
             seconds.append(time.perf_counter() - start)
         return percentiles(seconds)
 
-    def do_all_work(self) -> None:
-        self.append(100)
-        self.pages()
-        self.query()
-        for offset in range(1000):
-            self.client.read(self.stream, offset, 1)
+    def typed(self, batches: int) -> int:
+        for _ in range(batches):
+            self.client.append(self.stream, typed_events())
+        return batches * len(EVENTS)
+
+    def hold(self) -> int:
+        self.held = list(self.client.pages(self.stream))
+        gc.collect()
+        return sum(map(len, self.held))
+
+    # A page's columns are always views.
+    zero = pages
 
 
 class AsyncWork:
@@ -129,12 +142,17 @@ class AsyncWork:
             seconds.append(time.perf_counter() - start)
         return percentiles(seconds)
 
-    async def do_all_work(self) -> None:
-        await self.append(100)
-        await self.pages()
-        await self.query()
-        for offset in range(1000):
-            await self.client.read(self.stream, offset, 1)
+    async def typed(self, batches: int) -> int:
+        for _ in range(batches):
+            await self.client.append(self.stream, typed_events())
+        return batches * len(EVENTS)
+
+    async def hold(self) -> int:
+        self.held = [page async for page in self.client.pages(self.stream)]
+        gc.collect()
+        return sum(map(len, self.held))
+
+    zero = pages
 
 
 def lines() -> Iterator[list[str]]:
@@ -145,16 +163,16 @@ def lines() -> Iterator[list[str]]:
 def sync() -> None:
     work: Work | None = None
     for words in lines():
-        if words[0] == "remote":
-            work = Work(*words[1:])
-            work.do_all_work()
-            runtime.release_free_memory()
+        if words[0] == "open":
+            if work:
+                work.client.close()
+            work = Work(words[1], None if words[2] == "-" else words[2], words[3])
             print(0, flush=True)
             continue
-        if words[0] in ("small", "large"):
-            print(runtime.answer(words[0]), flush=True)
-            continue
         work = work or Work("memory:", None, "events")
+        if words[0] == "hold":
+            print(work.hold(), flush=True)
+            continue
         if words[0] == "latency":
             print(work.latency(words[1], int(words[2])), flush=True)
             continue
@@ -176,16 +194,16 @@ async def asynchronous() -> None:
 
     work: AsyncWork | None = None
     for words in lines():
-        if words[0] == "remote":
-            work = await opened(*words[1:])
-            await work.do_all_work()
-            runtime.release_free_memory()
+        if words[0] == "open":
+            if work:
+                await work.client.close()
+            work = await opened(words[1], None if words[2] == "-" else words[2], words[3])
             print(0, flush=True)
             continue
-        if words[0] in ("small", "large"):
-            print(runtime.answer(words[0]), flush=True)
-            continue
         work = work or await opened("memory:", None, "events")
+        if words[0] == "hold":
+            print(await work.hold(), flush=True)
+            continue
         if words[0] == "latency":
             print(await work.latency(words[1], int(words[2])), flush=True)
             continue

@@ -61,7 +61,7 @@ def settle(client: Client, visits: StreamId) -> int:
             raise  # nothing was sent
         # The append was sent, but its outcome is unknown. With the key, this returns the outcome,
         # or appends the events now.
-        offset = client.append_with_key(error.append_key, visits, events).first_offset
+        offset = client.append(visits, events, key=error.append_key)
     # cut-end
     return offset
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 @pytest.fixture
 def kimberlite_client() -> Iterator[Client]:
     """A client with its own in-memory database."""
-    from kimberlite.testing import database  # noqa: PLC0415
+    from kimberlite.testing import database
 
     with database() as client:
         yield client

@@ -112,6 +112,7 @@ class Runner(FollowingOperations):
                 "error": error.name,
                 "error_detail": error.detail,
                 "error_retryable": error.retryable,
+                "error_stream_id": number(error.stream_id or 0),
             }
         return value
 

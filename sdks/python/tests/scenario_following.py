@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
-from functools import partial
 from itertools import islice, zip_longest
 from typing import Any
 
 from kimberlite import Append, AppendKey, Place
-from scenario_operations import Operations, class_of, filter_of, new_events, page_result
+from scenario_operations import (
+    Operations,
+    class_of,
+    conditions_of,
+    filter_of,
+    new_events,
+    read_result,
+)
 from scenario_values import Json, number, plain
 
 
@@ -34,6 +40,11 @@ class FollowingOperations(Operations):
         offsets: list[Json] | None = None,
         types: list[Json] | None = None,
         subjects: list[Json] | None = None,
+        event_ids: list[Json] | None = None,
+        idempotent: bool = False,
+        condition_subjects: list[Json] | None = None,
+        condition_offsets: list[Json] | None = None,
+        condition_streams: list[Json] | None = None,
         unchanged_streams: list[Json] | None = None,
         unchanged_offsets: list[Json] | None = None,
         producer_id: Json = None,
@@ -41,7 +52,7 @@ class FollowingOperations(Operations):
         client: str = "main",
         timeout_ms: int | None = None,
     ) -> dict[str, Json]:
-        rest = iter(new_events(events, types, subjects))
+        rest = iter(new_events(events, types, subjects, event_ids))
         appends = [
             Append(self.stream(stream), list(islice(rest, count)), plain(offset))
             for stream, count, offset in zip_longest(streams, counts, offsets or [])
@@ -49,11 +60,18 @@ class FollowingOperations(Operations):
         unchanged = zip(
             map(self.stream, unchanged_streams or []), map(plain, unchanged_offsets or [])
         )
-        transact = self.clients[client].transact
-        if producer_id is not None:
-            key = AppendKey(plain(producer_id), plain(sequence))
-            transact = partial(self.clients[client].transact_with_key, key)
-        result = await self.of(transact(appends, unchanged=unchanged, timeout_ms=timeout_ms))
+        key = None if producer_id is None else AppendKey(plain(producer_id), plain(sequence))
+        checked = list(map(self.stream, condition_streams or []))
+        result = await self.of(
+            self.clients[client].transact(
+                appends,
+                unchanged=unchanged,
+                key=key,
+                idempotent=idempotent,
+                conditions=conditions_of(condition_subjects, condition_offsets, checked),
+                timeout_ms=timeout_ms,
+            )
+        )
         return {
             "first_offsets": list(map(number, result.first_offsets)),
             "timestamp_ns": number(result.timestamp_ns),
@@ -65,6 +83,8 @@ class FollowingOperations(Operations):
         stream: Json,
         from_offset: Json = 0,
         max_events: Json = 1000,
+        backwards: bool = False,
+        before_offset: Json = None,
         with_types: list[Json] | None = None,
         with_subjects: list[Json] | None = None,
         client: str = "main",
@@ -75,11 +95,13 @@ class FollowingOperations(Operations):
                 self.stream(stream),
                 plain(from_offset),
                 plain(max_events),
+                backwards=backwards,
+                before_offset=plain(before_offset),
                 **filter_of(with_types, with_subjects),
                 timeout_ms=timeout_ms,
             )
         )
-        return {**page_result(page), "next_offset": number(page.end_offset)}
+        return {**read_result(page), "next_offset": number(page.resume_offset)}
 
     async def op_follow(
         self,

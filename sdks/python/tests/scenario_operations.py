@@ -11,7 +11,14 @@ import time
 from itertools import zip_longest
 from typing import Any
 
-from kimberlite import AppendKey, DataClass, NewEvent, from_cloud_events, to_cloud_event
+from kimberlite import (
+    AppendKey,
+    DataClass,
+    NewEvent,
+    SubjectCondition,
+    from_cloud_events,
+    to_cloud_event,
+)
 from scenario_values import Json, Named, ScenarioError, blob, cell, moment, number, plain
 
 _CLASSES = {
@@ -47,6 +54,24 @@ def page_result(events: Any) -> dict[str, Json]:
         "acting_for": [event.acting_for for event in events],
         "purposes": [event.purpose for event in events],
     }
+
+
+def read_result(page: Any) -> dict[str, Json]:
+    return {
+        **page_result(page),
+        "resume_offset": number(page.resume_offset),
+        "stream_end_offset": number(page.stream_end_offset),
+    }
+
+
+def conditions_of(*columns: list[Json] | None) -> list[SubjectCondition]:
+    """Returns the conditions in parallel lists of subjects, offsets and streams."""
+    rows = zip_longest(*(column or [] for column in columns))
+    return [SubjectCondition(*map(plain, row)) for row in rows]
+
+
+def state_of(subscription: Any) -> Json:
+    return subscription.state.name.title().replace("_", "")
 
 
 def filter_of(types: list[Json] | None, subjects: list[Json] | None) -> dict[str, Any]:
@@ -119,12 +144,15 @@ class Operations:
         self,
         name: Json,
         data_class: Json,
+        exact_name: bool = False,
         client: str = "main",
         timeout_ms: int | None = None,
     ) -> dict[str, Json]:
         kind = class_of(data_class)
         stream_id = await self.of(
-            self.clients[client].create_stream(plain(name), kind, timeout_ms=timeout_ms)
+            self.clients[client].create_stream(
+                plain(name), kind, exact_name=exact_name, timeout_ms=timeout_ms
+            )
         )
         return {"stream_id": number(stream_id)}
 
@@ -138,6 +166,9 @@ class Operations:
         times: list[Json] | None = None,
         metadata: list[Json] | None = None,
         expected_offset: Json = None,
+        idempotent: bool = False,
+        condition_subjects: list[Json] | None = None,
+        condition_offsets: list[Json] | None = None,
         client: str = "main",
         timeout_ms: int | None = None,
     ) -> dict[str, Json]:
@@ -147,6 +178,8 @@ class Operations:
                     self.stream(stream),
                     new_events(events, types, subjects, event_ids, times, metadata),
                     expected_offset=plain(expected_offset),
+                    idempotent=idempotent,
+                    conditions=conditions_of(condition_subjects, condition_offsets),
                     timeout_ms=timeout_ms,
                 )
             )
@@ -164,16 +197,21 @@ class Operations:
         times: list[Json] | None = None,
         metadata: list[Json] | None = None,
         expected_offset: Json = None,
+        idempotent: bool = False,
+        condition_subjects: list[Json] | None = None,
+        condition_offsets: list[Json] | None = None,
         client: str = "main",
         timeout_ms: int | None = None,
     ) -> dict[str, Json]:
         return self.appended(
             await self.of(
-                self.clients[client].append_with_key(
-                    AppendKey(plain(producer_id), plain(sequence)),
+                self.clients[client].append_result(
                     self.stream(stream),
                     new_events(events, types, subjects, event_ids, times, metadata),
+                    key=AppendKey(plain(producer_id), plain(sequence)),
                     expected_offset=plain(expected_offset),
+                    idempotent=idempotent,
+                    conditions=conditions_of(condition_subjects, condition_offsets),
                     timeout_ms=timeout_ms,
                 )
             )
@@ -199,6 +237,8 @@ class Operations:
         from_offset: Json = 0,
         max_events: Json = 1000,
         max_bytes: Json = 0,
+        backwards: bool = False,
+        before_offset: Json = None,
         min_position: Json = 0,
         client: str = "main",
         timeout_ms: int | None = None,
@@ -208,18 +248,22 @@ class Operations:
                 self.stream(stream),
                 plain(from_offset),
                 plain(max_events),
+                backwards=backwards,
+                before_offset=plain(before_offset),
                 max_bytes=plain(max_bytes),
                 min_position=plain(min_position),
                 timeout_ms=timeout_ms,
             )
         )
-        return page_result(page)
+        return read_result(page)
 
     async def op_read_all(
         self,
         stream: Json,
         from_offset: Json = 0,
         page_events: Json = 1000,
+        backwards: bool = False,
+        before_offset: Json = None,
         with_types: list[Json] | None = None,
         with_subjects: list[Json] | None = None,
         client: str = "main",
@@ -229,6 +273,8 @@ class Operations:
             self.stream(stream),
             plain(from_offset),
             **filter_of(with_types, with_subjects),
+            backwards=backwards,
+            before_offset=plain(before_offset),
             page_events=plain(page_events),
             timeout_ms=timeout_ms,
         )
@@ -268,7 +314,18 @@ class Operations:
                 break
             events.extend(page)
         self.last_events[subscription] = events
-        return page_result(events)
+        return {**page_result(events), "state": state_of(self.subscriptions[subscription])}
+
+    async def op_take(self, subscription: str = "sub", wanted: int = 1) -> dict[str, Json]:
+        source = self.subscriptions[subscription]
+        take = (
+            source.__aiter__().__anext__ if hasattr(source, "__aiter__") else iter(source).__next__
+        )
+        events, ends = [], []
+        for _ in range(wanted):
+            events.append(await self.of(take()))
+            ends.append(source.at_transaction_end)
+        return {**page_result(events), "transaction_ends": ends, "state": state_of(source)}
 
     async def op_from_cloud_events(self, json: str) -> dict[str, Json]:
         events = from_cloud_events(json)

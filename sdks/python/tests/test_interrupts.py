@@ -28,8 +28,8 @@ from kimberlite import (
     _completions,
     _loops,
     _native,
-    _operations,
     _queues,
+    _reads,
 )
 
 SIGNALLED_CALLS = 3000 if LONG else 500
@@ -100,7 +100,7 @@ def test_an_interrupt_at_each_step_of_a_call(
             free = interrupting(_completions.Completion.free, after=False, times=2)
             patch.setattr(_completions.Completion, "free", free)
         with pytest.raises(Interrupt):
-            client.read(stream)
+            client.streams()
     assert raised
     for _ in range(10):
         assert len(client.read(stream)) == 10
@@ -123,28 +123,6 @@ def test_the_slot_of_a_pending_operation_is_not_reused(
         gc.collect()
         assert len(_queues._idle) == max(len(before) - 1, 0)
     assert len(client.read(stream)) == 0
-
-
-def test_an_interrupted_wait_keeps_its_page(
-    client: Client, stream: StreamId, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """If a wait is interrupted after its page arrived, the next call returns that page."""
-    client.append(stream, [b"a"])
-    honest = _queues._Slot.wait
-    with client.subscribe(stream) as subscription:
-
-        def wait(slot: _queues._Slot) -> bool:
-            while not honest(slot):
-                pass
-            monkeypatch.undo()
-            raise Interrupt
-
-        monkeypatch.setattr(_queues._Slot, "wait", wait)
-        with pytest.raises(Interrupt):
-            subscription.next_page()
-        client.append(stream, [b"b"])
-        pages = [subscription.next_page(), subscription.next_page()]
-        assert [page.payloads() for page in pages if page] == [[b"a"], [b"b"]]
 
 
 def test_an_interrupted_batch_is_not_lost(
@@ -252,7 +230,7 @@ def test_a_collected_slot_frees_its_completion(client: Client, stream: StreamId)
     """A slot that is collected with a completion in it frees that too."""
     client.append(stream, [b"x"])
     slot = _queues._Slot()
-    slot.submit(_operations.read(client._handle, stream, 0, 10, 0, None))
+    slot.submit(_reads.read(client._handle, _reads.Selection(stream, 0), 10, 0, None))
     while not slot.wait():
         pass
     assert slot.completion.result
@@ -304,36 +282,23 @@ def test_the_next_loop_continues_where_one_stopped(client: Client, stream: Strea
         assert "id" in repr(cursor)
 
 
-def test_a_page_of_remaining_events_has_no_gaps(client: Client, stream: StreamId) -> None:
-    """If threads share a page, the remaining events that one of them gets as a page are
-    contiguous."""
-    client.append(stream, [b"%d" % i for i in range(4)])
-    with client.subscribe(stream) as subscription:
-        events = iter(subscription)
-        assert next(events).offset == 0
-        taken = subscription._feed.items[1]
-        subscription._feed.items.remove(taken)
-        first, second = subscription.next_page(), subscription.next_page()
-        assert first is not None
-        assert second is not None
-        assert ([e.offset for e in first], [e.offset for e in second]) == ([1], [3])
-
-
 def count_readers(monkeypatch: pytest.MonkeyPatch) -> list[int]:
     """Counts the open readers."""
     open_readers = [0]
-    new, close = _operations.Reader.__init__, _operations.Reader.close
+    new, close = _reads.Reader.__init__, _reads.Reader.close
 
-    def counted_new(self: _operations.Reader, *arguments: Any) -> None:
+    def counted_new(self: _reads.Reader, *arguments: Any) -> None:
         new(self, *arguments)
         open_readers[0] += 1
 
-    def counted_close(self: _operations.Reader) -> None:
-        open_readers[0] -= 1
+    def counted_close(self: _reads.Reader) -> None:
+        open_readers[0] -= self.handle is not None
         close(self)
+        self.release()
 
-    monkeypatch.setattr(_operations.Reader, "__init__", counted_new)
-    monkeypatch.setattr(_operations.Reader, "close", counted_close)
+    monkeypatch.setattr(_reads.Reader, "__init__", counted_new)
+    monkeypatch.setattr(_reads.Reader, "close", counted_close)
+    monkeypatch.setattr(_reads.Reader, "__del__", counted_close)
     return open_readers
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import inspect
 import re
 from typing import Any
@@ -9,6 +10,7 @@ from typing import Any
 import pytest
 
 import kimberlite
+from generate_blocking import PACKAGE, SOURCES, generated
 from kimberlite import (
     AsyncClient,
     AsyncCursor,
@@ -83,6 +85,14 @@ def test_what_the_interpreter_notes_on_a_class_is_no_member() -> None:
     """Libraries that look at the class of a table leave such notes, on one of a pair only."""
     noted = type("Noted", (EventTable,), {"__annotations__": {}, "__slotnames__": []})
     assert members(noted) == members(EventTable)
+
+
+@pytest.mark.parametrize(("target", "source"), SOURCES.items())
+def test_the_blocking_client_is_current(target: str, source: str) -> None:
+    """The generated modules match their sources, apart from formatting."""
+    texts = (PACKAGE / target).read_text("utf-8"), generated(source)
+    versions = len({ast.dump(ast.parse(text)) for text in texts})
+    assert versions == 1, "run: python tools/generate_blocking.py"
 
 
 def test_every_class_has_its_pair() -> None:

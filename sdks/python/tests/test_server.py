@@ -10,7 +10,8 @@ import os
 import signal
 import socket
 import subprocess
-from collections.abc import Iterator
+import sys
+from collections.abc import Awaitable, Iterator
 from pathlib import Path
 
 import pytest
@@ -23,7 +24,9 @@ from kimberlite import (
     Client,
     ClusterUnavailableError,
     DataClass,
+    SubscriptionState,
     TimedOutError,
+    append_key_of,
 )
 
 pytestmark = pytest.mark.skipif(
@@ -112,6 +115,58 @@ def test_an_append_whose_outcome_is_unknown_is_settled(server: Server) -> None:
         settled = client.append_with_key(key, stream, [b"once"])
         assert settled == client.append_with_key(key, stream, [b"once"])
         assert client.read(stream).payloads() == [b"before", b"once"]
+
+
+@pytest.mark.parametrize("timeout", ["wait_for", "timeout"])
+def test_asyncio_timeouts_expose_the_key(server: Server, timeout: str) -> None:
+    """Each write has its own key, even inside the handler of another write's timeout."""
+
+    async def limited(call: Awaitable[object]) -> None:
+        if timeout == "timeout" and sys.version_info >= (3, 11):
+            async with asyncio.timeout(0.2):
+                await call
+        else:
+            await asyncio.wait_for(call, 0.2)
+
+    async def main() -> None:
+        async with await AsyncClient.connect([server.listen], 1, TOKEN) as client:
+            stream = await client.create_stream("events", DataClass.NON_PHI)
+            await client.append(stream, [b"a"])
+            server.stop()
+            try:
+                await limited(client.append(stream, [b"b"]))
+            except asyncio.TimeoutError as error:
+                first = append_key_of(error)
+                with pytest.raises(asyncio.TimeoutError) as caught:
+                    await limited(client.transact([(stream, [b"c"])]))
+                second = append_key_of(caught.value)
+                with pytest.raises(asyncio.TimeoutError) as caught:
+                    await asyncio.wait_for(client.append(stream, [b"never sent"]), 0)
+                assert append_key_of(caught.value) is None
+            server.go_on()
+            assert len({first, second, None}) == 3
+            for _ in range(2):
+                await client.append(stream, [b"b"], key=first)
+                await client.transact([(stream, [b"c"])], key=second)
+            assert sorted((await client.read(stream)).payloads()) == [b"a", b"b", b"c"]
+
+    asyncio.run(main())
+
+
+def test_a_subscriber_sees_the_outage(server: Server) -> None:
+    """The state changes to DISCONNECTED while the server is down, and back afterwards."""
+    states: list[SubscriptionState] = []
+    with server.connect() as client, client.follow(on_state=states.append) as follower:
+
+        def reaches(state: SubscriptionState) -> None:
+            wait_until(lambda: follower.next_page(10) is None and states[-1:] == [state])
+            assert follower.state is state
+
+        reaches(SubscriptionState.CAUGHT_UP)
+        server.kill()
+        reaches(SubscriptionState.DISCONNECTED)
+        server.start()
+        reaches(SubscriptionState.CAUGHT_UP)
 
 
 def test_ctrl_c_while_the_server_is_suspended(server: Server) -> None:

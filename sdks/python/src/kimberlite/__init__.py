@@ -17,12 +17,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kimberlite._arrow import AsyncEventTable
-from kimberlite._cloud_events import from_cloud_events, to_cloud_event
-from kimberlite._generated import ClientOptions
-from kimberlite._logging import enable_logging
-from kimberlite._progress import Progress
-from kimberlite._transfers import Transferred
+from kimberlite._appends import Append, SubjectCondition
+from kimberlite._arrow import AsyncEventTable, EventTable
+from kimberlite._attributes import NewEvent
+from kimberlite._events import Event, Offset, Place, Position, SourcedEvent, StreamId
+from kimberlite._generated import (
+    AtKind,
+    ClientOptions,
+    DataClass,
+    LogLevel,
+    Role,
+    SubscriptionState,
+)
+from kimberlite._pages import Page
+from kimberlite._retries import append_key_of
+from kimberlite._rows import QueryResult, Row, Value
 from kimberlite.client import Client, Cursor, Follower, NamedReader, Subscription, version
 from kimberlite.errors import (
     AppendKey,
@@ -32,6 +41,7 @@ from kimberlite.errors import (
     ClusterUnavailableError,
     ConnectionFailedError,
     CorruptionError,
+    EventIdConflictError,
     ForkedError,
     InternalError,
     InvalidArgumentError,
@@ -58,35 +68,20 @@ from kimberlite.errors import (
     UnknownError,
     VersionMismatchError,
 )
-from kimberlite.types import (
-    Append,
-    AppendResult,
-    AtKind,
-    Column,
-    DataClass,
-    Event,
-    EventTable,
-    LogLevel,
-    NewEvent,
-    Offset,
-    Page,
-    Param,
-    Params,
-    Place,
-    Position,
-    QueryResult,
-    ReaderInfo,
-    Role,
-    Row,
-    SourcedEvent,
-    StreamId,
-    StreamInfo,
-    TransactResult,
-    Value,
-    Verification,
-)
 
 if TYPE_CHECKING:
+    from kimberlite._cloud_events import from_cloud_events, to_cloud_event
+    from kimberlite._logging import enable_logging
+    from kimberlite._progress import Progress
+    from kimberlite._results import (
+        AppendResult,
+        Column,
+        ReaderInfo,
+        StreamInfo,
+        TransactResult,
+        Verification,
+    )
+    from kimberlite._transfers import Transferred
     from kimberlite.aio import (
         AsyncClient,
         AsyncCursor,
@@ -94,16 +89,29 @@ if TYPE_CHECKING:
         AsyncNamedReader,
         AsyncSubscription,
     )
+    from kimberlite.types import Param, Params
 else:
+    # These modules import slow parts of the standard library, so they load on first use.
+    _LAZY = {
+        "_cloud_events": "from_cloud_events to_cloud_event",
+        "_logging": "enable_logging",
+        "_progress": "Progress",
+        "_results": "AppendResult Column ReaderInfo StreamInfo TransactResult Verification",
+        "_transfers": "Transferred",
+        "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
+        "types": "Param Params",
+    }
 
     def __getattr__(name: str) -> object:
-        """Loads asyncio, and with it OpenSSL, only in programs that use them."""
-        if not (name.startswith("Async") and name in __all__):
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from kimberlite import aio  # noqa: PLC0415
+        from importlib import import_module
 
-        globals()[name] = found = getattr(aio, name)
-        return found
+        if name in _LAZY:
+            return import_module(f"kimberlite.{name}")
+        for module, names in _LAZY.items():
+            if name in names.split():
+                globals()[name] = found = getattr(import_module(f"kimberlite.{module}"), name)
+                return found
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
     def __dir__() -> list[str]:
         return sorted({*globals(), *__all__})
@@ -134,6 +142,7 @@ __all__ = [
     "Cursor",
     "DataClass",
     "Event",
+    "EventIdConflictError",
     "EventTable",
     "Follower",
     "ForkedError",
@@ -174,7 +183,9 @@ __all__ = [
     "StreamId",
     "StreamInfo",
     "StreamNotFoundError",
+    "SubjectCondition",
     "Subscription",
+    "SubscriptionState",
     "TenantNotFoundError",
     "TimedOutError",
     "TransactResult",
@@ -183,6 +194,7 @@ __all__ = [
     "Value",
     "Verification",
     "VersionMismatchError",
+    "append_key_of",
     "enable_logging",
     "from_cloud_events",
     "to_cloud_event",

@@ -1,58 +1,108 @@
-"""The subscriptions, followers and named readers of the asyncio client."""
+"""Subscriptions, followers and named readers."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
-from typing import TYPE_CHECKING, cast
+from collections.abc import AsyncGenerator, Iterator
+from time import monotonic_ns
+from typing import TYPE_CHECKING, Any, Callable, Optional, cast
 
 from kimberlite import _following as following
-from kimberlite import _operations as operations
-from kimberlite._handles import AnyClient, AnyEventSubscription
-from kimberlite._loops import LoopQueue
-from kimberlite.types import Event, Page, Place, SourcedEvent
+from kimberlite._abi import FOREVER
+from kimberlite._async_runtime import AsyncQueue, iterate
+from kimberlite._deliveries import EventBuffer
+from kimberlite._events import Event, Place, SourcedEvent
+from kimberlite._generated import ClosedError, SubscriptionState
+from kimberlite._handles import AnyClient, AnySubscription
+from kimberlite._native import u64
+from kimberlite._pages import Page
 
 if TYPE_CHECKING:
     from typing_extensions import Self
 
+OnState = Optional[Callable[[SubscriptionState], object]]
+"""A function that receives each change of a subscription's state."""
 
-class AsyncSubscription(AnyEventSubscription):
+
+class AsyncSubscription(AnySubscription):
     """A stream's events, delivered as they are committed.
 
-    Iterate over it; closing it, from any thread, ends the iteration.
-
-    It survives reconnects, and neither skips nor repeats an event: after a loop that was left
-    early, or a call that was cancelled, the next one continues at the same point.
+    Iterate over it, or call ``next_page``. All loops and calls share one position, and each event
+    is delivered once: after a reconnect, a ``break``, a timeout, a cancellation or Ctrl-C, the next
+    call continues with the next event. Once the subscription or its client is closed, from any
+    thread, they raise ClosedError.
     """
 
+    _buffer: EventBuffer
+
     def __init__(
-        self, client: AnyClient, queue: LoopQueue, handle: int, filtered: bool = False
+        self, client: AnyClient, queue: AsyncQueue, sourced: bool, on_state: OnState, handle: int
     ) -> None:
         """Created by a client."""
-        super().__init__(client, handle, filtered)
+        start = following.place_of(handle)
+        if start is None:
+            raise ClosedError("the subscription is closed")
+        super().__init__(client, handle, EventBuffer(handle, start, sourced))
         self._queue = queue
+        self._on_state = on_state
+
+    @property
+    def place(self) -> Place:
+        """The place after the last delivered event, even after ``close``.
+
+        Pass it to ``follow`` to resume; for a single stream, use its offset. When ``next_page``
+        returns None, the place has also moved past filtered events. With several consumers, another
+        one may still be processing an earlier event.
+        """
+        return self._buffer.place
+
+    @property
+    def state(self) -> SubscriptionState:
+        """Whether it is catching up, caught up, disconnected or closed; consuming updates it."""
+        return self._buffer.state
+
+    @property
+    def at_transaction_end(self) -> bool:
+        """Whether the last delivered event completes its append or transaction."""
+        return self._buffer.at_transaction_end
 
     async def next_page(self, timeout_ms: int | None = None) -> Page | None:
-        """Returns the next events as soon as there are any, or None if none arrive in time."""
-        return self._delivered(await self._next_page(timeout_ms))
+        """Returns the next events as soon as there are any, or None if none arrive in time.
 
-    async def _next_page(self, timeout_ms: int | None) -> Page | None:
-        await self._queue.settle(self._handle)
-        waiting_page = self._feed.take()
-        if waiting_page is not None:
-            return waiting_page
-        return await self._queue.run(
-            operations.subscription_next(
-                self._handle, timeout_ms, self._feed.batches, self._feed.filtered
-            )
-        )
+        A page never ends inside a transaction.
+        """
+        deadline_ns = None
+        if timeout_ms is not None and u64(timeout_ms, "timeout_ms") != FOREVER:
+            deadline_ns = monotonic_ns() + timeout_ms * 1_000_000
+        page: Page
+        while (offered := await self._offer(True, deadline_ns)) is not None:
+            for page in offered:
+                return page
+        self._buffer.skip_filtered()
+        return None
 
-    async def __aiter__(self) -> AsyncGenerator[Event, None]:
+    async def _offer(
+        self, whole: bool = False, deadline_ns: int | None = None
+    ) -> Iterator[Any] | None:
+        """Waits until the buffer offers events; returns None at the deadline."""
         while True:
-            for event in self._feed.events():
-                yield event
-            page = await self._next_page(None)
-            if page is not None:
-                self._feed.iterate(page)
+            await self._queue.checkpoint()
+            step = self._buffer.advance(whole)
+            if not isinstance(step, int):
+                return step
+            if isinstance(step, SubscriptionState):
+                if self._on_state is not None:
+                    self._buffer.skip_filtered()
+                    await self._queue.notify(self._on_state, step)
+                continue
+            left_ms = FOREVER
+            if deadline_ns is not None:
+                left_ms = -((monotonic_ns() - deadline_ns) // 1_000_000)
+                if left_ms <= 0:
+                    return None
+            await self._queue.run(following.wait(self._handle, step, left_ms))
+
+    def __aiter__(self) -> AsyncGenerator[Event, None]:
+        return iterate(self._queue, self._offer, self._buffer.withdraw)
 
     async def __aenter__(self) -> Self:
         return self
@@ -72,13 +122,13 @@ class AsyncNamedReader(AsyncFollower):
     """A follower whose place the database keeps. Closing it releases it for the next owner."""
 
     async def commit(self, handled: Event | Place, *, timeout_ms: int | None = None) -> None:
-        """Stores that an event and all before it are handled, or all before a place.
+        """Durably records that everything up to an event, or before a place, is processed.
 
-        It returns once that is durable. The next owner gets every later event, even those that this
-        one has seen. A place before the stored one changes nothing. Raises ReaderTakenError if the
-        reader has another owner by now.
+        The next owner receives all later events. Committing an earlier place has no effect. Raises
+        ReaderTakenError if the lease was lost; no further event is delivered then.
         """
-        await self._queue.run(following.commit(self._handle, handled, timeout_ms))
-
-
-__all__ = ["AsyncFollower", "AsyncNamedReader", "AsyncSubscription"]
+        try:
+            await self._queue.run(following.commit(self._handle, handled, timeout_ms))
+        except BaseException:
+            self._buffer.check_lease()
+            raise

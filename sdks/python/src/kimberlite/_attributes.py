@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-import datetime
-import json
+import sys
+from array import array
 from collections.abc import Iterator, Mapping
-from io import BytesIO
-from itertools import repeat
-from operator import sub
+from functools import cache
+from io import BytesIO, StringIO
+from itertools import accumulate, chain
 from struct import Struct
-from typing import Any, Final, Union
-from uuid import UUID
+from typing import TYPE_CHECKING, Any, Callable, Final, Union
 
 from kimberlite._generated import Attribute, InvalidArgumentError
 from kimberlite._native import utf8
+
+if TYPE_CHECKING:
+    import datetime
+    from uuid import UUID
 
 Data = Union[bytes, bytearray, memoryview]
 """The data of an event to append."""
@@ -24,19 +27,35 @@ Values = tuple[bytes, ...]
 BITS: Final = tuple(1 << attribute for attribute in Attribute)
 NO_VALUES: Final[Values] = (b"",) * len(BITS)
 
-_TYPE, _SUBJECT, _EVENT_ID, _TIME, _METADATA = range(len(BITS))
+_TYPE, _SUBJECT, _EXTRAS = range(3)
+# Indexes into the extras.
+_EVENT_ID, _TIME, _METADATA = range(len(BITS) - _EXTRAS)
 _NANOSECONDS: Final = Struct("<q")
+_encode: Final = str.encode
 _I64_END: Final = 2**63
-_EPOCH: Final = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
-_MICROSECOND: Final = datetime.timedelta(microseconds=1)
-_to_json: Final = json.JSONEncoder(
-    ensure_ascii=False, allow_nan=False, separators=(",", ":")
-).encode
+
+NO_EXTRAS: Final[Values] = NO_VALUES[_EXTRAS:]
+"""The values after the type and the subject, for an event that has none of them."""
+
+
+@cache
+def _json_encoder() -> Callable[[object], str]:
+    import json
+
+    return json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+
+
+@cache
+def _epoch_and_microsecond() -> tuple[datetime.datetime, datetime.timedelta]:
+    import datetime
+
+    return datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc), datetime.timedelta(0, 0, 1)
 
 
 def utc(time_ns: int) -> datetime.datetime:
     """Returns a time in UTC, rounded down to the microseconds of Python's own type."""
-    return _EPOCH + datetime.timedelta(microseconds=time_ns // 1000)
+    epoch, microsecond = _epoch_and_microsecond()
+    return epoch + microsecond * (time_ns // 1000)
 
 
 class HasAttributes:
@@ -45,7 +64,11 @@ class HasAttributes:
     __slots__ = ()
 
     # This has no annotation, because pydantic would take it for a field of the named tuple Event.
-    _values = NO_VALUES
+    _extras = NO_EXTRAS
+
+    @property
+    def _values(self) -> Values:
+        return NO_VALUES
 
     @property
     def type(self) -> str | None:
@@ -60,7 +83,7 @@ class HasAttributes:
     @property
     def event_id(self) -> str | None:
         """The writer's id for it."""
-        return self._values[_EVENT_ID].decode() or None
+        return self._extras[_EVENT_ID].decode() or None
 
     @property
     def time(self) -> datetime.datetime | None:
@@ -71,19 +94,21 @@ class HasAttributes:
     @property
     def time_ns(self) -> int | None:
         """When it happened, in nanoseconds since the Unix epoch; negative before it."""
-        value = self._values[_TIME]
+        value = self._extras[_TIME]
         return _NANOSECONDS.unpack(value)[0] if value else None
 
     @property
     def metadata(self) -> dict[str, Any] | None:
         """Its metadata, as a new dict on each access."""
+        import json
+
         text = self.metadata_json
         return None if text is None else json.loads(text)
 
     @property
     def metadata_json(self) -> str | None:
         """Its metadata as the text of a JSON object, exactly as it is stored."""
-        return self._values[_METADATA].decode() or None
+        return self._extras[_METADATA].decode() or None
 
     def _shown_attributes(self) -> str:
         """Returns those that are present, as further arguments in a repr."""
@@ -108,7 +133,7 @@ class NewEvent(HasAttributes):
         client.append(visits, [NewEvent(b'{"room": 7}', type="visit.created", subject="patient/7")])
     """
 
-    __slots__ = ("_data", "_values")
+    __slots__ = ("_data", "_extras", "_subject", "_type")
 
     def __init__(
         self,
@@ -121,20 +146,30 @@ class NewEvent(HasAttributes):
         time_ns: int | None = None,
         metadata: Mapping[str, Any] | str | None = None,
     ) -> None:
+        self._data = data if isinstance(data, bytes) else _copied(data)
+        try:
+            self._type = b"" if type is None else _encode(type)
+            self._subject = b"" if subject is None else _encode(subject)
+        except (TypeError, UnicodeEncodeError):
+            # The slower function names the argument in its error.
+            self._type = b"" if type is None else utf8(type, "type")
+            self._subject = b"" if subject is None else utf8(subject, "subject")
+        if event_id is None and time is None and time_ns is None and metadata is None:
+            self._extras: Values = NO_EXTRAS
+            return
         if time is not None:
             if time_ns is not None:
                 raise TypeError("pass either time or time_ns, not both")
             time_ns = _nanoseconds(time)
-        if isinstance(event_id, UUID):
-            event_id = str(event_id)
-        self._data = data if isinstance(data, bytes) else _copied(data)
-        self._values: Values = (
-            b"" if type is None else utf8(type, "type"),
-            b"" if subject is None else utf8(subject, "subject"),
-            b"" if event_id is None else utf8(event_id, "event_id"),
+        self._extras = (
+            b"" if event_id is None else _stored_id(event_id),
             b"" if time_ns is None else _stored_time(time_ns),
             b"" if metadata is None else _stored_metadata(metadata),
         )
+
+    @property
+    def _values(self) -> Values:
+        return (self._type, self._subject, *self._extras)
 
     @property
     def data(self) -> bytes:
@@ -163,7 +198,8 @@ Appendable = Union[Data, NewEvent]
 def new_event_of(data: bytes, values: Values) -> NewEvent:
     """Returns a new event with values that are already encoded."""
     event = NewEvent(data)
-    event._values = values  # pyright: ignore[reportPrivateUsage] -- of this module
+    event._type, event._subject = values[:_EXTRAS]  # pyright: ignore[reportPrivateUsage]
+    event._extras = values[_EXTRAS:]  # pyright: ignore[reportPrivateUsage] -- of this module
     return event
 
 
@@ -183,6 +219,9 @@ def _copied(data: Data) -> bytes:
 
 
 def _nanoseconds(time: datetime.datetime) -> int:
+    import datetime
+
+    epoch, microsecond = _epoch_and_microsecond()
     if not isinstance(time, datetime.datetime):
         kind = type(time).__name__
         raise TypeError(f"time must be a datetime, not {kind}; time_ns takes nanoseconds")
@@ -194,10 +233,19 @@ def _nanoseconds(time: datetime.datetime) -> int:
             )
         # A Timestamp of pandas has nanoseconds, too.
         rest_ns: int = getattr(time, "nanosecond", 0)
-        return (time - _EPOCH) // _MICROSECOND * 1000 + rest_ns
+        return (time - epoch) // microsecond * 1000 + rest_ns
     except (ValueError, OverflowError):
         # This is pandas' NaT, or a Timestamp too far from the epoch for pandas to subtract.
         raise InvalidArgumentError("time is not a valid time; for no time, pass None") from None
+
+
+def _stored_id(event_id: str | UUID) -> bytes:
+    if not isinstance(event_id, str):
+        import uuid
+
+        if isinstance(event_id, uuid.UUID):
+            event_id = str(event_id)
+    return utf8(event_id, "event_id")
 
 
 def _stored_time(time_ns: int) -> bytes:
@@ -217,7 +265,7 @@ def _stored_metadata(metadata: Mapping[str, Any] | str) -> bytes:
     if not isinstance(metadata, Mapping):
         raise TypeError(f"metadata must be a mapping or a str, not {type(metadata).__name__}")
     try:
-        text = _to_json(dict(metadata))
+        text = _json_encoder()(dict(metadata))
     except TypeError as error:
         raise TypeError(f"metadata cannot be written as JSON: {error}") from None
     except (ValueError, RecursionError):
@@ -229,52 +277,75 @@ def _stored_metadata(metadata: Mapping[str, Any] | str) -> bytes:
 
 
 class AttributeColumns:
-    """The values of a page's events, in a copy of the library's columns until they are accessed."""
+    """The attributes of a page's events, which stay packed until they are accessed."""
 
-    __slots__ = ("_bounds", "_count", "_data", "_firsts")
+    __slots__ = ("_attributes", "_count", "_data", "_ends")
 
-    def __init__(self, attributes: int, count: int, data: bytes, ends: bytes) -> None:
+    def __init__(
+        self, attributes: int, count: int, data: bytes | memoryview, ends: bytes | memoryview
+    ) -> None:
         """Takes the fields of a KmbAttributes, for a page of ``count`` events."""
+        self._attributes = attributes
         self._count = count
         self._data = data
-        # Value i lies between the bounds i and i + 1.
-        self._bounds = memoryview(bytes(4) + ends).cast("I")
-        # The index of each attribute's first value, if it has a column.
-        self._firsts = [
-            bin(attributes & (bit - 1)).count("1") * count if attributes & bit else None
-            for bit in BITS
-        ]
+        self._ends = memoryview(ends).cast("I")
+
+    @classmethod
+    def of(cls, events: list[Values]) -> AttributeColumns:
+        """Packs the values of events."""
+        values: list[bytes] = list(chain.from_iterable(zip(*events)))
+        ends = array("I", accumulate(map(len, values)))
+        return cls(sum(BITS), len(events), b"".join(values), ends.tobytes())
 
     def __getitem__(self, index: int) -> Values:
-        data, bounds = self._data, self._bounds
-        return tuple(
-            b"" if first is None else data[bounds[first + index] : bounds[first + index + 1]]
-            for first in self._firsts
-        )
+        values: list[bytes] = []
+        for bit in BITS:
+            if self._attributes & bit:
+                start = self._ends[index - 1] if index else 0
+                values.append(bytes(self._data[start : self._ends[index]]))
+                index += self._count
+            else:
+                values.append(b"")
+        return tuple(values)
 
     def __iter__(self) -> Iterator[Values]:
-        return zip(*map(self._column, self._firsts))
+        return zip(*map(self._values, BITS))
 
-    def _column(self, first: int | None) -> Iterator[bytes]:
-        """Iterates over one attribute's values, without running Python code for each."""
-        if first is None:
-            return repeat(b"", self._count)
-        bounds = self._bounds[first : first + self._count + 1]
-        values = BytesIO(self._data)
-        values.seek(bounds[0])
-        return map(values.read, map(sub, bounds[1:], bounds))
+    def decoded(self) -> tuple[list[str | None], list[str | None], list[Values]]:
+        """Returns the type, the subject and the extras of every event."""
+        if self._attributes & sum(BITS[_EXTRAS:]):
+            extras: list[Values] = list(zip(*map(self._values, BITS[_EXTRAS:])))
+        else:
+            extras = [NO_EXTRAS] * self._count
+        return self._strings(BITS[_TYPE]), self._strings(BITS[_SUBJECT]), extras
 
+    def _column(self, bit: int) -> tuple[bytes, memoryview]:
+        """Returns the concatenated values of an attribute that has a column, and their lengths."""
+        first = bin(self._attributes & (bit - 1)).count("1") * self._count
+        ends = self._ends[first : first + self._count]
+        start = self._ends[first - 1] if first else 0
+        order = sys.byteorder
+        starts = start.to_bytes(ends.itemsize, order) + ends[:-1]
+        # One subtraction of long integers yields all lengths: none is negative, so none borrows.
+        lens = int.from_bytes(ends, order) - int.from_bytes(starts, order)
+        data = bytes(self._data[start : ends[-1]])
+        return data, memoryview(lens.to_bytes(ends.nbytes, order)).cast("I")
 
-__all__ = [
-    "BITS",
-    "NO_VALUES",
-    "Appendable",
-    "AttributeColumns",
-    "Data",
-    "HasAttributes",
-    "NewEvent",
-    "Values",
-    "new_event_of",
-    "utc",
-    "values_of",
-]
+    def _values(self, bit: int) -> list[bytes]:
+        if not self._attributes & bit:
+            return [b""] * self._count
+        data, lens = self._column(bit)
+        return list(map(BytesIO(data).read, lens))
+
+    def _strings(self, bit: int) -> list[str | None]:
+        if not self._attributes & bit:
+            return [None] * self._count
+        data, lens = self._column(bit)
+        if bytes(lens) == bytes(lens[:1]) * self._count and data == data[: lens[0]] * self._count:
+            return [data[: lens[0]].decode() or None] * self._count
+        strings: list[str | None]
+        if data.isascii():
+            strings = list(map(StringIO(data.decode()).read, lens))
+        else:
+            strings = list(map(bytes.decode, map(BytesIO(data).read, lens)))
+        return strings if all(strings) else [string or None for string in strings]

@@ -6,9 +6,11 @@ import ctypes
 from typing import Callable
 
 from kimberlite._attributes import NewEvent, new_event_of, values_of
+from kimberlite._batches import packed
+from kimberlite._events import Event
+from kimberlite._memory import OwnedPage
 from kimberlite._native import check, quick, u64, utf8, waiting
-from kimberlite._operations import copied_page, packed
-from kimberlite.types import Event, Page
+from kimberlite._pages import Page, decode_page
 
 
 def from_cloud_events(json: str | bytes) -> list[NewEvent]:
@@ -49,12 +51,9 @@ def _line_of(event: NewEvent, offset: int, source: bytes) -> str:
 
 def _page_from(function: Callable[..., int], *arguments: object) -> Page:
     """Calls a function of the library that gives a page."""
-    page, detail = ctypes.c_void_p(), ctypes.c_void_p()
-    try:
-        check(function(*arguments, ctypes.byref(page), ctypes.byref(detail)), detail)
-        return copied_page(page.value or 0)
-    finally:
-        quick.kmb_page_free(page)
+    page, detail = OwnedPage(), ctypes.c_void_p()
+    check(function(*arguments, ctypes.byref(page), ctypes.byref(detail)), detail)
+    return decode_page(page)
 
 
 __all__ = ["check_attributes", "from_cloud_events", "to_cloud_event"]

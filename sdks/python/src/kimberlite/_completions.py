@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import ctypes
-import dataclasses
-from typing import Any, Callable, ClassVar, Generic, TypeVar, final
+from typing import Any, Callable, ClassVar, Generic, TypeVar
 
 from kimberlite._abi import COMPLETION_FIELDS
 from kimberlite._generated import CompletionKind
+from kimberlite._memory import Owned
 from kimberlite._native import error_from_detail, quick
 
 T = TypeVar("T")
@@ -32,42 +32,55 @@ class Completion(ctypes.Structure):
         """Frees what it still owns; calling it again does nothing."""
         quick.kmb_completion_free(ctypes.byref(self))
 
+    def take(self, owner: Owned) -> Owned:
+        """Moves the result to an owner."""
+        # In this order, an interrupt can never cause the result to be freed twice.
+        self.result, owner.value = 0, self.result
+        return owner
 
-@final
-@dataclasses.dataclass
+
 class Operation(Generic[T]):
-    """A function of the library that submits something, and how to read its completion."""
+    """A submit function of the library, its arguments, and how to decode its completion."""
 
-    function: Callable[..., int]
-    """It gets the target, a queue, the arguments, a tag, and where to write the operation's id and
-    the error detail."""
-    target: object
-    """A client, a reader …"""
-    arguments: tuple[object, ...]
-    decode: Callable[[Completion], T]
-    """Copies what it needs, because the completion is freed afterwards."""
-    keep: object = None
-    """Keeps alive what the library reads by address during the submission."""
-    unwanted: Callable[[Completion], object] | None = None
-    """Saves the result if the caller was interrupted and data would otherwise be lost."""
+    __slots__ = ("arguments", "decode", "function", "keep", "known", "target")
+
+    is_write: ClassVar[bool] = False
+    """Whether a cancelled caller needs the completion, to learn how to retry."""
+
+    def __init__(
+        self,
+        function: Callable[..., int],
+        target: object,
+        arguments: tuple[object, ...],
+        decode: Callable[[Completion], T],
+        keep: object = None,
+    ) -> None:
+        self.function = function
+        """Takes the target, a queue, the arguments, a tag, and outputs for an id and a detail."""
+        self.target = target
+        self.arguments = arguments
+        self.decode = decode
+        """Copies or takes what it needs, because the completion is freed afterwards."""
+        self.keep = keep
+        """Keeps alive what the library reads by address during the submission."""
+        self.known: T | None = None
+        """The value, if it is known without submitting anything."""
 
     def finish(self, completion: Completion) -> T:
-        """Returns the operation's value, or raises its error."""
-        try:
-            if completion.error:
-                raise error_from_detail(completion.error, completion.detail, free=False)
-            return self.decode(completion)
-        finally:
-            if completion.result or completion.detail:
-                completion.free()
+        """Returns the operation's value. If this raises, the caller must call ``abandon``."""
+        if completion.error:
+            raise error_from_detail(completion.error, completion.detail, free=False)
+        value = self.decode(completion)
+        if completion.result:
+            completion.free()
+        return value
 
     def abandon(self, completion: Completion) -> None:
-        """Handles the completion of an operation whose caller was interrupted."""
-        try:
-            if self.unwanted is not None and not completion.error:
-                self.unwanted(completion)
-        finally:
-            completion.free()
+        """Frees a completion whose value does not reach the caller."""
+        completion.free()
+
+    def annotate(self, error: BaseException) -> None:
+        """Adds to the exception that ended the call whatever a retry needs."""
 
 
 def adopted(adopt: Callable[[int], T], completion: Completion) -> T:

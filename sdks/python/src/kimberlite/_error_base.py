@@ -10,9 +10,8 @@ from kimberlite._abi import ERROR_PAGES, UNKNOWN_CODE
 class AppendKey(NamedTuple):
     """Identifies an append whose outcome is unknown.
 
-    Pass it to ``append_with_key`` with the same stream and events, which returns the outcome of the
-    first attempt, or appends the events now, but never twice. ``transact_with_key`` does the same
-    for a transaction.
+    Pass it as ``key`` to ``append`` or ``transact`` with the same arguments. The call returns the
+    result of the first attempt, or appends the events now, but never twice.
     """
 
     producer_id: int
@@ -45,6 +44,7 @@ class KimberliteError(Exception):
         value: int = 0,
         retry_after_ms: int = 0,
         append_key: AppendKey | None = None,
+        stream_id: int | None = None,
     ) -> None:
         super().__init__(detail)
         self.detail = detail
@@ -56,7 +56,9 @@ class KimberliteError(Exception):
         self.retry_after_ms = retry_after_ms
         """How long to wait before trying again, in milliseconds, if the error is retryable."""
         self.append_key = append_key
-        """If an append was sent and its outcome is unknown, the key that settles it."""
+        """If an append was sent and its outcome is unknown, the key to retry it with."""
+        self.stream_id = stream_id
+        """The conflicting stream of an OffsetMismatchError or EventIdConflictError."""
 
     @property
     def help_url(self) -> str:

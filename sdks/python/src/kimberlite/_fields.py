@@ -6,20 +6,23 @@ gets such a value; every other field gets the value that SQL returned.
 
 from __future__ import annotations
 
+import dataclasses
 import datetime
 import re
 import sys
 import types
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from decimal import Decimal, InvalidOperation
 from enum import Enum
 from functools import partial
-from typing import Any, Callable, Final, Union, get_args, get_origin, get_type_hints
+from typing import Any, Callable, Final, TypeVar, Union, get_args, get_origin, get_type_hints
 from uuid import UUID
 from weakref import WeakKeyDictionary
 
 from kimberlite._abi import TIME_NS_FROM, TIME_SECONDS_BELOW
 from kimberlite._generated import InvalidArgumentError
+
+RowT = TypeVar("RowT")
 
 Converter = Callable[[Any], Any]
 """Converts a value that is not None, or raises a ValueError if it does not fit."""
@@ -57,6 +60,50 @@ _KINDS: Final = {
 _OWN_CONVERSION: Final = ("__post_init__", "__pydantic_validator__")
 
 _known: Final[WeakKeyDictionary[type[Any], dict[str, Converter]]] = WeakKeyDictionary()
+
+
+def into(row_type: type[RowT], names: list[str], rows: Iterable[tuple[Any, ...]]) -> list[RowT]:
+    """Converts rows to objects of a dataclass or named tuple with fields named like the columns."""
+    if not isinstance(row_type, type):
+        kind = type(row_type).__name__
+        raise TypeError(f"row_type must be a dataclass or a named tuple class, not {kind}")
+    if dataclasses.is_dataclass(row_type):
+        fields = [f for f in dataclasses.fields(row_type) if f.init]
+        required = [
+            f.name
+            for f in fields
+            if f.default is dataclasses.MISSING and f.default_factory is dataclasses.MISSING
+        ]
+        known = [f.name for f in fields]
+    else:
+        known = list(getattr(row_type, "_fields", ()))
+        defaults: Mapping[str, Any] = getattr(row_type, "_field_defaults", {})
+        required = [name for name in known if name not in defaults]
+    missing = [name for name in required if name not in names]
+    if not known or missing:
+        raise TypeError(
+            f"row_type {row_type.__name__} needs {', '.join(missing) or 'fields'}; the query has"
+            f" {', '.join(names)}. Use AS to name the columns like the fields"
+        )
+    wanted = [(i, name) for i, name in enumerate(names) if name in known]
+    for i, name in wanted:
+        if name in names[:i]:
+            raise TypeError(
+                f"row_type {row_type.__name__}: the query returns {name} more than once; give each"
+                " column its own name with AS"
+            )
+    convert = converters(row_type, known)
+    if not any(name in convert for _, name in wanted):
+        return [row_type(**{name: row[i] for i, name in wanted}) for row in rows]
+    as_is = [(i, name) for i, name in wanted if name not in convert]
+    changed = [(i, name, convert[name]) for i, name in wanted if name in convert]
+    return [
+        row_type(
+            **{name: row[i] for i, name in as_is},
+            **{name: change(row[i]) for i, name, change in changed},
+        )
+        for row in rows
+    ]
 
 
 def converters(row_type: type[Any], names: Sequence[str]) -> dict[str, Converter]:
@@ -211,4 +258,4 @@ _CONVERTERS: Final[dict[type[Any], Converter]] = {
     UUID: _uuid,
 }
 
-__all__ = ["converters"]
+__all__ = ["into"]

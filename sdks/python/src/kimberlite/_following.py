@@ -1,18 +1,28 @@
-"""The operations of followers and named readers."""
+"""The operations of subscriptions, followers and named readers."""
 
 from __future__ import annotations
 
 import ctypes
 from functools import partial
-from typing import Any, Callable, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar
 
-from kimberlite._abi import FROM_NOW, PLACE, READER_INFO, READER_LIST
+from kimberlite._abi import (
+    FROM_NOW,
+    PLACE,
+    READER_INFO,
+    READER_LIST,
+    SUBSCRIBE_ALL_STREAMS,
+    SUBSCRIBE_OPTIONS,
+)
 from kimberlite._completions import Completion, Operation, adopted
+from kimberlite._events import Event, Place
 from kimberlite._filters import Filter
 from kimberlite._generated import InvalidArgumentError
 from kimberlite._native import quick, string_at, u64, utf8
-from kimberlite._operations import call_options, nothing
-from kimberlite.types import Event, Place, ReaderInfo
+from kimberlite._operations import address_of, call_options, nothing
+
+if TYPE_CHECKING:
+    from kimberlite._results import ReaderInfo
 
 T = TypeVar("T")
 
@@ -33,6 +43,39 @@ def _packed_place(place: Place, name: str) -> bytes:
     return PLACE.pack(*(u64(value, f"{name}.{field}") for field, value in place._asdict().items()))
 
 
+def _open(
+    client: int,
+    start: tuple[int, int] | bytes,
+    name: bytes | None,
+    wanted: Filter,
+    timeout_ms: int | None,
+    adopt: Callable[[int], T],
+) -> Operation[T]:
+    """Opens a subscription at a stream and offset, or to all streams at a packed place."""
+    keep: list[bytes] = []
+    if isinstance(start, bytes):
+        source = SUBSCRIBE_ALL_STREAMS, 0, 0, address_of(start, keep)
+    else:
+        source = 0, *start, 0
+    filter_at = 0 if wanted is None else ctypes.addressof(wanted)
+    named = (0, 0) if name is None else (address_of(name, keep), len(name))
+    options = SUBSCRIBE_OPTIONS.pack(SUBSCRIBE_OPTIONS.size, *source, filter_at, *named)
+    arguments, decode = (options, call_options(timeout_ms)), partial(adopted, adopt)
+    return Operation(quick.kmb_submit_subscription_open, client, arguments, decode, (keep, wanted))
+
+
+def subscribe(
+    client: int,
+    stream_id: int,
+    from_offset: int,
+    wanted: Filter,
+    timeout_ms: int | None,
+    adopt: Callable[[int], T],
+) -> Operation[T]:
+    start = u64(stream_id, "stream_id"), u64(from_offset, "from_offset")
+    return _open(client, start, None, wanted, timeout_ms, adopt)
+
+
 def follow(
     client: int,
     start: int | Place | Literal["now"],
@@ -44,8 +87,7 @@ def follow(
         place = _packed_place(start, "start")
     else:
         place = PLACE.pack(_start_position(start, "a position, a Place"), 0, 0)
-    arguments = place, wanted, call_options(timeout_ms)
-    return Operation(quick.kmb_submit_follow, client, arguments, partial(adopted, adopt))
+    return _open(client, place, None, wanted, timeout_ms, adopt)
 
 
 def open_reader(
@@ -57,8 +99,13 @@ def open_reader(
     adopt: Callable[[int], T],
 ) -> Operation[T]:
     text, position = utf8(name, "name"), _start_position(start, "a position")
-    arguments = text, len(text), position, wanted, call_options(timeout_ms)
-    return Operation(quick.kmb_submit_named_reader_open, client, arguments, partial(adopted, adopt))
+    return _open(client, PLACE.pack(position, 0, 0), text, wanted, timeout_ms, adopt)
+
+
+def wait(subscription: int, ticket: int, timeout_ms: int) -> Operation[None]:
+    """Waits until a poll has news. It consumes nothing, so it can be cancelled at any time."""
+    arguments = ticket, timeout_ms
+    return Operation(quick.kmb_submit_subscription_wait, subscription, arguments, nothing)
 
 
 def commit(reader: int, handled: Event | Place, timeout_ms: int | None) -> Operation[None]:
@@ -80,6 +127,8 @@ def place_of(subscription: int) -> Place | None:
 
 
 def _reader_info(fields: tuple[Any, ...]) -> ReaderInfo:
+    from kimberlite._results import ReaderInfo
+
     name, name_len, principal, principal_len, *place, lag_events, lag_ms, is_active, _ = fields
     return ReaderInfo(
         string_at(name, name_len).decode(),
@@ -106,6 +155,3 @@ def delete_reader(client: int, name: str, timeout_ms: int | None) -> Operation[N
     text = utf8(name, "name")
     arguments = text, len(text), call_options(timeout_ms)
     return Operation(quick.kmb_submit_delete_reader, client, arguments, nothing)
-
-
-__all__ = ["commit", "delete_reader", "follow", "list_readers", "open_reader", "place_of"]

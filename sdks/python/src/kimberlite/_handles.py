@@ -4,21 +4,21 @@ from __future__ import annotations
 
 import ctypes
 import warnings
-from typing import TYPE_CHECKING, Any, ClassVar, NoReturn
-from weakref import WeakSet
+from typing import TYPE_CHECKING, Any, Callable, ClassVar, NoReturn
+from weakref import ref
 
 from kimberlite._abi import CLOSE_TIMEOUT_MS
 from kimberlite._arrow import schema_capsule
+from kimberlite._buffers import Buffer
 from kimberlite._completions import discard_client
-from kimberlite._feeds import EventFeed, Feed, RowFeed
-from kimberlite._following import place_of
-from kimberlite._generated import ClosedError
+from kimberlite._events import Position
 from kimberlite._native import check, quick, utf8
-from kimberlite._queries import cursor_arrow, cursor_schema
-from kimberlite.types import Column, Page, Place, Position
+from kimberlite._queries import RowBuffer, cursor_arrow, cursor_schema
 
 if TYPE_CHECKING:
     from typing_extensions import Self
+
+    from kimberlite._results import Column
 
 
 class HandleOwner:
@@ -68,7 +68,7 @@ class AnyClient(HandleOwner):
         """Takes ownership of a connected client's handle."""
         self._handle = handle
         self._closed = False
-        self._feeds: WeakSet[Feed[Any, Any]] = WeakSet()
+        self._buffers: set[ref[Buffer[Any]]] = set()
         self.tenant_id = tenant_id
         """The tenant whose data this client accesses."""
 
@@ -100,9 +100,15 @@ class AnyClient(HandleOwner):
         self._acting.close()
         return True
 
-    def _clear_feeds(self) -> None:
-        for feed in list(self._feeds):
-            feed.clear()
+    def _register(self, buffer: Buffer[Any]) -> None:
+        """Makes closing this client close a buffer."""
+        self._buffers.add(ref(buffer, self._buffers.discard))
+
+    def _close_buffers(self) -> None:
+        # Unlike a WeakSet, a set can be copied while another thread adds to it.
+        for reference in self._buffers.copy():
+            if (buffer := reference()) is not None:
+                buffer.close()
 
     def __del__(self, _warn: Any = warnings.warn, _discard: Any = discard_client) -> None:
         if not self._closed and self._acting is None:
@@ -122,15 +128,15 @@ class AnySubscription(HandleOwner):
     # Whether a consumer of Arrow's C stream owns the handle.
     _exported = False
 
-    def __init__(self, client: AnyClient, handle: int, feed: Feed[Any, Any]) -> None:
-        """Takes ownership of an open handle, whose results wait in the feed."""
+    def __init__(self, client: AnyClient, handle: int, buffer: Buffer[Any]) -> None:
+        """Takes ownership of an open handle, whose results wait in the buffer."""
         self._handle = handle
         self._closed = False
         # Keeps the client alive: without this reference it could be collected, which closes the
         # handle too.
         self._client = client
-        self._feed = feed
-        client._feeds.add(feed)  # pyright: ignore[reportPrivateUsage] -- of this module
+        self._buffer = buffer
+        client._register(buffer)  # pyright: ignore[reportPrivateUsage] -- of this module
 
     def close(self) -> None:
         """Ends the subscription; a waiting call fails with ClosedError.
@@ -138,9 +144,9 @@ class AnySubscription(HandleOwner):
         Closing it again does nothing.
         """
         if not self._closed:
-            self._closed = True
+            self._buffer.close()
             self._close_handle(self._handle, None)
-            self._feed.clear()
+            self._closed = True
 
     def __del__(self) -> None:
         if not (self._closed or self._exported):
@@ -150,36 +156,6 @@ class AnySubscription(HandleOwner):
         return self._described()
 
 
-class AnyEventSubscription(AnySubscription):
-    """A subscription to events."""
-
-    _feed: EventFeed
-
-    def __init__(self, client: AnyClient, handle: int, filtered: bool = False) -> None:
-        """Created by a client."""
-        start = place_of(handle)
-        if start is None:
-            raise ClosedError("the subscription is closed")
-        super().__init__(client, handle, EventFeed(start, filtered))
-
-    @property
-    def place(self) -> Place:
-        """The place after the last event that was delivered, also after a close.
-
-        ``follow`` continues from there; of a subscription to one stream only the offset counts.
-        When ``next_page`` returns None, it has also moved past the events that did not pass. If
-        several threads or tasks take events, another one may not have got an earlier event yet.
-        """
-        return self._feed.place
-
-    def _delivered(self, page: Page | None) -> Page | None:
-        """Moves the place behind what ``next_page`` returns."""
-        if page is None:
-            self._feed.skip_to(place_of(self._handle))
-            return None
-        return self._feed.delivered(page)
-
-
 class AnyCursor(AnySubscription):
     """A cursor."""
 
@@ -187,13 +163,13 @@ class AnyCursor(AnySubscription):
 
     def __init__(self, client: AnyClient, handle: int) -> None:
         """Created by a client's ``query_cursor``."""
-        columns, position = cursor_schema(handle)
-        self.columns: tuple[Column, ...] = columns
+        schema, position = cursor_schema(handle)
+        self.columns: tuple[Column, ...] = schema.columns
         """The columns in order."""
         self.position: Position = position
         """The position that the rows reflect."""
-        self._feed: RowFeed
-        super().__init__(client, handle, RowFeed())
+        self._buffer: RowBuffer
+        super().__init__(client, handle, RowBuffer(handle, schema))
 
     def __arrow_c_schema__(self) -> object:
         """Returns the Arrow schema as a PyCapsule. It may block to read ahead, but consumes no row.
@@ -204,10 +180,13 @@ class AnyCursor(AnySubscription):
 
     def _export(self, requested_schema: object | None) -> object:
         """Returns the remaining rows as a PyCapsule, which then owns them."""
-        waiting = bool(self._feed.items or self._feed.batches)
+        waiting = self._buffer.holds_rows
         stream = cursor_arrow(self._handle, waiting, requested_schema)
         self._exported = True
         return stream
+
+    def _stoppable(self) -> tuple[object, Callable[[], object]]:
+        return self._export(None), lambda: quick.kmb_cursor_close(self._handle, None)
 
     def close(self) -> None:
         """Stops the query. Closing it again does nothing."""
@@ -218,4 +197,4 @@ class AnyCursor(AnySubscription):
         return self._described(f"columns=[{names}] ")
 
 
-__all__ = ["AnyClient", "AnyCursor", "AnyEventSubscription"]
+__all__ = ["AnyClient", "AnyCursor", "AnySubscription"]

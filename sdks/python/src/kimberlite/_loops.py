@@ -8,11 +8,15 @@ import ctypes
 import itertools
 import time
 import weakref
-from typing import Any, Final, TypeVar
+from collections.abc import Awaitable
+from contextlib import suppress
+from typing import Any, Callable, Final, TypeVar
 
+from kimberlite._buffers import BatchBuffer
 from kimberlite._completions import Completion, Operation, cancel
 from kimberlite._generated import ClosedError
 from kimberlite._native import check, quick, waiting
+from kimberlite._steps import in_thread
 
 T = TypeVar("T")
 
@@ -21,6 +25,47 @@ _BATCH: Final = 64
 _TURN_S: Final = 0.001
 
 _WAKE = ctypes.CFUNCTYPE(None, ctypes.c_void_p)
+
+
+class _Call:
+    """A submitted operation. It keeps the completion even if the waiting tasks are cancelled."""
+
+    __slots__ = ("abandoned", "completion", "identifier", "operation", "waiters")
+
+    def __init__(self, operation: Operation[Any]) -> None:
+        self.operation = operation
+        self.identifier = 0
+        self.abandoned = False
+        self.completion: Completion | None = None
+        self.waiters: list[asyncio.Future[None]] = []
+
+    async def completed(self) -> Completion:
+        """Waits for the completion."""
+        while self.completion is None:
+            waiter = asyncio.get_running_loop().create_future()
+            self.waiters.append(waiter)
+            try:
+                await waiter
+            finally:
+                self.waiters.remove(waiter)
+        return self.completion
+
+    def complete(self, completion: Completion) -> None:
+        """Stores the completion and wakes the waiting tasks."""
+        self.completion = completion
+        if self.abandoned:
+            completion.free()
+        for waiter in self.waiters:
+            if not (waiter.done() or waiter.get_loop().is_closed()):
+                waiter.set_result(None)
+
+    def abandon(self) -> None:
+        """Frees the completion, now or when it arrives."""
+        self.abandoned = True
+        if self.completion is None:
+            cancel(self.identifier)
+        else:
+            self.operation.abandon(self.completion)
 
 
 class LoopQueue:
@@ -35,11 +80,8 @@ class LoopQueue:
         self._fd = -1
         self._wake: Any = None
         self._tags = itertools.count(1)
-        self._pending: dict[int, tuple[asyncio.Future[Completion], Operation[Any]]] = {}
-        # The targets of pending operations whose callers are gone, each with a future for its end.
-        self._cancelled: dict[int, tuple[object, asyncio.Future[None]]] = {}
-        # The target of each running call whose result is kept if the call is cancelled.
-        self._awaited: list[object] = []
+        self._pending: dict[int, _Call] = {}
+        self._closing = False
         self._buffer = (Completion * _BATCH)()
         self._count = ctypes.c_size_t()
         self._operation = ctypes.c_uint64()
@@ -95,63 +137,81 @@ class LoopQueue:
         """Whether the queue is closed, which happens with the last client of its loop."""
         return not self._handle
 
-    async def settle(self, target: object) -> None:
-        """Waits for the cancelled operations on a target, which may still bring it a result."""
-        if target in self._awaited:
-            # A task that was cancelled just now learns of it only in its next turn.
-            await asyncio.sleep(0)
-        ends = [end for cancelled, end in self._cancelled.values() if cancelled == target]
-        if ends:
-            self._check_loop()
-            await asyncio.wait(ends)
-
     def _check_loop(self) -> None:
         if asyncio.get_running_loop() is not self._loop:
             raise RuntimeError(
                 "this AsyncClient belongs to another event loop; connect one on each loop"
             )
 
-    async def run(self, operation: Operation[T]) -> T:
-        """Runs an operation and awaits its value; cancelling the task cancels it in the library."""
+    def must_yield(self) -> bool:
+        """Whether the running task has used up its turn, or was cancelled while it ran."""
+        # asyncio has no public way to see a cancellation that is not yet delivered.
+        return time.monotonic() > self._turn_ends or getattr(
+            asyncio.current_task(self._loop), "_must_cancel", False
+        )
+
+    async def checkpoint(self) -> None:
+        """Lets timeouts, cancellation and other tasks take effect in a loop that never waits."""
+        self._check_loop()
+        if self.must_yield():
+            try:
+                await asyncio.sleep(0)
+            finally:
+                self._turn_ends = time.monotonic() + _TURN_S
+
+    def submit(self, operation: Operation[Any]) -> _Call:
+        """Starts an operation."""
         self._check_loop()
         if not self._handle:
             raise ClosedError("the client is closed")
-        tag = next(self._tags)
-        future: asyncio.Future[Completion] = self._loop.create_future()
-        self._pending[tag] = (future, operation)
-        identifier = 0
-        if operation.unwanted is not None:
-            self._awaited.append(operation.target)
+        tag, call = next(self._tags), _Call(operation)
+        code = operation.function(
+            operation.target, self._handle, *operation.arguments, tag, *self._outputs
+        )
+        if code:
+            self._check(code)
+        call.identifier = self._operation.value
+        self._pending[tag] = call
+        # Many calls on an embedded database have ended already.
+        self._drain()
+        return call
+
+    async def run(self, operation: Operation[T]) -> T:
+        """Runs an operation and awaits its value; cancelling the task cancels it in the library."""
+        if operation.known is not None:
+            return operation.known
+        call = self.submit(operation)
         try:
-            code = operation.function(
-                operation.target, self._handle, *operation.arguments, tag, *self._outputs
-            )
-            if code:
-                self._check(code)
-            identifier = self._operation.value
-            # Many calls on an embedded database have ended already.
-            self._drain()
-            if future.done() and time.monotonic() > self._turn_ends:
-                await asyncio.sleep(0)
-                self._turn_ends = time.monotonic() + _TURN_S
-            completion = await future
-        except BaseException:
-            # The task was cancelled, the submission failed, or the coroutine was discarded.
-            if future.done() and not future.cancelled() and future.exception() is None:
-                operation.abandon(future.result())
-            elif identifier:
-                # It still completes, and _drain handles the completion.
-                future.cancel()
-                cancel(identifier)
-                if operation.unwanted is not None and tag in self._pending:
-                    self._cancelled[tag] = (operation.target, self._loop.create_future())
-            else:
-                del self._pending[tag]
+            if call.completion is not None and self.must_yield():
+                await self.checkpoint()
+            return operation.finish(call.completion or await call.completed())
+        except BaseException as error:
+            if operation.is_write and isinstance(error, asyncio.CancelledError):
+                # The library responds to this without waiting for the server.
+                cancel(call.identifier)
+                while call.completion is None:
+                    with suppress(asyncio.CancelledError):
+                        await call.completed()
+            call.abandon()
+            operation.annotate(error)
             raise
-        finally:
-            if operation.unwanted is not None:
-                self._awaited.remove(operation.target)
-        return operation.finish(completion)
+
+    async def step(self, step: Operation[T] | Callable[[], T], /) -> T:
+        """Runs one step of an import or export."""
+        return await (in_thread(step) if callable(step) else self.run(step))
+
+    async def finish(self, work: Awaitable[T]) -> T:
+        """Runs an import or export."""
+        return await work
+
+    async def notify(self, callback: Callable[[T], object], value: T) -> None:
+        """Calls a function of the user, which may be a coroutine function."""
+        if asyncio.iscoroutine(result := callback(value)):
+            await result
+
+    def fetcher(self, buffer: BatchBuffer) -> AsyncFetcher:
+        """Returns the object that fills a buffer on this loop."""
+        return AsyncFetcher(self, buffer)
 
     def _drain(self) -> None:
         while self._handle:
@@ -162,23 +222,27 @@ class LoopQueue:
             for i in range(count):
                 self._take(Completion.from_buffer_copy(self._buffer[i]))
             if count < _BATCH:
-                return
+                break
+        if self._closing:
+            self._close_if_unused()
 
     def _take(self, completion: Completion) -> None:
-        future, operation = self._pending.pop(completion.tag, (None, None))
-        if future is None or operation is None:
+        call = self._pending.pop(completion.tag, None)
+        if call is None:
             completion.free()
-        elif future.done():
-            if completion.tag in self._cancelled:
-                self._cancelled.pop(completion.tag)[1].set_result(None)
-            operation.abandon(completion)
         else:
-            future.set_result(completion)
+            call.complete(completion)
 
     def release(self) -> None:
         """Unregisters a client; the last one closes the queue."""
         self.users -= 1
-        if self.users <= 0:
+        self._close_if_unused()
+
+    def _close_if_unused(self) -> None:
+        self._closing = self.users <= 0
+        # The completion of a write has the key that its caller needs.
+        if self._closing and not any(call.operation.is_write for call in self._pending.values()):
+            self._closing = False
             self._close()
 
     def release_from_anywhere(self) -> None:
@@ -196,13 +260,8 @@ class LoopQueue:
             self._loop.remove_reader(self._fd)
         self.free()
         pending, self._pending = self._pending, {}
-        for future, _ in pending.values():
-            if not future.done() and not self._loop.is_closed():
-                future.set_exception(ClosedError("the client was closed"))
-        cancelled, self._cancelled = self._cancelled, {}
-        for _, end in cancelled.values():
-            if not self._loop.is_closed():
-                end.set_result(None)
+        for call in pending.values():
+            call.complete(Completion(error=ClosedError.code))
 
     def free(self, _close: Any = waiting.kmb_queue_close) -> None:
         """Closes the library's queue, which cancels pending operations, unless it is closed."""
@@ -213,6 +272,33 @@ class LoopQueue:
 
     def __del__(self) -> None:
         self.free()
+
+
+class AsyncFetcher:
+    """Fills the buffer of a reader or a cursor. All tasks wait for the same request."""
+
+    _call: _Call | None = None
+
+    def __init__(self, queue: LoopQueue, buffer: BatchBuffer) -> None:
+        self._queue = queue
+        self._buffer = buffer
+
+    async def fetch(self) -> None:
+        """Waits for the next batch. Cancelling the task does not cancel the request."""
+        call = self._call = self._call or self._queue.submit(self._buffer.request())
+        self._buffer.requested = True
+        completion = await call.completed()
+        if self._call is call:
+            try:
+                self._buffer.receive(completion)
+            finally:
+                if not self._buffer.requested:
+                    self._call = None
+                    completion.free()
+
+    def __del__(self) -> None:
+        if self._call is not None:
+            self._call.abandon()
 
 
 def _can_watch(loop: asyncio.AbstractEventLoop) -> bool:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import ctypes
 import os
 import sys
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from kimberlite._abi import ABI_VERSION, DETAIL, DETAIL_OUTCOME_UNKNOWN, PROTOTYPES
@@ -75,9 +74,9 @@ def _candidates() -> Iterator[str]:
     if chosen:
         yield chosen
         return
-    folder = Path(__file__).resolve().parent / "_lib"
+    folder = os.path.join(os.path.dirname(os.path.realpath(__file__)), "_lib")
     for name in _names():
-        yield str(folder / name)
+        yield os.path.join(folder, name)
 
 
 def _load() -> Library:
@@ -111,11 +110,14 @@ def error_from_detail(code: int, address: int | None, *, free: bool = True) -> K
                 DETAIL.unpack(string_at(address, DETAIL.size))
             )
             detail = string_at(text, text_len).decode("utf-8", "replace")
+            stream_id = quick.kmb_detail_stream_id(address) or None
         finally:
             if free:
                 quick.kmb_detail_free(address)
         key = AppendKey(producer, sequence) if flags & DETAIL_OUTCOME_UNKNOWN else None
-        error = kind(detail, value=value, retry_after_ms=retry_after_ms, append_key=key)
+        error = kind(
+            detail, value=value, retry_after_ms=retry_after_ms, append_key=key, stream_id=stream_id
+        )
     if kind is UnknownError:
         # A newer library may have more errors; their code and text still reach the user.
         error.code = code

@@ -45,7 +45,7 @@ def line_of(event: Event) -> bytes:
     """Returns an event's line, including the newline."""
     offset, data, timestamp_ns = event
     head = f'{{"offset":{offset},"timestamp":"{rfc3339(timestamp_ns)}",'
-    tail = "" if values_of(event) is NO_VALUES else _attribute_members(event)
+    tail = "" if values_of(event) == NO_VALUES else _attribute_members(event)
     try:
         text = data.decode()
     except UnicodeDecodeError:

@@ -27,7 +27,12 @@ class Origins(NamedTuple):
     offsets: Sequence[int]
     positions: Sequence[int]
     sources: Sequence[Source]
-    end_offset: int
+    resume_offset: int
+
+    def tail(self, start: int) -> Origins:
+        """Returns the origins from an index on."""
+        columns = self.offsets[start:], self.positions[start:], self.sources[start:]
+        return Origins(*columns, self.resume_offset)
 
 
 _OriginsOut: Any = ctypes.c_char * ORIGINS.size
@@ -40,7 +45,7 @@ def _numbers(kind: str, address: int, count: int) -> array[int]:
     return numbers
 
 
-def origins_of(page: int, end_offset: int) -> Origins:
+def origins_of(page: ctypes.c_void_p, resume_offset: int) -> Origins:
     """Copies the origins of one of the library's pages."""
     out = _OriginsOut()
     if code := quick.kmb_page_origins(page, out, None):
@@ -49,11 +54,16 @@ def origins_of(page: int, end_offset: int) -> Origins:
         ORIGINS.unpack(out)
     )
     text, ends = string_at(text_at, text_len), _numbers("I", ends_at, source_count * _TEXTS)
-    texts = (text[start:end].decode() or None for start, end in zip([0, *ends], ends))
+    texts = iter([text[start:end].decode() or None for start, end in zip([0, *ends], ends)])
     # Zipping the same iterator once per text splits the texts into sources.
     sources = list(map(Source._make, zip(_numbers("Q", ids, source_count), *[texts] * _TEXTS)))
-    each = list(map(sources.__getitem__, _numbers("I", numbers, count)))
-    return Origins(_numbers("Q", offsets, count), _numbers("Q", positions, count), each, end_offset)
+    if source_count == 1:
+        each = sources * count
+    else:
+        each = list(map(sources.__getitem__, _numbers("I", numbers, count)))
+    return Origins(
+        _numbers("Q", offsets, count), _numbers("Q", positions, count), each, resume_offset
+    )
 
 
 __all__ = ["Origins", "Source", "origins_of"]

@@ -3,72 +3,45 @@
 from __future__ import annotations
 
 import ctypes
-import datetime
-import struct
-from array import array
-from collections import deque
-from functools import partial
-from typing import Any, Callable, Final, TypeVar
+from functools import lru_cache, partial
+from typing import TYPE_CHECKING, Any, Callable, Final, TypeVar
 
 from kimberlite._abi import (
-    CELL_OFFSET_SHIFT,
-    CELLS,
     QUERY_PARAM_BYTES,
-    QUERY_RESULT,
 )
 from kimberlite._arrow import capsule, schema_address
+from kimberlite._buffers import BatchBuffer
+from kimberlite._cells import Cells
 from kimberlite._completions import Completion, Operation, adopted
-from kimberlite._generated import AtKind, InvalidArgumentError, ValueType
-from kimberlite._native import U64_MAX, check, quick, string_at, u64, utf8, waiting
-from kimberlite._operations import call_options, next_item
+from kimberlite._events import Position
+from kimberlite._generated import AtKind, InvalidArgumentError
+from kimberlite._memory import Owned, OwnedResult, unchecked
+from kimberlite._native import check, error_from_detail, quick, u64, utf8
+from kimberlite._operations import call_options, nothing
 from kimberlite._params import packed_params
-from kimberlite.types import Column, Params, Position, Value
+from kimberlite._rows import QueryResult, RowBatch, Schema
+
+if TYPE_CHECKING:
+    import datetime
+
+    from kimberlite.types import Params
 
 T = TypeVar("T")
 
 _NOW: Final = int(AtKind.NOW), 0
 
-_F64: Final = struct.Struct("=d")
-_U64: Final = struct.Struct("=Q")
-_LEN_MASK: Final = (1 << CELL_OFFSET_SHIFT) - 1
-
-
-class RawResult:
-    """A result in the library's memory; freed once nothing refers to it."""
-
-    def __init__(self, completion: Completion) -> None:
-        """Takes ownership of the completion's result."""
-        self._address = 0
-        columns, position = _head(completion.result)
-        self.columns: tuple[Column, ...] = columns
-        self.position: Position = position
-        # The completion gives up the result first: an interrupt between these lines may leak it,
-        # but can never free it twice.
-        address, completion.result = completion.result, 0
-        self._address = address
-
-    def cells(self) -> list[tuple[Value, ...]]:
-        """Returns the rows as Python values."""
-        return _cells(self._address)
-
-    def arrow(self, requested_schema: object | None) -> object:
-        """Returns the columns as a PyCapsule."""
-        schema = schema_address(requested_schema)
-        # This copies the values; other Python threads may run meanwhile.
-        return capsule(
-            lambda stream, detail: waiting.kmb_query_result_arrow(
-                self._address, schema, stream, detail
-            )
-        )
-
-    def __del__(self, _free: Any = quick.kmb_query_result_free) -> None:
-        _free(self._address)
+_get_name: Final = unchecked(quick, "kmb_query_result_column_name")
+_get_type: Final = unchecked(quick, "kmb_query_result_column_type")
+_get_position: Final = unchecked(quick, "kmb_query_result_position")
+_schema_of: Final = lru_cache(maxsize=64)(Schema)
 
 
 def as_of(
     position: int | None, timestamp: datetime.datetime | None, timestamp_ns: int | None
 ) -> tuple[int, int]:
     """Returns the moment that a query sees, from the one argument that specifies it."""
+    import datetime
+
     if sum(x is not None for x in (position, timestamp, timestamp_ns)) != 1:
         raise TypeError("pass exactly one of position, timestamp and timestamp_ns")
     if position is not None:
@@ -88,84 +61,49 @@ def as_of(
     return AtKind.TIMESTAMP, u64(nanoseconds, "timestamp in nanoseconds since the Unix epoch")
 
 
-def _columns(result: int, count: int) -> tuple[Column, ...]:
-    text = ctypes.c_void_p()
-    size = ctypes.c_size_t()
-    detail = ctypes.c_void_p()
-
-    def text_of(function: Any, column: int) -> str:
-        code = function(
-            result, column, ctypes.byref(text), ctypes.byref(size), ctypes.byref(detail)
-        )
-        check(code, detail)
-        return string_at(text.value, size.value).decode()
-
-    return tuple(
-        Column(
-            text_of(quick.kmb_query_result_column_name, i),
-            text_of(quick.kmb_query_result_column_type, i),
-        )
-        for i in range(count)
-    )
-
-
-def _cells(result: int) -> list[tuple[Value, ...]]:
-    """Returns every row, from the packed cells."""
-    raw = ctypes.create_string_buffer(CELLS.size)
-    detail = ctypes.c_void_p()
-    check(quick.kmb_query_result_cells(result, raw, ctypes.byref(detail)), detail)
-    rows, columns, types_at, values_at, heap_at, heap_len = CELLS.unpack(raw.raw)
-    count = rows * columns
-    if not count:
-        return [()] * rows
-    kinds = string_at(types_at, count)
-    numbers = array("q", string_at(values_at, count * 8))
-    heap = string_at(heap_at, heap_len)
-    # A plain number is faster to compare than a member of an enum.
-    int64 = int(ValueType.INT64)
-    values = [
-        number if kind == int64 else _cell(kind, number & U64_MAX, heap)
-        for kind, number in zip(kinds, numbers)
-    ]
-    # Zipping the same iterator once per column splits the values into rows.
-    return list(zip(*[iter(values)] * columns))
-
-
-def _cell(kind: int, number: int, heap: bytes) -> Value:
-    if kind == ValueType.NULL:
-        return None
-    if kind == ValueType.FLOAT64:
-        value: float = _F64.unpack(_U64.pack(number))[0]
-        return value
-    if kind == ValueType.BOOL:
-        return bool(number)
-    start = number >> CELL_OFFSET_SHIFT
-    data = heap[start : start + (number & _LEN_MASK)]
-    return data.decode() if kind == ValueType.STRING else data
-
-
-def _head(result: int) -> tuple[tuple[Column, ...], Position]:
+def _head(result: Owned, column_count: int) -> tuple[Schema, Position]:
     """Returns a query result's columns and position."""
-    _, _, column_count = QUERY_RESULT.unpack(string_at(result, QUERY_RESULT.size))
-    position = ctypes.c_uint64()
-    detail = ctypes.c_void_p()
-    code = quick.kmb_query_result_position(result, ctypes.byref(position), ctypes.byref(detail))
-    check(code, detail)
-    return _columns(result, column_count), Position(position.value)
+    text, number = ctypes.c_char_p(), ctypes.c_uint64()
+    text_out, number_out = ctypes.byref(text), ctypes.byref(number)
+    texts: list[bytes | None] = []
+    for column in map(ctypes.c_size_t, range(column_count)):
+        for function in (_get_name, _get_type):
+            if code := function(result, column, text_out, number_out, None):
+                raise error_from_detail(code, None)
+            texts.append(text.value)
+    if code := _get_position(result, number_out, None):
+        raise error_from_detail(code, None)
+    return _schema_of(tuple(texts)), Position(number.value)
+
+
+def _decode(completion: Completion, row_type: type[Any] | None = None) -> QueryResult[Any]:
+    result = completion.take(OwnedResult())
+    cells = Cells(result)
+    schema, position = _head(result, cells.width)
+    batch = RowBatch(result, schema.indexes, cells)
+    if row_type is None:
+        return QueryResult(batch, schema, position)
+    from kimberlite._fields import into
+
+    # The rows are built now, so that the query itself raises if they do not match the type.
+    rows = into(row_type, schema.names, batch.cells.rows(0, len(batch)))
+    return QueryResult(batch, schema, position, rows)
 
 
 def query(
     client: int,
     sql: str,
     params: Params,
+    row_type: type[Any] | None,
     timeout_ms: int | None,
     min_position: int = 0,
     stale: bool = False,
     at: tuple[int, int] = _NOW,
-) -> Operation[RawResult]:
+) -> Operation[QueryResult[Any]]:
     call = call_options(timeout_ms, min_position, stale)
     arguments, keep = _statement(sql, params, at, call)
-    return Operation(quick.kmb_submit_query, client, arguments, RawResult, keep=keep)
+    decode = _decode if row_type is None else partial(_decode, row_type=row_type)
+    return Operation(quick.kmb_submit_query, client, arguments, decode, keep)
 
 
 def query_cursor(
@@ -200,22 +138,24 @@ def cursor_arrow(cursor: int, rows_wait: bool, requested_schema: object | None) 
     return capsule(lambda stream, detail: quick.kmb_cursor_arrow(cursor, schema, stream, detail))
 
 
-def cursor_schema(cursor: int) -> tuple[tuple[Column, ...], Position]:
+def cursor_schema(cursor: int) -> tuple[Schema, Position]:
     """Returns a cursor's columns and position."""
-    result = ctypes.c_void_p()
-    detail = ctypes.c_void_p()
-    try:
-        code = quick.kmb_cursor_schema(cursor, ctypes.byref(result), ctypes.byref(detail))
-        check(code, detail)
-        return _head(result.value or 0)
-    finally:
-        if result:
-            quick.kmb_query_result_free(result)
+    result, detail = OwnedResult(), ctypes.c_void_p()
+    check(quick.kmb_cursor_schema(cursor, ctypes.byref(result), ctypes.byref(detail)), detail)
+    return _head(result, Cells(result).width)
 
 
-def cursor_next(
-    cursor: int, arrived: deque[list[tuple[Value, ...]]]
-) -> Operation[list[tuple[Value, ...]] | None]:
-    return next_item(
-        quick.kmb_submit_cursor_next, cursor, (), lambda done: _cells(done.result), arrived
-    )
+class RowBuffer(BatchBuffer):
+    """The buffer of a cursor."""
+
+    def __init__(self, cursor: int, schema: Schema) -> None:
+        super().__init__("cursor", OwnedResult, partial(RowBatch, indexes=schema.indexes))
+        self._cursor = cursor
+
+    def request(self) -> Operation[Any]:
+        return Operation(quick.kmb_submit_cursor_next, self._cursor, (), nothing)
+
+    @property
+    def holds_rows(self) -> bool:
+        """Whether it has or expects rows, which an Arrow consumer would miss."""
+        return not self._closed and (self.requested or not self.is_empty)

@@ -8,12 +8,13 @@ finalizer) neither leaks a result nor frees one twice.
 from __future__ import annotations
 
 import ctypes
-import importlib
 import sys
 from typing import Any, Callable, Final, TypeVar
 
+from kimberlite._buffers import BatchBuffer
 from kimberlite._completions import Completion, Operation, cancel
 from kimberlite._error_base import KimberliteError
+from kimberlite._memory import unchecked
 from kimberlite._native import check, quick, waiting
 
 T = TypeVar("T")
@@ -22,6 +23,8 @@ T = TypeVar("T")
 _SLICE_MS: Final = 100
 # How many further interrupts to ignore while waiting for an operation to end.
 _PATIENCE: Final = 10
+
+_queue_poll: Final = unchecked(waiting, "kmb_queue_poll")
 
 
 def _greenlets_wait() -> Callable[..., Any] | None:
@@ -32,7 +35,7 @@ def _greenlets_wait() -> Callable[..., Any] | None:
     monkey = sys.modules.get("gevent.monkey")
     if monkey is None or not monkey.is_module_patched("select"):
         return None
-    replaced: Callable[..., Any] = importlib.import_module("select").select
+    replaced: Callable[..., Any] = sys.modules["select"].select
     return replaced
 
 
@@ -70,16 +73,26 @@ class _Slot:
             check(quick.kmb_queue_fd(self._handle, ctypes.byref(self._fd), detail), self._detail)
         self._outputs = (ctypes.byref(self._operation), detail)
         self._poll = (
-            self._handle.value, ctypes.byref(self.completion), 1, 0 if watched else _SLICE_MS,
-            ctypes.byref(self._count), detail,
+            self._handle, ctypes.byref(self.completion), ctypes.c_size_t(1),
+            ctypes.c_uint64(0 if watched else _SLICE_MS), ctypes.byref(self._count), detail,
         )  # fmt: skip
+
+    def reset(self) -> None:
+        """Forgets the last operation."""
+        self._operation.value = self._count.value = 0
+        # An interrupt may have left something in the last completion.
+        if self.completion.result or self.completion.detail:
+            self.completion.free()
+
+    def resume(self, request: Callable[[], Operation[Any]]) -> None:
+        """Waits for the completion, and first submits the request if that has not happened."""
+        if not self._operation.value:
+            self.submit(request())
+        while not self._count.value:
+            self.wait()
 
     def submit(self, operation: Operation[Any]) -> None:
         """Starts an operation."""
-        # An interrupt may have left something in the last completion.
-        quick.kmb_completion_free(self._poll[1])
-        self._operation.value = 0
-        self._count.value = 0
         code = operation.function(
             operation.target, self._handle, *operation.arguments, 0, *self._outputs
         )
@@ -90,7 +103,7 @@ class _Slot:
         """Waits for one slice of time; returns whether the completion has arrived."""
         if self._select is not None:
             self._select([self._fd.value], [], [], _SLICE_MS / 1000)
-        code = waiting.kmb_queue_poll(*self._poll)
+        code = _queue_poll(*self._poll)
         if code:
             check(code, self._detail)
         return self._count.value != 0
@@ -117,8 +130,9 @@ class _Slot:
         return True
 
     def __del__(self, _close: Any = waiting.kmb_queue_close) -> None:
-        self.completion.free()
-        if self._handle:
+        # An interrupt may have ended __init__ early.
+        if getattr(self, "_handle", None):
+            self.completion.free()
             # Closing cancels a pending operation and frees its result.
             _close(self._handle, None)
 
@@ -129,21 +143,49 @@ _idle: list[_Slot] = []
 def run(operation: Operation[T]) -> T:
     """Runs an operation and waits for its value on this thread."""
     try:
-        slot = _idle.pop()
-    except IndexError:
-        slot = _Slot()
-    try:
-        slot.submit(operation)
-        while not slot.wait():
-            pass
-    except BaseException:
-        if slot.settle(operation):
-            _idle.append(slot)
-        raise
-    try:
-        return operation.finish(slot.completion)
-    finally:
+        if operation.known is not None:
+            return operation.known
+        try:
+            slot = _idle.pop()
+        except IndexError:
+            slot = _Slot()
+        slot.reset()
+        try:
+            slot.submit(operation)
+            while not slot.wait():
+                pass
+            value = operation.finish(slot.completion)
+        except BaseException:
+            if slot.settle(operation):
+                _idle.append(slot)
+            raise
         _idle.append(slot)
+        return value
+    except BaseException as error:
+        operation.annotate(error)
+        raise
 
 
-__all__ = ["run"]
+class Fetcher:
+    """Fills the buffer of a reader or a cursor, for one thread at a time."""
+
+    def __init__(self, buffer: BatchBuffer) -> None:
+        # Unlike the lock of _thread, gevent replaces this one.
+        import threading
+
+        self._buffer = buffer
+        self._lock = threading.RLock()
+        self._slot: _Slot | None = None
+
+    def fetch(self) -> None:
+        """Waits for the next batch, unless another thread has received it meanwhile."""
+        buffer = self._buffer
+        with self._lock:
+            slot = self._slot = self._slot or _Slot()
+            if not buffer.requested:
+                if not buffer.is_empty:
+                    return
+                slot.reset()
+                buffer.requested = True
+            slot.resume(buffer.request)
+            buffer.receive(slot.completion)

@@ -27,7 +27,7 @@ class RunStep(Protocol):
 
 async def step_here(step: Operation[T] | Callable[[], T], /) -> T:
     """Runs a step on this thread."""
-    return run(step) if isinstance(step, Operation) else step()
+    return step() if callable(step) else run(step)
 
 
 def finish(work: Coroutine[Any, Any, T]) -> T:
@@ -48,7 +48,7 @@ async def in_thread(work: Callable[[], T], stop: Callable[[], object] | None = N
     continues after the caller's await.
     """
     # Imported here, because programs without asyncio import this module too.
-    import asyncio  # noqa: PLC0415
+    import asyncio
 
     future = asyncio.get_running_loop().run_in_executor(None, work)
     try:

@@ -14,8 +14,11 @@ from io import BufferedIOBase
 from itertools import islice
 from typing import Any, BinaryIO, Final, Union, cast
 
+from kimberlite import _appends as appending
 from kimberlite import _operations as operations
+from kimberlite import _reads as reads
 from kimberlite._attributes import NO_VALUES, Appendable, NewEvent, values_of
+from kimberlite._batches import BATCH_EVENTS
 from kimberlite._generated import (
     DataClass,
     InvalidArgumentError,
@@ -48,7 +51,6 @@ AsyncSource = Union[Source, AsyncIterable[Appendable]]
 
 _SourceEvent = Union[bytes, NewEvent]
 
-BATCH_EVENTS: Final = 5000
 # A batch ends with the event that reaches this many bytes.
 _APPEND_BYTES: Final = 4 << 20
 _FILE_BUFFER: Final = 1 << 20
@@ -81,14 +83,14 @@ class TransferStream:
 
     async def read(self, offset: int, count: int) -> Page:
         """Reads at most this many events."""
-        return await self.step(
-            operations.read(self.client, self.stream_id, offset, count, 0, self.timeout_ms)
-        )
+        selection = reads.Selection(self.stream_id, offset)
+        call = operations.call_options(self.timeout_ms)
+        return await self.step(reads.read(self.client, selection, count, 0, call))
 
     async def append(self, events: list[_SourceEvent], offset: int) -> None:
         """Appends events at the stream's end, which must be this offset."""
         await self.step(
-            operations.append(self.client, self.stream_id, events, offset, self.timeout_ms)
+            appending.append(self.client, self.stream_id, events, offset, self.timeout_ms)
         )
 
 
@@ -464,11 +466,15 @@ async def export_events(
             value=next_offset,
         )
     sink = _Sink(target, resume, info.data_class)
-    reader: operations.Reader | None = None
+    reader: reads.Reader | None = None
     try:
         start = offset = await _continued(stream, sink, first, end)
-        reader = operations.Reader(
-            stream.client, stream.stream_id, offset, page_events, stream.timeout_ms
+        reader = reads.Reader(
+            stream.client,
+            reads.Selection(stream.stream_id, offset),
+            page_events,
+            0,
+            stream.timeout_ms,
         )
         while offset < end:
             page = await stream.step(reader.next())

@@ -4,43 +4,35 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Iterable, Sequence
 from functools import partial
+from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
 
+from kimberlite import _appends as appending
 from kimberlite import _following as following
 from kimberlite import _operations as operations
 from kimberlite import _queries as queries
-from kimberlite import _transactions as transactions
-from kimberlite import _transfers as transfers
+from kimberlite import _reads as reads
 from kimberlite._abi import CLOSE_TIMEOUT_MS, PAGE_EVENTS, READ_EVENTS
-from kimberlite._arrow import AsyncArrowSource, AsyncEventTable
-from kimberlite._async_subscriptions import AsyncFollower, AsyncNamedReader, AsyncSubscription
-from kimberlite._completions import Operation, discard_client
-from kimberlite._feeds import drained
+from kimberlite._appends import Appends, SubjectCondition, Unchanged
+from kimberlite._arrow import AsyncEventTable
+from kimberlite._async_compatibility import AsyncDeprecatedMethods
+from kimberlite._async_cursors import AsyncBatches, AsyncCursor
+from kimberlite._async_runtime import AsyncClientBase, iterate
+from kimberlite._async_subscriptions import (
+    AsyncFollower,
+    AsyncNamedReader,
+    AsyncSubscription,
+    OnState,
+)
+from kimberlite._batches import BATCH_EVENTS
+from kimberlite._completions import discard_client
+from kimberlite._error_base import AppendKey
+from kimberlite._events import Event, Offset, Place, StreamId
 from kimberlite._filters import Classes, Texts, packed_filter
 from kimberlite._generated import DataClass
-from kimberlite._handles import AnyClient, AnyCursor
-from kimberlite._loops import LoopQueue, loop_queue
-from kimberlite._native import quick
-from kimberlite._steps import in_thread
-from kimberlite.client import rows_as, typed
-from kimberlite.types import (
-    AppendKey,
-    AppendResult,
-    Event,
-    Offset,
-    Page,
-    Params,
-    Place,
-    QueryResult,
-    ReaderInfo,
-    Row,
-    StreamId,
-    StreamInfo,
-    TransactResult,
-    Verification,
-)
-
-T = TypeVar("T")
+from kimberlite._operations import version
+from kimberlite._pages import Page
+from kimberlite._rows import QueryResult, Row
 
 if TYPE_CHECKING:
     import datetime
@@ -51,18 +43,26 @@ if TYPE_CHECKING:
     from kimberlite._attributes import Appendable
     from kimberlite._generated import ClientOptions
     from kimberlite._progress import ProgressChoice
-    from kimberlite._transactions import Appends, Conditions
+    from kimberlite._results import (
+        AppendResult,
+        ReaderInfo,
+        StreamInfo,
+        TransactResult,
+        Verification,
+    )
     from kimberlite._transfers import AsyncSource, PathOrFile, Transferred
+    from kimberlite.types import Params
 
 RowT = TypeVar("RowT")
+SubscriptionT = TypeVar("SubscriptionT", bound=AsyncSubscription)
+
+_first_offset: Callable[[Any], Offset] = itemgetter(0)
 
 
-class AsyncClient(AnyClient):
+class AsyncClient(AsyncClientBase, AsyncDeprecatedMethods):
     """A connection to a database, on a server or embedded in this process.
 
-    It belongs to the event loop on which it was connected. Use it in an ``async with`` statement,
-    or call ``close``. Its methods are those of ``Client``. Tasks may have thousands of calls in
-    progress at once, and cancelling a task cancels its call in the library::
+    Use it as a context manager, or call ``close``::
 
         async with await AsyncClient.connect(["embedded:./clinic"], tenant_id=1) as client:
             visits = await client.create_stream("visits", DataClass.PHI)
@@ -70,16 +70,11 @@ class AsyncClient(AnyClient):
             async for event in client.events(visits):
                 print(event.offset, event.data)
 
-    Every call ends within its ``timeout_ms``, which defaults to the client's, and raises a subclass
-    of ``KimberliteError`` if it fails. ``asyncio.timeout`` and ``asyncio.wait_for`` work too.
+    Every call returns within its ``timeout_ms``, which defaults to the client's, and raises a
+    subclass of ``KimberliteError`` if it fails. The blocking client is thread-safe, and Ctrl-C
+    interrupts its calls. An asyncio client belongs to the event loop that connected it, and
+    supports cancellation, ``asyncio.timeout`` and ``asyncio.wait_for``.
     """
-
-    def __init__(self, queue: LoopQueue, handle: int, tenant_id: int) -> None:
-        """Use ``AsyncClient.connect`` instead."""
-        if not isinstance(queue, LoopQueue):
-            raise TypeError("use await AsyncClient.connect(addresses, tenant_id) to make a client")
-        self._queue = queue
-        super().__init__(handle, tenant_id)
 
     @classmethod
     async def connect(
@@ -91,7 +86,7 @@ class AsyncClient(AnyClient):
     ) -> Self:
         """Connects to the first address that responds.
 
-        An address is ``host:port``, ``tls://host:port``, ``embedded:<folder>`` for a database in
+        An address is ``host:port``, ``tls://host:port``, ``embedded:<directory>`` for a database in
         this process, or ``memory:`` for one in memory that lasts as long as its client. If there
         are several addresses, they must belong to members of the same database. ``auth_token`` is
         issued by the server's administrator; an embedded database does not need one.
@@ -100,36 +95,31 @@ class AsyncClient(AnyClient):
         that do not set their own (30 s), ``connect_timeout_ms`` (10 s), and ``tls_ca_file``.
 
         Raises ConnectionFailedError if no server can be reached, and AuthFailedError,
-        TenantNotFoundError or PermissionDeniedError if a server refuses the client.
+        TenantNotFoundError or PermissionDeniedError if a server rejects the client.
         """
         chosen = operations.Options(addresses, tenant_id, auth_token, dict(options))
-        queue = loop_queue()
-        queue.users += 1
-        try:
-            return await queue.run(
-                operations.connect(chosen, lambda handle: cls(queue, handle, tenant_id))
-            )
-        except BaseException:
-            queue.release()
-            raise
-
-    async def _step(self, step: Operation[T] | Callable[[], T], /) -> T:
-        if isinstance(step, Operation):
-            return await self._queue.run(step)
-        return await in_thread(step)
+        return await cls._connect(chosen, tenant_id)
 
     # Streams and tenants.
 
     async def create_stream(
-        self, name: str, data_class: DataClass, *, timeout_ms: int | None = None
+        self,
+        name: str,
+        data_class: DataClass,
+        *,
+        exact_name: bool = False,
+        timeout_ms: int | None = None,
     ) -> StreamId:
         """Creates a stream, or returns the id of the existing one with the same name and class.
 
         The data class decides what is audited: for ``DataClass.PHI``, every read and query. Raises
         StreamExistsError if a stream of that name has another data class.
+
+        Names are case-insensitive. If the existing stream's name differs in case, the library logs
+        a warning, or with ``exact_name`` raises StreamExistsError.
         """
         return await self._queue.run(
-            operations.create_stream(self._handle, name, data_class, timeout_ms)
+            operations.create_stream(self._handle, name, data_class, exact_name, timeout_ms)
         )
 
     async def streams(self, *, timeout_ms: int | None = None) -> list[StreamInfo]:
@@ -162,6 +152,9 @@ class AsyncClient(AnyClient):
         events: Iterable[Appendable],
         *,
         expected_offset: int | None = None,
+        key: AppendKey | None = None,
+        idempotent: bool = False,
+        conditions: Iterable[SubjectCondition] = (),
         timeout_ms: int | None = None,
     ) -> Offset:
         """Appends events, all or none, and returns the first offset once they are durable.
@@ -169,15 +162,18 @@ class AsyncClient(AnyClient):
         An event can be any bytes, up to 8 MiB, or a ``NewEvent``, which has attributes too; a batch
         can have up to 65,536 events and 16 MiB. If ``expected_offset`` is not the stream's next
         offset, the call raises OffsetMismatchError, whose ``value`` is the actual next offset.
+        Each ``SubjectCondition`` in ``conditions`` makes the same check for a single subject.
 
-        If a connection is lost, the library may send a batch again; it is still appended only once.
-        If the outcome remains unknown (TimedOutError, CallCancelledError, ClosedError), the error
-        has an ``append_key``, with which ``append_with_key`` settles the append.
+        With ``idempotent``, every event needs an ``event_id``. Repeating the append, even from
+        another process, returns the first result; reusing an id for different content raises
+        EventIdConflictError.
+
+        After a timeout, a cancellation or a close, the append may have committed. Retry it with
+        ``key=append_key_of(error)``, which never appends twice.
         """
-        result = await self._queue.run(
-            operations.append(self._handle, stream_id, events, expected_offset, timeout_ms)
-        )
-        return result.first_offset
+        options = expected_offset, timeout_ms, key, idempotent, conditions
+        write = appending.append(self._handle, stream_id, events, *options)
+        return await self._queue.run(write.returning(_first_offset))
 
     async def append_result(
         self,
@@ -185,45 +181,31 @@ class AsyncClient(AnyClient):
         events: Iterable[Appendable],
         *,
         expected_offset: int | None = None,
+        key: AppendKey | None = None,
+        idempotent: bool = False,
+        conditions: Iterable[SubjectCondition] = (),
         timeout_ms: int | None = None,
     ) -> AppendResult:
         """Appends like ``append``, and also returns the commit time and the position."""
-        return await self._queue.run(
-            operations.append(self._handle, stream_id, events, expected_offset, timeout_ms)
-        )
+        from kimberlite._results import AppendResult
 
-    async def append_with_key(
-        self,
-        key: AppendKey,
-        stream_id: StreamId,
-        events: Iterable[Appendable],
-        *,
-        expected_offset: int | None = None,
-        timeout_ms: int | None = None,
-    ) -> AppendResult:
-        """Settles an append whose outcome is unknown, using the key from its error.
-
-        Given the same stream and events, it returns the outcome of the first attempt, or appends
-        them now, but never twice. A key from ``open_producer`` lets the caller repeat an append
-        safely.
-        """
-        return await self._queue.run(
-            operations.append(
-                self._handle,
-                stream_id,
-                events,
-                expected_offset,
-                timeout_ms,
-                operations.append_key(key),
-            )
-        )
+        options = expected_offset, timeout_ms, key, idempotent, conditions
+        write = appending.append(self._handle, stream_id, events, *options)
+        return await self._queue.run(write.returning(lambda fields: AppendResult(*fields)))
 
     async def transact(
-        self, appends: Appends, *, unchanged: Conditions = (), timeout_ms: int | None = None
+        self,
+        appends: Appends,
+        *,
+        unchanged: Unchanged = (),
+        key: AppendKey | None = None,
+        idempotent: bool = False,
+        conditions: Iterable[SubjectCondition] = (),
+        timeout_ms: int | None = None,
     ) -> TransactResult:
         """Appends to several streams, all or nothing, at one position.
 
-        Each append is an ``Append`` or a tuple of its fields, each to another stream. ``unchanged``
+        Each append is an ``Append`` or a tuple of its fields, one per stream. ``unchanged``
         names further streams with the next offset that they must still have::
 
             await client.transact(
@@ -231,30 +213,18 @@ class AsyncClient(AnyClient):
                 unchanged=[(prices, 17)],
             )
 
-        OffsetMismatchError names the stream that has changed. All events together have the limits
-        of one append. If the outcome remains unknown, the error has an ``append_key``, with which
-        ``transact_with_key`` settles the transaction.
+        The ``stream_id`` of an OffsetMismatchError is the stream that has changed. The limits of
+        one append apply to all events together. ``key``, ``idempotent`` and ``conditions`` are as
+        in ``append``, except that each condition must name its stream.
         """
-        return await self._queue.run(
-            transactions.transact(self._handle, appends, unchanged, timeout_ms)
-        )
+        from kimberlite._results import TransactResult
 
-    async def transact_with_key(
-        self,
-        key: AppendKey,
-        appends: Appends,
-        *,
-        unchanged: Conditions = (),
-        timeout_ms: int | None = None,
-    ) -> TransactResult:
-        """Settles a transaction whose outcome is unknown, as ``append_with_key`` does an append."""
-        checked = transactions.transact_key(key)
-        return await self._queue.run(
-            transactions.transact(self._handle, appends, unchanged, timeout_ms, checked)
-        )
+        options = timeout_ms, key, idempotent, conditions
+        write = appending.transact(self._handle, appends, unchanged, *options)
+        return await self._queue.run(write.returning(lambda fields: TransactResult(*fields)))
 
     async def open_producer(self, *, timeout_ms: int | None = None) -> int:
-        """Opens a producer for ``append_with_key``.
+        """Opens a producer for creating your own ``AppendKey`` values.
 
         The caller numbers the producer's appends from 1. Number n may be sent once the outcome of
         number n - 1024 is known, which the database then forgets.
@@ -267,7 +237,7 @@ class AsyncClient(AnyClient):
         source: AsyncSource,
         *,
         first_offset: int | None = None,
-        batch_events: int = transfers.BATCH_EVENTS,
+        batch_events: int = BATCH_EVENTS,
         progress: ProgressChoice = None,
         timeout_ms: int | None = None,
     ) -> Transferred:
@@ -292,9 +262,12 @@ class AsyncClient(AnyClient):
         tqdm progress bar, or ``False``; by default there is a bar if tqdm is installed and standard
         error is a terminal. ``timeout_ms`` applies to each call to the database.
         """
-        stream = transfers.TransferStream(self._step, self._handle, stream_id, timeout_ms)
+        from kimberlite import _transfers as transfers
+
+        stream = transfers.TransferStream(self._queue.step, self._handle, stream_id, timeout_ms)
+        self._check_source(source)
         work = transfers.import_events(stream, source, first_offset, batch_events, progress)
-        return await work
+        return await self._queue.finish(work)
 
     # Reading.
 
@@ -306,6 +279,8 @@ class AsyncClient(AnyClient):
         *,
         types: Texts = None,
         subjects: Texts = None,
+        backwards: bool = False,
+        before_offset: int | None = None,
         max_bytes: int = 0,
         min_position: int = 0,
         stale: bool = False,
@@ -317,69 +292,71 @@ class AsyncClient(AnyClient):
         of 16 MiB), but at least one event. To read more than one page, use ``events`` or ``pages``.
         Raises OffsetOutOfRangeError if ``from_offset`` is beyond the end.
 
-        With ``types`` or ``subjects``, each a text or a list that is not empty, it reads only
-        events that have one of each, as ``SourcedEvent``. Continue at the page's ``end_offset``.
+        ``types`` and ``subjects``, each a string or a non-empty list, select only matching events.
+        ``backwards`` reads the newest events first, starting below ``before_offset`` or at the end.
+        To continue, pass the page's ``resume_offset`` as ``from_offset``, or as ``before_offset``
+        when reading backwards.
 
         A read sees every append that was acknowledged before it began. ``min_position`` waits for a
         position that another call returned; ``stale`` allows older data from a member that lags
         behind.
         """
-        call = timeout_ms, min_position, stale, packed_filter(types, subjects)
+        wanted = packed_filter(types, subjects)
+        selection = reads.Selection(stream_id, from_offset, wanted, backwards, before_offset)
+        call = operations.call_options(timeout_ms, min_position, stale)
         return await self._queue.run(
-            operations.read(self._handle, stream_id, from_offset, max_events, max_bytes, *call)
+            reads.read(self._handle, selection, max_events, max_bytes, call)
         )
 
-    async def events(
+    def events(
         self,
         stream_id: StreamId,
         from_offset: int = 0,
         *,
         types: Texts = None,
         subjects: Texts = None,
+        backwards: bool = False,
+        before_offset: int | None = None,
         page_events: int = PAGE_EVENTS,
+        max_bytes: int = 0,
         timeout_ms: int | None = None,
     ) -> AsyncGenerator[Event, None]:
         """Iterates over the events from an offset to the end of the stream, page by page.
 
-        ``types`` and ``subjects`` are as in ``read``, also for ``pages`` and ``event_table``.
+        The options are those of ``read``; limits and the timeout apply to each page. After an error
+        or a cancellation, the iterator continues where it stopped.
         """
-        pages = self.pages(
-            stream_id,
-            from_offset,
-            types=types,
-            subjects=subjects,
-            page_events=page_events,
-            timeout_ms=timeout_ms,
-        )
-        try:
-            async for page in pages:
-                for event in page:
-                    yield event
-        finally:
-            # Without this the inner generator would be closed in some later iteration of the event
-            # loop.
-            await pages.aclose()
+        wanted = packed_filter(types, subjects)
+        selection = reads.Selection(stream_id, from_offset, wanted, backwards, before_offset)
+        return self._iterate(selection, (page_events, max_bytes, timeout_ms), whole=False)
 
-    async def pages(
+    def pages(
         self,
         stream_id: StreamId,
         from_offset: int = 0,
         *,
         types: Texts = None,
         subjects: Texts = None,
+        backwards: bool = False,
+        before_offset: int | None = None,
         page_events: int = PAGE_EVENTS,
+        max_bytes: int = 0,
         timeout_ms: int | None = None,
     ) -> AsyncGenerator[Page, None]:
-        """Iterates over the pages from an offset to the end of the stream."""
+        """Iterates like ``events``, but over whole pages."""
         wanted = packed_filter(types, subjects)
-        reader = operations.Reader(
-            self._handle, stream_id, from_offset, page_events, timeout_ms, wanted
+        selection = reads.Selection(stream_id, from_offset, wanted, backwards, before_offset)
+        return self._iterate(selection, (page_events, max_bytes, timeout_ms), whole=True)
+
+    def _iterate(
+        self, selection: reads.Selection, limits: tuple[int, int, int | None], whole: bool
+    ) -> AsyncGenerator[Any, None]:
+        buffer = reads.PageBuffer(
+            lambda: reads.Reader(self._handle, selection, *limits), selection.sourced
         )
-        try:
-            while (page := await self._queue.run(reader.next())) is not None:
-                yield page
-        finally:
-            reader.close()
+        self._register(buffer)
+        offer = partial(AsyncBatches(self._queue, buffer).offer, whole)
+        return iterate(self._queue, offer, buffer.close)
 
     def event_table(
         self,
@@ -388,6 +365,8 @@ class AsyncClient(AnyClient):
         *,
         types: Texts = None,
         subjects: Texts = None,
+        backwards: bool = False,
+        before_offset: int | None = None,
         attributes: bool = False,
         page_events: int = PAGE_EVENTS,
         timeout_ms: int | None = None,
@@ -400,8 +379,10 @@ class AsyncClient(AnyClient):
 
             frame = await client.event_table(visits).to_polars()
         """
-        arguments = stream_id, from_offset, page_events, timeout_ms, packed_filter(types, subjects)
-        return AsyncEventTable(lambda: operations.Reader(self._handle, *arguments), attributes)
+        wanted = packed_filter(types, subjects)
+        selection = reads.Selection(stream_id, from_offset, wanted, backwards, before_offset)
+        arguments = selection, page_events, 0, timeout_ms
+        return AsyncEventTable(lambda: reads.Reader(self._handle, *arguments), attributes)
 
     async def export_events(
         self,
@@ -430,11 +411,13 @@ class AsyncClient(AnyClient):
         To export only a part, set ``from_offset`` and ``to_offset``; the event at ``to_offset`` is
         not included. ``progress`` and ``timeout_ms`` are as in ``import_events``.
         """
-        stream = transfers.TransferStream(self._step, self._handle, stream_id, timeout_ms)
+        from kimberlite import _transfers as transfers
+
+        stream = transfers.TransferStream(self._queue.step, self._handle, stream_id, timeout_ms)
         work = transfers.export_events(
             stream, target, from_offset, to_offset, resume, page_events, progress
         )
-        return await work
+        return await self._queue.finish(work)
 
     async def subscribe(
         self,
@@ -443,21 +426,30 @@ class AsyncClient(AnyClient):
         *,
         types: Texts = None,
         subjects: Texts = None,
+        on_state: OnState = None,
         timeout_ms: int | None = None,
     ) -> AsyncSubscription:
         """Delivers the events from an offset on, then each new event as it is committed.
 
-        ``types`` and ``subjects`` are as in ``read``. Iterate over it, or call its ``next_page``::
+        ``types`` and ``subjects`` are as in ``read``. ``on_state`` is called with each new
+        ``SubscriptionState``, from within the loop or ``next_page``::
 
             async with await client.subscribe(visits) as subscription:
                 async for event in subscription:
                     print(event.offset, event.data)
         """
         wanted = packed_filter(types, subjects)
-        opened = partial(AsyncSubscription, self, self._queue, filtered=wanted is not None)
+        opened = self._opener(AsyncSubscription, wanted is not None, on_state)
         return await self._queue.run(
-            operations.subscribe(self._handle, stream_id, from_offset, wanted, timeout_ms, opened)
+            following.subscribe(self._handle, stream_id, from_offset, wanted, timeout_ms, opened)
         )
+
+    def _opener(
+        self, kind: type[SubscriptionT], sourced: bool, on_state: OnState
+    ) -> Callable[[int], SubscriptionT]:
+        if not (on_state is None or callable(on_state)):
+            raise TypeError(f"on_state must be a function, not {type(on_state).__name__}")
+        return partial(kind, self, self._queue, sourced, on_state)
 
     # Following all streams.
 
@@ -469,21 +461,22 @@ class AsyncClient(AnyClient):
         data_classes: Classes = None,
         types: Texts = None,
         subjects: Texts = None,
+        on_state: OnState = None,
         timeout_ms: int | None = None,
     ) -> AsyncFollower:
         """Delivers the events of all streams, also of those created later, in one order.
 
         ``start`` is a position whose events come first (0 for all), a ``Place``, or ``"now"`` for
         new events only. A stream's name must begin with ``prefix``, whatever the case of ASCII
-        letters, and it must have one of the ``data_classes``. ``types`` and ``subjects`` are as in
-        ``read``::
+        letters, and it must have one of the ``data_classes``. The other options are those of
+        ``subscribe``::
 
             async with await client.follow(prefix="account-") as follower:
                 async for event in follower:
                     print(event.stream, event.offset, event.type)
         """
         wanted = packed_filter(types, subjects, prefix, data_classes)
-        opened = partial(AsyncFollower, self, self._queue, filtered=True)
+        opened = self._opener(AsyncFollower, True, on_state)
         return await self._queue.run(
             following.follow(self._handle, start, wanted, timeout_ms, opened)
         )
@@ -497,9 +490,10 @@ class AsyncClient(AnyClient):
         data_classes: Classes = None,
         types: Texts = None,
         subjects: Texts = None,
+        on_state: OnState = None,
         timeout_ms: int | None = None,
     ) -> AsyncNamedReader:
-        """Follows from the place that the database keeps under a name, which ``commit`` moves.
+        """Opens a named reader: a follower whose committed place the database stores.
 
         Only a new reader begins at ``start``; the filters are those of ``follow``. A reader has one
         owner at a time: this waits until another has closed it or has been silent for seconds, and
@@ -511,7 +505,7 @@ class AsyncClient(AnyClient):
                     await reader.commit(event)
         """
         wanted = packed_filter(types, subjects, prefix, data_classes)
-        opened = partial(AsyncNamedReader, self, self._queue, filtered=True)
+        opened = self._opener(AsyncNamedReader, True, on_state)
         return await self._queue.run(
             following.open_reader(self._handle, name, start, wanted, timeout_ms, opened)
         )
@@ -521,7 +515,7 @@ class AsyncClient(AnyClient):
         return await self._queue.run(following.list_readers(self._handle, timeout_ms))
 
     async def delete_reader(self, name: str, *, timeout_ms: int | None = None) -> None:
-        """Forgets a named reader, if there is one. Its owner gets ReaderTakenError."""
+        """Deletes a named reader, if there is one. Its owner gets ReaderTakenError."""
         await self._queue.run(following.delete_reader(self._handle, name, timeout_ms))
 
     # Queries.
@@ -576,8 +570,8 @@ class AsyncClient(AnyClient):
         other fields are as SQLite returns them. Raises QuerySyntaxError, whose ``value`` is the
         byte offset in the statement, and QueryExecutionError.
         """
-        query = queries.query(self._handle, sql, params, timeout_ms, min_position, stale)
-        return rows_as(await self._queue.run(query), row_type)
+        query = queries.query(self._handle, sql, params, row_type, timeout_ms, min_position, stale)
+        return await self._queue.run(query)
 
     @overload
     async def query_at(
@@ -621,8 +615,8 @@ class AsyncClient(AnyClient):
         ``position`` is the one that was used.
         """
         at = queries.as_of(position, timestamp, timestamp_ns)
-        query = queries.query(self._handle, sql, params, timeout_ms, at=at)
-        return rows_as(await self._queue.run(query), row_type)
+        query = queries.query(self._handle, sql, params, row_type, timeout_ms, at=at)
+        return await self._queue.run(query)
 
     async def query_cursor(
         self, sql: str, params: Params = (), *, timeout_ms: int | None = None
@@ -661,20 +655,20 @@ class AsyncClient(AnyClient):
         """Ends every pending call with ClosedError and closes the client.
 
         Closing it again does nothing. Raises TimedOutError if the database needs longer; it then
-        finishes in the background. A client from ``acting_for`` only refuses further calls.
+        finishes in the background. A client from ``acting_for`` only rejects further calls.
         """
         if not (self._close_acting() or self._closed):
             operation = operations.close(self._handle, timeout_ms)
             self._closed = True
             try:
+                self._close_buffers()
                 await self._queue.run(operation)
             except BaseException:
-                # If a cancelled close left it open, nothing would close it any more.
+                # If an interrupted close left it open, nothing would close it any more.
                 discard_client(self._handle)
                 raise
             finally:
                 self._queue.release()
-                self._clear_feeds()
 
     async def __aenter__(self) -> Self:
         return self
@@ -687,52 +681,12 @@ class AsyncClient(AnyClient):
     ) -> None:
         await self.close()
 
-    def __del__(self, *_: Any) -> None:
-        if not self._closed and self._acting is None:
-            self._queue.release_from_anywhere()
-        super().__del__()
 
-
-class AsyncCursor(AnyCursor, AsyncArrowSource):
-    """A query's rows, read in batches. Iterate over it, or pass it to an Arrow consumer."""
-
-    def __init__(self, client: AsyncClient, queue: LoopQueue, handle: int) -> None:
-        """Created by ``AsyncClient.query_cursor``."""
-        super().__init__(client, handle)
-        self._queue = queue
-
-    async def next_batch(self) -> list[Row] | None:
-        """Returns the next rows, or None after the last."""
-        if rest := list(drained(self._feed.items)):
-            return rest
-        await self._queue.settle(self._handle)
-        values = await self._queue.run(queries.cursor_next(self._handle, self._feed.batches))
-        return None if values is None else typed(self.columns, values, None)
-
-    def __arrow_c_stream__(self, requested_schema: object | None = None) -> object:
-        """Returns the remaining rows as a PyCapsule of Arrow's C stream, which then owns them.
-
-        A column has its declared type, or otherwise the type of its first values. To fix the types,
-        use CAST or ``pyarrow.RecordBatchReader.from_stream(cursor, schema)``. Consuming the
-        capsule blocks the thread; to let other tasks run, ``await`` the cursor's ``to_arrow()``,
-        ``to_pandas()`` or ``to_polars()`` instead. Cancelling one of these stops the query.
-        """
-        return self._export(requested_schema)
-
-    def _stoppable(self) -> tuple[object, Callable[[], object]]:
-        return self.__arrow_c_stream__(), lambda: quick.kmb_cursor_close(self._handle, None)
-
-    async def __aiter__(self) -> AsyncGenerator[Row, None]:
-        while (batch := await self.next_batch()) is not None:
-            self._feed.items.extend(batch)
-            for row in drained(self._feed.items):
-                yield row
-
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        self.close()
-
-
-__all__ = ["AsyncClient", "AsyncCursor", "AsyncFollower", "AsyncNamedReader", "AsyncSubscription"]
+__all__ = [
+    "AsyncClient",
+    "AsyncCursor",
+    "AsyncFollower",
+    "AsyncNamedReader",
+    "AsyncSubscription",
+    "version",
+]

@@ -1,0 +1,218 @@
+"""The operations that write: appends and transactions, with their options."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import chain
+from typing import Any, Final, NamedTuple, Union
+
+from kimberlite._abi import (
+    ANY_OFFSET,
+    APPEND_EXPECT_OFFSET,
+    APPEND_IDEMPOTENT,
+    APPEND_OPTIONS,
+    APPEND_WITH_KEY,
+    STREAM_PART,
+    SUBJECT_CONDITION,
+    TRANSACTED,
+)
+from kimberlite._attributes import Appendable
+from kimberlite._batches import listed, packed
+from kimberlite._completions import Completion
+from kimberlite._error_base import AppendKey
+from kimberlite._events import StreamId
+from kimberlite._generated import InvalidArgumentError
+from kimberlite._native import quick, string_at, u64, utf8, waiting
+from kimberlite._operations import address_of, call_options, flag
+from kimberlite._retries import CommittedKey, Fields, Write
+
+# Above this size, other threads may run while the library copies a batch.
+_LARGE_BYTES: Final = 65536
+
+
+class Append(NamedTuple):
+    """One append of a transaction."""
+
+    stream_id: StreamId
+    """The stream."""
+    events: Iterable[Appendable]
+    """Its events, as for ``append``."""
+    expected_offset: int | None = None
+    """The next offset that the stream must have; None for any."""
+
+
+class SubjectCondition(NamedTuple):
+    """Makes a write fail with OffsetMismatchError if a subject has a newer event."""
+
+    subject: str
+    """The subject, such as ``account/7``."""
+    since_offset: int
+    """The subject must have no event at or after this offset. Pass the ``resume_offset`` of the
+    forward read that the write is based on (``stream_end_offset`` after a backwards read of the
+    newest events), or 0 if the subject must be new."""
+    stream_id: StreamId | None = None
+    """The stream to check. It is required in a transaction; an append checks its own stream."""
+
+
+Appends = Iterable[
+    Union[
+        Append,
+        tuple[StreamId, Iterable[Appendable]],
+        tuple[StreamId, Iterable[Appendable], Union[int, None]],
+    ]
+]
+"""The appends of a transaction: each an ``Append``, or a tuple of its fields."""
+
+Unchanged = Iterable[tuple[StreamId, int]]
+"""Streams, each with the next offset that it must have."""
+
+
+def checked_key(key: AppendKey) -> AppendKey:
+    """Validates a key, because an invalid one must never lead to a second append."""
+    if not isinstance(key, AppendKey):
+        raise TypeError(
+            "key must be an AppendKey, such as the append_key of an error,"
+            f" not {type(key).__name__}"
+        )
+    numbers = u64(key.producer_id, "key.producer_id"), u64(key.sequence, "key.sequence")
+    if numbers == (0, 0) and not isinstance(key, CommittedKey):
+        raise InvalidArgumentError(
+            "key.producer_id and key.sequence are 0. If append_key_of returned this key, the write"
+            " has committed and needs no retry"
+        )
+    return key
+
+
+def _expected(offset: int | None, name: str) -> int:
+    """Returns an expected offset as the library takes it."""
+    if offset is None:
+        return ANY_OFFSET
+    if u64(offset, name) == ANY_OFFSET:
+        raise InvalidArgumentError(f"{name} is 2**64 - 1, but no stream is that long")
+    return offset
+
+
+def _packed_conditions(conditions: Iterable[SubjectCondition], keep: list[bytes]) -> bytes:
+    parts: list[bytes] = []
+    form = "SubjectCondition(subject, since_offset)"
+    for name, fields in _tuples(conditions, "conditions", (2, 3), form):
+        subject, since_offset, stream_id = SubjectCondition(*fields)
+        text = utf8(subject, f"{name}.subject")
+        stream = 0 if stream_id is None else u64(stream_id, f"{name}.stream_id")
+        since = u64(since_offset, f"{name}.since_offset")
+        parts.append(SUBJECT_CONDITION.pack(stream, since, address_of(text, keep), len(text)))
+    return b"".join(parts)
+
+
+def _options(
+    attributes: int,
+    expected_offset: int | None,
+    key: AppendKey | None,
+    idempotent: bool,
+    conditions: Iterable[SubjectCondition],
+) -> tuple[bytes, list[bytes]]:
+    """Returns a KmbAppendOptions, and the memory that it points to."""
+    keep: list[bytes] = []
+    flags = flag(idempotent, "idempotent", APPEND_IDEMPOTENT)
+    offset = producer = sequence = address = count = 0
+    if expected_offset is not None:
+        flags |= APPEND_EXPECT_OFFSET
+        offset = _expected(expected_offset, "expected_offset")
+    if key is not None:
+        flags |= APPEND_WITH_KEY
+        producer, sequence = checked_key(key)
+    if conditions != () and (array := _packed_conditions(conditions, keep)):
+        address, count = address_of(array, keep), len(array) // SUBJECT_CONDITION.size
+    size = APPEND_OPTIONS.size
+    fields = size, flags, offset, producer, sequence, address, count, attributes, 0
+    return APPEND_OPTIONS.pack(*fields), keep
+
+
+def append(
+    client: int,
+    stream_id: int,
+    events: Iterable[Appendable],
+    expected_offset: int | None,
+    timeout_ms: int | None,
+    key: AppendKey | None = None,
+    idempotent: bool = False,
+    conditions: Iterable[SubjectCondition] = (),
+) -> Write:
+    data, lens, count, attributes = packed(events)
+    u64(stream_id, "stream_id")
+    options, keep = _options(attributes, expected_offset, key, idempotent, conditions)
+    write = Write(
+        (waiting if len(data) > _LARGE_BYTES else quick).kmb_submit_stream_append,
+        client,
+        (stream_id, data, len(data), lens, count, options, call_options(timeout_ms)),
+        lambda done: (done.value0, count, done.value2, done.value1),
+        keep,
+    )
+    write.key = key
+    return write
+
+
+def transact(
+    client: int,
+    appends: Appends,
+    unchanged: Unchanged,
+    timeout_ms: int | None,
+    key: AppendKey | None,
+    idempotent: bool,
+    conditions: Iterable[SubjectCondition],
+) -> Write:
+    parts: list[bytes] = []
+    batches: list[tuple[Appendable, ...]] = []
+    for name, fields in _tuples(appends, "appends", (2, 3), "Append(stream_id, events)"):
+        stream_id, events, expected_offset = Append(*fields)
+        batches.append(tuple(listed(events, f"{name}.events")))
+        expected = _expected(expected_offset, f"{name}.expected_offset")
+        parts.append(
+            STREAM_PART.pack(u64(stream_id, f"{name}.stream_id"), expected, len(batches[-1]))
+        )
+    for name, (stream_id, offset) in _tuples(unchanged, "unchanged", (2,), "(stream_id, offset)"):
+        parts.append(STREAM_PART.pack(u64(stream_id, f"{name}[0]"), u64(offset, f"{name}[1]"), 0))
+    data, lens, _, attributes = _packed(batches)
+    options, keep = _options(attributes, None, key, idempotent, conditions)
+    arguments = (
+        b"".join(parts), len(batches), len(parts) - len(batches),
+        data, len(data), lens, options, call_options(timeout_ms),
+    )  # fmt: skip
+    library = waiting if len(data) > _LARGE_BYTES else quick
+    write = Write(library.kmb_submit_transact_with, client, arguments, _decode, keep)
+    write.key = key
+    return write
+
+
+def _tuples(
+    items: Iterable[Any], name: str, lengths: tuple[int, ...], form: str
+) -> Iterable[tuple[str, Any]]:
+    """Yields each item with its name for errors, if it has one of the lengths."""
+    if not isinstance(items, Iterable):
+        raise TypeError(f"{name} must be a list of {form}, not {type(items).__name__}")
+    for index, item in enumerate(items):
+        fields: Any = item
+        if not isinstance(item, (tuple, list)) or len(fields) not in lengths:
+            raise TypeError(f"{name}[{index}] must be {form}, in a list even if it is the only one")
+        yield f"{name}[{index}]", fields
+
+
+def _packed(batches: list[tuple[Appendable, ...]]) -> tuple[bytes, bytes, int, int]:
+    """Packs the events of all appends as one batch; an error names the append."""
+    try:
+        return packed(list(chain.from_iterable(batches)))
+    except TypeError:
+        for index, batch in enumerate(batches):
+            try:
+                packed(batch)
+            except TypeError as error:
+                raise TypeError(f"appends[{index}].{error}") from None
+        raise
+
+
+def _decode(completion: Completion) -> Fields:
+    address, count, position, timestamp_ns = TRANSACTED.unpack(
+        string_at(completion.result, TRANSACTED.size)
+    )
+    offsets: Any = memoryview(string_at(address, count * 8)).cast("Q")
+    return tuple(offsets), timestamp_ns, position

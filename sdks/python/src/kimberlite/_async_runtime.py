@@ -1,0 +1,91 @@
+"""What only the asyncio client needs. ``_runtime`` is its blocking counterpart."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Awaitable, Iterator
+from types import AsyncGeneratorType
+from typing import TYPE_CHECKING, Any, Callable
+
+from kimberlite import _operations as operations
+from kimberlite._chunks import NOTHING
+from kimberlite._handles import AnyClient
+from kimberlite._loops import LoopQueue, loop_queue
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+AsyncQueue = LoopQueue
+
+
+class AsyncClientBase(AnyClient):
+    """Ties a client to the queue of its event loop."""
+
+    def __init__(self, queue: LoopQueue, handle: int, tenant_id: int) -> None:
+        """Use ``AsyncClient.connect`` instead."""
+        if not isinstance(queue, LoopQueue):
+            raise TypeError("use await AsyncClient.connect(addresses, tenant_id) to make a client")
+        self._queue = queue
+        super().__init__(handle, tenant_id)
+
+    @classmethod
+    async def _connect(cls, options: operations.Options, tenant_id: int) -> Self:
+        queue = loop_queue()
+        queue.users += 1
+        try:
+            return await queue.run(
+                operations.connect(options, lambda handle: cls(queue, handle, tenant_id))
+            )
+        except BaseException:
+            queue.release()
+            raise
+
+    def _check_source(self, source: object) -> None:
+        """Accepts every source of an import."""
+
+    def __del__(self, *_: Any) -> None:
+        if not self._closed and self._acting is None:
+            self._queue.release_from_anywhere()
+        super().__del__()
+
+
+class _Items(AsyncGenerator[Any, None]):
+    """Iterates over offered items. Unlike a generator, it continues after a cancellation."""
+
+    if not TYPE_CHECKING:
+        # Earlier versions returned a generator, which programs test for with inspect.isasyncgen.
+        __class__ = AsyncGeneratorType
+
+    def __init__(
+        self,
+        queue: LoopQueue,
+        offer: Callable[[], Awaitable[Iterator[Any] | None]],
+        stop: Callable[[], None],
+    ) -> None:
+        self._must_yield = queue.must_yield
+        self._running = [(offer, stop)]
+        self._items = NOTHING
+
+    async def __anext__(self) -> Any:
+        if not self._must_yield():
+            for item in self._items:
+                return item
+        while self._running:
+            items = await self._running[0][0]()
+            if items is None or not self._running:
+                break
+            self._items = items
+            for item in items:
+                return item
+        raise StopAsyncIteration
+
+    async def asend(self, value: None) -> Any:
+        return await self.__anext__()
+
+    async def athrow(self, typ: Any, val: Any = None, tb: Any = None) -> Any:
+        self._items = NOTHING
+        if self._running:
+            self._running.pop()[1]()
+        raise typ if val is None else val
+
+
+iterate = _Items

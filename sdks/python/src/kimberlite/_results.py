@@ -1,0 +1,107 @@
+"""The results that are dataclasses. Importing dataclasses is slow, so this loads on demand."""
+
+from __future__ import annotations
+
+import dataclasses
+import datetime
+
+from kimberlite._attributes import utc
+from kimberlite._events import Offset, Place, Position, StreamId
+from kimberlite._generated import DataClass
+
+
+@dataclasses.dataclass(frozen=True)
+class AppendResult:
+    """The result of an append."""
+
+    first_offset: Offset
+    """The offset of the first event."""
+    count: int
+    """The number of events appended."""
+    timestamp_ns: int
+    """When they were committed, in nanoseconds since the Unix epoch."""
+    position: Position
+    """The position of the append."""
+
+
+@dataclasses.dataclass(frozen=True)
+class TransactResult:
+    """The result of a transaction."""
+
+    first_offsets: tuple[Offset, ...]
+    """For each append, the offset of its first event."""
+    timestamp_ns: int
+    """When it was committed, in nanoseconds since the Unix epoch."""
+    position: Position
+    """Its position, which no other events have."""
+
+
+@dataclasses.dataclass(frozen=True)
+class ReaderInfo:
+    """Information about a named reader."""
+
+    name: str
+    """Its name."""
+    principal: str
+    """Whose it is."""
+    place: Place
+    """Where it continues."""
+    lag_events: int
+    """The number of events from there on in the streams that it follows, of any type or subject."""
+    lag_ms: int
+    """How long ago the first of them was committed; 0 without any."""
+    is_active: bool
+    """Whether it has an owner now."""
+
+
+@dataclasses.dataclass(frozen=True)
+class StreamInfo:
+    """Information about a stream."""
+
+    stream_id: StreamId
+    """Its id."""
+    name: str
+    """Its name."""
+    data_class: DataClass
+    """The class of its data."""
+    next_offset: Offset
+    """The offset that the next event will get, which is also the number of events."""
+    created_ns: int
+    """When it was created, in nanoseconds since the Unix epoch."""
+    last_timestamp_ns: int
+    """When its newest event was committed; 0 if it has no events."""
+    data_bytes: int
+    """The size of its event data, in bytes."""
+    head: bytes
+    """The last hash of its chain: 32 bytes."""
+
+    @property
+    def created(self) -> datetime.datetime:
+        """When it was created, in UTC."""
+        return utc(self.created_ns)
+
+
+@dataclasses.dataclass(frozen=True)
+class Verification:
+    """The result of verifying a stream's hash chain."""
+
+    valid: bool
+    """Whether every block matches the chain."""
+    count: int
+    """The number of events verified."""
+    first_bad_offset: Offset | None
+    """The first offset of the block that does not match the chain; None if all blocks match."""
+    head: bytes
+    """The last hash of the chain that was verified: 32 bytes."""
+    position: Position
+    """The position that the result reflects."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Column:
+    """A result column."""
+
+    name: str
+    """Its name or alias."""
+    declared_type: str
+    """INTEGER, REAL, TEXT or BLOB if it comes straight from a table; otherwise empty."""

@@ -1,0 +1,110 @@
+"""Lets a caller retry a write exactly once after Python itself has interrupted it."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any, Callable, TypeVar
+
+from kimberlite._completions import Completion, Operation
+from kimberlite._error_base import AppendKey, KimberliteError
+from kimberlite._generated import InvalidArgumentError
+from kimberlite._native import error_from_detail
+
+T = TypeVar("T")
+
+Fields = tuple[Any, ...]
+"""The fields of an AppendResult or a TransactResult."""
+
+
+class CommittedKey(AppendKey):
+    """The key of a write that committed just as its caller was interrupted.
+
+    The library has no key for a write whose outcome is known, so this one carries the result.
+    """
+
+    result: Fields
+    checksum: int
+
+
+class Write(Operation[Any]):
+    """An append or a transaction, which remembers its outcome for an interrupted caller."""
+
+    is_write = True
+    key: AppendKey | None = None
+    _result: Fields | None = None
+    _convert: Callable[[Fields], Any] = tuple
+
+    def returning(self, convert: Callable[[Fields], T]) -> Operation[T]:
+        """Converts the result within the call, so that an interrupt there still gets the key."""
+        self._convert = convert
+        if isinstance(self.key, CommittedKey):
+            if self.key.checksum != self._checksum():
+                raise InvalidArgumentError("key belongs to another write; pass the same events")
+            self.known = convert(self.key.result)
+        return self
+
+    def finish(self, completion: Completion) -> Any:
+        if completion.error:
+            return super().finish(completion)
+        result = self._result = self.decode(completion)
+        if completion.result:
+            completion.free()
+        return self._convert(result)
+
+    def abandon(self, completion: Completion) -> None:
+        if completion.error:
+            error = error_from_detail(completion.error, completion.detail, free=False)
+            self.key = error.append_key or self.key
+        elif self._result is None:
+            self._result = self.decode(completion)
+        completion.free()
+
+    def annotate(self, error: BaseException) -> None:
+        if isinstance(error, KimberliteError):
+            return
+        key = self.key
+        if key is None and self._result is not None:
+            key = CommittedKey(0, 0)
+            key.result, key.checksum = self._result, self._checksum()
+        vars(error)["append_key"] = key
+
+    def _checksum(self) -> int:
+        import zlib
+
+        checksum = 0
+        # The last two arguments are options, which differ in a retry.
+        for part in self.arguments[:-2]:
+            checksum = zlib.crc32(part if isinstance(part, bytes) else b"%a," % part, checksum)
+        return checksum
+
+
+def append_key_of(error: BaseException) -> AppendKey | None:
+    """Returns the key with which to retry the append or transaction that an exception ended.
+
+    It accepts a ``KimberliteError``, a ``KeyboardInterrupt``, a ``CancelledError``, and the
+    ``TimeoutError`` of ``asyncio.wait_for`` or ``asyncio.timeout`` around a single write. None
+    means that this attempt appended nothing::
+
+        key = None
+        while True:
+            try:
+                return await asyncio.wait_for(client.append(stream, events, key=key), 5)
+            except asyncio.TimeoutError as error:
+                key = append_key_of(error) or key
+
+    If the write committed just as it was interrupted, the key equals ``(0, 0)`` and carries the
+    result, which the retry returns. Such a key can be pickled, but not rebuilt from its numbers.
+    """
+    if not isinstance(error, BaseException):
+        raise TypeError(f"error must be an exception, not {type(error).__name__}")
+    cancelled = getattr(sys.modules.get("asyncio"), "CancelledError", None)
+    seen: set[int] = set()
+    while "append_key" not in vars(error):
+        seen.add(id(error))
+        cause = error.__cause__ or error.__context__
+        # Any other context may be the failure of an earlier write, with a different key.
+        if cause is None or type(cause) is not cancelled or id(cause) in seen:
+            return None
+        error = cause
+    key: AppendKey | None = vars(error)["append_key"]
+    return key

@@ -1,0 +1,240 @@
+"""Rows and query results."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property, partial
+from itertools import repeat, starmap
+from typing import TYPE_CHECKING, Any, Callable, Generic, NoReturn, TypeVar, Union, overload
+
+from kimberlite._arrow import ArrowSource, capsule, schema_address
+from kimberlite._cells import Cells
+from kimberlite._chunks import in_chunks
+from kimberlite._events import Position
+from kimberlite._memory import Owned
+from kimberlite._native import waiting
+
+if TYPE_CHECKING:
+    from kimberlite._results import Column
+
+RowT = TypeVar("RowT")
+
+Value = Union[None, bool, int, float, str, bytes]
+"""A value in a query's result."""
+
+
+class _RepeatedName(str):
+    """A column name that occurs twice, as ``keys`` returns it, for ``dict(row)`` to look up."""
+
+    __slots__ = ()
+
+
+def index_by_name(names: Sequence[str]) -> dict[str, int]:
+    """Maps names to indexes; a repeated name has the negative index of its last column."""
+    indexes: dict[str, int] = {}
+    for index, name in enumerate(names):
+        indexes[name] = index - len(names) if name in indexes else index
+    return indexes
+
+
+class Row:
+    """One row of a result. Access values by name, ``row["id"]``, or by index, ``row[0]``.
+
+    If several columns share a name, accessing it raises a KeyError; ``dict(row)`` has the last one.
+    """
+
+    __slots__ = ("_indexes", "_values")
+
+    def __init__(self, values: tuple[Value, ...], indexes: Mapping[str, int]) -> None:
+        self._values = values
+        self._indexes = indexes
+
+    # The type is Any because only the author of the statement knows what a column contains. To let
+    # a type checker know it too, use row_type.
+    @overload
+    def __getitem__(self, index: int | str) -> Any: ...
+    @overload
+    def __getitem__(self, index: slice) -> tuple[Any, ...]: ...
+    def __getitem__(self, index: int | str | slice) -> Any:
+        if type(index) is not int and isinstance(index, str):
+            try:
+                column = self._indexes[index]
+            except KeyError:
+                names = ", ".join(self._indexes)
+                raise KeyError(f"there is no column {index!r}; the columns are: {names}") from None
+            if column < 0 and not isinstance(index, _RepeatedName):
+                raise KeyError(
+                    f"several columns are called {index!r}; give each its own name with AS,"
+                    " or use an index"
+                )
+            return self._values[column]
+        return self._values[index]
+
+    def __len__(self) -> int:
+        return len(self._values)
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(self._values)
+
+    def __eq__(self, other: object) -> bool:
+        if isinstance(other, Row):
+            return self._values == other._values and list(self._indexes) == list(other._indexes)
+        return self._values == other if isinstance(other, tuple) else NotImplemented
+
+    def __hash__(self) -> int:
+        return hash(self._values)
+
+    def keys(self) -> list[str]:
+        """Returns the names of the columns; ``dict(row)`` relies on it."""
+        return [_RepeatedName(name) if index < 0 else name for name, index in self._indexes.items()]
+
+    def as_tuple(self) -> tuple[Any, ...]:
+        """Returns the values in order."""
+        return self._values
+
+    def as_dict(self) -> dict[str, Any]:
+        """Returns the values by name."""
+        return {name: self._values[index] for name, index in self._indexes.items()}
+
+    def __repr__(self) -> str:
+        cells = ", ".join(f"{name}={self._values[i]!r}" for name, i in self._indexes.items())
+        return f"Row({cells})"
+
+
+class RowBatch:
+    """A KmbQueryResult: a whole result, or a batch of a cursor."""
+
+    __slots__ = ("cells", "indexes", "result")
+
+    def __init__(
+        self, result: Owned, indexes: Mapping[str, int], cells: Cells | None = None
+    ) -> None:
+        self.result = result
+        self.indexes = indexes
+        self.cells = cells or Cells(result)
+
+    def __len__(self) -> int:
+        return self.cells.count
+
+    def rows(self, start: int, end: int) -> list[Row]:
+        """Builds a range of rows."""
+        if (start, end) == (0, 1):
+            return [Row(self.cells.first_row(), self.indexes)]
+        # This is faster than calling Row.__init__ for each.
+        rows: list[Any] = list(starmap(object.__new__, repeat((Row,), end - start)))
+        indexes = self.indexes
+        for row, values in zip(rows, self.cells.rows(start, end)):
+            row._values = values
+            row._indexes = indexes
+        return rows
+
+    def _builder(self) -> Callable[[int, int], list[Row]]:
+        return self.rows
+
+    def _tail(self, start: int) -> list[Row]:
+        return self.rows(start, self.cells.count)
+
+
+class Schema:
+    """The columns of a result."""
+
+    def __init__(self, texts: tuple[bytes, ...]) -> None:
+        """Takes the name and the declared type of each column in turn."""
+        self.names = [name.decode() for name in texts[::2]]
+        self.indexes = index_by_name(self.names)
+        self._types = texts[1::2]
+
+    @cached_property
+    def columns(self) -> tuple[Column, ...]:
+        """The columns in order."""
+        from kimberlite._results import Column
+
+        return tuple(map(Column, self.names, map(bytes.decode, self._types)))
+
+
+class QueryResult(Sequence[RowT], ArrowSource, Generic[RowT]):
+    """The rows of a query, each a Row or an object of the requested row type.
+
+    The rows are created on access. Columns,
+    from ``to_arrow()``, ``to_pandas()``, ``to_polars()`` or any consumer of PyCapsules, need no
+    Python object for each value. Every column then has a single type; if a value does not match the
+    others, InvalidArgumentError names its row and column.
+
+    For JSON, convert the rows to dicts, ``[dict(row) for row in result]``, or use a ``row_type``.
+    """
+
+    __slots__ = ("_batch", "_iterated", "_made", "_schema", "position")
+
+    def __init__(
+        self,
+        batch: RowBatch | None,
+        schema: Schema,
+        position: Position,
+        rows: list[RowT] | None = None,
+    ) -> None:
+        """Created by a client's ``query``."""
+        self._batch: Any = batch
+        self._schema = schema
+        self._made = rows
+        self._iterated = False
+        self.position = position
+        """The position that the result reflects."""
+
+    @property
+    def columns(self) -> tuple[Column, ...]:
+        """The columns in order."""
+        return self._schema.columns
+
+    @property
+    def _rows(self) -> list[RowT]:
+        if self._made is not None:
+            return self._made
+        # Two threads may do this at once, which is harmless: their rows are equal.
+        rows: list[RowT] = self._batch.rows(0, self._batch.cells.count)
+        self._made = rows
+        return rows
+
+    def __arrow_c_stream__(self, requested_schema: object | None = None) -> object:
+        """Returns the result as a PyCapsule of Arrow's C stream, in the requested types."""
+        if self._batch is None:
+            raise TypeError(
+                "a result that was pickled has only rows; convert it to columns before pickling"
+            )
+        schema = schema_address(requested_schema)
+        return capsule(partial(waiting.kmb_query_result_arrow, self._batch.result, schema))
+
+    @overload
+    def __getitem__(self, index: int) -> RowT: ...
+    @overload
+    def __getitem__(self, index: slice) -> list[RowT]: ...
+    def __getitem__(self, index: int | slice) -> RowT | list[RowT]:
+        return self._rows[index]
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return restore_result, (self._rows, self.columns, self.position)
+
+    def __len__(self) -> int:
+        return len(self._batch if self._made is None else self._made)
+
+    def __iter__(self) -> Iterator[RowT]:
+        if self._iterated or self._made is not None:
+            return iter(self._rows)
+        # Most results are iterated once, which is faster without keeping the rows.
+        self._iterated = True
+        return in_chunks(self._batch.rows, len(self._batch))
+
+    def keys(self) -> NoReturn:
+        """Raises an error for ``dict(result)``, which could otherwise succeed by accident."""
+        raise TypeError("a result has rows, not keys; for JSON use [dict(row) for row in result]")
+
+    def __repr__(self) -> str:
+        names = ", ".join(column.name for column in self.columns)
+        return f"QueryResult(columns=[{names}], rows={len(self)})"
+
+
+def restore_result(
+    rows: list[Any], columns: tuple[Column, ...], position: Position
+) -> QueryResult[Any]:
+    """Restores a pickled result."""
+    texts = tuple(text.encode() for one in columns for text in (one.name, one.declared_type))
+    return QueryResult(None, Schema(texts), position, rows)

@@ -1,0 +1,97 @@
+"""What only the blocking client needs. ``_async_runtime`` is its counterpart for asyncio."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterable, Iterator
+from itertools import chain
+from types import GeneratorType
+from typing import TYPE_CHECKING, Any, Callable, TypeVar, cast
+
+from kimberlite import _operations as operations
+from kimberlite._chunks import chunks
+from kimberlite._handles import AnyClient
+from kimberlite._queues import Fetcher, run
+from kimberlite._steps import finish, step_here
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+T = TypeVar("T")
+
+
+class Queue:
+    """Waits on the calling thread, with the methods of an event loop's queue."""
+
+    run = staticmethod(run)
+    step = staticmethod(step_here)
+    finish = staticmethod(finish)
+    fetcher = Fetcher
+
+    def checkpoint(self) -> None:
+        """Does nothing, because threads are preempted."""
+
+    def release(self) -> None:
+        """Does nothing, because all clients share the queues."""
+
+    def notify(self, callback: Callable[[T], object], value: T) -> None:
+        """Calls a function of the user."""
+        callback(value)
+
+
+class ClientBase(AnyClient):
+    """Creates a blocking client."""
+
+    _queue = Queue()
+
+    def __init__(self, handle: int, tenant_id: int) -> None:
+        """Use ``Client.connect`` instead."""
+        if not isinstance(handle, int):
+            raise TypeError("use Client.connect(addresses, tenant_id) to make a client")
+        super().__init__(handle, tenant_id)
+
+    @classmethod
+    def _connect(cls, options: operations.Options, tenant_id: int) -> Self:
+        return run(operations.connect(options, lambda handle: cls(handle, tenant_id)))
+
+    def _check_source(self, source: object) -> None:
+        if isinstance(source, AsyncIterable):
+            raise TypeError("source yields its events asynchronously; use an AsyncClient")
+
+
+class _Items(chain):  # type: ignore[type-arg]  # pyright: ignore[reportMissingTypeArgument]
+    """An iterator with the interface of a generator, which earlier versions returned."""
+
+    close: Callable[[], None]
+
+    if not TYPE_CHECKING:
+        # Existing programs test for it with inspect.isgenerator and inspect.isawaitable.
+        __class__ = GeneratorType
+        gi_code = (item for item in ()).gi_code
+
+    def send(self: Any, _value: None) -> Any:
+        return next(self)
+
+    def throw(self, typ: Any, val: Any = None, _tb: Any = None) -> Any:
+        self.close()
+        raise typ if val is None else val
+
+
+def iterate(
+    _queue: Queue, offer: Callable[[], Iterator[Any] | None], stop: Callable[[], None]
+) -> Iterator[Any]:
+    """Iterates over offered items. Like a generator, the iterator has ``close``.
+
+    ``stop`` is called by ``close``, and must withdraw the current offer.
+    """
+    running = [(offer, stop)]
+
+    def fetch() -> Iterator[Any] | None:
+        return running[0][0]() if running else None
+
+    def close() -> None:
+        if running:
+            running.pop()[1]()
+
+    iterator = cast("_Items", chunks(fetch, _Items))
+    iterator.close = close
+    return iterator
