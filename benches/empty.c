@@ -1,10 +1,9 @@
-/* An empty program of C's runtime, which shows how much memory a process takes without the
- * database. It answers each line with 0, the size of a managed heap, which C does not have. */
+/* The baseline for C's memory and startup time: prints 0 for each line of input. */
 
 #include <stdio.h>
 
 int main(void) {
-    char line[64];
+    char line[512];
     while (fgets(line, sizeof line, stdin) != NULL) {
         puts("0");
         fflush(stdout);

@@ -4,21 +4,25 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-#ifdef __GLIBC__
-#include <malloc.h>
-#endif
 
 #include "kimberlite-ffi.h"
 
 enum { BATCH = 1000, EVENT_BYTES = 100, PAGE = 10000, MAX_COUNT = 1000000 };
+enum { TEXT_BYTES = 24 };
+
+typedef struct {
+    uint8_t data[EVENT_BYTES];
+    char type[TEXT_BYTES];
+    char subject[TEXT_BYTES];
+} Event;
 
 /* A client, a stream, and the events to append. */
 typedef struct {
     KmbClient *client;
     uint64_t stream;
     char name[64];
-    uint8_t *events[BATCH];
-    uint32_t lens[BATCH];
+    Event events[BATCH];
+    uint32_t lens[3 * BATCH];
 } Work;
 
 static Work work;
@@ -41,53 +45,64 @@ static void require(KmbError error) {
 
 static void open_client(const char *address, const char *token, const char *stream) {
     KmbError error;
+    kmb_client_disconnect(work.client);
+    if (strcmp(token, "-") == 0) token = NULL;
     work.client = kmb_client_connect(&address, 1, 1, token, &error);
     require(error);
-    require(kmb_client_create_stream(work.client, stream, KMB_DATA_CLASS_NON_PHI, &work.stream));
+    require(kmb_stream_create(work.client, stream, strlen(stream), KMB_DATA_CLASS_NON_PHI, 0, NULL,
+                              &work.stream, NULL));
     snprintf(work.name, sizeof work.name, "%s", stream);
     for (int i = 0; i < BATCH; i++) {
-        work.events[i] = calloc(1, EVENT_BYTES);
-        if (work.events[i] == NULL) exit(1);
+        snprintf(work.events[i].type, TEXT_BYTES, "visit.recorded");
+        snprintf(work.events[i].subject, TEXT_BYTES, "patient/%d", i);
     }
 }
 
-static void append_some(size_t count) {
+/* Copies a string to `end` and stores its length; returns the new end. */
+static uint8_t *pack_text(uint8_t *end, const char *text, uint32_t *len) {
+    uint8_t *next = (uint8_t *)stpcpy((char *)end, text);
+    *len = (uint32_t)(next - end);
+    return next;
+}
+
+/* Packs the first `count` events into columns and appends them. */
+static void append_some(size_t count, int typed) {
+    KmbAppendOptions options = {.size = sizeof options};
     KmbAppended appended;
-    uint8_t *packed = malloc(count * EVENT_BYTES);
+    uint8_t *packed = malloc(count * sizeof(Event)), *end = packed;
+    uint32_t *len = work.lens;
     if (packed == NULL) exit(1);
-    for (size_t i = 0; i < count; i++) {
-        memcpy(packed + i * EVENT_BYTES, work.events[i], EVENT_BYTES);
-        work.lens[i] = EVENT_BYTES;
+    for (size_t i = 0; i < count; i++, end += EVENT_BYTES) {
+        memcpy(end, work.events[i].data, EVENT_BYTES);
+        *len++ = EVENT_BYTES;
     }
-    require(kmb_append(work.client, work.stream, KMB_ANY_OFFSET, packed, count * EVENT_BYTES,
-                       work.lens, count, NULL, &appended, NULL));
+    if (typed) {
+        options.attributes = 1 << KMB_ATTRIBUTE_TYPE | 1 << KMB_ATTRIBUTE_SUBJECT;
+        for (size_t i = 0; i < count; i++) end = pack_text(end, work.events[i].type, len++);
+        for (size_t i = 0; i < count; i++) end = pack_text(end, work.events[i].subject, len++);
+    }
+    require(kmb_stream_append(work.client, work.stream, packed, (size_t)(end - packed), work.lens,
+                              count, &options, NULL, &appended, NULL));
     free(packed);
 }
 
-/* Packs and appends one batch after the other. */
-static size_t append_batches(size_t batches) {
-    for (size_t i = 0; i < batches; i++) append_some(BATCH);
+static size_t append_batches(size_t batches, int typed) {
+    for (size_t i = 0; i < batches; i++) append_some(BATCH, typed);
     return batches * BATCH;
 }
 
-/* Reads the stream in pages of 10,000, and copies their data if `copied` is set. */
-static size_t pages(int copied) {
+/* Reads the stream in pages of 10,000. With `hold`, they stay allocated until the program exits. */
+static size_t pages(int hold) {
+    KmbReadOptions options = {.size = sizeof options, .max_events = PAGE};
     KmbReader *reader;
     KmbPage *page;
     size_t events = 0;
-    require(kmb_reader_new(work.client, work.stream, 0, PAGE, NULL, &reader, NULL));
+    require(kmb_reader_open(work.client, work.stream, &options, NULL, &reader, NULL));
     for (;;) {
         require(kmb_reader_next(reader, &page, NULL));
         if (page == NULL) break;
         events += page->data_len / EVENT_BYTES;
-        if (copied) {
-            uint8_t *copy = malloc(page->data_len);
-            if (copy == NULL) exit(1);
-            memcpy(copy, page->data, page->data_len);
-            seen = copy[page->data_len - 1];
-            free(copy);
-        }
-        kmb_page_free(page);
+        if (!hold) kmb_page_free(page);
     }
     require(kmb_reader_close(reader, NULL));
     return events;
@@ -121,9 +136,10 @@ static size_t query(void) {
     return rows;
 }
 
-static void read_one(uint64_t offset) {
+static void read_one(void) {
+    KmbReadOptions options = {.size = sizeof options, .max_events = 1};
     KmbPage *page;
-    require(kmb_read_page(work.client, work.stream, offset, 1, 0, NULL, &page, NULL));
+    require(kmb_stream_read(work.client, work.stream, &options, NULL, &page, NULL));
     kmb_page_free(page);
 }
 
@@ -138,9 +154,9 @@ static void latency(const char *what, int count) {
     for (int i = -count / 10; i < count; i++) {
         double start = seconds_now();
         if (is_append) {
-            append_some(1);
+            append_some(1, 0);
         } else {
-            read_one(0);
+            read_one();
         }
         if (i >= 0) micros[i] = (seconds_now() - start) * 1e6;
     }
@@ -148,43 +164,24 @@ static void latency(const char *what, int count) {
     printf("%.3f %.3f\n", micros[(count - 1) / 2], micros[(count - 1) * 99L / 100]);
 }
 
-/* Does the work after which the memory of each SDK is measured. */
-static void do_all_work(void) {
-    append_batches(100);
-    pages(1);
-    query();
-    for (uint64_t offset = 0; offset < 1000; offset++) read_one(offset);
-#ifdef __GLIBC__
-    /* Otherwise chance decides how much free memory the allocator keeps. */
-    malloc_trim(0);
-#endif
-    puts("0");
-}
-
 int main(void) {
     char line[512], what[64], address[128], token[128], stream[64];
     int count;
     while (fgets(line, sizeof line, stdin) != NULL) {
-        if (sscanf(line, "remote %127s %127s %63s", address, token, stream) == 3) {
-            open_client(address, token, stream);
-            do_all_work();
-            fflush(stdout);
-            continue;
-        }
-        if (strcmp(line, "small\n") == 0) {
-            /* C has no managed heap. */
-            puts("0");
-            fflush(stdout);
-            continue;
-        }
-        if (work.client == NULL) open_client("memory:", NULL, "events");
         double start = seconds_now();
         size_t done = 0;
-        if (sscanf(line, "latency %63s %d", what, &count) == 2) {
+        if (sscanf(line, "open %127s %127s %63s", address, token, stream) == 3) {
+            open_client(address, token, stream);
+            puts("0");
+        } else if (strcmp(line, "hold\n") == 0) {
+            printf("%zu\n", pages(1));
+        } else if (sscanf(line, "latency %63s %d", what, &count) == 2) {
             latency(what, count);
         } else if (sscanf(line, "append %d", &count) == 1) {
-            done = append_batches((size_t)count);
-        } else if (strcmp(line, "pages\n") == 0) {
+            done = append_batches((size_t)count, 0);
+        } else if (sscanf(line, "typed %d", &count) == 1) {
+            done = append_batches((size_t)count, 1);
+        } else if (strcmp(line, "pages\n") == 0 || strcmp(line, "zero\n") == 0) {
             done = pages(0);
         } else if (strcmp(line, "query\n") == 0) {
             done = query();

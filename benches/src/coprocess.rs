@@ -48,14 +48,18 @@ impl Coprocess {
         }
     }
 
-    /// Sends a line and returns the first figure of the answer.
-    pub fn figure(&mut self, line: &str) -> Result<f64, Failure> {
-        Ok(self.request(line)?.first().copied().unwrap_or(0.0))
+    /// Sends a line whose response must be exactly `N` finite figures.
+    pub fn figures<const N: usize>(&mut self, line: &str) -> Result<[f64; N], Failure> {
+        let figures = self.request(line)?;
+        match figures[..].try_into() {
+            Ok(exact) if figures.iter().all(|figure| figure.is_finite()) => Ok(exact),
+            _ => Err(format!("{}: unexpected response to {line:?}: {figures:?}", self.name).into()),
+        }
     }
 
-    /// Its memory that no file backs, in bytes.
-    pub fn anonymous_bytes(&self) -> Result<f64, Failure> {
-        stats::anonymous_bytes(self.child.id())
+    /// Its resident memory in MB.
+    pub fn resident_mb(&self) -> Result<f64, Failure> {
+        Ok(stats::resident_bytes(self.child.id())? / 1e6)
     }
 }
 

@@ -62,12 +62,10 @@ struct Arguments {
     /// The command and the sources to name in the report.
     #[arg(long, default_value = "kimberlite-bench")]
     made_by: String,
-    /// An SDK's benchmark program as NAME=PROGRAM; src/bin/throughput.rs describes its commands.
-    #[arg(long)]
+    /// An installed SDK. src/bin/throughput.rs describes the commands of PROGRAM; EMPTY is a
+    /// program on the same runtime that does not use the SDK.
+    #[arg(long, value_names = ["NAME", "PROGRAM", "EMPTY", "LIBRARY_BYTES", "RUNTIME"])]
     sdk: Vec<String>,
-    /// An empty program of the same runtime as NAME=PROGRAM; its memory is subtracted.
-    #[arg(long)]
-    empty: Vec<String>,
     /// A program that reads lines of ADDRESS TOKEN and prints the longest time between two frames
     /// of a web page.
     #[arg(long)]

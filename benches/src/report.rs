@@ -26,6 +26,11 @@ impl Report {
         self.text(&table.markdown());
     }
 
+    /// Records figures outside a [`Table`] that exceed their ceilings.
+    pub fn add_exceeded(&mut self, descriptions: Vec<String>) {
+        self.exceeded.extend(descriptions);
+    }
+
     /// Adds a plot, as a file of this name beside the page.
     pub fn plot(&mut self, name: &str, plot: &Plot) {
         self.plots.push((format!("{name}.svg"), plot.svg()));

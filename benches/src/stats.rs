@@ -56,19 +56,9 @@ pub fn load() -> String {
 
 /// The resident memory of a process in bytes.
 pub fn resident_bytes(process: u32) -> Result<f64, Failure> {
-    memory(process, "Rss:")
-}
-
-/// The part of the resident memory that no file backs: heaps, stacks, and modified pages of files.
-/// The rest, such as a library's code, is shared by all processes and can be dropped at any time.
-pub fn anonymous_bytes(process: u32) -> Result<f64, Failure> {
-    memory(process, "Anonymous:")
-}
-
-fn memory(process: u32, field: &str) -> Result<f64, Failure> {
     let path = format!("/proc/{process}/smaps_rollup");
     let text = std::fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
-    let line = text.lines().find_map(|line| line.strip_prefix(field));
+    let line = text.lines().find_map(|line| line.strip_prefix("Rss:"));
     let kibibytes = line.and_then(|line| line.split_whitespace().next()?.parse::<f64>().ok());
-    Ok(kibibytes.ok_or_else(|| format!("{path} has no field {field}"))? * 1024.0)
+    Ok(kibibytes.ok_or_else(|| format!("{path} has no field Rss"))? * 1024.0)
 }

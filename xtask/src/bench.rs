@@ -4,16 +4,19 @@ mod page;
 mod peers;
 mod programs;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use clap::ValueEnum;
 
-use crate::files;
+use self::programs::Installer;
 use crate::process::{
     cargo, cmd, lines, name_of, or_all, path_with, quiet, run, shown, target, words,
 };
+use crate::scenario::runners::Sdk;
+use crate::{cross, files, native, once};
 
 /// No experiment takes nearly as long. One that hangs must not keep the others from running.
 const LIMIT: Duration = Duration::from_secs(40 * 60);
@@ -37,7 +40,7 @@ pub enum Experiment {
     Attributes,
     /// Finding events by type and subject among 10 million.
     Index,
-    /// What SDKs add to the Rust client; the library's cold start.
+    /// The installed SDK packages versus the Rust client.
     Sdks,
     /// Transactions, and following many streams.
     Follow,
@@ -78,22 +81,28 @@ pub struct Options {
     /// Does less of everything: to see that it works, not for figures to quote.
     #[arg(long, conflicts_with = "write")]
     quick: bool,
-    /// Measures what SDKs add and the library's cold start, and fails only where a figure exceeds
-    /// its ceiling.
+    /// Runs `sdks`, and fails if a figure exceeds its ceiling.
     #[arg(long, conflicts_with_all = ["write", "experiments"])]
     check: bool,
+    /// Limits `sdks` to this SDK; may be repeated.
+    #[arg(long, conflicts_with = "write")]
+    sdk: Vec<Sdk>,
+    /// The build profile. fast keeps symbols for profiling; dev only tests the benchmarks.
+    #[arg(long, default_value = "release", value_parser = ["release", "fast", "dev"])]
+    profile: String,
+    /// Measures the existing output of `cargo xtask package` instead of building packages.
+    #[arg(long, value_name = "DIRECTORY")]
+    packages: Option<PathBuf>,
 }
 
 /// Builds, measures and prints; with `--write` also writes the pages. An experiment that fails does
 /// not stop the others; the error at the end names it.
 pub fn run_all(root: &Path, options: &Options) -> Result<(), String> {
-    println!("building releases (the first time takes minutes)");
-    let packages = words!("--package kimberlite-server --package kimberlite-bench");
-    run(cargo(root, words!("build --release {packages...}")))?;
+    build(root, &options.profile)?;
     let own = |folder: &PathBuf| folder.join("kimberlite-bench");
     let folder = options.folder.as_ref().map_or_else(|| target(root).join("bench"), own);
     // The folder is this command's own. Databases of earlier runs would slow the servers' start.
-    let folder = files::fresh(folder)?;
+    let folder = files::fresh(absolute(&folder)?)?;
     files::create(&folder.join("out"))?;
     let mut failed = Vec::new();
     let peers = options.peers.then(|| peers::build(root)).transpose().unwrap_or_else(|error| {
@@ -111,6 +120,37 @@ pub fn run_all(root: &Path, options: &Options) -> Result<(), String> {
     if failed.is_empty() { Ok(()) } else { Err(failed.join("\n")) }
 }
 
+fn absolute(path: &Path) -> Result<PathBuf, String> {
+    std::path::absolute(path).map_err(files::named(path))
+}
+
+fn build(root: &Path, profile: &str) -> Result<(), String> {
+    println!("building with the {profile} profile (the first time takes minutes)");
+    if profile == native::PROFILE {
+        let programs = ["kimberlite-server", "kimberlite-bench", "throughput", "empty"];
+        return run(native::build(root).args(programs.iter().flat_map(|name| ["--bin", name])));
+    }
+    let packages = words!("--package kimberlite-server --package kimberlite-bench");
+    run(cargo(root, words!("build --profile {profile} {packages...}")))
+}
+
+/// Builds the selected SDKs' packages unless `--packages` has them; returns their directory.
+fn packages(root: &Path, options: &Options) -> Result<PathBuf, String> {
+    if let Some(directory) = &options.packages {
+        return absolute(directory);
+    }
+    let names: BTreeSet<String> =
+        or_all(&options.sdk).iter().copied().filter_map(programs::package_of).collect();
+    if !names.is_empty() {
+        let (program, profile) =
+            (native::build_program(root, "xtask-packaging")?, &options.profile);
+        let mut package = cmd!("{program} package --profile {profile} {names...}");
+        once::share_with(&mut package);
+        run(package)?;
+    }
+    Ok(target(root).join("packages"))
+}
+
 fn measure(
     root: &Path,
     options: &Options,
@@ -119,9 +159,12 @@ fn measure(
     peers: Option<&Path>,
 ) -> Result<(), String> {
     println!("--- {experiment}");
-    let (built, out) = (target(root).join("release"), folder.join("out"));
-    let (made_by, rounds) =
-        (made_by(root, experiment, peers.is_some()), options.rounds.to_string());
+    let profile = &options.profile;
+    let (built, out) = (target(root).join(cross::profile_folder(profile)), folder.join("out"));
+    let mut arguments = experiment.to_string();
+    arguments.extend(peers.map(|_| " --peers"));
+    arguments.extend((profile != "release").then(|| format!(" --profile {profile}")));
+    let (made_by, rounds) = (made_by(root, &arguments), options.rounds.to_string());
     let mut bench = cmd!("{built}/kimberlite-bench {experiment} --folder {folder} --out {out}");
     bench.args(words!("--built {built} --made-by {made_by} --rounds {rounds}"));
     bench.args(options.quick.then_some("--quick")).args(options.check.then_some("--check"));
@@ -129,7 +172,13 @@ fn measure(
         bench.arg("--peers").arg(program).env("PATH", path_with(&[peers::tools(root)], &[])?);
     }
     if experiment == "sdks" {
-        programs::add(root, folder, &mut bench)?;
+        let packages = &packages(root, options)?;
+        let mut installer = Installer { root, packages, profile, built: &built, bench: &mut bench };
+        for sdk in Sdk::value_variants() {
+            if *sdk == Sdk::Rust || or_all(&options.sdk).contains(sdk) {
+                installer.add(*sdk, &folder.join("installed"))?;
+            }
+        }
     }
     let succeeded = lines(&mut bench, LIMIT, |line| println!("{line}"))?;
     let text = files::read(&out.join(format!("{experiment}.md"))).unwrap_or_default();
@@ -141,8 +190,7 @@ fn measure(
 }
 
 /// The command, the sources and the machine that the figures come from.
-fn made_by(root: &Path, experiment: &str, with_peers: bool) -> String {
-    let peers = if with_peers { " --peers" } else { "" };
+fn made_by(root: &Path, arguments: &str) -> String {
     let output = |mut c: Command| quiet(c.current_dir(root)).unwrap_or_default().trim().to_string();
     let commit = output(cmd!("git rev-parse --short HEAD"));
     // Pages do not count: each experiment before this one may have written its figures there.
@@ -153,7 +201,5 @@ fn made_by(root: &Path, experiment: &str, with_peers: bool) -> String {
     let model = info.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
     let model = model.map_or_else(String::new, |(_, name)| format!(" of {name}"));
     let cores = std::thread::available_parallelism().map_or(0, |count| count.get());
-    format!(
-        "`cargo xtask bench {experiment}{peers}` at {commit}{changed}, {date}, {cores} cores{model}"
-    )
+    format!("`cargo xtask bench {arguments}` at {commit}{changed}, {date}, {cores} cores{model}")
 }

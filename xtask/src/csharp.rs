@@ -146,14 +146,6 @@ pub fn versions(root: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Compiles benches/csharp; returns the command that starts it. The library is named by the
-/// benchmark.
-pub fn bench_program(root: &Path) -> Result<String, String> {
-    let program = program(root, "benches/csharp/Sdk.csproj")?;
-    let dotnet = dotnet(root, ["exec"])?;
-    Ok(format!("{} {}", dotnet.get_program().to_string_lossy(), program.display()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -111,15 +111,7 @@ pub fn example(root: &Path, name: &str) -> Result<Command, String> {
     Ok(cmd!("{java} -cp {root}/sdks/java/target/classes {root}/examples/java/{name}.java"))
 }
 
-/// Compiles benches/Sdk.java against the release's library; returns the command that starts it. The
-/// heap has a fixed size and is touched from the start, so that what grows is native memory. It
-/// runs on the newest Java, because older ones cannot be lent pages.
-pub fn bench_program(root: &Path, folder: &Path) -> Result<String, String> {
-    run(maven(root, "release")?.args(["--quiet", "compile"]))?;
-    let classes = package(root).join("target/classes");
-    run(cmd!("javac --release 17 -cp {classes} -d {folder} {root}/benches/Sdk.java"))?;
-    let path = format!("{}:{}", folder.display(), classes.display());
-    let heap = "-Xms256m -Xmx256m -XX:+AlwaysPreTouch";
-    let java = installed().pop().map_or_else(java, |(_, newest)| newest);
-    Ok(format!("{} {heap} -cp {path} Sdk", java.display()))
+/// The newest installed virtual machine.
+pub fn newest() -> PathBuf {
+    installed().pop().map_or_else(java, |(_, newest)| newest)
 }

@@ -16,6 +16,7 @@ pub mod files;
 pub mod frameworks;
 pub mod fuzz;
 pub mod go;
+pub mod install;
 pub mod java;
 pub mod native;
 pub mod needs;

@@ -153,8 +153,8 @@ fn build_tests(root: &Path) -> Result<PathBuf, String> {
 }
 
 /// What measures frames of the page, for `cargo xtask bench`.
-pub fn page_program(root: &Path) -> Result<String, String> {
-    compile(root)?;
+pub fn page_program(root: &Path, module: &Path) -> Result<String, String> {
+    compile_with(root, module)?;
     let program = build_tests(root)?.join("benches/frames.mjs");
     Ok(format!("{} {}", node(root)?.display(), program.display()))
 }

@@ -1,5 +1,4 @@
-//! An empty program of Rust's runtime, which shows how much memory a process takes without the
-//! database. It answers each line with 0, the size of a managed heap, which Rust does not have.
+//! The baseline for Rust's memory and startup time: prints 0 for each line of input.
 
 use std::io::{BufRead, Write};
 

@@ -1,16 +1,20 @@
-//! The Rust client's benchmark program, with which those of the SDKs are compared. It reads a
-//! command per line from standard input, so that programs can be measured in turn. On a `memory:`
-//! database:
+//! The Rust client's benchmark program, which is the baseline for those of the SDKs. Each reads one
+//! command per line from standard input and prints one line in response.
 //!
-//! - `append BATCHES`, `pages` and `query` print events or rows per second;
-//! - `latency append COUNT` and `latency read COUNT` print the median and the 99th percentile in
-//!   µs.
+//! | command | work | response |
+//! | --- | --- | --- |
+//! | `open ADDRESS TOKEN STREAM` | replaces the client; the token `-` means none | 0 |
+//! | `append BATCHES` | packs and appends batches of 1,000 events of 100 bytes | events/s |
+//! | `typed BATCHES` | the same, with a type and a subject | events/s |
+//! | `pages` | reads the stream in pages of 10,000 | events/s |
+//! | `zero` | the same without copying, in SDKs that copy by default | events/s |
+//! | `query` | reads the stream with SQL | rows/s |
+//! | `hold` | reads the stream and keeps all its pages | events |
+//! | `latency append COUNT`, `latency read COUNT` | calls with one event | p50 and p99 in µs |
 //!
-//! `remote ADDRESS TOKEN STREAM` does a fixed amount of work of every kind on a server, prints 0,
-//! and keeps the client open, so that the memory of this process can be read. `small` prints the
-//! bytes that the managed heap takes for small objects; if they are not 0, `large` prints those of
-//! the large ones. `open ADDRESS TOKEN STREAM` lets the following commands work on a server.
+//! The time until the response to the first `open` is the cold start.
 
+use std::cell::OnceCell;
 use std::error::Error;
 use std::hint::black_box;
 use std::io::{BufRead, Write};
@@ -18,7 +22,8 @@ use std::time::Instant;
 
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    At, CallOptions, Config, DataClass, EventBatch, ExpectedOffset, StreamId, ValueRef,
+    At, CallOptions, Config, DataClass, EventBatch, ExpectedOffset, NewEvent, Page, StreamId,
+    ValueRef,
 };
 
 const DEFAULTS: CallOptions = CallOptions { timeout_ms: None, min_position: 0, stale: false };
@@ -28,23 +33,14 @@ fn main() -> Result<(), Box<dyn Error>> {
     for line in std::io::stdin().lock().lines() {
         let line = line?;
         let words: Vec<&str> = line.split(' ').collect();
-        if let ["remote", address, token, stream] = words[..] {
-            let config = Config::new([address]).tenant(1).token(token);
-            let remote = Work::new(config, stream)?;
-            remote.do_all_work()?;
-            release_free_memory();
-            println!("0");
-            work = Some(remote);
-        } else if let ["open", address, token, stream] = words[..] {
-            work = Some(Work::new(Config::new([address]).tenant(1).token(token), stream)?);
-            println!("0");
-        } else if words == ["small"] {
+        if let ["open", address, token, stream] = words[..] {
+            drop(work.take());
+            let config = Config::new([address]).tenant(1);
+            let config = if token == "-" { config } else { config.token(token) };
+            work = Some(Work::new(config, stream)?);
             println!("0");
         } else {
-            if work.is_none() {
-                work = Some(Work::new(Config::new(["memory:"]).tenant(1), "events")?);
-            }
-            let Some(work) = &work else { return Err("no client is connected".into()) };
+            let work = work.as_mut().ok_or("the first command must be `open`")?;
             println!("{}", work.run(&words)?);
         }
         std::io::stdout().flush()?;
@@ -58,20 +54,33 @@ struct Work {
     stream: StreamId,
     name: String,
     events: Vec<Vec<u8>>,
+    typed: OnceCell<Vec<NewEvent>>,
+    held: Vec<Page>,
 }
 
 impl Work {
     fn new(config: Config, name: &str) -> Result<Work, Box<dyn Error>> {
         let client = Client::connect(config)?;
         let stream = client.create_stream(name, DataClass::NonPhi, &DEFAULTS)?;
-        Ok(Work { client, stream, name: name.into(), events: vec![vec![0u8; 100]; 1000] })
+        let (name, events) = (name.into(), vec![vec![0u8; 100]; 1000]);
+        Ok(Work { client, stream, name, events, typed: OnceCell::new(), held: Vec::new() })
     }
 
-    fn run(&self, words: &[&str]) -> Result<String, Box<dyn Error>> {
+    fn run(&mut self, words: &[&str]) -> Result<String, Box<dyn Error>> {
         let start = Instant::now();
         let done = match *words {
             ["append", batches] => self.append(batches.parse()?)?,
-            ["pages"] => self.pages()?,
+            ["typed", batches] => self.append_typed(batches.parse()?)?,
+            ["hold"] => {
+                self.held = self.client.pages(self.stream, 0, 10_000).collect::<Result<_, _>>()?;
+                return Ok(self
+                    .held
+                    .iter()
+                    .map(|page| page.iter().count())
+                    .sum::<usize>()
+                    .to_string());
+            }
+            ["pages" | "zero"] => self.pages()?,
             ["query"] => self.query()?,
             ["latency", "append", count] => {
                 return latency(count.parse()?, || {
@@ -96,6 +105,18 @@ impl Work {
             self.client.append(self.stream, ExpectedOffset::Any, batch, &DEFAULTS)?;
         }
         Ok(batches * self.events.len())
+    }
+
+    fn append_typed(&self, batches: usize) -> Result<usize, Box<dyn Error>> {
+        let events = self.typed.get_or_init(|| {
+            let event = NewEvent::new([0; 100]).event_type("visit.recorded");
+            (0..1000).map(|index| event.clone().subject(format!("patient/{index}"))).collect()
+        });
+        for _ in 0..batches {
+            let batch = EventBatch::from_events(events)?;
+            self.client.append(self.stream, ExpectedOffset::Any, batch, &DEFAULTS)?;
+        }
+        Ok(batches * events.len())
     }
 
     /// Reads the stream in pages of 10,000.
@@ -124,32 +145,6 @@ impl Work {
             }
         }
         Ok(rows)
-    }
-
-    /// Does the work after which the memory of each SDK is measured.
-    fn do_all_work(&self) -> Result<(), Box<dyn Error>> {
-        self.append(100)?;
-        // Other languages have to copy each page into their own memory while the next one is read.
-        for page in self.client.pages(self.stream, 0, 10_000) {
-            black_box(page?.data().to_vec());
-        }
-        self.query()?;
-        for offset in 0..1000 {
-            self.client.read(self.stream, offset, 1, 0, &DEFAULTS)?;
-        }
-        Ok(())
-    }
-}
-
-/// Returns free memory to the system; otherwise chance decides how much the allocator keeps.
-fn release_free_memory() {
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    {
-        unsafe extern "C" {
-            fn malloc_trim(pad: usize) -> i32;
-        }
-        // SAFETY: the function takes a number and touches only free memory.
-        unsafe { malloc_trim(0) };
     }
 }
 

@@ -40,7 +40,7 @@ pub enum Experiment {
     Attributes,
     /// Finding events by type and subject among 10 million.
     Index,
-    /// The SDKs' overhead over the Rust client; the library's size and cold start.
+    /// The installed SDK packages versus the Rust client.
     Sdks,
     /// Transactions, and following many streams.
     Follow,

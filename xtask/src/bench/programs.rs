@@ -1,72 +1,256 @@
-//! What the experiment `sdks` runs beside the Rust client: the work in each language, empty
-//! programs of their runtimes, and a cold start.
+//! Installs each SDK's package in a new project, and builds its benchmark program there.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::native::Artifact;
-use crate::process::{cmd, run, words};
+use crate::install::{self, GoProject};
+use crate::process::{again, cmd, quiet, run, words};
+use crate::scenario::runners::Sdk;
 use crate::server::Certificate;
-use crate::{csharp, go, java, native, python, typescript, wasm};
+use crate::targets::{self, Target};
+use crate::{csharp, files, java, native, typescript, wasm};
 
-/// Builds them in `folder`, and names them to kimberlite-bench.
-pub fn add(root: &Path, folder: &Path, bench: &mut Command) -> Result<(), String> {
-    let text = |path: PathBuf| path.display().to_string();
-    let built = native::build_artifact(root, Artifact::Library, "release")?;
-    let library = built.join(native::library_name());
-    let compile = |mut compiler: Command, source: &str, name: &str, libraries: &[&str]| {
-        compiler.args(words!("{root}/benches/{source} -o {folder}/{name}"));
-        run(compiler.args(words!("-L {built} -Wl,-rpath,{built} {libraries...}")))?;
-        Ok::<_, String>(text(folder.join(name)))
-    };
-    let (cc, ffi) = (native::cc(), root.join("crates/kimberlite-ffi"));
-    let c11 = || cmd!("{cc} -std=c11 -D_POSIX_C_SOURCE=200809L -O2 -I {ffi}");
-    let cpp17 = cmd!("c++ -std=c++17 -O2 -pthread -I {ffi} -I {root}/sdks/cpp/include");
-    let cold = compile(c11(), "cold_start.c", "cold_start", &["-ldl"])?;
-    let c = compile(c11(), "sdk.c", "sdk", &["-lkimberlite_ffi"])?;
-    let cpp = compile(cpp17, "sdk.cpp", "sdk-cpp", &["-lkimberlite_ffi"])?;
-    let empty_c = compile(c11(), "empty.c", "empty", &[])?;
-    // It holds pyarrow, whose batches are measured too.
-    python::install_tools(root)?;
-    let interpreter = text(python::interpreter(root)?);
-    let script = |name: &str| format!("{interpreter} {}/benches/{name}", root.display());
-    let (work, empty) = (script("sdk.py"), script("runtime.py"));
-    let addon = typescript::build_addon(root, "release")?;
-    typescript::compile(root)?;
-    let scripts = root.join("sdks/typescript/build/benches");
-    let node = |name: &str| format!("node --expose-gc {}", text(scripts.join(name)));
-    let page = wasm::page_program(root)?;
-    let copies = wasm::stand_in(root, &scripts, ".mjs")?;
-    let new_node = text(wasm::node(root)?);
-    let wasm_node = |name: &str| format!("{new_node} --expose-gc {}", text(copies.join(name)));
-    let go = |name: &str| go::build(root, "benches/go", &format!("./{name}"), name).map(text);
-    let java = java::bench_program(root, folder)?;
-    let csharp = csharp::bench_program(root)?;
-    // The name, the program with its arguments, and the empty program.
-    let sdks = [
-        ("rust", text(built.join("throughput")), text(built.join("empty"))),
-        ("c", c, empty_c.clone()),
-        ("cpp", cpp, empty_c),
-        ("python", work.clone(), empty.clone()),
-        ("typescript", node("sdk.mjs"), node("empty.mjs")),
-        ("python-asyncio", format!("{work} --asyncio"), format!("{empty} --asyncio")),
-        ("go", go("sdk")?, go("empty")?),
-        // It does nothing until it is asked for work.
-        ("java", java.clone(), java.clone()),
-        ("java-async", format!("{java} --async"), java),
-        // So does it.
-        ("csharp", csharp.clone(), csharp),
-        ("wasm", wasm_node("sdk.mjs"), wasm_node("empty.mjs")),
-    ];
-    for (name, work, empty) in sdks {
-        bench.args(words!("--sdk {name}={work} --empty {name}={empty}"));
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// Variables that would replace an installed package or its library.
+const OVERRIDES: [&str; 3] = ["KIMBERLITE_LIBRARY", "KIMBERLITE_NODE_ADDON", "PYTHONPATH"];
+
+/// The name of an SDK's package for `cargo xtask package`.
+pub fn package_of(sdk: Sdk) -> Option<String> {
+    match sdk {
+        Sdk::Rust => None,
+        Sdk::PythonAsyncio => Some(Sdk::Python.name()),
+        Sdk::JavaAsync => Some(Sdk::Java.name()),
+        _ => Some(sdk.name()),
     }
-    let cold_start = format!("{cold} {}", library.display());
-    let Certificate { certificate_file, key_file } = Certificate::create(folder)?;
-    bench.args(words!("--page {page} --cold-start {cold_start}"));
-    bench.args(words!("--tls {certificate_file} {key_file}"));
-    bench.env("KIMBERLITE_LIBRARY", library).env("PYTHONPATH", root.join("sdks/python/src"));
-    bench.env("KIMBERLITE_NODE_ADDON", addon);
-    bench.env("KIMBERLITE_CHROMIUM", wasm::browser().unwrap_or_default());
-    Ok(())
+}
+
+/// An installed SDK.
+struct Installed {
+    /// The command line of its benchmark program.
+    program: String,
+    /// The command line of a program on the same runtime that does not use the SDK.
+    empty: String,
+    /// The file with its native code.
+    library: PathBuf,
+    /// The name and version of its runtime or compiler.
+    runtime: String,
+}
+
+/// Installs packages, and passes their programs to kimberlite-bench.
+pub struct Installer<'a> {
+    pub root: &'a Path,
+    /// The output directory of `cargo xtask package`.
+    pub packages: &'a Path,
+    pub profile: &'a str,
+    /// The directory of the Rust programs.
+    pub built: &'a Path,
+    pub bench: &'a mut Command,
+}
+
+impl Installer<'_> {
+    /// Installs an SDK in a new directory under `folder`.
+    pub fn add(&mut self, sdk: Sdk, folder: &Path) -> Result<(), String> {
+        let (name, here, built) = (sdk.name(), targets::here()?, self.built);
+        println!("installing {name}");
+        let project = files::fresh(folder.join(&name))?;
+        let Installed { program, empty, library, runtime } = match sdk {
+            Sdk::Rust => Installed {
+                program: line(cmd!("{built}/throughput")),
+                empty: line(cmd!("{built}/empty")),
+                library: built.join("throughput"),
+                runtime: version("rustc", cmd!("rustc --version"))?,
+            },
+            Sdk::C | Sdk::Cpp => self.c_or_cpp(sdk, &project, &here)?,
+            Sdk::Python => self.python(&project, &here, None)?,
+            Sdk::PythonAsyncio => self.python(&project, &here, Some("--asyncio"))?,
+            Sdk::Go => self.go(&project, &here)?,
+            Sdk::Typescript => self.typescript(&project, &here)?,
+            Sdk::Java => self.java(&project, &here, None)?,
+            Sdk::JavaAsync => self.java(&project, &here, Some("--async"))?,
+            Sdk::Csharp => self.csharp(&project, &here)?,
+            Sdk::Wasm => self.wasm(&project)?,
+        };
+        let bytes = files::size(&library)?.to_string();
+        self.bench.args(words!("--sdk {name} {program} {empty} {bytes} {runtime}"));
+        for variable in OVERRIDES {
+            self.bench.env_remove(variable);
+        }
+        Ok(())
+    }
+
+    /// A package's path. A package of another profile than the Rust client's is an error, because
+    /// the comparison would be meaningless.
+    fn package(&self, name: &str) -> Result<PathBuf, String> {
+        let note = files::read(&self.packages.join(format!("profiles/{name}.txt")))?;
+        match note.lines().next().unwrap_or_default() {
+            profile if profile == self.profile => Ok(self.packages.join(name)),
+            other => Err(format!("{name} has the profile {other}, not {}", self.profile)),
+        }
+    }
+
+    fn c_or_cpp(&mut self, sdk: Sdk, project: &Path, here: &Target) -> Result<Installed, String> {
+        let (root, language, cc) = (self.root, sdk.name(), native::cc());
+        let name = format!("kimberlite-{language}-{VERSION}-{}.tar.gz", here.java);
+        let archive = self.package(&name)?;
+        run(cmd!("tar -xzf {archive} --strip-components=1 -C {project}"))?;
+        let library = project.join("lib").join(&here.library);
+        let c11 = || cmd!("{cc} -std=c11 -D_POSIX_C_SOURCE=200809L -O2 -I {project}/include");
+        let mut compiler = cmd!("c++ -std=c++17 -O2 -pthread -I {project}/include");
+        if sdk == Sdk::C {
+            compiler = c11();
+            run(c11().args(words!("{root}/benches/cold_start.c -o {project}/cold_start -ldl")))?;
+            let program = line(cmd!("{project}/cold_start {library}"));
+            let Certificate { certificate_file, key_file } = Certificate::create(project)?;
+            self.bench.args(words!("--cold-start {program} --tls {certificate_file} {key_file}"));
+        }
+        compiler.args(words!("{root}/benches/sdk.{language} -o {project}/sdk"));
+        run(compiler.args(words!("-L {project}/lib -Wl,-rpath,{project}/lib -lkimberlite_ffi")))?;
+        run(c11().args(words!("{root}/benches/empty.c -o {project}/empty")))?;
+        let compiler = compiler.get_program().to_string_lossy().into_owned();
+        Ok(Installed {
+            program: line(cmd!("{project}/sdk")),
+            empty: line(cmd!("{project}/empty")),
+            library,
+            runtime: version(&compiler, cmd!("{compiler} -dumpversion"))?,
+        })
+    }
+
+    fn python(
+        &self,
+        project: &Path,
+        here: &Target,
+        flag: Option<&str>,
+    ) -> Result<Installed, String> {
+        let (root, packages) = (self.root, self.packages);
+        let python = install::python_environment(root, project)?;
+        let pip =
+            |arguments| quiet(again(&python).args(["-m", "pip"]).args::<Vec<_>, _>(arguments));
+        // pip selects this platform's wheel.
+        let source = words!("--no-index --only-binary :all: --find-links {packages}");
+        pip(words!("download {source...} --dest {project} kimberlite=={VERSION}"))?;
+        let wheel = find(project, ".whl")?;
+        let wheel = self.package(&wheel.file_name().unwrap_or_default().to_string_lossy())?;
+        pip(words!("install --no-index {wheel}"))?;
+        if flag.is_none() {
+            let versions = root.join("sdks/python/requirements-test.txt");
+            pip(words!("install --no-compile pyarrow --constraint {versions}"))?;
+        }
+        let python = python.get_program();
+        Ok(Installed {
+            program: line(cmd!("{python} -I {root}/benches/sdk.py {flag...}")),
+            empty: line(cmd!("{python} -I {root}/benches/runtime.py {flag...}")),
+            library: find(project, &here.library)?,
+            runtime: version("Python", cmd!("{python} --version"))?,
+        })
+    }
+
+    fn go(&self, project: &Path, here: &Target) -> Result<Installed, String> {
+        self.package(&format!("v{VERSION}.zip"))?;
+        let module = GoProject::new(&self.packages.join("go"), project.into())?;
+        for name in ["sdk", "empty"] {
+            let (original, source) = (format!("benches/go/{name}/main.go"), format!("{name}.go"));
+            files::copy(&self.root.join(original), &project.join(&source))?;
+            module.go(&["build", "-o", name, &source], here)?;
+        }
+        let libc = if here.is_musl() { "musl_" } else { "" };
+        let embedded = format!("/{libc}{}/{}.gz", here.go.replace('/', "_"), here.library);
+        files::copy(&find(project, &embedded)?, &project.join("library.gz"))?;
+        run(cmd!("gzip --decompress {project}/library.gz"))?;
+        Ok(Installed {
+            program: line(cmd!("{project}/sdk")),
+            empty: line(cmd!("{project}/empty")),
+            library: project.join("library"),
+            runtime: version("Go", cmd!("go env GOVERSION"))?,
+        })
+    }
+
+    fn typescript(&self, project: &Path, here: &Target) -> Result<Installed, String> {
+        let main = self.package(&format!("kimberlite-client-{VERSION}.tgz"))?;
+        let addon = self.package(&format!("kimberlite-client-{}-{VERSION}.tgz", here.node))?;
+        install::npm_project(project.into(), &[main, addon])?;
+        self.node_programs(Path::new("node"), project, "kimberlite.node")
+    }
+
+    fn wasm(&mut self, project: &Path) -> Result<Installed, String> {
+        let package = self.package(&format!("kimberlite-wasm-{VERSION}.tgz"))?;
+        // The alias lets TypeScript's benchmark program run unchanged.
+        let alias = format!("@kimberlite/client@file:{}", package.display());
+        install::npm_project(project.into(), &[alias.into()])?;
+        let installed = self.node_programs(&wasm::node(self.root)?, project, "kimberlite.wasm")?;
+        self.bench.arg("--page").arg(wasm::page_program(self.root, &installed.library)?);
+        self.bench.env("KIMBERLITE_CHROMIUM", wasm::browser().unwrap_or_default());
+        Ok(installed)
+    }
+
+    fn node_programs(
+        &self,
+        node: &Path,
+        project: &Path,
+        library: &str,
+    ) -> Result<Installed, String> {
+        typescript::compile(self.root)?;
+        for name in ["sdk.mjs", "empty.mjs"] {
+            let compiled = self.root.join("sdks/typescript/build/benches").join(name);
+            files::copy(&compiled, &project.join(name))?;
+        }
+        Ok(Installed {
+            program: line(cmd!("{node} --expose-gc {project}/sdk.mjs")),
+            empty: line(cmd!("{node} --expose-gc {project}/empty.mjs")),
+            library: find(project, library)?,
+            runtime: version("Node", cmd!("{node} --version"))?,
+        })
+    }
+
+    fn java(&self, project: &Path, here: &Target, flag: Option<&str>) -> Result<Installed, String> {
+        let (root, jar) = (self.root, self.package(&format!("kimberlite-client-{VERSION}.jar"))?);
+        let sources = words!("{root}/benches/Sdk.java {root}/benches/Empty.java");
+        run(cmd!("javac --release 17 -cp {jar} -d {project}/classes {sources...}"))?;
+        let library = format!("native/{}/{}", here.java, here.library_of("jni"));
+        run(cmd!("jar --extract --file {jar} {library}").current_dir(project))?;
+        // Before Java 22, `forEachPage` copies its pages.
+        let java = java::newest();
+        Ok(Installed {
+            program: line(cmd!("{java} -cp {project}/classes:{jar} Sdk {flag...}")),
+            empty: line(cmd!("{java} -cp {project}/classes Empty")),
+            library: project.join(library),
+            runtime: version("Java", cmd!("{java} --version"))?,
+        })
+    }
+
+    fn csharp(&mut self, project: &Path, here: &Target) -> Result<Installed, String> {
+        let package = self.package(&format!("Kimberlite.Client.{VERSION}.nupkg"))?;
+        let root = self.root;
+        let build = |name: &str| {
+            let (source, folder) = (format!("benches/csharp/{name}.cs"), project.join(name));
+            let program = install::dotnet_program(root, &package, &folder, &source)?;
+            csharp::dotnet(root, [folder.join(program)]).map(line)
+        };
+        // The machine may have no ICU.
+        self.bench.env("DOTNET_SYSTEM_GLOBALIZATION_INVARIANT", "1");
+        Ok(Installed {
+            program: build("Sdk")?,
+            empty: build("Empty")?,
+            library: find(project, &format!("/{}/native/{}", here.dotnet, here.library))?,
+            runtime: version(".NET SDK", csharp::dotnet(root, ["--version"])?)?,
+        })
+    }
+}
+
+/// A command line in the form that kimberlite-bench takes.
+fn line(command: Command) -> String {
+    crate::process::words_of(&command).join(" ".as_ref()).to_string_lossy().into_owned()
+}
+
+/// The first file under `folder` whose path has this ending.
+fn find(folder: &Path, end: &str) -> Result<PathBuf, String> {
+    let found = files::below(folder, end, &[]).into_iter().next();
+    found.ok_or_else(|| format!("{} contains no {end}", folder.display()))
+}
+
+/// `name` followed by the first version number that the command prints.
+fn version(name: &str, command: Command) -> Result<String, String> {
+    let output = quiet(command)?;
+    let rest = output.trim_start_matches(|character: char| !character.is_ascii_digit());
+    Ok(format!("{name} {}", rest.split_whitespace().next().unwrap_or_default()))
 }

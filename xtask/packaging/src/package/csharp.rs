@@ -55,36 +55,9 @@ fn normalize(package: &Path, level: Compression) -> Result<(), String> {
     zip_entries::write_at(level, package, &entries)
 }
 
-/// A project that knows nothing of our sources.
-const PROJECT: &str = r#"<Project Sdk="Microsoft.NET.Sdk">
-  <PropertyGroup>
-    <OutputType>Exe</OutputType>
-    <TargetFramework>net$(BundledNETCoreAppTargetFrameworkVersion)</TargetFramework>
-    <UseAppHost>false</UseAppHost>
-  </PropertyGroup>
-  <ItemGroup>
-    <PackageReference Include="Kimberlite.Client" Version="VERSION" />
-  </ItemGroup>
-</Project>
-"#;
-
-/// Installs the package in a new project below `folder` and builds the quickstart there. Returns the
-/// program's path from that folder.
+/// Builds the quickstart in a new project under `folder`; returns its path relative to `folder`.
 pub fn build_quickstart(root: &Path, package: &Path, folder: &Path) -> Result<PathBuf, String> {
-    let project = folder.join("csharp");
-    write(&project.join("Clinic.csproj"), &PROJECT.replace("VERSION", env!("CARGO_PKG_VERSION")))?;
-    let place = package.parent().unwrap_or(folder).display();
-    let sources = format!(
-        "<configuration><packageSources><clear /><add key=\"here\" value=\"{place}\" />\
-         </packageSources></configuration>\n"
-    );
-    write(&project.join("nuget.config"), &sources)?;
-    copy(&root.join("examples/csharp/Quickstart.cs"), &project.join("Quickstart.cs"))?;
-    let mut build = dotnet(root, words!("build --verbosity quiet --output bin"))?;
-    // The folder that packages are usually unpacked to may hold an older one of this version.
-    build.env("NUGET_PACKAGES", folder.join("nuget-packages"));
-    run(build.current_dir(&project))?;
-    Ok("csharp/bin/Clinic.dll".into())
+    xtask::install::dotnet_program(root, package, folder, "examples/csharp/Quickstart.cs")
 }
 
 pub fn test(root: &Path, package: &Path, folder: &Path) -> Result<(), String> {

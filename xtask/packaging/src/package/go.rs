@@ -8,15 +8,16 @@ use flate2::write::GzEncoder;
 use xtask::cross;
 use xtask::files::{copy, copy_tracked, fresh, inside, named, read_bytes, write};
 use xtask::go::plain;
+use xtask::install::{GO_MODULE, GoProject};
 use xtask::native::Artifact;
-use xtask::process::{command, quiet, run, target, words};
+use xtask::process::{command, run, target, words};
 use xtask::targets::{self, Target};
 
 use super::PackageFile;
 use super::builds::Builds;
 use super::contents::{notices_of, readme};
 
-pub const MODULE: &str = "github.com/kimberlitedb/kimberlite-go";
+pub const MODULE: &str = GO_MODULE;
 
 /// The folder of a module proxy's files, which GOPROXY=file://… takes.
 pub fn proxy(root: &Path) -> PathBuf {
@@ -78,48 +79,15 @@ fn embed(builds: &Builds<'_>, module: &Path, target: &Target) -> Result<(), Stri
     write(&folder.join(format!("embedded_{platform}.go")), &text)
 }
 
-/// A new module with the quickstart, which gets ours through the proxy of files.
-pub struct Project {
-    folder: PathBuf,
-    proxies: String,
-}
-
-impl Project {
-    pub fn new(root: &Path, folder: PathBuf) -> Result<Project, String> {
-        copy(&root.join("examples/go/quickstart.go"), &folder.join("quickstart.go"))?;
-        let usual = quiet(plain(&folder, ["env", "GOPROXY"]))?;
-        let proxies = format!("file://{},{}", proxy(root).display(), usual.trim());
-        let (project, own) = (Project { folder, proxies }, targets::here()?);
-        project.go(&["mod", "init", "clinic"], &own)?;
-        project.go(&["get", &format!("{MODULE}@v{}", env!("CARGO_PKG_VERSION"))], &own)?;
-        Ok(project)
-    }
-
-    /// Runs Go in it, for a platform.
-    pub fn go(&self, arguments: &[&str], target: &Target) -> Result<(), String> {
-        let (system, architecture) = target.go.split_once('/').ok_or("go is not GOOS/GOARCH")?;
-        let mut flags = String::from("-modcacherw");
-        if target.is_musl() {
-            // Go would name this machine's loader.
-            flags += &format!(" -tags=musl -ldflags=-I=/lib/ld-musl-{}.so.1", target.processor());
-        }
-        run(plain(&self.folder, arguments)
-            .env("GOOS", system)
-            .env("GOARCH", architecture)
-            .env("GOPROXY", &self.proxies)
-            .env("GONOSUMDB", MODULE)
-            // Its own cache: a module of the same version may be in the usual one, from an earlier
-            // build.
-            .env("GOMODCACHE", self.folder.join("modules"))
-            // Go remembers what files a version of a module has, and this one was just made again.
-            .env("GODEBUG", "goindex=0")
-            .env("GOFLAGS", flags))
-    }
+/// Creates a module with the quickstart.
+pub fn quickstart_project(root: &Path, folder: PathBuf) -> Result<GoProject, String> {
+    copy(&root.join("examples/go/quickstart.go"), &folder.join("quickstart.go"))?;
+    GoProject::new(&proxy(root), folder)
 }
 
 /// Runs the quickstart in a new module; the same for `others`, whose programs an emulator runs.
 pub fn test(root: &Path, folder: &Path, others: &[Target]) -> Result<(), String> {
-    let project = Project::new(root, folder.join("go"))?;
+    let project = quickstart_project(root, folder.join("go"))?;
     let own = targets::here()?;
     let program = folder.join("go/quickstart").display().to_string();
     for target in std::iter::once(&own).chain(others) {
@@ -133,7 +101,7 @@ pub fn test(root: &Path, folder: &Path, others: &[Target]) -> Result<(), String>
         run(command(words[0], &words[1..]).env_remove("KIMBERLITE_LIBRARY"))?;
     }
     project.go(&["mod", "vendor"], &own)?;
-    let vendored = project.folder.join("vendor").join(MODULE).join("internal/native");
+    let vendored = folder.join("go/vendor").join(MODULE).join("internal/native");
     match inside(&vendored, ".txt")?.len() == 1 + others.len() {
         true => Ok(()),
         false => Err(format!("{} lacks the notices of a library", vendored.display())),

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value as Json, json};
 use xtask::files;
+use xtask::install::npm_project;
 use xtask::native::Artifact;
 use xtask::process::{cmd, quiet, run, words};
 use xtask::targets::{self, Target, addon_package};
@@ -116,19 +117,12 @@ fn pack_one(staging: &Path, folder: &Path) -> Result<PathBuf, String> {
     Ok(folder.join(name))
 }
 
-/// A new project with these packages.
-fn install(project: PathBuf, packages: &[PathBuf]) -> Result<PathBuf, String> {
-    files::write(&project.join("package.json"), wasm::MODULE_MANIFEST)?;
-    quiet(npm(&project, words!("install --prefer-offline {packages...}")))?;
-    Ok(project)
-}
-
 const IMPORTS_WASM: &str = "import { Client } from '@kimberlite/wasm'; console.log(Client);";
 
 /// Installs the package for browsers in a new project, opens the quickstart there in Chromium, and
 /// bundles it.
 pub fn test_wasm(root: &Path, packages: &[PathBuf], folder: &Path) -> Result<(), String> {
-    let project = install(folder.join("wasm"), packages)?;
+    let project = npm_project(folder.join("wasm"), packages)?;
     files::copy(&root.join("examples/wasm/quickstart.html"), &project.join("quickstart.html"))?;
     wasm::open_page(root, &project, "quickstart.html")?;
     wasm::check_size(root)?;
@@ -160,7 +154,7 @@ pub fn test(root: &Path, packages: &[PathBuf], folder: &Path) -> Result<(), Stri
     let offline = folder.join("npm-offline");
     files::write(&offline.join("package.json"), wasm::MODULE_MANIFEST)?;
     quiet(npm(&offline, words!("install --offline --cache {offline}/empty {packages...}")))?;
-    let project = install(folder.join("npm"), packages)?;
+    let project = npm_project(folder.join("npm"), packages)?;
     quiet(npm(&project, words!("ci --prefer-offline")))?;
     files::copy(&root.join("examples/typescript/quickstart.ts"), &project.join("quickstart.ts"))?;
     let tsc = root.join("sdks/typescript/node_modules/typescript/bin/tsc");

@@ -5,6 +5,7 @@ use std::process::Command;
 
 use xtask::cross;
 use xtask::files;
+use xtask::install::python_environment;
 use xtask::native::Artifact;
 use xtask::process::{again, cargo, cmd, quiet, run, words};
 use xtask::python::{install_pinned, plain};
@@ -93,19 +94,6 @@ def test_the_fixture_is_there(kimberlite_client):
     assert kimberlite_client.streams() == []
 ";
 
-/// Makes an environment in `folder`; returns its Python, to which nothing of our sources is in reach.
-fn environment(root: &Path, folder: &Path) -> Result<Command, String> {
-    let place = folder.join("venv");
-    run(plain(root)?.args(["-m", "venv"]).arg(&place))?;
-    let program = place.join(if cfg!(windows) { "Scripts/python.exe" } else { "bin/python" });
-    let mut python = Command::new(program);
-    for name in ["PYTHONPATH", "KIMBERLITE_LIBRARY", "CARGO_TARGET_DIR"] {
-        python.env_remove(name);
-    }
-    python.current_dir(folder).arg("-I");
-    Ok(python)
-}
-
 /// Runs a copy of the quickstart with the package that is installed in an environment.
 fn run_quickstart(root: &Path, python: &Command, folder: &Path) -> Result<(), String> {
     run(again(python).args(["-c", WHERE]))?;
@@ -116,7 +104,7 @@ fn run_quickstart(root: &Path, python: &Command, folder: &Path) -> Result<(), St
 
 /// Installs the source distribution, which compiles the library, and runs the quickstart.
 pub fn test_sources(root: &Path, sources: &Path, folder: &Path) -> Result<(), String> {
-    let python = environment(root, folder)?;
+    let python = python_environment(root, folder)?;
     quiet(again(&python).args(words!("-m pip install --no-cache-dir {sources}")))?;
     run_quickstart(root, &python, folder)
 }
@@ -131,7 +119,7 @@ pub fn test(root: &Path, wheel: &Path, folder: &Path) -> Result<(), String> {
             .find(|(found, _)| *found == path)
             .ok_or(format!("the wheel lacks {path}"))?;
     }
-    let python = environment(root, folder)?;
+    let python = python_environment(root, folder)?;
     let isolated = || again(&python);
     quiet(isolated().args(words!("-m pip install --quiet --no-index")).arg(wheel))?;
     run_quickstart(root, &python, folder)?;
@@ -145,7 +133,7 @@ pub fn test(root: &Path, wheel: &Path, folder: &Path) -> Result<(), String> {
 /// Installs the wheel that pip builds from the repository, and runs the quickstart.
 pub fn test_repository(root: &Path, folder: &Path) -> Result<(), String> {
     install_pinned(root, &["build", "hatchling"])?;
-    let python = environment(root, folder)?;
+    let python = python_environment(root, folder)?;
     let built = folder.join("from-the-repository");
     let pip = words!("-m pip wheel --quiet --no-deps --no-build-isolation --wheel-dir");
     run(plain(root)?.args(pip).arg(&built).arg(root.join("sdks/python")))?;

@@ -90,7 +90,7 @@ fn install(
         Path::new(package::archive::file_name(&tree)?).join(compile_c(root, &tree, target)?);
     let mut all = vec![("C", room.command(program)?)];
     let program = format!("./{}", target.program("quickstart"));
-    let project = go::Project::new(root, folder.join("go"))?;
+    let project = go::quickstart_project(root, folder.join("go"))?;
     project.go(&["build", "-o", &format!(".{program}"), "quickstart.go"], target)?;
     all.push(("Go", room.command(program)?));
     if let Some(python) = &room.runtimes.python {

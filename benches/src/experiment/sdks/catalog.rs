@@ -1,0 +1,81 @@
+//! The SDKs, and the programs that measure them.
+
+use crate::Failure;
+use crate::coprocess::Coprocess;
+use crate::server::{Server, TOKEN};
+
+/// What is measured for an SDK.
+pub struct Sdk {
+    /// Its name on the command line.
+    pub name: &'static str,
+    pub title: &'static str,
+    /// The budget for the median latency that it adds on `memory:`.
+    pub added_p50_us: f64,
+    /// Whether it loads a native library, which includes the `memory:` database.
+    pub is_native: bool,
+    /// Whether its default pages are copies, so that the commands `pages` and `zero` differ.
+    pub copies_pages: bool,
+    /// Whether it differs from another SDK only in single calls.
+    pub latency_only: bool,
+    /// The titles and commands of other ways to read a stream.
+    pub other_reads: &'static [(&'static str, &'static str)],
+}
+
+const fn sdk(name: &'static str, title: &'static str, added_p50_us: f64) -> Sdk {
+    let (is_native, copies_pages, latency_only) = (true, false, false);
+    Sdk { name, title, added_p50_us, is_native, copies_pages, latency_only, other_reads: &[] }
+}
+
+const NO_BUDGET: f64 = f64::INFINITY;
+const EVENTS: &[(&str, &str)] = &[("reads, one object per event", "events")];
+const PYTHON: &[(&str, &str)] =
+    &[("reads, Arrow batches", "arrow"), ("reads, `bytes` per event", "payloads")];
+
+/// In the order of the tables. The baseline comes first.
+pub static SDKS: [Sdk; 11] = [
+    sdk("rust", "Rust", NO_BUDGET),
+    sdk("c", "C", 1.0),
+    sdk("cpp", "C++", 1.0),
+    Sdk { other_reads: PYTHON, ..sdk("python", "Python", 25.0) },
+    sdk("python-asyncio", "Python asyncio", 40.0),
+    Sdk { copies_pages: true, other_reads: EVENTS, ..sdk("typescript", "TypeScript", 15.0) },
+    Sdk { copies_pages: true, other_reads: EVENTS, ..sdk("go", "Go", 5.0) },
+    Sdk { copies_pages: true, other_reads: EVENTS, ..sdk("java", "Java", 5.0) },
+    // Joining a future wakes two threads; its advantage is in many concurrent calls.
+    Sdk { latency_only: true, ..sdk("java-async", "Java futures", NO_BUDGET) },
+    Sdk { copies_pages: true, other_reads: EVENTS, ..sdk("csharp", "C#", 5.0) },
+    Sdk { is_native: false, other_reads: EVENTS, ..sdk("wasm", "WebAssembly", NO_BUDGET) },
+];
+
+/// An SDK's installed benchmark program.
+pub struct Program {
+    pub sdk: &'static Sdk,
+    pub command: String,
+    /// A program on the same runtime that does not use the SDK.
+    pub empty: String,
+    pub library_bytes: f64,
+    /// The name and version of the runtime or compiler.
+    pub runtime: String,
+}
+
+/// Parses the values of all `--sdk` options. Rust's program comes first in the result.
+pub fn programs(values: &[String]) -> Result<Vec<Program>, Failure> {
+    let mut programs = Vec::new();
+    for [name, command, empty, library_bytes, runtime] in values.as_chunks().0.iter().cloned() {
+        let sdk = SDKS.iter().find(|sdk| sdk.name == name);
+        let sdk = sdk.ok_or_else(|| format!("unknown SDK {name:?}"))?;
+        let library_bytes = library_bytes.parse()?;
+        programs.push(Program { sdk, command, empty, library_bytes, runtime });
+    }
+    programs.sort_by_key(|program| SDKS.iter().position(|sdk| sdk.name == program.sdk.name));
+    match programs.first() {
+        Some(first) if first.sdk.name == "rust" => Ok(programs),
+        _ => Err("--sdk rust is required as the baseline".into()),
+    }
+}
+
+/// Connects a program to the server, or else to a new `memory:` database, and selects a stream.
+pub fn open(process: &mut Coprocess, server: Option<&Server>, stream: &str) -> Result<(), Failure> {
+    let (address, token) = server.map_or(("memory:", "-"), |server| (&server.address, TOKEN));
+    process.request(&format!("open {address} {token} {stream}")).map(drop)
+}
