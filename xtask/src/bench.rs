@@ -87,7 +87,7 @@ pub struct Options {
     /// Limits `sdks` to this SDK; may be repeated.
     #[arg(long, conflicts_with = "write")]
     sdk: Vec<Sdk>,
-    /// The build profile. fast keeps symbols for profiling; dev only tests the benchmarks.
+    /// The build profile. fast builds sooner; dev only tests the benchmarks.
     #[arg(long, default_value = "release", value_parser = ["release", "fast", "dev"])]
     profile: String,
     /// Measures the existing output of `cargo xtask package` instead of building packages.

@@ -73,12 +73,7 @@ impl Work {
             ["typed", batches] => self.append_typed(batches.parse()?)?,
             ["hold"] => {
                 self.held = self.client.pages(self.stream, 0, 10_000).collect::<Result<_, _>>()?;
-                return Ok(self
-                    .held
-                    .iter()
-                    .map(|page| page.iter().count())
-                    .sum::<usize>()
-                    .to_string());
+                return Ok(self.held.iter().map(Page::count).sum::<usize>().to_string());
             }
             ["pages" | "zero"] => self.pages()?,
             ["query"] => self.query()?,
