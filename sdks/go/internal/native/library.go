@@ -2,8 +2,6 @@
 package native
 
 import (
-	"bytes"
-	"compress/gzip"
 	"errors"
 	"fmt"
 	"iter"
@@ -19,8 +17,8 @@ import (
 // one.
 const Variable = "KIMBERLITE_LIBRARY"
 
-// embedded is the library for this platform, compressed with gzip, and libraryName its file name.
-// They are set by a file that only packaged modules have, not the source tree.
+// embedded is the library for this platform, and libraryName its file name. They are set by a file
+// that only packaged modules have. It is not compressed, because that would delay every start.
 var (
 	embedded    []byte
 	libraryName string
@@ -57,6 +55,7 @@ var load = sync.OnceValue(func() error {
 			"%s/%s is a 32-bit platform, but Kimberlite needs 64 bits", runtime.GOOS, runtime.GOARCH)
 	}
 	err := loadFrom(sources)
+	evict(embedded)
 	loaded.Store(err == nil)
 	return err
 })
@@ -70,30 +69,14 @@ func sources(try func(source) bool) {
 	if len(embedded) == 0 {
 		return
 	}
-	library, err := decompress(embedded)
-	if err != nil {
-		try(source{"the embedded library", func() (uintptr, error) { return 0, err }})
-		return
-	}
 	// File names contain a checksum, which is not needed if the library loads from memory.
 	for _, find := range []func([]byte) []source{memory, files} {
-		for _, source := range find(library) {
+		for _, source := range find(embedded) {
 			if !try(source) {
 				return
 			}
 		}
 	}
-}
-
-func decompress(compressed []byte) ([]byte, error) {
-	reader, err := gzip.NewReader(bytes.NewReader(compressed))
-	if err != nil {
-		return nil, err
-	}
-	// Machine code shrinks to less than half, so this is nearly all that is needed.
-	library := bytes.NewBuffer(make([]byte, 0, 3*len(compressed)))
-	_, err = library.ReadFrom(reader)
-	return library.Bytes(), err
 }
 
 func loadFrom(sources iter.Seq[source]) error {

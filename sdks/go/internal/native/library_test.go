@@ -14,11 +14,7 @@ import (
 func built(t *testing.T) []byte {
 	t.Helper()
 	if len(embedded) > 0 {
-		library, err := decompress(embedded)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return library
+		return embedded
 	}
 	library, err := os.ReadFile(os.Getenv(Variable))
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -28,4 +29,14 @@ func memory(library []byte) []source {
 		}
 		return open(fmt.Sprintf("/proc/self/fd/%d", fd))
 	}}}
+}
+
+// evict removes the embedded library, which is no longer needed, from the resident memory.
+func evict(library []byte) {
+	page := os.Getpagesize()
+	start := int(-uintptr(unsafe.Pointer(unsafe.SliceData(library))) % uintptr(page))
+	if size := (len(library) - start) / page * page; size > 0 {
+		// A failure only costs memory.
+		_ = unix.Madvise(library[start:start+size], unix.MADV_DONTNEED)
+	}
 }

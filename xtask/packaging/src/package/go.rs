@@ -1,12 +1,9 @@
 //! The Go module as users get it: the sources, with the native libraries inside.
 
-use std::fs::File;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use flate2::write::GzEncoder;
 use xtask::cross;
-use xtask::files::{copy, copy_tracked, fresh, inside, named, read_bytes, write};
+use xtask::files::{copy, copy_tracked, fresh, inside, write};
 use xtask::go::plain;
 use xtask::install::{GO_MODULE, GoProject};
 use xtask::native::Artifact;
@@ -51,7 +48,7 @@ pub fn pack(builds: &Builds<'_>) -> Result<PackageFile, String> {
     Ok(PackageFile::new(archive, &builds.targets))
 }
 
-/// Adds a platform's library, compressed, and the file that embeds it only in programs for there.
+/// Adds a platform's library, and the file that embeds it only in programs for that platform.
 fn embed(builds: &Builds<'_>, module: &Path, target: &Target) -> Result<(), String> {
     // Go reads the system and the processor from the end of a file's name.
     let platform = target.go.replace('/', "_");
@@ -61,12 +58,9 @@ fn embed(builds: &Builds<'_>, module: &Path, target: &Target) -> Result<(), Stri
         _ => (platform, ""),
     };
     let folder = module.join("internal/native");
-    let path = format!("libraries/{platform}/{}.gz", target.library);
+    let path = format!("libraries/{platform}/{}", target.library);
     let file = folder.join(&path);
     builds.copy_library(target, Artifact::Library, &file)?;
-    let library = read_bytes(&file)?;
-    let mut gzip = GzEncoder::new(File::create(&file).map_err(named(&file))?, builds.compression());
-    gzip.write_all(&library).and_then(|()| gzip.try_finish()).map_err(named(&file))?;
     // `go mod vendor` takes along the files of a package's folder whose names begin so.
     let notices = folder.join(format!("NOTICE-{platform}.txt"));
     write(&notices, &notices_of(builds.root, Artifact::Library, target)?)?;
