@@ -84,8 +84,8 @@ pub struct Options {
     /// Runs `sdks`, and fails if a figure exceeds its ceiling.
     #[arg(long, conflicts_with_all = ["write", "experiments"])]
     check: bool,
-    /// Limits `sdks` to this SDK; may be repeated.
-    #[arg(long, conflicts_with = "write")]
+    /// Limits `sdks` to these SDKs, separated by commas.
+    #[arg(long, value_delimiter = ',')]
     sdk: Vec<Sdk>,
     /// The build profile. fast builds sooner; dev only tests the benchmarks.
     #[arg(long, default_value = "release", value_parser = ["release", "fast", "dev"])]
@@ -164,6 +164,10 @@ fn measure(
     let mut arguments = experiment.to_string();
     arguments.extend(peers.map(|_| " --peers"));
     arguments.extend((profile != "release").then(|| format!(" --profile {profile}")));
+    if experiment == "sdks" && !options.sdk.is_empty() {
+        let names: Vec<String> = options.sdk.iter().map(name_of).collect();
+        arguments += &format!(" --sdk {}", names.join(","));
+    }
     let (made_by, rounds) = (made_by(root, &arguments), options.rounds.to_string());
     let mut bench = cmd!("{built}/kimberlite-bench {experiment} --folder {folder} --out {out}");
     bench.args(words!("--built {built} --made-by {made_by} --rounds {rounds}"));

@@ -154,13 +154,11 @@ impl Installer<'_> {
             module.go(&["build", "-o", name, &source], here)?;
         }
         let libc = if here.is_musl() { "musl_" } else { "" };
-        let embedded = format!("/{libc}{}/{}.gz", here.go.replace('/', "_"), here.library);
-        files::copy(&find(project, &embedded)?, &project.join("library.gz"))?;
-        run(cmd!("gzip --decompress {project}/library.gz"))?;
+        let embedded = format!("/{libc}{}/{}", here.go.replace('/', "_"), here.library);
         Ok(Installed {
             program: line(cmd!("{project}/sdk")),
             empty: line(cmd!("{project}/empty")),
-            library: project.join("library"),
+            library: find(project, &embedded)?,
             runtime: version("Go", cmd!("go env GOVERSION"))?,
         })
     }
