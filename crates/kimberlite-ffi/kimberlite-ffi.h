@@ -1396,7 +1396,7 @@ typedef struct {
    */
   uint64_t stream_id;
   /**
-   * The end_offset of the page that the decision is based on; 0 if the subject must be new.
+   * The next_offset of the last page that was read forwards; 0 if the subject must be new.
    */
   uint64_t since_offset;
   /**
