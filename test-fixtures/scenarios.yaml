@@ -322,7 +322,7 @@ scenarios:
       - read_filtered: {stream: s, backwards: true, with_subjects: [zoë], max_events: 1, expected_offsets: [2]}
       - read_all: {stream: s, backwards: true, page_events: 2, expected_offsets: [4, 3, 2, 1, 0]}
       - read_all: {stream: s, backwards: true, before_offset: 4, with_subjects: [bob], expected_events: [bb]}
-      - read: {stream: s, backwards: true, before_offset: 6, expected_error: OFFSET_OUT_OF_RANGE}
+      - read: {stream: s, backwards: true, before_offset: 6, expected_error: OFFSET_OUT_OF_RANGE, expected_error_detail_contains: before_offset}
       - read: {stream: s, backwards: true, from_offset: 1, expected_error: INVALID_ARGUMENT}
       - read: {stream: s, before_offset: 1, expected_error: INVALID_ARGUMENT}
 

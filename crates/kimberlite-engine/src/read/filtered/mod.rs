@@ -59,7 +59,8 @@ pub(crate) async fn read_backwards(
     let stream = reads.stream(&caller, request.stream_id)?;
     let next_offset = stream.end_at(reads.loader.index(), position)?;
     let end = if request.before_offset == u64::MAX { next_offset } else { request.before_offset };
-    check_offset(&stream, end, next_offset)?;
+    check_offset(&stream, end, next_offset)
+        .map_err(|e| Error { detail: e.detail.replacen("from_offset", "before_offset", 1), ..e })?;
     let matches_all = request.filter == Default::default();
     let start = if matches_all { end.saturating_sub(bounds.events) } else { 0 };
     let merge = BlockMerge::backwards(stream, start..end, &request.filter, position);
