@@ -368,7 +368,7 @@ fn exactly_the_access_to_health_data_is_recorded() {
                     let added = auditor.audited().split_off(before);
                     let reads = matches!(
                         operation,
-                        Read | ReadFiltered | Subscribe | Follow | Query | Verify
+                        Read | ReadFiltered | ReadBackwards | Subscribe | Follow | Query | Verify
                     );
                     let health = target == Target::Own && class == DataClass::Phi;
                     let wanted = usize::from((succeeded && reads && health) || is_refused);
