@@ -21,6 +21,7 @@ use crate::config::{At, CallOptions, Config, ExpectedOffset};
 use crate::query::cursor::RowCursor;
 use crate::query::result::QueryResult;
 use crate::read::blocks::Blocks;
+use crate::read::fetch::fetch_page;
 use crate::read::options::ReadOptions;
 use crate::read::page::Page;
 use crate::read::pages::Pages;
@@ -290,7 +291,7 @@ impl Client {
         read: &ReadOptions,
         options: &CallOptions,
     ) -> Result<Page, Error> {
-        read.read(&self.backend, stream, options).await
+        fetch_page(&self.backend, stream, read, options).await
     }
 
     /// Reads like [`Client::read`], but returns the stored blocks that contain the events, with

@@ -5,7 +5,7 @@
 
 pub(crate) mod block_assembler;
 pub(crate) mod blocks;
-mod filtered;
+pub(crate) mod fetch;
 pub(crate) mod options;
 pub(crate) mod page;
 pub(crate) mod page_attributes;

@@ -1,12 +1,6 @@
 //! The options of a read.
 
-use kimberlite_wire::{Error, EventFilter};
-
-use super::filtered::read_runs;
-use super::page::Page;
-use crate::backend::Backend;
-use crate::config::CallOptions;
-use crate::types::StreamId;
+use kimberlite_wire::EventFilter;
 
 /// Selects the events of a read. The default is the first 1,000 events.
 #[derive(Clone, Debug, PartialEq)]
@@ -68,23 +62,5 @@ impl ReadOptions {
     /// Whether the response consists of whole blocks.
     pub(super) fn is_plain(&self) -> bool {
         self.filter.is_none() && !self.backwards
-    }
-
-    pub(crate) async fn read(
-        &self,
-        backend: &Backend,
-        stream: StreamId,
-        call: &CallOptions,
-    ) -> Result<Page, Error> {
-        if self.backwards && self.from_offset != 0 {
-            return Err(Error::invalid("a backward read takes before_offset, not from_offset"));
-        }
-        if !self.backwards && self.before_offset.is_some() {
-            return Err(Error::invalid("before_offset requires backwards"));
-        }
-        if !self.is_plain() {
-            return read_runs(backend, stream, self, call).await;
-        }
-        Page::read(backend, stream, self.from_offset, self.max_events, self.max_bytes, call).await
     }
 }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use kimberlite_wire::{Error, EventFilter};
 
+use super::fetch::fetch_page;
 use super::options::ReadOptions;
 use super::page::Page;
 use super::read_ahead::{self, ReadAhead};
@@ -105,7 +106,7 @@ impl Pages {
             let left = timeout.saturating_sub(started.elapsed()).as_millis();
             options.timeout_ms = Some(u64::try_from(left).unwrap_or(u64::MAX).max(1));
         }
-        self.next.read(&self.backend, self.stream, &options).await
+        fetch_page(&self.backend, self.stream, &self.next, &options).await
     }
 
     /// Ends the iteration.

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use kimberlite_wire::Error;
 use tokio::task::JoinHandle;
 
+use super::fetch::fetch_page;
 use super::options::ReadOptions;
 use super::page::Page;
 use crate::backend::Backend;
@@ -45,7 +46,7 @@ impl ReadAhead {
         let runtime = runtime::handle().ok()?;
         let (backend, next, options) = (Arc::clone(backend), next.clone(), *options);
         let waits_for_disk = backend.is_embedded();
-        let read = async move { next.read(&backend, stream, &options).await };
+        let read = async move { fetch_page(&backend, stream, &next, &options).await };
         let task = if waits_for_disk {
             // The two threads that serve all clients must not wait for a disk.
             runtime.spawn_blocking(move || block_on(read))

@@ -105,6 +105,9 @@ fn messages(table: &mut Table) {
         FollowResponse: [1; 7], "next_offset";
         ListReadersResponse: [1; 7], "readers";
         Place: [1; 7], "position";
+        CheckReaderRequest: [1; 7], "name";
+        ReadBackwardsRequest: [1; 7], "stream_id";
+        ReadBackwardsResponse: [1; 7], "next_offset";
         ReadFilteredRequest: [1; 7], "stream_id";
         ReadFilteredResponse: [1; 7], "next_offset";
         ReaderInfo: [1; 7], "name";
@@ -187,12 +190,17 @@ fn messages(table: &mut Table) {
         let body: &[u8] = match operation {
             // A truth value comes first.
             Operation::Verify | Operation::CreateTenant => &[1, 1],
+            // Its only field is one byte, which cannot be truncated.
+            Operation::CheckReader => continue,
             _ => &[255],
         };
         table.refused("Response::decode", operation.name(), NO_CODE, &["field", "early"], || {
             Response::decode(operation, body)
         });
     }
+    table.refused("CheckReaderResponse::decode", "no boolean", NO_CODE, &["same_filter"], || {
+        CheckReaderResponse::decode(&[255])
+    });
     table.holds("Error::from_body", "an unknown number", || {
         let body = ErrorBody { code: 4_000_000_000, detail: "x".into(), ..ErrorBody::default() };
         let e = Error::from_body(body);
@@ -212,6 +220,8 @@ fn numbers(table: &mut Table) {
     }
     unknown! {
         AtKind: 3;
+        DeliveryAction: 4;
+        SubscriptionState: 4;
         ClusterChange: 0;
         CompletionKind: 0;
         DataClass: 3;

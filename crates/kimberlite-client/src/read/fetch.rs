@@ -1,4 +1,4 @@
-//! Filtered and backward reads, whose responses consist of runs.
+//! Fetches one page: as whole blocks, or as runs if the read is filtered or backward.
 
 use bytes::Bytes;
 use kimberlite_wire::runs::RunView;
@@ -13,7 +13,25 @@ use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::types::{StreamId, unexpected_response};
 
-pub(super) async fn read_runs(
+pub(crate) async fn fetch_page(
+    backend: &Backend,
+    stream: StreamId,
+    read: &ReadOptions,
+    call: &CallOptions,
+) -> Result<Page, Error> {
+    if read.backwards && read.from_offset != 0 {
+        return Err(Error::invalid("a backward read takes before_offset, not from_offset"));
+    }
+    if !read.backwards && read.before_offset.is_some() {
+        return Err(Error::invalid("before_offset requires backwards"));
+    }
+    if !read.is_plain() {
+        return read_runs(backend, stream, read, call).await;
+    }
+    Page::read(backend, stream, read.from_offset, read.max_events, read.max_bytes, call).await
+}
+
+async fn read_runs(
     backend: &Backend,
     stream: StreamId,
     options: &ReadOptions,
