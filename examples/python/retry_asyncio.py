@@ -6,18 +6,17 @@ python retry_asyncio.py
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 
-from kimberlite import AsyncClient, DataClass, StreamId, append_key_of
+from kimberlite import AsyncClient, DataClass, NewEvent, StreamId
 
 
 async def pay(client: AsyncClient, payments: StreamId) -> int:
     # cut-begin retry
-    key = None
+    payment = NewEvent(b"pay 30", event_id="payment-17")
     while True:
-        try:
-            return await asyncio.wait_for(client.append(payments, [b"pay 30"], key=key), 5)
-        except asyncio.TimeoutError as error:
-            key = append_key_of(error) or key
+        with suppress(asyncio.TimeoutError):
+            return await asyncio.wait_for(client.append(payments, [payment], idempotent=True), 5)
     # cut-end
 
 

@@ -257,3 +257,41 @@ def test_threads_share_a_cursor(client: Client, stream: StreamId) -> None:
     with SOURCES["cursor"](client, stream) as cursor, ThreadPoolExecutor(4) as pool:
         parts = pool.map(lambda _: [row[0] for row in cursor], range(4))
         assert sorted(number for part in parts for number in part) == list(range(5000))
+
+
+def test_a_cancelled_state_callback_runs_again() -> None:
+    async def test(client: AsyncClient, stream: StreamId) -> None:
+        calls: list[SubscriptionState] = []
+
+        async def on_state(state: SubscriptionState) -> None:
+            calls.append(state)
+            if len(calls) == 1:
+                await asyncio.Event().wait()
+
+        async with await client.subscribe(stream, on_state=on_state) as subscription:
+            task = asyncio.ensure_future(subscription.next_page())
+            await until(lambda: bool(calls))
+            task.cancel()
+            await asyncio.wait([task])
+            for _ in range(2):
+                await subscription.next_page(0)
+            assert calls == [SubscriptionState.CAUGHT_UP] * 2
+
+    run(test)
+
+
+@pytest.mark.parametrize("stop", [StopIteration, StopAsyncIteration])
+def test_a_state_callback_cannot_end_a_loop(
+    client: Client, stream: StreamId, stop: type[Exception]
+) -> None:
+    def on_state(_: SubscriptionState) -> None:
+        raise stop
+
+    async def test(client: AsyncClient, stream: StreamId) -> None:
+        async with await client.subscribe(stream, on_state=on_state) as subscription:
+            with pytest.raises(RuntimeError, match=stop.__name__):
+                await subscription.__aiter__().__anext__()
+
+    run(test)
+    with client.subscribe(stream, on_state=on_state) as events, pytest.raises(RuntimeError):
+        list(events)

@@ -12,6 +12,7 @@ import socket
 import subprocess
 import sys
 from collections.abc import Awaitable, Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -142,7 +143,8 @@ def test_asyncio_timeouts_expose_the_key(server: Server, timeout: str) -> None:
                 second = append_key_of(caught.value)
                 with pytest.raises(asyncio.TimeoutError) as caught:
                     await asyncio.wait_for(client.append(stream, [b"never sent"]), 0)
-                assert append_key_of(caught.value) is None
+                with pytest.raises(RuntimeError, match="idempotent=True"):
+                    append_key_of(caught.value)
             server.go_on()
             assert len({first, second, None}) == 3
             for _ in range(2):
@@ -243,3 +245,23 @@ def test_many_asyncio_clients(server: Server) -> None:
         found = [event.data for event in client.events(stream, page_events=300)]
     assert sorted(found) == sorted(b"%d-%d" % (n, i) for n in range(20) for i in range(50))
     assert client.tenant_id == 1
+
+
+@pytest.mark.parametrize("wrapper", ["wait_for", "shield", "gather"])
+def test_a_wrapped_write_is_never_reported_as_unsent(server: Server, wrapper: str) -> None:
+    """Which wrappers pass the key on depends on the version of Python."""
+
+    async def main() -> None:
+        async with await AsyncClient.connect([server.listen], 1, TOKEN) as client:
+            stream = await client.create_stream("events", DataClass.NON_PHI)
+            await client.append(stream, [b"a"])
+            server.stop()
+            arguments = [60] if wrapper == "wait_for" else []
+            write = getattr(asyncio, wrapper)(client.append(stream, [b"b"]), *arguments)
+            with pytest.raises(asyncio.TimeoutError) as caught:
+                await asyncio.wait_for(write, 0.2)
+            server.go_on()
+            with suppress(RuntimeError):
+                assert append_key_of(caught.value) is not None
+
+    asyncio.run(main())

@@ -206,8 +206,12 @@ class LoopQueue:
 
     async def notify(self, callback: Callable[[T], object], value: T) -> None:
         """Calls a function of the user, which may be a coroutine function."""
-        if asyncio.iscoroutine(result := callback(value)):
-            await result
+        try:
+            if asyncio.iscoroutine(result := callback(value)):
+                await result
+        except (StopIteration, StopAsyncIteration) as error:
+            # The consuming loop would mistake these for the end of its events.
+            raise RuntimeError(f"the callback raised {type(error).__name__}") from error
 
     def fetcher(self, buffer: BatchBuffer) -> AsyncFetcher:
         """Returns the object that fills a buffer on this loop."""

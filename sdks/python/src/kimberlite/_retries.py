@@ -78,19 +78,24 @@ class Write(Operation[Any]):
         return checksum
 
 
+def _is_timeout_or_cancellation(error: BaseException) -> bool:
+    return not isinstance(error, KimberliteError) and any(
+        isinstance(error, getattr(sys.modules.get(module), name, ()))
+        for module in ("builtins", "asyncio", "concurrent.futures")
+        for name in ("TimeoutError", "CancelledError")
+    )
+
+
 def append_key_of(error: BaseException) -> AppendKey | None:
     """Returns the key with which to retry the append or transaction that an exception ended.
 
     It accepts a ``KimberliteError``, a ``KeyboardInterrupt``, a ``CancelledError``, and the
     ``TimeoutError`` of ``asyncio.wait_for`` or ``asyncio.timeout`` around a single write. None
-    means that this attempt appended nothing::
+    means that this attempt appended nothing, so keep the previous key:
+    ``key = append_key_of(error) or key``.
 
-        key = None
-        while True:
-            try:
-                return await asyncio.wait_for(client.append(stream, events, key=key), 5)
-            except asyncio.TimeoutError as error:
-                key = append_key_of(error) or key
+    It raises RuntimeError for a timeout or cancellation that does not carry the write's outcome,
+    as with ``shield``, ``gather`` or nested timeouts. ``idempotent=True`` works in all cases.
 
     If the write committed just as it was interrupted, the key equals ``(0, 0)`` and carries the
     result, which the retry returns. Such a key can be pickled, but not rebuilt from its numbers.
@@ -104,6 +109,12 @@ def append_key_of(error: BaseException) -> AppendKey | None:
         cause = error.__cause__ or error.__context__
         # Any other context may be the failure of an earlier write, with a different key.
         if cause is None or type(cause) is not cancelled or id(cause) in seen:
+            if _is_timeout_or_cancellation(error):
+                raise RuntimeError(
+                    f"this {type(error).__name__} does not say whether the write committed, so a"
+                    " retry could duplicate it. Give each event an event_id and write with"
+                    " idempotent=True instead of a key."
+                ) from error
             return None
         error = cause
     key: AppendKey | None = vars(error)["append_key"]

@@ -35,7 +35,11 @@ class Queue:
 
     def notify(self, callback: Callable[[T], object], value: T) -> None:
         """Calls a function of the user."""
-        callback(value)
+        try:
+            callback(value)
+        except (StopIteration, StopAsyncIteration) as error:
+            # The consuming loop would mistake these for the end of its events.
+            raise RuntimeError(f"the callback raised {type(error).__name__}") from error
 
 
 class ClientBase(AnyClient):

@@ -46,6 +46,9 @@ class Subscription(AnySubscription):
         super().__init__(client, handle, EventBuffer(handle, start, sourced))
         self._queue = queue
         self._on_state = on_state
+        self._latest_state: SubscriptionState | None = None
+        # The state whose callback was interrupted. Only one thread can pop it from a list.
+        self._unreported: list[SubscriptionState] = []
 
     @property
     def place(self) -> Place:
@@ -86,13 +89,13 @@ class Subscription(AnySubscription):
         """Waits until the buffer offers events; returns None at the deadline."""
         while True:
             self._queue.checkpoint()
+            while self._unreported:
+                self._report_again()
             step = self._buffer.advance(whole)
             if not isinstance(step, int):
                 return step
             if isinstance(step, SubscriptionState):
-                if self._on_state is not None:
-                    self._buffer.skip_filtered()
-                    self._queue.notify(self._on_state, step)
+                self._report(step)
                 continue
             left_ms = FOREVER
             if deadline_ns is not None:
@@ -100,6 +103,26 @@ class Subscription(AnySubscription):
                 if left_ms <= 0:
                     return None
             self._queue.run(following.wait(self._handle, step, left_ms))
+
+    def _report(self, state: SubscriptionState) -> None:
+        if self._on_state is None:
+            return
+        try:
+            self._latest_state = state
+            self._buffer.skip_filtered()
+            self._queue.notify(self._on_state, state)
+        except BaseException as error:
+            if not isinstance(error, Exception):
+                self._unreported.append(state)
+            raise
+
+    def _report_again(self) -> None:
+        try:
+            state = self._unreported.pop()
+        except IndexError:
+            return
+        if state is self._latest_state and self.state is not SubscriptionState.CLOSED:
+            self._report(state)
 
     def __iter__(self) -> Iterator[Event]:
         return iterate(self._queue, self._offer, self._buffer.withdraw)

@@ -168,8 +168,8 @@ class Client(ClientBase, DeprecatedMethods):
         another process, returns the first result; reusing an id for different content raises
         EventIdConflictError.
 
-        After a timeout, a cancellation or a close, the append may have committed. Retry it with
-        ``key=append_key_of(error)``, which never appends twice.
+        After a timeout, a cancellation or a close, the append may have committed. An idempotent
+        append can be repeated as it is; retry any other with ``key=append_key_of(error)``.
         """
         options = expected_offset, timeout_ms, key, idempotent, conditions
         write = appending.append(self._handle, stream_id, events, *options)
