@@ -24,6 +24,12 @@ function load(): Addon {
   const tried: string[] = [];
   const chosen = process.env[OVERRIDE];
   const hasChosen = chosen !== undefined && chosen !== '';
+  if (hasChosen && /\.(so|dylib|dll)$/i.test(chosen)) {
+    throw new Error(
+      `${OVERRIDE} is ${chosen}, but must name a .node file. ` +
+        'Copy the kimberlite_node library to kimberlite.node, and use that path.',
+    );
+  }
   for (const name of hasChosen ? [chosen] : platforms()) {
     const failed = (reason: unknown): void => {
       const [line] = String(reason).split('\n');

@@ -82,6 +82,11 @@ export class StreamEvent implements EventAttributes {
   declare readonly actingFor?: string | undefined;
   /** Why it was written, as the writer claims. */
   declare readonly purpose?: string | undefined;
+  /**
+   * Whether it is the last event that its subscription delivers of a transaction or append. It is
+   * undefined for the events of a read, and is not copied by spreading or JSON.
+   */
+  declare readonly endsTransaction?: boolean | undefined;
 
   /** Created by the library. */
   constructor(

@@ -65,6 +65,11 @@ export const MISPLACED: readonly (readonly [option: string, names: RegExp, remed
   ['signal', /^actingfor$/, 'call client.actingFor(user) first'],
   ['signal', /^(type|subject)$/, 'it is a property of an event: { data, type, subject }'],
   ['idempotent', /^(eventid|eventtype|metadata)$/, 'it is a property of each event'],
+  [
+    'idempotent',
+    /condition|expect|idempot|version|revision|dedup/,
+    'protect a write with expectedOffset, conditions, idempotent or key',
+  ],
   ['onState', /^(backwards|direction)$/, 'subscriptions only read forwards'],
   ['readBigInts', /^(asof|at|(at)?(position|timestamp(ns)?))$/, 'use queryAt'],
 ];

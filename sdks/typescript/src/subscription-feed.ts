@@ -11,6 +11,7 @@ import type { Delivery, NativePlace, Started, U64 } from './native.js';
 import { pageOf } from './page.js';
 import { nowMs, soon } from './platform.js';
 import { queue, run } from './queue.js';
+import { markTransactionEnds } from './transaction-ends.js';
 import type { Place, StateOptions } from './types.js';
 
 /** After this time without waiting, a consumer lets the event loop run before it polls again. */
@@ -71,11 +72,7 @@ export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
   }
 
   get atTransactionEnd(): boolean {
-    const [last, next] = [this.#last, this.#events[this.#index]];
-    return (
-      last === undefined ||
-      (last.position ?? last.timestampNs) !== (next?.position ?? next?.timestampNs)
-    );
+    return this.#last?.endsTransaction ?? true;
   }
 
   get isReady(): boolean {
@@ -125,7 +122,10 @@ export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
       }
       if (action === DeliveryAction.State) {
         this.#state = state;
-        this.#onState?.call(undefined, state);
+        const result = this.#onState?.call(undefined, state);
+        if (result !== undefined) {
+          await Promise.resolve(result);
+        }
         continue;
       }
       const leftMs = Math.ceil(deadlineMs - nowMs());
@@ -158,6 +158,7 @@ export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
     if (delivery.action === DeliveryAction.Page) {
       const page = pageOf({ number: (index) => Number(numbers[index]), payload: bytes });
       this.#events = page.toArray() as E[];
+      markTransactionEnds(this.#events);
       this.#index = 0;
       this.#pageState = delivery.state;
     }

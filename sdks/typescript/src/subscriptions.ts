@@ -75,7 +75,10 @@ export class Subscription<E extends StreamEvent = StreamEvent>
     return this.#feed.state;
   }
 
-  /** Whether the last event received was the last of its transaction or append. */
+  /**
+   * Whether the last event received was the last of its transaction or append. Prefer
+   * {@link StreamEvent.endsTransaction}, which is also correct behind a buffer.
+   */
   get atTransactionEnd(): boolean {
     return this.#feed.atTransactionEnd;
   }
@@ -83,7 +86,8 @@ export class Subscription<E extends StreamEvent = StreamEvent>
   /**
    * The place after the last event that the program has received, from which {@link Client.follow}
    * can continue. While it waits, it also moves past events that did not pass the filter. For a
-   * subscription to one stream only its `offset` counts.
+   * subscription to one stream only its `offset` counts. Behind a buffer, such as `Readable.from`,
+   * it runs ahead of the handler: commit the event, or save its `nextPlace`.
    */
   get place(): Place {
     return this.#feed.place;

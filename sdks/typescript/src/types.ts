@@ -196,9 +196,9 @@ export interface Place {
 export interface StateOptions extends CallOptions {
   /**
    * Called when the subscription catches up, falls behind or is disconnected. It runs inside the
-   * consuming call or loop, which receives any error that it throws.
+   * consuming call or loop, which awaits its result and receives any error that it throws.
    */
-  onState?: ((state: SubscriptionState) => void) | undefined;
+  onState?: ((state: SubscriptionState) => unknown) | undefined;
 }
 
 /** The options of {@link Client.follow}. */

@@ -142,6 +142,30 @@ test('a loop continues after its onState callback has thrown', async (client, s)
   assert.equal((await loop.next()).value?.offset, 0);
 });
 
+test('a rejection of onState rejects the consuming call', async (client, s) => {
+  const onState = (): Promise<void> => Promise.reject(new RangeError('callback'));
+  await using subscription = await client.subscribe(s, { onState });
+  await assert.rejects(subscription.nextEvents(), RangeError);
+});
+
+test('events know the end of their transaction behind a buffer', async (client, s) => {
+  await client.append(s, ['a', 'b']);
+  await client.append(s, ['c', 'd']);
+  await using plain = await client.subscribe(s);
+  await using reader = await client.reader('r');
+  for (const source of [plain, reader]) {
+    const events = (await Readable.from(source).take(4).toArray()) as Sdk.StreamEvent[];
+    const ends = events.map((event) => event.endsTransaction);
+    assert.deepEqual(ends, [false, true, false, true]);
+    if (source === plain) {
+      const read = await client.read(s);
+      assert.deepEqual(events, read);
+      assert.equal(JSON.stringify(events), JSON.stringify(read));
+      assert.equal(read[1]?.endsTransaction, undefined);
+    }
+  }
+});
+
 test('a failed iterator fails again instead of ending', async (client, s) => {
   const sql = `${counting(30_000)} SELECT json(iif(i < 29999, i, '{')) FROM n`;
   const beyond = { fromOffset: 9 };

@@ -248,6 +248,12 @@ test('`await using` works without Symbol.asyncDispose', () => {
   assert.equal(result.stdout.trim(), 'CLOSED', result.stderr);
 });
 
+test('the error for a library given as the addon asks for a .node file', () => {
+  const env = { ...process.env, KIMBERLITE_NODE_ADDON: '/nowhere/libkimberlite_node.so' };
+  const result = spawnSync(process.execPath, [program('ending')], { encoding: 'utf8', env });
+  assert.match(result.stderr, /node\.so, but must name a \.node file/);
+});
+
 test('the error for a missing addon lists the paths that were tried', () => {
   const env = { ...process.env, KIMBERLITE_NODE_ADDON: '/nowhere/kimberlite.node' };
   const result = spawnSync(process.execPath, [program('ending')], { encoding: 'utf8', env });

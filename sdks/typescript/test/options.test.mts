@@ -81,6 +81,8 @@ test('a recognizable mistake is rejected with its remedy', async () => {
     ],
     ['append', 'idempotencyKey idempotant', /idempotent\?/],
     ['append', 'condition unchanged', /conditions\?/],
+    ['append', 'subjectConditions ifVersion lastRevision', /protect a write/],
+    ['appendResult', 'useIdempotency autoDedup offsetExpected', /protect a write/],
     ['append', 'appendKey', /key\?/],
     ['append', 'eventId metadata', /property of each event/],
     ['append', 'idempotent key conditions', /must be/],

@@ -2,6 +2,7 @@ package com.kimberlite;
 
 import java.io.ByteArrayOutputStream;
 import java.nio.LongBuffer;
+import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
 import java.util.Objects;
@@ -75,7 +76,7 @@ public final class AppendOptions {
      * Appends only if all conditions hold, and otherwise fails with {@link
      * OffsetMismatchException}.
      *
-     * @param conditions the conditions, which replace earlier ones
+     * @param conditions the conditions, which are added to earlier ones
      * @return a copy with this option
      */
     public AppendOptions withConditions(SubjectCondition... conditions) {
@@ -86,11 +87,13 @@ public final class AppendOptions {
      * Appends only if all conditions hold, and otherwise fails with {@link
      * OffsetMismatchException}.
      *
-     * @param conditions the conditions, which replace earlier ones
+     * @param conditions the conditions, which are added to earlier ones
      * @return a copy with this option
      */
     public AppendOptions withConditions(Collection<SubjectCondition> conditions) {
-        return new AppendOptions(expectedOffset, key, idempotent, List.copyOf(conditions));
+        List<SubjectCondition> all = new ArrayList<>(this.conditions);
+        all.addAll(conditions);
+        return new AppendOptions(expectedOffset, key, idempotent, List.copyOf(all));
     }
 
     /** Rejects a negative offset, which the library would read as a very large one. */

@@ -26,7 +26,7 @@ public sealed class AsyncSubscription implements Flow.Publisher<Event>, AutoClos
 
     /**
      * The place after the last event that was passed to the subscriber, from which a later {@code
-     * follow} can continue.
+     * follow} can continue. A subscriber that buffers events must use {@link Event#nextPlace}.
      *
      * @return the place
      */
@@ -46,7 +46,7 @@ public sealed class AsyncSubscription implements Flow.Publisher<Event>, AutoClos
 
     /**
      * Whether the last delivered event ended its append or transaction, so that a read model is
-     * consistent.
+     * consistent. A subscriber that buffers events must use {@link Event#endsTransaction}.
      *
      * @return false if more events of the same transaction follow
      */

@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import com.fasterxml.jackson.annotation.JsonValue;
 
 import java.nio.ByteBuffer;
+import java.nio.LongBuffer;
 import java.nio.charset.CharacterCodingException;
 import java.time.Instant;
 import java.util.Base64;
@@ -202,6 +203,27 @@ public final class Event {
      */
     public Place nextPlace() {
         return new Place(position(), streamId(), offset() + 1);
+    }
+
+    /**
+     * Whether this is the last event that its subscription delivers of an append or transaction.
+     *
+     * @return false if more events of the same transaction follow
+     * @throws InvalidArgumentException if the event comes from a read
+     */
+    public boolean endsTransaction() {
+        LongBuffer timestamps = page.deliveredTimestamps;
+        if (timestamps == null) {
+            throw new InvalidArgumentException(
+                    "this event comes from a read, which may end inside a transaction; subscribe"
+                            + " or follow instead");
+        }
+        if (index + 1 == timestamps.limit()) {
+            return true;
+        }
+        return hasOrigin()
+                ? page.origins.position(index + 1) != position()
+                : timestamps.get(index + 1) != timestampNs;
     }
 
     /**

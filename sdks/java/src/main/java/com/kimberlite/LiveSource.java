@@ -171,6 +171,7 @@ final class LiveSource {
         int action = (int) delivery[0];
         if (action == Abi.DELIVERY_PAGE) {
             page = copy(address);
+            page.markDelivered();
             taken = 0;
             stateAfterPage = SubscriptionState.of((int) delivery[1]);
         } else if (action == Abi.DELIVERY_STATE) {
@@ -230,14 +231,7 @@ final class LiveSource {
     }
 
     synchronized boolean atTransactionEnd() {
-        if (!buffered() || taken == 0) {
-            return true;
-        }
-        Event last = page.get(taken - 1);
-        Event next = page.get(taken);
-        return next.hasOrigin()
-                ? next.position() != last.position()
-                : next.timestampNs() != last.timestampNs();
+        return !buffered() || taken == 0 || page.get(taken - 1).endsTransaction();
     }
 
     /** The place of an event in the buffer, plus a number of offsets. */

@@ -146,6 +146,11 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
         return taken == 0 ? this : new Page(this, taken);
     }
 
+    /** Records that a subscription delivers this page, so that its end is a transaction's end. */
+    void markDelivered() {
+        values.deliveredTimestamps = timestamps;
+    }
+
     @Override
     public Event get(int index) {
         Objects.checkIndex(index, size());

@@ -2,12 +2,16 @@ package com.kimberlite;
 
 import java.nio.ByteBuffer;
 import java.nio.IntBuffer;
+import java.nio.LongBuffer;
 
 /**
  * The data, attributes and origins of a page. Its events reach them through one reference, so that
  * they make no event larger.
  */
 final class PageValues {
+    /** The timestamps of a subscription's page, which has whole transactions; otherwise null. */
+    LongBuffer deliveredTimestamps;
+
     /** The concatenated data of the events. */
     final ByteBuffer data;
 

@@ -174,6 +174,33 @@ class ConsumerTest {
         }
     }
 
+    /** An event knows its transaction's end after the subscription has moved on. */
+    @Test
+    void bufferedEventsKnowTheirTransactionEnd() {
+        append(2);
+        append(2);
+        try (Subscription plain = client.subscribe(stream, ALL);
+                Subscription all = client.follow(ALL)) {
+            for (Subscription live : List.of(plain, all)) {
+                List<Event> events = live.stream().limit(4).toList();
+                List<Boolean> ends = events.stream().map(Event::endsTransaction).toList();
+                assertEquals(List.of(false, true, false, true), ends);
+            }
+        }
+        Event read = client.read(stream, ReadOptions.DEFAULT).get(0);
+        assertThrows(InvalidArgumentException.class, read::endsTransaction);
+    }
+
+    /** A later condition does not replace an earlier one. */
+    @Test
+    void conditionsAccumulate() {
+        List<NewEvent> events = List.of(NewEvent.of("x").withSubject("a"));
+        AppendOptions first = AppendOptions.DEFAULT.withConditions(new SubjectCondition("a", 0));
+        AppendOptions both = first.withConditions(new SubjectCondition("b", 0));
+        client.append(stream, events, both);
+        assertThrows(OffsetMismatchException.class, () -> client.append(stream, events, both));
+    }
+
     /** The callback runs after the backlog, and an exception from it loses no event. */
     @Test
     void theStateIsReportedInOrder() {
