@@ -28,7 +28,7 @@ static void deposit(KmbClient *client, uint64_t accounts) {
 }
 
 /* cut-begin condition */
-/* seen is the next_offset of the page on which the decision is based. */
+/* seen is the end_offset of a backwards read of the subject's newest event. */
 static KmbError withdraw(KmbClient *client, uint64_t accounts, uint64_t seen) {
   const uint8_t data[] = "-80" "account/7";
   const uint32_t lens[] = {3, 9};

@@ -1,5 +1,6 @@
 // Retries an append safely, appends on a condition, reads backwards and detects catching up.
 
+#include <chrono>
 #include <iostream>
 #include <kimberlite/kimberlite.hpp>
 #include <stdexcept>
@@ -26,9 +27,11 @@ void withdraw(kimberlite::Client &client, kimberlite::StreamId ledger) {
   // cut-begin condition
   kimberlite::PageOptions account;
   account.filter.emplace().subjects = {"account/7"};
-  const auto history = client.read(ledger, account);
+  account.backwards = true;
+  account.max_events = 1;
+  const auto newest = client.read(ledger, account);
   kimberlite::WriteOptions options;
-  options.conditions = {{"account/7", history.resume_offset()}};
+  options.conditions = {{"account/7", newest.stream_end_offset()}};
   const kimberlite::NewEvent event{"-30", "withdrawn", "account/7"};
   client.append(ledger, {event}, options);
   // cut-end
@@ -57,12 +60,13 @@ void catch_up(kimberlite::Client &client, kimberlite::StreamId ledger) {
   kimberlite::SubscribeOptions options;
   options.on_state = [](auto state) { std::cout << kimberlite::name(state) << "\n"; };
   auto subscription = client.subscribe(ledger, options);
-  for (const auto event : subscription) {
-    if (subscription.state() == kimberlite::SubscriptionState::CaughtUp) {
-      std::cout << "caught up after " << event.offset + 1 << " events\n";
-      break;
+  std::size_t events = 0;
+  while (subscription.state() != kimberlite::SubscriptionState::CaughtUp) {
+    if (const auto page = subscription.next(std::chrono::milliseconds(100))) {
+      events += page->size();
     }
   }
+  std::cout << "caught up after " << events << " events\n";
   // cut-end
 }
 
@@ -70,6 +74,7 @@ int main(int argc, char **argv) {
   return run([&] {
     auto client = kimberlite::Client::connect(options_of(argc, argv));
     const auto ledger = client.create_stream("ledger", kimberlite::DataClass::NonPHI);
+    catch_up(client, ledger);
     deposit(client, ledger);
     withdraw(client, ledger);
     latest(client, ledger);

@@ -22,11 +22,16 @@ internal static class Consumers
     private static async Task ConditionAsync(KimberliteClient client, StreamId ledger)
     {
         // cut-begin condition
-        var account = new ReadOptions { Filter = EventFilter.All.WithSubjects("account/7") };
-        Page history = await client.ReadWithAsync(ledger, account);
+        var account = new ReadOptions
+        {
+            Filter = EventFilter.All.WithSubjects("account/7"),
+            Backwards = true,
+            MaxEvents = 1,
+        };
+        Page latest = await client.ReadWithAsync(ledger, account);
         var unchanged = new AppendOptions
         {
-            Conditions = new[] { new SubjectCondition("account/7", history.ResumeOffset) },
+            Conditions = new[] { new SubjectCondition("account/7", latest.StreamEndOffset) },
         };
         var withdrawal = new NewEvent("{\"amount\": -30}", subject: "account/7");
         // This throws OffsetMismatchException if the account has changed since the read.
@@ -61,14 +66,13 @@ internal static class Consumers
         // cut-begin state
         var options = new SubscribeOptions { OnState = state => Console.WriteLine(state) };
         await using Subscription subscription = await client.SubscribeWithAsync(ledger, options);
-        await foreach (Event one in subscription)
+        int events = 0;
+        while (subscription.State != SubscriptionState.CaughtUp)
         {
-            if (subscription.State == SubscriptionState.CaughtUp)
-            {
-                Console.WriteLine($"caught up at offset {one.Offset}");
-                break;
-            }
+            Page? page = await subscription.NextPageAsync(TimeSpan.FromMilliseconds(100));
+            events += page?.Count ?? 0;
         }
+        Console.WriteLine($"caught up after {events} events");
         // cut-end
     }
 
@@ -90,6 +94,7 @@ internal static class Consumers
         }
         await using KimberliteClient client = await KimberliteClient.ConnectAsync(options);
         StreamId ledger = await client.CreateStreamAsync("ledger", DataClass.NonPhi);
+        await StateAsync(client, ledger);
         await IdempotentAsync(client, ledger);
         await ConditionAsync(client, ledger);
         await BackwardsAsync(client, ledger);

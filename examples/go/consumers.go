@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"time"
 
 	"github.com/kimberlitedb/kimberlite-go"
 )
@@ -36,12 +37,13 @@ func idempotent(ctx context.Context, client *kimberlite.Client, ledger kimberlit
 func condition(ctx context.Context, client *kimberlite.Client, ledger kimberlite.StreamID) error {
 	// cut-begin condition
 	account := kimberlite.Filter{Subjects: []string{"account/7"}}
-	history, err := client.ReadWith(ctx, ledger, kimberlite.ReadParams{Filter: &account})
+	latest, err := client.ReadWith(ctx, ledger,
+		kimberlite.ReadParams{Filter: &account, Backwards: true, MaxEvents: 1})
 	if err != nil {
 		return err
 	}
 	unchanged := kimberlite.Conditions(
-		kimberlite.SubjectCondition{Subject: "account/7", SinceOffset: history.ResumeOffset})
+		kimberlite.SubjectCondition{Subject: "account/7", SinceOffset: latest.StreamEndOffset})
 	withdrawal := []kimberlite.NewEvent{{Data: []byte(`{"amount": -30}`), Subject: "account/7"}}
 	// This returns ErrOffsetMismatch if the account has changed since the read.
 	_, err = client.AppendEvents(ctx, ledger, withdrawal, unchanged)
@@ -81,15 +83,17 @@ func state(ctx context.Context, client *kimberlite.Client, ledger kimberlite.Str
 		return err
 	}
 	defer subscription.Close()
-	for event, err := range subscription.Events(ctx) {
-		if err != nil {
+	count := 0
+	for subscription.State() != kimberlite.SubscriptionStateCaughtUp {
+		brief, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+		events, err := subscription.Next(brief)
+		cancel()
+		if err != nil && (ctx.Err() != nil || !errors.Is(err, kimberlite.ErrTimeout)) {
 			return err
 		}
-		if subscription.State() == kimberlite.SubscriptionStateCaughtUp {
-			fmt.Println("caught up at offset", event.Offset)
-			break
-		}
+		count += len(events)
 	}
+	fmt.Println("caught up after", count, "events")
 	// cut-end
 	return nil
 }
@@ -105,7 +109,7 @@ func run(ctx context.Context, config kimberlite.Config) error {
 		return err
 	}
 	type part func(context.Context, *kimberlite.Client, kimberlite.StreamID) error
-	for _, show := range []part{idempotent, condition, backwards, state} {
+	for _, show := range []part{state, idempotent, condition, backwards, state} {
 		if err := show(ctx, client, ledger); err != nil {
 			return err
 		}

@@ -1,7 +1,6 @@
 import com.kimberlite.AppendOptions;
 import com.kimberlite.AppendResult;
 import com.kimberlite.DataClass;
-import com.kimberlite.Event;
 import com.kimberlite.EventFilter;
 import com.kimberlite.KimberliteClient;
 import com.kimberlite.NewEvent;
@@ -14,6 +13,7 @@ import com.kimberlite.SubscribeOptions;
 import com.kimberlite.Subscription;
 import com.kimberlite.SubscriptionState;
 
+import java.time.Duration;
 import java.util.List;
 
 /** Retries an append safely, appends on a condition, reads backwards and detects catching up. */
@@ -39,8 +39,9 @@ final class Consumers {
     private static void withdraw(KimberliteClient client, StreamId ledger) {
         // cut-begin condition
         EventFilter account = EventFilter.ALL.withSubjects("account/7");
-        Page history = client.read(ledger, ReadOptions.DEFAULT.withFilter(account));
-        SubjectCondition unchanged = new SubjectCondition("account/7", history.resumeOffset());
+        ReadOptions newest = ReadOptions.DEFAULT.withBackwards(true).withMaxEvents(1);
+        Page latest = client.read(ledger, newest.withFilter(account));
+        SubjectCondition unchanged = new SubjectCondition("account/7", latest.streamEndOffset());
         List<NewEvent> withdrawal = List.of(NewEvent.of("-30").withSubject("account/7"));
         client.append(ledger, withdrawal, AppendOptions.DEFAULT.withConditions(unchanged));
         // cut-end
@@ -65,12 +66,11 @@ final class Consumers {
         // cut-begin state
         SubscribeOptions options = SubscribeOptions.DEFAULT.withOnState(System.out::println);
         try (Subscription subscription = client.subscribe(ledger, options)) {
-            for (Event event : subscription) {
-                if (subscription.state() == SubscriptionState.CAUGHT_UP) {
-                    System.out.println("caught up after " + (event.offset() + 1) + " events");
-                    break;
-                }
+            int events = 0;
+            while (subscription.state() != SubscriptionState.CAUGHT_UP) {
+                events += subscription.nextPage(Duration.ofMillis(100)).map(Page::size).orElse(0);
             }
+            System.out.println("caught up after " + events + " events");
         }
         // cut-end
     }
@@ -78,6 +78,7 @@ final class Consumers {
     public static void main(String[] arguments) {
         try (KimberliteClient client = KimberliteClient.connect("memory:")) {
             StreamId ledger = client.createStream("ledger", DataClass.NON_PHI);
+            catchUp(client, ledger);
             deposit(client, ledger);
             withdraw(client, ledger);
             latest(client, ledger);

@@ -25,8 +25,8 @@ with Client.connect(["memory:"], tenant_id=1) as client:
     # cut-end
 
     # cut-begin condition
-    history = client.read(accounts, subjects="account/7")
-    unchanged = SubjectCondition("account/7", history.resume_offset)
+    latest = client.read(accounts, subjects="account/7", backwards=True, max_events=1)
+    unchanged = SubjectCondition("account/7", latest.stream_end_offset)
     withdrawal = NewEvent(b'{"amount": -80}', subject="account/7")
     client.append(accounts, [withdrawal], conditions=[unchanged])
     try:

@@ -24,8 +24,9 @@ pub fn run() -> Result<usize, Error> {
 
     // cut-begin condition
     let filter = EventFilter::default().subject("account/7");
-    let history = client.read_with(accounts, ReadOptions::default().filter(filter))?;
-    let unchanged = SubjectCondition::new("account/7", history.resume_offset());
+    let last_event = ReadOptions::backwards().max_events(1).filter(filter);
+    let latest = client.read_with(accounts, last_event)?;
+    let unchanged = SubjectCondition::new("account/7", latest.stream_end_offset());
     let options = AppendOptions::default().condition(unchanged);
     let withdrawal = [NewEvent::new("-80").subject("account/7")];
     client.append_with(accounts, &withdrawal, &options)?;

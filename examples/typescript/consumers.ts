@@ -19,8 +19,12 @@ assert.equal(repeat, first);
 // cut-end
 
 // cut-begin condition
-const history = await client.readPage(payments, { subjects: ['account/7'] });
-const conditions = [{ subject: 'account/7', sinceOffset: history.resumeOffset }];
+const latest = await client.readPage(payments, {
+  subjects: ['account/7'],
+  backwards: true,
+  maxEvents: 1,
+});
+const conditions = [{ subject: 'account/7', sinceOffset: latest.streamEndOffset }];
 const withdrawal = { data: '{"amount": -80}', subject: 'account/7' };
 await client.append(payments, [withdrawal], { conditions });
 // The account has changed since the read, so a second withdrawal is rejected.
@@ -42,9 +46,10 @@ await using subscription = await client.subscribe(payments, {
     if (state === SubscriptionState.Disconnected) console.warn('reconnecting');
   },
 });
-for await (const event of subscription) {
-  console.log(event.offset, subscription.atTransactionEnd);
-  if (subscription.state === SubscriptionState.CaughtUp) break;
+while (subscription.state !== SubscriptionState.CaughtUp) {
+  for (const event of await subscription.nextEvents({ timeoutMs: 100 })) {
+    console.log(event.offset, event.endsTransaction);
+  }
 }
 // cut-end
 assert.equal(subscription.place.offset, 2);

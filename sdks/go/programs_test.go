@@ -59,7 +59,7 @@ func TestExamples(t *testing.T) {
 		"attributes":          "visit.created patient/7\n" + `{"specversion":"1.0","id":"0"`,
 		"transactions":        "[1 0]\nthe address is taken",
 		"read_models":         "account-1 1 withdrawn\nmap[account-1:70 account-2:50]",
-		"consumers":           "caught up at offset 1",
+		"consumers":           "caught up after 2 events",
 		"cluster":             "connected: 0 streams",
 		"crud":                "history: 5 events",
 		"audit_trail":         "heads equal=true",

@@ -37,7 +37,7 @@ namespace Kimberlite.Client.Tests
             var promises = new Dictionary<string, string>
             {
                 ["Quickstart"] = "verify: valid=True, 3 events",
-                ["Consumers"] = "caught up at offset 1",
+                ["Consumers"] = "caught up after 2 events",
                 ["Cluster"] = "connected: 0 streams",
                 ["Hosting"] = "connected as tenant 7, timeout 00:01:00",
                 ["Crud"] = "history: 5 events",
