@@ -144,13 +144,32 @@ fn convert(
     Ok(line)
 }
 
+/// The name of a member of a JSON object.
+#[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+#[serde(from = "Box<RawValue>")]
+enum MemberName {
+    Text(String),
+    /// The JSON of a name with a lone surrogate.
+    Raw(String),
+}
+
+impl From<Box<RawValue>> for MemberName {
+    fn from(json: Box<RawValue>) -> MemberName {
+        serde_json::from_str(json.get()).map_or_else(|_| Self::Raw(json.to_string()), Self::Text)
+    }
+}
+
 /// Metadata without the members that would pass for an event's place or writer; `None` if it has
 /// none of them.
 pub(crate) fn without_origin(metadata: &str) -> Option<String> {
-    let mut members: BTreeMap<String, &RawValue> = serde_json::from_str(metadata).ok()?;
-    let count = members.len();
-    members.retain(|name, _| !ORIGIN_EXTENSIONS.contains(&name.as_str()));
-    (members.len() < count).then(|| serde_json::to_string(&members).ok())?
+    let members: BTreeMap<MemberName, &RawValue> = serde_json::from_str(metadata).ok()?;
+    let kept = members.iter().filter_map(|(name, value)| match name {
+        MemberName::Text(name) if ORIGIN_EXTENSIONS.contains(&name.as_str()) => None,
+        MemberName::Text(name) => Some(format!("{}:{value}", serde_json::Value::from(&**name))),
+        MemberName::Raw(json) => Some(format!("{json}:{value}")),
+    });
+    let kept: Vec<String> = kept.collect();
+    (kept.len() < members.len()).then(|| format!("{{{}}}", kept.join(",")))
 }
 
 /// The same JSON value, safe for a terminal.

@@ -80,6 +80,21 @@ fn an_import_is_written_by_whoever_imports() {
     }
 }
 
+/// A metadata name with a lone surrogate is exported as valid JSON and imported unchanged, and
+/// does not shield a false writer.
+#[test]
+fn metadata_names_may_have_lone_surrogates() {
+    let home = Home::new();
+    let metadata = r#"{ "\ud800" : 1 , "a\"\n":[{}],"kimberliteactingfor":"ann","source":"/web"}"#;
+    home.ok(&["append", "s", "1", "--create", "phi", "--metadata", metadata]);
+    let line = home.ok(&["export", "s", "-f", "cloudevents"]);
+    assert!(!line.contains("ann") && json_lines(&line)[0]["source"] == "/web", "{line}");
+    home.write("copy", line);
+    home.ok(&["import", "t", "copy", "-f", "cloudevents", "--create", "phi"]);
+    let copy = json_lines(&home.ok(&["export", "t", "-f", "ndjson"]));
+    assert_eq!(copy[0]["metadata"], r#"{"source":"/web","\ud800":1,"a\"\n":[{}]}"#);
+}
+
 /// Metadata cannot pass for the writer in a CloudEvent.
 #[test]
 fn metadata_names_no_writer() {

@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 
 use super::members::{
     BINARY, ESCAPED, Members, NO_SOURCE, OTHER_METADATA, has_json_data, is_context, media_type,
-    object, quoted, text, texts,
+    members_of, object, quoted, text, texts,
 };
 use super::syntax::{escaped, is_string, to_reference};
 
@@ -30,8 +30,8 @@ pub fn to_cloud_event(
         return Err(Error::invalid("source is empty; name the stream by a URI, such as /visits"));
     }
     let stored = attributes.metadata.unwrap_or("{}");
-    let metadata: Members<'_> = serde_json::from_str(stored)
-        .map_err(|_| Error::invalid("the event's metadata is not a JSON object"))?;
+    let metadata = members_of(stored)
+        .ok_or_else(|| Error::invalid("the event's metadata is not a JSON object"))?;
     let own_source = metadata.get("source").and_then(|own| text(own)).filter(|own| !own.is_empty());
     let id = match (attributes.event_id, &own_source) {
         (Some(id), _) => id.to_string(),

@@ -6,7 +6,8 @@ use serde_json::value::RawValue;
 
 use super::syntax::{is_media_type, is_reference, is_string, is_uri};
 
-/// The members of a JSON object, each as it was written.
+/// The members of a JSON object, each as it was written. Names have JSON escapes, because a string
+/// cannot hold a lone surrogate.
 pub(super) type Members<'a> = BTreeMap<String, &'a RawValue>;
 
 /// The extension that holds, as the text of a JSON object, metadata that CloudEvents cannot.
@@ -28,6 +29,24 @@ pub(super) fn text(value: &RawValue) -> Option<String> {
     serde_json::from_str(value.get()).ok()
 }
 
+/// The members of a JSON object; `None` for any other text.
+pub(super) fn members_of(json: &str) -> Option<Members<'_>> {
+    let mut rest = serde_json::from_str::<&RawValue>(json).ok()?.get().strip_prefix('{')?;
+    // The object is valid, so one punctuation mark follows each name and each value.
+    let mut next = || {
+        let mut values = serde_json::Deserializer::from_str(rest).into_iter::<&RawValue>();
+        let value = values.next()?.ok()?;
+        rest = rest[values.byte_offset()..].trim_ascii_start().get(1..)?;
+        Some(value)
+    };
+    let mut members = Members::new();
+    while let Some(name) = next() {
+        let name = text(name).map_or_else(|| name.get().to_string(), |name| quoted(&name));
+        members.insert(name[1..name.len() - 1].to_string(), next()?);
+    }
+    Some(members)
+}
+
 /// The content type without its parameters, in lower case.
 pub(super) fn media_type(members: &Members<'_>) -> Option<String> {
     let content_type = text(members.get(CONTENT_TYPE)?)?;
@@ -41,7 +60,7 @@ pub(super) fn has_json_data(members: &Members<'_>) -> bool {
 
 /// The text of an object.
 pub(super) fn object<'a>(members: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
-    let member = |(name, json)| format!("{}:{json}", quoted(name));
+    let member = |(name, json)| format!("\"{name}\":{json}");
     format!("{{{}}}", members.into_iter().map(member).collect::<Vec<_>>().join(","))
 }
 

@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 
 use super::members::{
     BINARY, CONTENT_TYPE, ESCAPED, Members, NO_SOURCE, OTHER_METADATA, STORED_ID, has_json_data,
-    is_context, object, quoted, text, texts,
+    is_context, members_of, object, quoted, text, texts,
 };
 
 /// The events of one CloudEvent in JSON, or of an array of them. INVALID_ARGUMENT names the event
@@ -34,8 +34,7 @@ pub fn from_cloud_events(json: &str) -> Result<Vec<NewEvent>, Error> {
 }
 
 fn event(document: &RawValue) -> Result<NewEvent, String> {
-    let mut members: Members<'_> =
-        serde_json::from_str(document.get()).map_err(|_| "it must be a JSON object")?;
+    let mut members = members_of(document.get()).ok_or("it must be a JSON object")?;
     // Only data can be null; of any other member, that means that it is absent.
     members.retain(|name, value| name == "data" || value.get() != "null");
     for required in ["specversion", "id", "source", "type"] {
@@ -64,8 +63,8 @@ fn event(document: &RawValue) -> Result<NewEvent, String> {
     event.event_type = take("type")?;
     event.subject = take("subject")?;
     let other = take(OTHER_METADATA)?;
-    let other: Members<'_> = serde_json::from_str(other.as_deref().unwrap_or("{}"))
-        .map_err(|_| format!("its {OTHER_METADATA} must be the text of a JSON object"))?;
+    let other = members_of(other.as_deref().unwrap_or("{}"))
+        .ok_or_else(|| format!("its {OTHER_METADATA} must be the text of a JSON object"))?;
     // Only a source that was made up for the event may give way.
     let is_made_up =
         has_no_source || other.get("source").is_some_and(|own| !is_context("source", own));
