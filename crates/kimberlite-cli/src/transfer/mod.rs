@@ -7,6 +7,7 @@ mod cells;
 pub(crate) mod check;
 pub(crate) mod chunks;
 mod cloud_events;
+mod column_sums;
 mod csv;
 mod decompress;
 mod documents;

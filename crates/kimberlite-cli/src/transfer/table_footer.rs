@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 
 use super::cells::is_missing;
+use super::column_sums::{ColumnSums, TotalEvidence};
 use super::line_list::LineList;
 use super::table_rows::TableRow;
 use super::table_sample::SampleRow;
@@ -66,6 +67,9 @@ pub(super) struct FooterGuard {
     held: VecDeque<(TableRow, bool)>,
     /// Whether the next row was imported before, and is therefore data.
     pub(super) is_resuming: bool,
+    sums: ColumnSums,
+    /// The last row, if its values may be totals.
+    possible_total: LineList,
     unusual: LineList,
     skipped: LineList,
 }
@@ -98,6 +102,8 @@ impl FooterGuard {
             date_column: (0..columns).find(has_dates),
             held: VecDeque::new(),
             is_resuming: false,
+            sums: ColumnSums::new(if skip.is_none() { columns } else { 0 }),
+            possible_total: LineList::default(),
             unusual: LineList::default(),
             skipped: LineList::default(),
         }
@@ -135,7 +141,13 @@ impl FooterGuard {
     }
 
     pub(super) fn push(&mut self, row: TableRow) {
-        let is_suspect = !self.is_resuming && self.looks_like_footer(&row);
+        let total = self.sums.add(row.cells.iter().map(|cell| cell.text.as_str()));
+        self.possible_total = LineList::default();
+        if total == Some(TotalEvidence::Weak) {
+            self.possible_total.push(row.line);
+        }
+        let is_suspect = !self.is_resuming
+            && (total == Some(TotalEvidence::Strong) || self.looks_like_footer(&row));
         self.held.push_back((row, is_suspect));
     }
 
@@ -168,9 +180,11 @@ impl FooterGuard {
         }
     }
 
-    pub(super) fn notes(&self, file: &str) -> [Option<String>; 2] {
+    pub(super) fn notes(&self, file: &str) -> [Option<String>; 3] {
         let unusual = "imported, although incomplete or unlike the other rows";
+        let total = "imported, although it has the sum of a column; --skip-footer 1 omits a total";
         [
+            self.possible_total.note(file, ["is", "are"], total),
             self.unusual.note(file, ["is", "are"], unusual),
             self.skipped.note(file, ["is", "are"], "left out as the footer"),
         ]

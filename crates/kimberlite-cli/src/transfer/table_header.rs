@@ -13,6 +13,9 @@ use crate::failure::{CliResult, Failure};
 const HEADER_HINT: &str = "for a file without column names, use --columns A,B,… or --no-header\n  \
     --skip-lines N skips a preamble; --header confirms that this line has the names";
 
+/// How many column names a note quotes.
+const SHOWN_NAMES: usize = 4;
+
 /// What precedes the data of a table.
 #[derive(Default)]
 pub(super) struct TableHeader {
@@ -133,7 +136,7 @@ fn given_names(
 }
 
 /// Rejects a header that looks like data, because that row would be lost. If the evidence is weak,
-/// returns a note.
+/// or nothing distinguishes the row from data, returns a note.
 fn check_names(row: &TableRow, sample: &TableSample, file: &str) -> CliResult<Option<String>> {
     let place = format!("{file}, line {}", row.line + 1);
     let value = row.cells.iter().find(|cell| is_value(&cell.text));
@@ -141,10 +144,15 @@ fn check_names(row: &TableRow, sample: &TableSample, file: &str) -> CliResult<Op
         let message = format!("{place}: {:?} is not a column name", cell.text);
         return Err(Failure::usage(message).hint(HEADER_HINT));
     }
-    Ok(sample.column_with_own_name().map(|index| {
-        let column = index + 1;
-        format!("{place}: the name of column {column} is also one of its values\n  {HEADER_HINT}")
-    }))
+    let doubt = match sample.column_with_own_name() {
+        Some(index) => format!("the name of column {} is also one of its values", index + 1),
+        None if sample.has_distinct_first_row() => return Ok(None),
+        None => "it could also be data".to_string(),
+    };
+    let names = row.cells.iter().take(SHOWN_NAMES).map(|cell| format!("{:?}", cell.text));
+    let more = (row.cells.len() > SHOWN_NAMES).then(|| "…".to_string());
+    let names = names.chain(more).collect::<Vec<_>>().join(", ");
+    Ok(Some(format!("{place} is taken as the header ({names}), but {doubt}\n  {HEADER_HINT}")))
 }
 
 /// A column's name with plain spaces: others look the same, but no query would find the column.

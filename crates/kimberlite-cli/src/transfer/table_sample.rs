@@ -15,6 +15,8 @@ use crate::time::is_digits;
 const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
 /// Number of rows that are examined.
 const SAMPLE_ROWS: usize = 50;
+/// Words that are common as column names and rare as values.
+const USUAL_NAMES: [&str; 8] = ["id", "name", "date", "type", "text", "value", "status", "subject"];
 
 /// A row that is not empty.
 pub(super) struct SampleRow {
@@ -167,6 +169,17 @@ impl TableSample {
         let [first, second, ..] = &self.rows[..] else { return false };
         let differs = |(name, cell): (&String, &String)| !name.is_empty() && is_value(cell);
         first.could_be_header() && first.cells.iter().zip(&second.cells).any(differs)
+    }
+
+    /// Whether the first row has a usual column name, or a word above cells with digits.
+    pub(super) fn has_distinct_first_row(&self) -> bool {
+        let has_digit = |cell: &&String| cell.contains(char::is_numeric);
+        self.rows.iter().take(1).flat_map(|row| &row.cells).enumerate().any(|(at, name)| {
+            let is_word = !is_missing(name) && !has_digit(&name);
+            let with_digits = self.cells_under(at).filter(has_digit).count();
+            is_word && 2 * with_digits > self.cells_under(at).count()
+                || USUAL_NAMES.iter().any(|usual| usual.eq_ignore_ascii_case(name))
+        })
     }
 
     /// The non-empty cells under the first row in a column, except in repetitions of that row.

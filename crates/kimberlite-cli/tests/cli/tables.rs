@@ -298,3 +298,36 @@ fn footers_in_pipes_and_growing_files() {
         assert_eq!(home.ok(&["read", "s"]).lines().count(), 3 + added);
     }
 }
+
+/// A header that nothing distinguishes from data is quoted, unless an option confirms it.
+#[test]
+fn a_header_of_plain_words_is_shown() {
+    let (home, text) = (Home::new(), "Ana,Berlin\nBo,Paris\n");
+    let ran = import(&home, text, &[]);
+    assert!(ran.err.contains(r#"line 1 is taken as the header ("Ana", "Berlin")"#), "{ran:?}");
+    assert!(ran.code == 0 && ran.err.contains("--no-header"), "{ran:?}");
+    assert_eq!(import(&home, text, &["--header"]).err, "");
+    assert_eq!(import(&home, "nurse,ward\nBo,B7\n", &[]).err, "");
+}
+
+/// A last row with a column's sum stops the import, or gets a note if that could be chance.
+#[test]
+fn totals_shaped_like_data() {
+    let home = Home::new();
+    let run = |amounts: &str, options: &[&str]| {
+        let rows: String = amounts.split(' ').map(|n| format!("31.01.2026;Rent;{n}\n")).collect();
+        let options = [&["--decimal", "text"], options].concat();
+        import(&home, format!("day;payee;amount\n{rows}"), &options)
+    };
+    for amounts in ["1.200,5 40 -3,25 1.237,25", "-10.25 -7 -1,000.00 -1017.25"] {
+        failed(&run(amounts, &[]), 2, &["line 5 looks like a footer", "--skip-footer 1"]);
+        assert!(run(amounts, &["--skip-footer", "0"]).out.contains("4 events"));
+    }
+    for amounts in ["500 40 540", "19.99 -19.99 19.99 19.99"] {
+        let ran = run(amounts, &[]);
+        assert!(ran.code == 0 && ran.err.contains("the sum of a column"), "{ran:?}");
+    }
+    for amounts in ["1 2 3", "0 0 0 0", "12.34 12.34", "500 40 540 7"] {
+        assert_eq!(run(amounts, &[]).err, "", "{amounts}");
+    }
+}
