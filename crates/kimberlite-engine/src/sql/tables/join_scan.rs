@@ -197,8 +197,8 @@ impl<S: RowSource> JoinScan<S> {
             return self.source.find_more(may_continue);
         };
         let mut skipped = 0;
-        while let Some(found) = table.next_row()? {
-            if found == *hash && self.source.accepts(scope, table)? {
+        while let Some(is_match) = table.next_row(*hash)? {
+            if is_match && self.source.accepts(scope, table)? {
                 *has_row = true;
                 return Ok(());
             }
@@ -278,6 +278,6 @@ impl<Scope> Join<Scope> {
                 source.find_more(may_continue)?;
             }
         }
-        Ok(table.flush().map(|()| table))
+        Ok(table.finish().map(|()| table))
     }
 }
