@@ -1,4 +1,5 @@
-//! Measures `_access` over an audit trail that real reads and queries have written.
+//! Measures `_access` over an audit trail that real reads and queries have written, and what
+//! the trail costs a reader.
 //!
 //! `cargo bench --profile fast -p kimberlite-engine --bench access_bench -- [RECORDS [CALLERS]]`
 
@@ -17,12 +18,14 @@ use support::{ANY, NO_KEY, block_on, client, open, writer};
 const SUBJECTS: u64 = 20_000;
 const STREAMS: u64 = 4;
 const BLOCK_EVENTS: u64 = 20;
+const READ_EVENTS: u32 = 5_000;
+const TIMEOUT_MS: u64 = 3_600_000;
 const ROUNDS: usize = 3;
 
 /// Creates a stream with one event per subject.
-fn create_stream(engine: &Engine, number: u64) -> u64 {
+fn create_stream(engine: &Engine, number: u64, class: DataClass) -> u64 {
     let writer = writer(engine);
-    let stream = writer.create_stream(&format!("s{number}"), DataClass::Phi).unwrap().stream_id;
+    let stream = writer.create_stream(&format!("s{number}"), class).unwrap().stream_id;
     for first in (0..SUBJECTS).step_by(BLOCK_EVENTS as usize) {
         let event = |n| NewEvent::new("{}").subject(format!("patient/{n}"));
         let batch =
@@ -69,7 +72,7 @@ async fn access(engine: &Engine, streams: &[u64], number: u64) {
 
 /// The records of concurrent callers share blocks.
 fn write_trail(engine: &Engine, records: u64, callers: u64) {
-    let streams = Vec::from_iter((0..STREAMS).map(|number| create_stream(engine, number)));
+    let streams = Vec::from_iter((0..STREAMS).map(|n| create_stream(engine, n, DataClass::Phi)));
     for first in (0..records).step_by(callers as usize) {
         let numbers = first..records.min(first + callers);
         let mut calls = Vec::from_iter(numbers.map(|n| Box::pin(access(engine, &streams, n))));
@@ -103,7 +106,10 @@ fn measure(engine: &Engine, name: &str, source: &str) {
     take_peak_mb();
     let mut rounds = [(); ROUNDS].map(|()| {
         let (cpu, started) = (cpu_time(), Instant::now());
-        let rows = auditor.count(&format!("SELECT count(acting_for) FROM {source}"));
+        let sql = format!("SELECT count(acting_for) FROM {source}");
+        let request = QueryRequest { sql, ..Default::default() };
+        let result = auditor.ask_within(request, Duration::from_millis(TIMEOUT_MS)).unwrap();
+        let Value::Int64(rows) = result.rows[0][0] else { panic!("the count is not an integer") };
         (cpu_time() - cpu, started.elapsed(), rows)
     });
     rounds.sort();
@@ -111,7 +117,31 @@ fn measure(engine: &Engine, name: &str, source: &str) {
     println!("{name:<20} {cpu:>9.2?} CPU, {elapsed:>9.2?} elapsed, {peak} MB peak, {rows} rows");
 }
 
+/// Reads consecutive events in pages of a given size, with the default audit window.
+fn measure_reads(class: DataClass, max_events: u64) {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(EngineOptions::folder(directory.path()));
+    let (reader, stream_id) = (writer(&engine), create_stream(&engine, 0, class));
+    let auditor = client(&engine, "eve", 1, Role::Auditor);
+    let trail = |total: &str| auditor.count(&format!("SELECT {total} FROM _audit"));
+    let size = || ["count(*)", "ifnull(sum(length(data)), 0)"].map(trail);
+    let (before, cpu, started) = (size(), cpu_time(), Instant::now());
+    for from_offset in (0..READ_EVENTS.into()).step_by(max_events as usize) {
+        let request = ReadRequest { stream_id, from_offset, max_events, ..Default::default() };
+        reader.read(request).unwrap();
+    }
+    let [cpu, elapsed] = [cpu_time() - cpu, started.elapsed()].map(|time| time / READ_EVENTS);
+    let [records, bytes] = [0, 1].map(|at| size()[at] - before[at]);
+    println!(
+        "{class:?}, pages of {max_events}: {cpu:.1?} CPU and {elapsed:.1?} elapsed per event, \
+         {records} records of {bytes} bytes in total"
+    );
+    engine.close();
+}
+
 fn main() {
+    measure_reads(DataClass::NonPhi, 1);
+    [1, BLOCK_EVENTS, 1_000].into_iter().for_each(|events| measure_reads(DataClass::Phi, events));
     // `cargo bench` appends `--bench`.
     let arguments = std::env::args().skip(1).filter(|argument| argument != "--bench");
     let mut numbers = arguments.map(|argument| argument.parse::<u64>().expect("a number"));
@@ -119,7 +149,7 @@ fn main() {
     let directory = tempfile::tempdir().unwrap();
     let options = || EngineOptions {
         audit_window_ms: 0,
-        query_timeout_ms: 600_000,
+        query_timeout_ms: TIMEOUT_MS,
         ..EngineOptions::folder(directory.path())
     };
     write_trail(&open(options()), records, callers.max(1));

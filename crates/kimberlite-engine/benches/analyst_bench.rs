@@ -10,6 +10,7 @@ mod support;
 
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use data::{Table, VISITS_PER_SUBJECT};
 use kimberlite_engine::EngineOptions;
@@ -24,15 +25,17 @@ const USAGE: &str = "options:
   --streams N      streams for the queries of _events; 0 skips them (100000)
   --runs N         timed runs after the first; with 0, the first is compared (3)
   --query TEXT     only the queries whose names contain the text, or one of A,B
+  --sqlite false   skips SQLite, and so the check of the results
   --duckdb PYTHON  an interpreter with the duckdb package";
 
 /// The default size of a segment.
 const SEGMENT_BYTES: u64 = 64 << 20;
+const TIMEOUT_MS: u64 = 3_600_000;
 
 /// A name and a statement, whose parameter is a subject.
 type Query = (&'static str, &'static str);
 
-const STREAM_QUERIES: [Query; 7] = [
+const STREAM_QUERIES: [Query; 8] = [
     ("all events of one subject", "SELECT id, data FROM visits WHERE subject = ? ORDER BY id"),
     ("JSON filter", "SELECT count(*) FROM visits WHERE (data ->> '$.status') = 'failed'"),
     (
@@ -54,12 +57,18 @@ const STREAM_QUERIES: [Query; 7] = [
          FROM visits v JOIN patients p ON p.subject = v.subject GROUP BY 1",
     ),
     ("join: count only", "SELECT count(*) FROM visits v JOIN patients p ON p.subject = v.subject"),
+    (
+        "IN on distinct JSON values",
+        "SELECT count(*) FROM visits WHERE (data ->> '$.visit') IN \
+         (SELECT data ->> '$.visit' FROM visits WHERE id % 2 = 0)",
+    ),
 ];
 
-const EVENTS_QUERIES: [Query; 4] = [
+const EVENTS_QUERIES: [Query; 5] = [
     ("_events: one subject", "SELECT stream, data FROM _events WHERE subject = ?"),
     ("_events: one stream", "SELECT data FROM _events WHERE stream = 'case-77'"),
     ("_events: prefix", "SELECT stream, data FROM _events WHERE stream GLOB 'case-777*'"),
+    ("_events: one day", "SELECT count(data) FROM _events WHERE time < 1735776000"),
     ("_events: count by type", "SELECT type, count(*) FROM _events GROUP BY 1"),
 ];
 
@@ -70,6 +79,7 @@ struct Options {
     streams: u64,
     runs: u64,
     query: String,
+    skips_sqlite: bool,
     duckdb: Option<String>,
 }
 
@@ -88,6 +98,7 @@ impl Options {
                 "--streams" => options.streams = at_least(0)?,
                 "--runs" => options.runs = at_least(0)?,
                 "--query" => options.query = value,
+                "--sqlite" => options.skips_sqlite = !value.parse::<bool>().ok()?,
                 "--duckdb" => options.duckdb = Some(value),
                 _ => return None,
             }
@@ -109,7 +120,7 @@ type Rows = Vec<Vec<Value>>;
 /// The same data in each database.
 struct Databases {
     ours: Client,
-    sqlite: Connection,
+    sqlite: Option<Connection>,
     directory: tempfile::TempDir,
     subjects: u64,
     /// How many subjects a run of a lookup queries, up to 500, after twice as many to warm up.
@@ -122,25 +133,30 @@ impl Databases {
         let directory = tempfile::tempdir().expect("a directory");
         let options = EngineOptions::folder(directory.path().join("kimberlite"));
         let ours =
-            writer(&open(EngineOptions { query_timeout_ms: 600_000, segment_bytes, ..options }));
+            writer(&open(EngineOptions { query_timeout_ms: TIMEOUT_MS, segment_bytes, ..options }));
         // The engine can only install its allocator before SQLite starts.
         ours.count("SELECT 1");
-        let sqlite = Connection::open(directory.path().join("sqlite")).expect("SQLite opens");
         let subjects = events / VISITS_PER_SUBJECT;
-        Databases { ours, sqlite, directory, subjects, lookups, duckdb }
+        Databases { ours, sqlite: None, directory, subjects, lookups, duckdb }
+    }
+
+    fn load_sqlite(&mut self, table: &Table, streams: Option<u64>) {
+        let open = || Connection::open(self.directory.path().join("sqlite")).expect("SQLite opens");
+        table.load_sqlite(self.sqlite.get_or_insert_with(open), streams).expect("SQLite loads it");
     }
 
     fn query_ours(&self, sql: &str, subject: &Option<String>) -> Rows {
         let params = subject.iter().cloned().map(Value::String).collect();
         let request = QueryRequest { sql: sql.to_string(), params, ..Default::default() };
-        self.ours.ask(request).unwrap_or_else(|error| panic!("{sql}: {error}")).rows
+        let result = self.ours.ask_within(request, Duration::from_millis(TIMEOUT_MS));
+        result.unwrap_or_else(|error| panic!("{sql}: {error}")).rows
     }
 
     /// Prints one row of the table.
     fn measure(&self, (name, sql): Query, runs: u64) {
         let is_lookup = sql.contains('?');
         let mut subjects = (0..).map(|n| is_lookup.then(|| data::subject(n % self.subjects)));
-        let mut statement = self.sqlite.prepare(sql).expect("SQLite compiles it");
+        let mut statement = self.sqlite.as_ref().map(|db| db.prepare(sql).expect("valid SQL"));
         let (mut peak, mut first_rows) = (0, None);
         // The CPU seconds of one query, in Kimberlite and in SQLite.
         let mut run = |queries: u64| {
@@ -150,9 +166,9 @@ impl Databases {
             for subjects in subjects.chunks(20) {
                 let ours = timed(&mut seconds[0], subjects, |of| self.query_ours(sql, of));
                 peak = peak.max(peak_memory_mb());
-                let theirs =
-                    timed(&mut seconds[1], subjects, |of| query_sqlite(&mut statement, of));
                 first_rows.get_or_insert(ours[0].len());
+                let Some(statement) = &mut statement else { continue };
+                let theirs = timed(&mut seconds[1], subjects, |of| query_sqlite(statement, of));
                 assert!(ours.iter().map(sorted).eq(theirs.iter().map(sorted)), "{name} differs");
             }
             seconds.map(|seconds| seconds / queries as f64)
@@ -172,9 +188,12 @@ impl Databases {
             assert_eq!(Some(rows), first_rows, "{name} differs in DuckDB");
             milliseconds(seconds)
         });
-        let (ratio, [first, ours, theirs]) =
-            (ours / theirs, [first, ours, theirs].map(milliseconds));
-        println!("| {name} | {first} | {ours} | {theirs} | {ratio:.2} × | {duckdb} | {peak} |");
+        let sqlite = match self.sqlite {
+            Some(_) => format!("{} | {:.2} ×", milliseconds(theirs), ours / theirs),
+            None => "- | -".to_string(),
+        };
+        let [first, ours] = [first, ours].map(milliseconds);
+        println!("| {name} | {first} | {ours} | {sqlite} | {duckdb} | {peak} |");
     }
 }
 
@@ -224,7 +243,7 @@ fn timed<T>(seconds: &mut f64, inputs: &[T], query: impl FnMut(&T) -> Rows) -> V
 #[cfg(unix)]
 fn cpu_seconds() -> f64 {
     // The kernel adds the time of another thread only once that thread stops running.
-    std::thread::sleep(std::time::Duration::from_micros(200));
+    std::thread::sleep(Duration::from_micros(200));
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }
@@ -265,14 +284,16 @@ fn report(title: &str, databases: &Databases, queries: &[Query], runs: u64) {
 
 fn measure_two_streams(options: &Options, queries: &[Query]) {
     let Options { events, batch, runs, .. } = *options;
-    let databases =
+    let mut databases =
         Databases::new(events, events.div_ceil(2500), SEGMENT_BYTES, options.duckdb.clone());
     for table in [
         Table { name: "patients", count: databases.subjects, row: data::patient },
         Table { name: "visits", count: events, row: data::visit },
     ] {
         table.load_stream(&databases.ours, batch);
-        table.load_sqlite(&databases.sqlite, None).expect("SQLite loads it");
+        if !options.skips_sqlite {
+            databases.load_sqlite(&table, None);
+        }
         if options.duckdb.is_some() {
             table.write_tsv(databases.directory.path()).expect("a TSV file");
         }
@@ -281,10 +302,12 @@ fn measure_two_streams(options: &Options, queries: &[Query]) {
 }
 
 fn measure_many_streams(options: &Options, events: u64, segment_bytes: u64, queries: &[Query]) {
-    let databases = Databases::new(events, 5, segment_bytes, None);
+    let mut databases = Databases::new(events, 5, segment_bytes, None);
     let table = Table { name: "_events", count: events, row: data::visit };
     table.load_streams(&databases.ours, options.streams);
-    table.load_sqlite(&databases.sqlite, Some(options.streams)).expect("SQLite loads it");
+    if !options.skips_sqlite {
+        databases.load_sqlite(&table, Some(options.streams));
+    }
     let title = format!("{events} visits in {} streams", options.streams);
     report(&title, &databases, queries, options.runs);
 }

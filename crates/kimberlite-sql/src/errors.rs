@@ -26,7 +26,7 @@ const DIALECT_HINTS: [(&str, &str); 14] = [
 ];
 
 /// QUERY_SYNTAX, with the byte offset in the statement if it is known.
-pub fn syntax_error(message: &str, at: Option<usize>) -> Error {
+pub(crate) fn syntax_error(message: &str, at: Option<usize>) -> Error {
     let message = match message.char_indices().nth(MAX_MESSAGE_CHARS) {
         Some((end, _)) => format!("{}…", &message[..end]),
         None => message.to_string(),

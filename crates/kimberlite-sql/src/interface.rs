@@ -22,7 +22,7 @@ pub trait Catalog: Send {
 }
 
 /// A rewritten statement. It is valid for other parameters of the same types and
-/// [`TimeForm`](crate::TimeForm), unless one is a string.
+/// [`TimeForm`](crate::TimeForm), unless it has [`Plan::interpreted_strings`].
 #[derive(Debug, Default)]
 pub struct Plan {
     /// The statement for SQLite. Parameters keep their numbers, but some may be unused.
@@ -39,6 +39,8 @@ pub struct Plan {
     /// Whether it has `(a, b) IN …`. SQLite offers a table the parts as plain conditions, but then
     /// checks them without the collation and affinity of their right side.
     pub has_row_in: bool,
+    /// How many uses of string parameters may have shaped the plan, for example as times or paths.
+    pub interpreted_strings: usize,
 }
 
 impl Plan {

@@ -12,8 +12,8 @@ mod scalar;
 mod syntax;
 mod time;
 
-pub use errors::{not_allowed, syntax_error};
+pub use errors::not_allowed;
 pub use interface::{ATTRIBUTE_PREFIX, Catalog, Comparison, Condition, Constant, Plan};
 pub use rewrite::plan;
 pub use scalar::Scalar;
-pub use time::{ParsedTime, TimeForm};
+pub use time::{ParsedTime, TimeForm, TimeScale};

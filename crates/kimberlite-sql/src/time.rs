@@ -46,6 +46,29 @@ impl TimeForm {
     }
 }
 
+/// The units per second of a number that is computed from times; NaN if that is unknown.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct TimeScale(pub f64);
+
+impl TimeScale {
+    /// The scale of Julian days.
+    pub const DAYS: TimeScale = TimeScale(1.0 / 86_400.0);
+
+    /// Whether the two are equal, apart from rounding.
+    pub fn matches(self, other: TimeScale) -> bool {
+        (self.0 / other.0 - 1.0).abs() < 1e-12
+    }
+
+    /// The scale of a sum of two numbers, or of a choice between them.
+    pub(crate) fn or(self, other: TimeScale) -> TimeScale {
+        match self.matches(other) {
+            true => self,
+            false if self == TimeScale::DAYS || other == TimeScale::DAYS => TimeScale::DAYS,
+            false => TimeScale(f64::NAN),
+        }
+    }
+}
+
 /// Whether the digits of a number are a year from 1900 to 2199, optionally with a month, a day
 /// and a time.
 fn is_date(number: f64) -> bool {

@@ -112,9 +112,9 @@ fn events_name_their_writers() {
     let aliased = "SELECT data ->> 'purpose' AS purpose, id AS written_by, 1 AS sql FROM visits \
                    WHERE purpose = 'own' AND written_by > 3 AND sql";
     assert_eq!(run(&ann, aliased, &[]), ["own 4 1", "own 5 1"]);
-    let wrote = run(&ann, statement("SELECT 'visits' AS stream"), &["p/7"]);
+    let wrote = run(&ann, statement("SELECT stream, id"), &["p/7"]);
     let wanted =
-        ["visits 1 1740000060 noted portal dr-lee treatment", "labs 0 1740000120 noted ann - -"];
+        ["Visits 1 1740000060 noted portal dr-lee treatment", "labs 0 1740000120 noted ann - -"];
     assert_eq!(wrote, wanted);
     let error = ann.query("SELECT principal FROM visits").unwrap_err();
     assert!(error.detail.starts_with("no such column: principal"), "{error}");

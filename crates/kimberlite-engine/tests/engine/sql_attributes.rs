@@ -326,6 +326,91 @@ fn a_subquery_means_the_attribute_of_its_own_stream() {
     }
 }
 
+fn assert_ambiguous(sql: &str, advice: &str) {
+    let error = query(&snapshot(), sql, &[]).expect_err(sql);
+    assert_eq!(error.code, ErrorCode::QuerySyntax, "{sql}");
+    assert!(error.detail.contains("ambiguous") && error.detail.contains(advice), "{sql}: {error}");
+}
+
+/// A natural join uses an attribute instead of matching all rows, and fails if that is in doubt.
+#[test]
+fn natural_joins_do_not_ignore_attributes() {
+    for (from, expected) in [
+        ("visits NATURAL JOIN c", "2"),
+        ("c NATURAL LEFT JOIN visits", "3"),
+        ("(SELECT * FROM visits) NATURAL JOIN c", "2"),
+        ("metadata NATURAL JOIN c", "0"),
+        ("visits NATURAL JOIN (SELECT 'nobody' AS subject)", "0"),
+        ("visits NATURAL JOIN (SELECT 'none' AS type UNION SELECT 'closed')", "2"),
+        // The id identifies the event, and no lab has a type.
+        ("visits NATURAL JOIN (SELECT id, data ->> 'type' AS type FROM visits)", "5"),
+        ("labs NATURAL JOIN (SELECT max(timestamp) AS timestamp, text AS type FROM labs)", "2"),
+    ] {
+        let cohort = "WITH c(subject) AS (VALUES ('p/7'), ('p/8'))";
+        check(&[(&format!("{cohort} SELECT count(*) FROM {from}"), expected)]);
+    }
+    for own in ["'closed' AS type", "1769855400 AS timestamp, 'p/7' AS subject"] {
+        assert_ambiguous(&format!("SELECT id FROM visits NATURAL JOIN (SELECT {own})"), "USING");
+    }
+}
+
+/// A name that could mean an enclosing query's column is ambiguous if events have the attribute.
+#[test]
+fn an_outer_column_does_not_hide_an_attribute() {
+    for (subquery, without_attributes) in [
+        ("count(*) FROM @ WHERE type = 'own' OR id = 9", "2"),
+        ("count(*) FROM (SELECT * FROM @) WHERE coalesce(type, data ->> 'type') = 'own'", "2"),
+        ("count(id) FILTER (WHERE type = 'own') FROM @", "2"),
+        ("sum(CASE type WHEN 'own' THEN id END) FROM @", "1"),
+        ("sum((type = 'own') * id) FROM @", "1"),
+        ("max(timestamp - time) FROM @", "1769855000"),
+        ("count(*) FROM @ WHERE type = 'own' AND text <> type", "2"),
+    ] {
+        let sql = format!("SELECT (SELECT {subquery}) FROM (SELECT 'own' AS type, 400 AS time)");
+        assert_ambiguous(&sql.replace('@', "visits"), "qualify it");
+        check(&[(&sql.replace('@', "labs"), without_attributes)]);
+    }
+    let both = "SELECT (SELECT count(*) FROM visits WHERE type = c.type), \
+        (SELECT count(*) FROM visits WHERE upper(data ->> 'type') = upper(type)) \
+        FROM (SELECT 'closed' AS type UNION ALL SELECT 'b') c";
+    check(&[(both, "2 0; 0 3")]);
+}
+
+/// A computed time keeps its unit, which its size does not reveal near 1970.
+#[test]
+fn dates_of_computed_times() {
+    for time in [
+        "time / 3600 * 3600",
+        "60 * floor(time / 60.0)",
+        "time - time % 60",
+        "time + id",
+        "time_ns / 1000",
+        "time_ns / 1000000",
+        "CAST(time_ns * 1e-9 AS INTEGER)",
+        "time_ns - time_ns % 1000",
+        "coalesce(time, data ->> 'at')",
+        "CASE WHEN id THEN time ELSE '2026-01-01' END",
+        "(SELECT percentile(time, 50) FROM visits WHERE id = v.id)",
+        "time / 86400.0 + 2440587.5",
+        "time / (24 * 3600.0) + 2440587.5",
+        "julianday(time) + id * 0",
+        "strftime('%J', time) + 0",
+    ] {
+        let from = "FROM visits v WHERE id IN (1, 3)";
+        let nested = format!("SELECT date(t) FROM (SELECT {time} AS t {from})");
+        for sql in [format!("SELECT date({time}) {from}"), nested] {
+            check(&[(&sql, "2026-01-31; 1970-01-15")]);
+        }
+    }
+    let days = "WITH d(t) AS (SELECT time FROM visits WHERE id = 2 UNION ALL \
+        SELECT t + 86400 FROM d WHERE date(t) < '1970-01-01' LIMIT 9) SELECT date(t) FROM d";
+    check(&[(days, "1969-12-31; 1970-01-01")]);
+    let rounded = |rest| matching(&format!("date(time / ?1 * ?1{rest}"), &[Value::Int64(60)]);
+    assert!(rounded(") NOTNULL").unwrap_err().detail.contains("'unixepoch'"));
+    assert_eq!(rounded(") = '2026-01-31' AND id = 1").unwrap(), "1");
+    assert_eq!(rounded(", 'unixepoch') = '1970-01-15'").unwrap(), "3");
+}
+
 /// Attributes pass through `*` in subqueries, but do not appear in the outermost one.
 #[test]
 fn attributes_are_reachable_through_star() {

@@ -19,7 +19,7 @@ const START_SECONDS: u64 = 1_767_225_600;
 const NAMES: [&str; 12] =
     ["Order", "order ", "order b", "order_1", "order%", "Z", "a", "7", "07", "1e1", "Zoë", "zoË"];
 
-const CONDITIONS: [&str; 29] = [
+const CONDITIONS: [&str; 34] = [
     "stream = $n",
     "stream = upper($n) COLLATE NOCASE",
     "stream COLLATE RTRIM = $n || ' '",
@@ -49,6 +49,11 @@ const CONDITIONS: [&str; 29] = [
     "stream = $n AND id IN (0, 2)",
     "timestamp BETWEEN $t AND $t + 30",
     "timestamp_ns < $t * 1000000000 AND id = 1",
+    "time >= -1 AND time < 2",
+    "time = -2 OR time IN (0, 3)",
+    "time > -2.5 AND time_ns <= 0 AND type = 't1'",
+    "time <= '1969-12-31T23:59:58.5Z' AND subject IN ($s, $s, $s)",
+    "(time, id) > (1, 1)",
 ];
 
 fn text(text: &str) -> Value {
@@ -82,7 +87,10 @@ impl History {
                 .collect();
             let event =
                 |(n, subject)| NewEvent::new("{}").event_type(format!("t{n}")).subject(subject);
-            let events: Vec<NewEvent> = subjects.iter().enumerate().map(event).collect();
+            let mut events: Vec<NewEvent> = subjects.iter().enumerate().map(event).collect();
+            for (event, n) in events.iter_mut().zip(self.rows.len() as i64..) {
+                event.time_ns = (n % 5 > 0).then_some((n * 7 % 17 - 8) * 500_000_000);
+            }
             let batch = EventBatch::from_events(events).unwrap();
             let done = ours.append_with(ours.stream(name), ANY, &batch, NO_KEY).unwrap();
             for (subject, id) in subjects.iter().zip(done.first_offset..) {
@@ -221,6 +229,7 @@ fn columns_match_those_of_streams() {
         "WHERE data ->> 'n' = '5'",
         "WHERE time > '2006-01-01' AND time_ns < '2007-01-01'",
         "WHERE text = 'not JSON' AND subject IS NULL",
+        "WHERE text = (SELECT (SELECT text FROM _events WHERE type = 't' OR id) FROM json_each(1))",
         "e JOIN visits v ON v.subject = e.subject",
         "e JOIN _streams s ON s.name = e.stream WHERE e.type = 't'",
         "a RIGHT JOIN _events b ON b.subject = a.subject WHERE a.id IS NULL",

@@ -66,6 +66,32 @@ fn large_work_goes_to_the_disk() {
     }
 }
 
+/// The right side of an IN by value moves to a file, and still compares by value and knows NULL.
+#[test]
+fn large_sets_go_to_the_disk() {
+    let directory = tempfile::tempdir().unwrap();
+    let (space, snapshot) =
+        (TemporarySpace::new(directory.path(), 1 << 30), FakeSnapshot::of(vec![]));
+    // The set has the even numbers below 12,000 as long strings, in no order and partly twice.
+    let tables = "WITH n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n LIMIT 7000), \
+        s(x, i) AS (SELECT printf('%-400d', i * 7919 % 6000 * 2), i FROM n)";
+    for (test, expected) in [
+        ("i IN (SELECT x FROM s)", [3500, 7000]),
+        ("nullif(i, 2) IN (SELECT x FROM s)", [3499, 6999]),
+        ("i IN (SELECT NULL UNION ALL SELECT x FROM s)", [3500, 3500]),
+        ("(i, 1) IN (SELECT x, iif(x + 0, 1, NULL) FROM s)", [3499, 6999]),
+    ] {
+        let sql = format!(
+            "{tables}, r(found) AS MATERIALIZED (SELECT {test} FROM n) \
+             SELECT sum(found), count(found) FROM r"
+        );
+        let run = |space| query_within(&snapshot, &sql, &[], &limits(2, space));
+        assert_eq!(run(Some(&space)).unwrap(), [expected.map(Value::Int64)], "{test}");
+        assert_eq!(run(None).unwrap_err().code, ErrorCode::LimitExceeded);
+        assert_eq!(space.used(), 0);
+    }
+}
+
 /// A query that exceeds the limit of temporary files fails with the limit and its option, and
 /// leaves no file.
 #[test]

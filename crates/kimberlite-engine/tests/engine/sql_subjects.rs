@@ -6,12 +6,15 @@ use kimberlite_engine::sql::{QueryLimits, TemporarySpace};
 use kimberlite_log::FaultyDisk;
 use kimberlite_wire::*;
 
+use crate::audit_subjects::run;
 use crate::sql_index::{Random, append, damage, on};
 use crate::sql_support::{FakeSnapshot, FakeTable, query_within, without_timeout};
 use crate::support::*;
 
 /// `{…}` marks the condition that is either given to the table or hidden from it.
-const JOINS: [&str; 9] = [
+const JOINS: [&str; 10] = [
+    "SELECT p.id, v.id FROM patients p CROSS JOIN $v v \
+     ON {v.subject = p.subject AND v.time_ns > p.time_ns}",
     "SELECT p.id, v.id, v.data, v.text, v.type, v.time, v.written_by, v.data ->> 'n' \
      FROM patients p CROSS JOIN $v v ON {v.subject = p.subject}",
     "SELECT p.id, v.id FROM patients p LEFT JOIN $v v ON {v.subject = p.subject AND v.type = 'a'}",
@@ -134,4 +137,25 @@ fn a_join_ignores_corruption_that_it_does_not_need() {
     assert_eq!(ours.count(sql), 60);
     damage(&disk, "<b>");
     assert_eq!(ours.count(sql), 60);
+}
+
+/// A repeated statement follows its string parameters, whether or not it can be cached.
+#[test]
+fn repeated_statements_use_each_runs_strings() {
+    let ours = writer(&memory());
+    let event = |data: &str, subject: &str| NewEvent::new(data).subject(subject).time_ns(0);
+    let events = [event(r#"{"a":1}"#, "a"), event(r#"{"b":7}"#, "b"), event("{}", "1969-01-01")];
+    append(&ours, ours.stream("visits"), &events);
+    for (condition, runs) in [
+        ("subject = ?", [("a", "0"), ("1969-01-01", "2")]),
+        ("subject IN (?, 'b')", [("7", "1"), ("a", "0 1")]),
+        ("subject = ?1 AND data ->> ?1", [("a", "0"), ("b", "1")]),
+        ("data ->> 'b' = ?", [("x", ""), ("7", "1")]),
+        ("? BETWEEN subject AND time", [("1971-01-01", ""), ("1969-01-01", "2")]),
+    ] {
+        for (string, expected) in runs.repeat(2) {
+            let ids = run(&ours, &format!("SELECT id FROM visits WHERE {condition}"), &[string]);
+            assert_eq!(ids.join(" "), expected, "{condition} with {string}");
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! Addition and subtraction. SQLite reads a date string as its year, which is rarely intended.
+//! Arithmetic on times. SQLite reads a date string as its year, which is rarely intended.
 
 use super::operand::{Kind, NUMBER, Operand};
 use crate::errors::Result;
@@ -44,5 +44,15 @@ pub(super) fn sum(left: &Operand, is_plus: bool, right: &Operand) -> Result<Oper
         (Kind::Number(_), NUMBER) if right.is_constant => left.kind,
         _ => NUMBER,
     };
-    Ok(Operand::new(format!("({a} {} {b})", if is_plus { '+' } else { '-' }), kind))
+    let sql = format!("({a} {} {b})", if is_plus { '+' } else { '-' });
+    Ok(Operand::new(sql, kind).scaled_like([left, right]))
+}
+
+/// Tracks the unit of a time through a multiplication, or a division if `exponent` is -1.
+pub(super) fn product(sql: String, left: &Operand, exponent: i32, right: &Operand) -> Operand {
+    let factor = if left.is_constant && exponent == 1 { left } else { right };
+    let factor = factor.sql.parse().unwrap_or(f64::NAN).powi(exponent);
+    let mut product = Operand::new(sql, NUMBER).scaled_like([left, right]);
+    product.scale.iter_mut().for_each(|scale| scale.0 *= factor);
+    product
 }

@@ -96,11 +96,8 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
         (Kind::Label, _) => direct(&typed.sql, cast(other, "TEXT")),
         (Kind::JulianDay | Kind::TimeDigits, _) if is_date => {
             let advice = "compare timestamp itself, or date(timestamp)";
-            return Err(other.rejected(
-                "is a time in a different format from",
-                &typed.label,
-                advice,
-            ));
+            let problem = "is a time in a different format from";
+            return Err(other.rejected(problem, &typed.label, advice));
         }
         (Kind::Formatted("datetime"), Kind::Number(form)) if form.unit_ns().is_some() => {
             by_value(other.sql.clone())
@@ -111,11 +108,8 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
         (Kind::Formatted(_), Kind::Formatted(_)) => unchanged(),
         (Kind::Json, _) if string.is_some_and(|text| !may_be_json(text)) => {
             let advice = "use ->>, which returns a string without its quotes";
-            return Err(other.rejected(
-                "is not JSON, so it never equals",
-                "the result of ->",
-                advice,
-            ));
+            let problem = "is not JSON, so it never equals";
+            return Err(other.rejected(problem, "the result of ->", advice));
         }
         (Kind::Json, Kind::Number(_)) => {
             Pair { left: format!("({} ->> '$')", typed.sql), ..by_value(other.sql.clone()) }

@@ -40,6 +40,12 @@ impl<'a> Rewriter<'a> {
         coerce(left, comparison, right)
     }
 
+    /// A parameter that is compared with a string attribute has the same plan for every string.
+    pub(super) fn note_plain_string(&mut self, column: &Operand, value: &Operand) {
+        let is_parameter = value.string.is_some() && value.sql.starts_with('?');
+        self.plan.interpreted_strings -= usize::from(is_parameter && column.kind == Kind::Label);
+    }
+
     pub(super) fn compare(
         &mut self,
         left: &Operand,
@@ -66,12 +72,8 @@ impl<'a> Rewriter<'a> {
                 sides.filter(|(side, sql)| pair.method != Method::Direct || side.sql != **sql);
             self.learned.join_keys.extend(hidden.clone().filter_map(|(side, _)| side.origin));
             if hidden.any(|(side, _)| side.key_sql.is_some()) {
-                return Ok(format!(
-                    "({} {} {} AND {sql})",
-                    left.key(),
-                    comparison.symbol(),
-                    right.key()
-                ));
+                let symbol = comparison.symbol();
+                return Ok(format!("({} {symbol} {} AND {sql})", left.key(), right.key()));
             }
         }
         Ok(sql)
@@ -178,6 +180,7 @@ impl<'a> Rewriter<'a> {
         let (mut lists, mut terms) = (BTreeMap::<_, Vec<String>>::new(), Vec::new());
         for item in items {
             let item = self.expr(item)?;
+            self.note_plain_string(&left, &item);
             let pair = self.pair(&left, Equal, &item)?;
             // In a list, SQLite ignores the affinity and collation of the items.
             let is_plain = item.explicit_collation.is_none()
@@ -185,10 +188,8 @@ impl<'a> Rewriter<'a> {
                     || pair.method == Method::Direct
                         && (!item.kind.is_numeric() || left.kind.is_numeric()));
             if is_plain && !matches!(pair.method, Method::Range(_)) {
-                lists
-                    .entry((pair.left, pair.method == Method::Direct))
-                    .or_default()
-                    .push(pair.right);
+                let list = lists.entry((pair.left, pair.method == Method::Direct));
+                list.or_default().push(pair.right);
             } else {
                 terms.push(render(&pair, Equal));
             }

@@ -5,7 +5,7 @@ use std::fmt;
 use sqlite3_parser::ast::fmt::ToTokens;
 use sqlite3_parser::ast::{Expr, Literal, Operator, Select, SortedColumn, Type, UnaryOperator};
 
-use super::arithmetic::sum;
+use super::arithmetic::{product, sum};
 use super::operand::{Kind, NUMBER, Operand, balanced, comma_separated};
 use super::state::{Column, Rewriter, Usage};
 use crate::errors::{Result, is_one_of, syntax_error};
@@ -198,6 +198,7 @@ impl<'a> Rewriter<'a> {
             Some(Scalar::Text(text)) => (Kind::Any, Some(String::from_utf8_lossy(text).into())),
             Some(number) => (Kind::Number(number.time_form()), None),
         };
+        self.plan.interpreted_strings += usize::from(token.parameter > 0 && string.is_some());
         let sql =
             if token.parameter > 0 { format!("?{}", token.parameter) } else { token.text.into() };
         Operand { is_constant: true, string, ..Operand::new(sql, kind) }
@@ -209,8 +210,10 @@ impl<'a> Rewriter<'a> {
         operator: Operator,
         right: &'a Expr<'a>,
     ) -> Result<Operand> {
-        let (left, right) = (self.expr(left)?, self.expr(right)?);
+        let [left, right] = self.operand_pair([left, right])?;
         if let Some(comparison) = comparison_of(operator) {
+            self.note_plain_string(&left, &right);
+            self.note_plain_string(&right, &left);
             return Ok(Operand::new(self.compare(&left, comparison, &right)?, NUMBER));
         }
         if operator == Operator::ArrowRightShift
@@ -221,7 +224,10 @@ impl<'a> Rewriter<'a> {
             // The table finds the value without copying the event. The sign removes the affinity.
             return Ok(Operand::new(format!("+{prefix}{number}"), Kind::Any));
         }
+        let sql = || format!("({} {} {})", left.sql, keywords(&operator), right.sql);
         let kind = match operator {
+            Operator::Multiply => return Ok(product(sql(), &left, 1, &right)),
+            Operator::Divide => return Ok(product(sql(), &left, -1, &right)),
             Operator::ArrowRight => Kind::Json,
             Operator::ArrowRightShift | Operator::Concat => Kind::Any,
             Operator::Add | Operator::Subtract => {
@@ -230,7 +236,7 @@ impl<'a> Rewriter<'a> {
             }
             _ => NUMBER,
         };
-        Ok(Operand::new(format!("({} {} {})", left.sql, keywords(&operator), right.sql), kind))
+        Ok(Operand::new(sql(), kind))
     }
 
     fn cast(&mut self, expr: &'a Expr<'a>, target: Option<&'a Type<'a>>) -> Result<Operand> {
@@ -262,6 +268,7 @@ impl<'a> Rewriter<'a> {
             () => ("NUMERIC", number),
         };
         let cast = Operand::new(format!("CAST({} AS {declared_type})", inner.sql), kind);
+        let cast = cast.scaled_like([&inner]);
         Ok(Operand { declared_type, column_collation: inner.column_collation, ..cast })
     }
 
@@ -269,7 +276,7 @@ impl<'a> Rewriter<'a> {
         let query = self.select(select, Usage::Value)?;
         let value = |sql, Column { value, .. }: &Column| Operand {
             declared_type: value.declared_type,
-            ..Operand::new(sql, value.kind)
+            ..Operand::new(sql, value.kind).scaled_like([value])
         };
         let mut operand = value(format!("({})", query.sql), &query.columns[0]);
         if query.columns.len() > 1 {
@@ -306,11 +313,8 @@ fn check_pattern(value: &Operand, pattern: &Operand) -> Result<()> {
     let is_date = digits > 0 && text.contains('-') || digits == 4 && text.len() > 4;
     if is_date && matches!(value.kind, Kind::Time { .. } | Kind::TimeDigits) {
         let advice = "use datetime(timestamp) LIKE '2026-01%'";
-        return Err(pattern.rejected(
-            "is a pattern for dates and never matches",
-            &value.label,
-            advice,
-        ));
+        let problem = "is a pattern for dates and never matches";
+        return Err(pattern.rejected(problem, &value.label, advice));
     }
     Ok(())
 }

@@ -15,6 +15,8 @@ use crate::syntax::quote;
 const NUMERIC_FUNCTIONS: &str = "abs avg ceil count dense_rank floor instr json_array_length \
     json_valid length median ntile octet_length random rank round row_number sum total";
 
+const DATE_FUNCTIONS: &str = "date time datetime julianday unixepoch strftime";
+
 const WORD_MODIFIERS: &str = "auto,ceiling,floor,julianday,localtime,start of day,start of month,\
     start of year,end of day,end of month,end of year,subsec,subsecond,unixepoch,utc";
 
@@ -61,7 +63,10 @@ impl<'a> Rewriter<'a> {
             None => {}
         }
         self.collation = collation;
-        Ok(Operand { label: format!("{name}(…)"), ..Operand::new(sql, kind) })
+        values.retain(|_| !is_one_of(&name, DATE_FUNCTIONS) && !is_one_of(&name, "count sign"));
+        Ok(Operand {
+            label: format!("{name}(…)"), ..Operand::new(sql, kind).scaled_like(&values)
+        })
     }
 
     fn order_by(&mut self, terms: &'a [SortedColumn<'a>]) -> Result<String> {
@@ -145,9 +150,7 @@ fn convert_arguments(name: &str, arguments: &mut Vec<Operand>) -> Result<()> {
         return Err(format.rejected("must be the first argument of", name, "strftime('%Y', x)"));
     } else if name == "timediff" {
         arguments.iter_mut().for_each(to_moment);
-    } else if is_one_of(name, "date time datetime julianday unixepoch strftime")
-        && time < arguments.len()
-    {
+    } else if is_one_of(name, DATE_FUNCTIONS) && time < arguments.len() {
         let mut modifiers = arguments.split_off(time + 1);
         // SQLite returns NULL for an unknown modifier, so a condition would match nothing.
         if let Some(unknown) = modifiers.iter().find(|m| m.string.iter().any(|m| !is_modifier(m))) {
@@ -155,9 +158,8 @@ fn convert_arguments(name: &str, arguments: &mut Vec<Operand>) -> Result<()> {
                 "use '-7 days', '+01:00', 'start of month' or 'localtime', the server's zone";
             return Err(unknown.rejected("is not a valid modifier for", name, advice));
         }
+        let is = |modifier: &Operand, words| modifier.string.iter().any(|m| is_one_of(m, words));
         if let Kind::Time { nanos } = arguments[time].kind {
-            let is =
-                |modifier: &Operand, words| modifier.string.iter().any(|m| is_one_of(m, words));
             // The unit is known, and the time is in UTC already.
             let is_local = modifiers.iter().any(|modifier| is(modifier, "localtime"));
             modifiers.retain(|m| !is(m, "unixepoch auto") && (is_local || !is(m, "utc")));
@@ -165,6 +167,8 @@ fn convert_arguments(name: &str, arguments: &mut Vec<Operand>) -> Result<()> {
                 true => to_moment(&mut arguments[time]),
                 false => arguments[time].sql += ", 'unixepoch'",
             }
+        } else if !modifiers.iter().any(|modifier| is(modifier, "unixepoch auto julianday")) {
+            to_moment(&mut arguments[time]);
         }
         arguments.extend(modifiers);
     }
@@ -173,8 +177,9 @@ fn convert_arguments(name: &str, arguments: &mut Vec<Operand>) -> Result<()> {
 
 /// States a time's unit, which its size does not reveal near 1970.
 fn to_moment(time: &mut Operand) {
-    if let Kind::Time { nanos } = time.kind {
-        time.sql = format!("kimberlite_moment({}, {})", time.sql, if nanos { "1e9" } else { "1" });
+    if let Some(scale) = Operand::default().scaled_like([&*time]).scale {
+        let per_second = if scale.0.is_finite() { scale.0 } else { 0.0 };
+        time.sql = format!("kimberlite_moment({}, {per_second:e})", time.sql);
     }
 }
 

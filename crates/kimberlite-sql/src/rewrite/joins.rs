@@ -8,8 +8,8 @@ use super::names::candidates;
 use super::operand::{Operand, balanced, comma_separated};
 use super::state::{Column, Rank, Reference, Relation, Rewriter, Scope, Usage};
 use super::tables::number_duplicates;
-use crate::errors::{Result, syntax_error};
-use crate::interface::Comparison;
+use crate::errors::{Result, is_one_of, syntax_error};
+use crate::interface::{ATTRIBUTE_PREFIX, Comparison};
 
 /// SQLite's limit.
 const MAX_JOINED_TABLES: usize = 64;
@@ -63,10 +63,8 @@ impl<'a> Rewriter<'a> {
     ) -> Result<Vec<Column>> {
         let joins = from.joins.as_deref().unwrap_or_default();
         if joins.len() >= MAX_JOINED_TABLES {
-            return Err(syntax_error(
-                &format!("at most {MAX_JOINED_TABLES} tables in a join"),
-                None,
-            ));
+            let message = format!("at most {MAX_JOINED_TABLES} tables in a join");
+            return Err(syntax_error(&message, None));
         }
         let mut columns = match from.select {
             Some(SelectTable::Sub(inner, None)) => {
@@ -90,19 +88,21 @@ impl<'a> Rewriter<'a> {
             pieces.push(Piece::Sql(format!(" {word} JOIN ")));
             let mut right = self.source(&join.table, pieces)?;
             self.charge(columns.len() * right.len())?;
-            let mut shared = Vec::new();
+            let (mut shared, mut terms) = (Vec::new(), Vec::new());
             match &join.constraint {
                 Some(JoinConstraint::On(condition)) => pieces.push(Piece::On(condition)),
                 Some(JoinConstraint::Using(names)) => {
                     let names = names.iter().map(|name| self.statement.name(name.0));
                     shared.extend(names.map(|name| (name.text, name.at)));
                 }
-                None if kind.contains(JoinType::NATURAL) => shared = self.natural(&columns, &right),
+                None if kind.contains(JoinType::NATURAL) => {
+                    (shared, terms) = self.natural(&columns, &right)
+                }
                 None => {}
             }
-            let using =
-                |(name, at): &(String, _)| self.using(&mut columns, &mut right, word, name, *at);
-            let terms = shared.iter().map(using).collect::<Result<Vec<_>>>()?;
+            for (name, at) in shared {
+                terms.push(self.using(&mut columns, &mut right, word, &name, at)?);
+            }
             if !terms.is_empty() {
                 pieces.push(Piece::Sql(format!(" ON {}", balanced(&terms, "AND"))));
             }
@@ -111,26 +111,33 @@ impl<'a> Rewriter<'a> {
         Ok(columns)
     }
 
-    /// The columns of a natural join. They include an attribute that one side selects by name.
-    fn natural(&self, left: &[Column], right: &[Column]) -> Vec<(String, usize)> {
-        let is_common = |column: &&Column| {
-            let is_it = |used: &Reference| {
-                used.is_attribute && used.name.eq_ignore_ascii_case(&column.name)
-            };
-            candidates(left, None, &column.name).iter().any(|index| {
-                match (left[*index].is_hidden, column.is_hidden) {
-                    (false, false) => true,
-                    (true, true) => false,
-                    _ => self.references.iter().any(is_it),
-                }
-            })
-        };
-        right
-            .iter()
-            .filter(|c| !c.is_merged)
-            .filter(is_common)
-            .map(|c| (c.name.clone(), 0))
-            .collect()
+    /// The columns of a natural join, and guards for the attributes that it leaves out. It uses an
+    /// attribute that one side selects by name, or that is all that the sides have in common.
+    fn natural(&self, left: &[Column], right: &[Column]) -> (Vec<(String, usize)>, Vec<String>) {
+        let (mut shared, mut unclear, mut guards) = (Vec::new(), Vec::new(), Vec::new());
+        for b in right.iter().filter(|column| !column.is_merged) {
+            let found = candidates(left, None, &b.name).into_iter().map(|index| &left[index]);
+            let Some(a) = found.min_by_key(|column| column.is_hidden) else { continue };
+            let (own, other) = if a.is_hidden { (b, a) } else { (a, b) };
+            let is_it = |r: &Reference| r.is_attribute && r.name.eq_ignore_ascii_case(&b.name);
+            if !other.is_hidden || !own.is_hidden && self.references.iter().any(is_it) {
+                shared.push((b.name.clone(), 0));
+            } else if !own.is_hidden && other.stored.starts_with(ATTRIBUTE_PREFIX) {
+                unclear.push((own, other));
+            }
+        }
+        let has_others = !shared.is_empty();
+        unclear.retain(|_| !shared.iter().any(|(name, _)| is_one_of(name, "id")));
+        for (own, attribute) in unclear {
+            let guard = |test: &str| attribute.guard(test, "use USING or CROSS JOIN") + " ISNULL";
+            // `SELECT 'lab' AS type` may just label the rows.
+            match own.literal.as_ref().filter(|_| attribute.name == "type") {
+                Some(label) => guards.push(guard(&format!("= {label}"))),
+                None if has_others => guards.push(guard("NOTNULL")),
+                None => shared.push((own.name.clone(), 0)),
+            }
+        }
+        (shared, guards)
     }
 
     /// Merges the two columns with this name, and returns the join condition.
@@ -150,11 +157,7 @@ impl<'a> Rewriter<'a> {
         let (a, b) = (left[l].operand(at)?, right[r].operand(at)?);
         let condition = self.compare(&a, Comparison::Equal, &b)?;
         let is_attribute = left[l].rank.max(right[r].rank) != Rank::Ordinary;
-        self.references.push(Reference {
-            name: name.to_string(),
-            is_attribute,
-            ..Reference::default()
-        });
+        self.references.push(Reference { name: name.into(), is_attribute, ..Reference::default() });
         let value = match join {
             "FULL" => {
                 Operand::one_of(format!("coalesce({}, {})", a.sql, b.sql), [&a, &b].into_iter())

@@ -11,6 +11,7 @@ use sqlite3_parser::ast::Expr;
 use super::operand::{Kind, NUMBER, Operand};
 use super::state::{Column, Hints, Rank, Reference, Rewriter, Scope};
 use crate::errors::{Result, is_one_of, syntax_error};
+use crate::syntax::quote;
 
 fn ambiguous(name: &str, at: usize) -> Error {
     syntax_error(&format!("ambiguous column name: {name}; qualify it with its table"), Some(at))
@@ -44,6 +45,13 @@ impl Column {
         }
         Ok(self.value.clone())
     }
+
+    /// SQL that is NULL, but fails as ambiguous if this attribute passes `test` in any event.
+    pub(super) fn guard(&self, test: &str, advice: &str) -> String {
+        let (stream, Column { name, stored, .. }) = (quote(&self.stream), self);
+        let error = format!("kimberlite_fail('ambiguous column name: {name}; {advice}')");
+        format!("(SELECT {error} FROM main.{stream} WHERE {stored} {test})")
+    }
 }
 
 impl<'a> Rewriter<'a> {
@@ -61,11 +69,9 @@ impl<'a> Rewriter<'a> {
         self.first_at.get_or_insert(at);
         self.charge(self.scopes.iter().map(|s| 1 + s.columns.len() + s.aliases.len()).sum())?;
         let (table, name) = (table.as_ref().map(|t| &*t.text), name.text.to_ascii_lowercase());
-        for level in (0..self.scopes.len()).rev() {
-            if let Some((value, name)) = self.find(level, table, &name, at)? {
-                self.charge(value.sql.len() + name.len())?;
-                return Ok((Operand { label, at, ..value }, Some(name)));
-            }
+        if let Some((value, name)) = self.find(self.scopes.len(), table, &name, at)? {
+            self.charge(value.sql.len() + name.len())?;
+            return Ok((Operand { label, at, ..value }, Some(name)));
         }
         if is_one_of(&label, "true false") {
             return Ok((Operand { is_constant: true, ..Operand::new(name, NUMBER) }, None));
@@ -76,11 +82,12 @@ impl<'a> Rewriter<'a> {
 
     fn find(
         &mut self,
-        level: usize,
+        scopes: usize,
         table: Option<&str>,
         name: &str,
         at: usize,
     ) -> Result<Option<(Operand, String)>> {
+        let Some(level) = scopes.checked_sub(1) else { return Ok(None) };
         let (scope, is_qualified) = (&self.scopes[level], table.is_some());
         let found = candidates(&scope.columns, table, name);
         let [column, second] = [0, 1].map(|n| found.get(n).map(|index| &scope.columns[*index]));
@@ -97,28 +104,46 @@ impl<'a> Rewriter<'a> {
                 return Ok(Some((alias.value.clone(), alias.name.clone())));
             }
         }
-        let Some(column) = column else { return Ok(None) };
+        let Some(column) = column else { return self.find(level, table, name, at) };
+        let is_outer = self.hints.is_outer.get(&at).copied();
+        let may_yield = !is_qualified && column.is_hidden && is_outer != Some(false);
         let is_contested = match is_attribute {
-            true => !is_qualified && self.scopes[..level].iter().any(|outer| defines(outer, name)),
+            true => may_yield && self.scopes[..level].iter().any(|outer| defines(outer, name)),
             false => second.is_some_and(|second| second.rank == Rank::Attribute),
         };
         if is_attribute && is_contested && self.hints.outer_names.contains(name) {
-            return Ok(None);
+            let guard = column.guard("NOTNULL", "qualify it with its table");
+            let mut outer = self.find(level, table, name, at)?;
+            if let Some((value, _)) = outer.as_mut().filter(|_| is_outer.is_none()) {
+                let sql = format!("coalesce({guard}, {})", value.sql);
+                *value = Operand::one_of(sql, [&*value].into_iter());
+            }
+            return Ok(outer);
         }
         if second.is_some_and(|second| second.rank == column.rank) {
             return Err(ambiguous(name, at));
         }
-        let name = name.to_string();
-        self.references.push(Reference {
-            name,
-            at,
-            level,
-            is_qualified,
-            is_attribute,
-            is_contested,
-        });
+        let reference = Reference { name: name.to_string(), at, level, ..Reference::default() };
+        self.references.push(Reference { is_qualified, is_attribute, is_contested, ..reference });
         let declared = if column.rank == Rank::RowId { "rowid" } else { &column.name };
         Ok(Some((column.operand(at)?, column.title.as_deref().unwrap_or(declared).to_string())))
+    }
+
+    /// Rewrites both operands of an operator, and notes a contested name that it pairs.
+    pub(super) fn operand_pair(&mut self, exprs: [&'a Expr<'a>; 2]) -> Result<[Operand; 2]> {
+        let (start, left) = (self.references.len(), self.expr(exprs[0])?);
+        let (middle, right) = (self.references.len(), self.expr(exprs[1])?);
+        let (a, b) = self.references[start..].split_at_mut(middle - start);
+        let (own, others, kinds) = match a.first().is_some_and(|used| used.is_contested) {
+            true => (a, b, (left.kind, right.kind)),
+            false => (b, a, (right.kind, left.kind)),
+        };
+        // `type = 'a' OR id = 7` and `timestamp - time` are just as likely to mean the attribute.
+        let is_clear = !matches!(kinds, (NUMBER, _) | (_, Kind::Time { .. }));
+        if let ([used @ Reference { is_contested: true, .. }], true) = (own, is_clear) {
+            used.is_paired |= others.iter().any(|r| !r.is_attribute && r.level == used.level);
+        }
+        Ok([left, right])
     }
 
     /// Rewrites a result column or an operand of AND, and notes how it uses contested names.
@@ -135,9 +160,12 @@ impl<'a> Rewriter<'a> {
                 if !used.is_attribute {
                     return Err(ambiguous(&used.name, used.at));
                 }
+                self.learned.is_outer.insert(used.at, false);
             // `data ->> 'type' = type` correlates a subquery with the enclosing query.
             } else if used.is_attribute && others.any(|other| other.level == level) {
                 self.learned.outer_names.insert(used.name.clone());
+                let is_paired = references.iter().any(|r| r.is_paired && r.name == used.name);
+                self.learned.is_outer.extend(is_paired.then_some((used.at, true)));
             }
         }
         Ok(operand)

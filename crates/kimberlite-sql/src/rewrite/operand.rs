@@ -2,7 +2,7 @@
 
 use kimberlite_wire::{Error, ErrorCode};
 
-use crate::time::{ParsedTime, TimeForm};
+use crate::time::{ParsedTime, TimeForm, TimeScale};
 
 /// What an expression's values are, unless they are NULL.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -70,6 +70,8 @@ pub(super) struct Operand {
     pub(super) path_prefix: Option<String>,
     /// For a time in seconds, the column with the same time in nanoseconds.
     pub(super) nanos_sql: Option<String>,
+    /// Set if it is computed from a time.
+    pub(super) scale: Option<TimeScale>,
     /// Identifies the result column of a subquery that computed the value.
     pub(super) origin: Option<usize>,
     /// The column with the value's join key.
@@ -87,11 +89,24 @@ impl Operand {
     }
 
     /// An expression that returns one of several others.
-    pub(super) fn one_of<'a>(sql: String, choices: impl Iterator<Item = &'a Operand>) -> Operand {
-        match choices.fold(Kind::Null, |kind, choice| kind.or(choice.kind)) {
-            Kind::Integer | Kind::Number(_) => Operand::new(sql, NUMBER),
-            kind => Operand::new(sql, kind),
-        }
+    pub(super) fn one_of<'a>(sql: String, all: impl Iterator<Item = &'a Self> + Clone) -> Self {
+        let kind = match all.clone().fold(Kind::Null, |kind, choice| kind.or(choice.kind)) {
+            Kind::Integer | Kind::Number(_) => NUMBER,
+            kind => kind,
+        };
+        Operand::new(sql, kind).scaled_like(all)
+    }
+
+    pub(super) fn scaled_like<'a>(self, inputs: impl IntoIterator<Item = &'a Operand>) -> Operand {
+        let scale = |input: &Operand| match input.kind {
+            Kind::Time { nanos: true } => Some(TimeScale(1e9)),
+            Kind::Time { .. } | Kind::TimeDigits => Some(TimeScale(1.0)),
+            Kind::JulianDay => Some(TimeScale::DAYS),
+            // The Julian day of 1970-01-01.
+            _ if matches!(&*input.sql, "2440587.5" | "2440588") => Some(TimeScale::DAYS),
+            _ => input.scale,
+        };
+        Operand { scale: inputs.into_iter().filter_map(scale).reduce(TimeScale::or), ..self }
     }
 
     /// The time that a string constant spells.

@@ -66,10 +66,8 @@ impl<'a> Rewriter<'a> {
             // A recursive reference has the first SELECT's columns, but any values.
             let column = |column: &Column| {
                 let sql = if column.is_hidden { String::new() } else { column.alias.clone() };
-                Column {
-                    value: Operand::new(sql, column.value.kind.or(Kind::Any)),
-                    ..column.clone()
-                }
+                let value = Operand::new(sql, column.value.kind.or(Kind::Any));
+                Column { value: value.scaled_like([&column.value]), ..column.clone() }
             };
             let all = arms[0].columns.iter().chain(&arms[0].hidden);
             self.ctes[index].query.columns = all.map(column).collect();
@@ -136,13 +134,16 @@ impl<'a> Rewriter<'a> {
                     true => value,
                     false => Operand {
                         explicit_collation: parts[parts.len() - 1].value.explicit_collation,
-                        declared_type: value.declared_type,
-                        column_collation: value.column_collation,
-                        ..Operand::new(value.sql, value.kind)
+                        origin: None,
+                        nanos_sql: None,
+                        key_sql: None,
+                        ..value
                     },
                 }
             });
-            columns.push(Column { value, ..first.clone() });
+            let is_literal = arms.len() == 1 && first.value.sql.starts_with('\'');
+            let literal = is_literal.then(|| first.value.sql.as_str().into());
+            columns.push(Column { value, literal, ..first.clone() });
         }
         // A name that only a later SELECT has must not resolve to an enclosing query either.
         for later in arms[1..].iter().flat_map(|arm| &arm.hidden).filter(|_| is_table) {
@@ -177,12 +178,9 @@ impl<'a> Rewriter<'a> {
         }
         let agrees = values().all(|value| value.declared_type == first.declared_type);
         let merged = Operand::one_of(parts[0].alias.clone(), values());
+        let has_one_kind = values().all(|value| value.kind == first.kind);
         Operand {
-            kind: if values().all(|value| value.kind == first.kind) {
-                first.kind
-            } else {
-                merged.kind
-            },
+            kind: if has_one_kind { first.kind } else { merged.kind },
             declared_type: if agrees { first.declared_type } else { "" },
             column_collation: first
                 .explicit_collation

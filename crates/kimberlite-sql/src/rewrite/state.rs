@@ -1,6 +1,7 @@
 //! The state of one walk over a statement.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
+use std::rc::Rc;
 
 use kimberlite_wire::{Error, ErrorCode, Value};
 use sqlite3_parser::ast::CommonTableExpr;
@@ -31,8 +32,11 @@ pub(super) struct Column {
     pub(super) title: Option<String>,
     /// The name that qualifies it.
     pub(super) table: String,
-    /// The stream that a hidden column belongs to.
+    /// The stream that a hidden column belongs to, and its name there.
     pub(super) stream: String,
+    pub(super) stored: &'static str,
+    /// The SQL of the string literal that a subquery selects.
+    pub(super) literal: Option<Rc<str>>,
     /// Its SQL is empty if a compound query could not pass the hidden column on.
     pub(super) value: Operand,
     pub(super) rank: Rank,
@@ -91,6 +95,8 @@ pub(super) struct Reference {
     pub(super) is_attribute: bool,
     /// Whether the name matches both an attribute and one of the statement's own names.
     pub(super) is_contested: bool,
+    /// Whether an operator pairs it with another column of its scope.
+    pub(super) is_paired: bool,
 }
 
 /// A common table expression. As in SQLite, it is resolved when first used.
@@ -115,6 +121,8 @@ pub(super) struct Hints {
     pub(super) needs_nanos: bool,
     /// Names that mean an enclosing query's column rather than an attribute.
     pub(super) outer_names: HashSet<String>,
+    /// By position, the uses of those names that clearly do or do not.
+    pub(super) is_outer: HashMap<usize, bool>,
 }
 
 pub(super) struct Rewriter<'a> {

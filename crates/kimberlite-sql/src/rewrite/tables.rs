@@ -79,7 +79,7 @@ impl<'a> Rewriter<'a> {
                 false => Rank::Ordinary,
             };
             let (name, stream) = (name.to_string(), table.to_ascii_lowercase());
-            Some(Column { name, stream, value, rank, is_hidden, ..Column::default() })
+            Some(Column { name, stream, stored, value, rank, is_hidden, ..Column::default() })
         };
         definitions.chain(row_ids).filter_map(column).collect()
     }

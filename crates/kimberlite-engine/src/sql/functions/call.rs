@@ -9,7 +9,7 @@ use kimberlite_wire::{Error, ErrorCode};
 use rusqlite::ffi;
 
 use crate::sql::UTF8;
-use crate::sql::running::QueryState;
+use crate::sql::running::{QueryState, may_continue};
 
 /// A function of SQL.
 #[derive(Clone, Copy)]
@@ -101,6 +101,12 @@ impl<'a> FunctionCall<'a> {
                 }
             }
         }
+    }
+
+    /// Whether the query may continue; its state notes the reason if not.
+    pub(super) fn may_continue(&self) -> bool {
+        // SAFETY: a call exists only while SQLite has called this thread back.
+        unsafe { may_continue(self.state()) }
     }
 
     /// The SQLite type of an argument.

@@ -1,6 +1,7 @@
 //! The functions that generated comparisons call. Users' statements cannot name them.
 
 use kimberlite_sql::{ParsedTime, Scalar, TimeForm};
+use kimberlite_wire::{Error, ErrorCode};
 use rusqlite::ffi;
 
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
@@ -21,18 +22,24 @@ pub(super) const FUNCTIONS: [FunctionDefinition; 8] = [
     function(c"kimberlite_has", -1, |call| is_in_set(call, false)),
 ];
 
-/// These fill the set for an IN, so SQLite must not skip repeated calls.
-pub(super) const STATEFUL_FUNCTIONS: [FunctionDefinition; 2] = [
+/// These have side effects, so SQLite must neither skip nor move their calls.
+pub(super) const STATEFUL_FUNCTIONS: [FunctionDefinition; 3] = [
     function(c"kimberlite_add", -1, |call| {
         let (state, row) = (call.state(), (1..call.values.len()).map(|at| scalar(call, at)));
-        match state.with_sets(|sets| sets.insert(call.integer(0), row, &state.account)) {
-            true => FunctionResult::Null,
-            false => FunctionResult::Failed(state.memory_exceeded()),
+        match state.sets().insert(call.integer(0), row, &state.account, || state.temporary_file()) {
+            Ok(true) => FunctionResult::Null,
+            Ok(false) => FunctionResult::Failed(state.memory_exceeded()),
+            Err(error) => FunctionResult::Failed(error),
         }
     }),
     function(c"kimberlite_set", 2, |call| {
-        call.state().with_sets(|sets| sets.finish(call.integer(0), &call.state().account));
-        call.return_argument(0)
+        let state = call.state();
+        let finished = state.sets().finish(call.integer(0), &state.account, &|| check(call));
+        finished.map_or_else(FunctionResult::Failed, |()| call.return_argument(0))
+    }),
+    function(c"kimberlite_fail", 1, |call| {
+        let detail = String::from_utf8_lossy(call.text(0).unwrap_or_default());
+        FunctionResult::Failed(Error::new(ErrorCode::QuerySyntax, detail))
     }),
 ];
 
@@ -55,7 +62,14 @@ fn integer(value: Option<impl Into<i64>>) -> FunctionResult {
 fn is_in_set(call: &FunctionCall<'_>, may_be_null: bool) -> FunctionResult {
     let last = call.values.len() - 1;
     let row = (0..last).map(|at| scalar(call, at));
-    integer(call.state().with_sets(|sets| sets.contains(call.integer(last), row, may_be_null)))
+    let found = call.state().sets().contains(call.integer(last), row, may_be_null, &|| check(call));
+    found.map_or_else(FunctionResult::Failed, integer)
+}
+
+/// Stops a query that may not continue. The reason that its state has noted takes precedence.
+fn check(call: &FunctionCall<'_>) -> Result<(), Error> {
+    let cancelled = || Error::new(ErrorCode::Cancelled, "the query was cancelled");
+    call.may_continue().then_some(()).ok_or_else(cancelled)
 }
 
 /// Returns the first argument, but fails for a date string unless the second is a year or NULL.

@@ -3,6 +3,7 @@
 //! SQLite takes a number for a Julian day unless a modifier says otherwise. Here, a number above
 //! every Julian day is Unix time in the unit that its size implies.
 
+use kimberlite_sql::TimeScale;
 use rusqlite::ffi;
 
 use super::builtins::{BuiltinArgument, call_builtin};
@@ -173,12 +174,25 @@ fn is_unit_modifier(modifier: impl AsRef<[u8]>) -> bool {
 
 /// `kimberlite_moment(time, per_second)` returns Unix time as a number that the date functions take
 /// for that time: seconds, or a Julian day where they would take the seconds for one.
-/// `per_second` is 1 or 1e9. Both forms preserve the millisecond; no unit modifier may follow.
+/// `per_second` is 0 if unknown. Both forms preserve the millisecond; no unit modifier may follow.
 fn moment(call: &FunctionCall<'_>) -> FunctionResult {
-    if !is_number(call, 0) {
+    let has_scale = |scale: f64| TimeScale(call.real(1)).matches(TimeScale(scale));
+    if !is_number(call, 0) || has_scale(TimeScale::DAYS.0) {
         return call.return_argument(0);
     }
-    let seconds = if call.real(1) == 1e9 { seconds_from_nanos(call, 0) } else { call.real(0) };
+    let seconds = match call.real(0) {
+        seconds if has_scale(1.0) => seconds,
+        millis if has_scale(1e3) => millis.floor() / 1e3,
+        micros if has_scale(1e6) => (micros / 1e3).floor() / 1e3,
+        _ if has_scale(1e9) => seconds_from_nanos(call, 0),
+        number if number.abs() >= AFTER_JULIAN_DAYS => return call.return_argument(0),
+        _ => {
+            return FunctionResult::refused(
+                "a computed time could be Unix time or a Julian day (write date(x, 'unixepoch') \
+                 or date(x, 'julianday'))",
+            );
+        }
+    };
     if seconds.abs() >= AFTER_JULIAN_DAYS {
         return call.return_real(seconds);
     }

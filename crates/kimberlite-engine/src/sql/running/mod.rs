@@ -10,6 +10,7 @@ mod current_event;
 #[allow(unsafe_code)]
 mod current_query;
 mod query_state;
+mod sorted_file;
 mod value_sets;
 #[allow(unsafe_code)]
 pub(super) mod vfs;

@@ -31,6 +31,7 @@ pub(crate) struct QueryState {
     /// Set once the caller cancels; null while the connection does not work.
     pub(crate) cancelled: AtomicPtr<AtomicBool>,
     query: Mutex<CurrentQuery>,
+    sets: Mutex<ValueSets>,
     selects: AtomicBool,
     /// Whether the run ends at SQLite's first check, because it is expected to be short.
     short: AtomicBool,
@@ -53,7 +54,6 @@ struct CurrentQuery {
     timeout_ms: u64,
     failure: Option<Error>,
     now_seconds: Option<f64>,
-    sets: ValueSets,
 }
 
 impl QueryState {
@@ -66,6 +66,7 @@ impl QueryState {
             process_bytes_before: AtomicI64::new(0),
             cancelled: AtomicPtr::new(ptr::null_mut()),
             query: Mutex::default(),
+            sets: Mutex::default(),
             selects: AtomicBool::new(false),
             short: AtomicBool::new(false),
             current_event: CurrentEvent::default(),
@@ -99,14 +100,14 @@ impl QueryState {
     /// Ends the query and drops everything that belongs to it.
     pub(crate) fn end(&self) {
         let query = std::mem::take(&mut *self.query());
-        self.account.release(query.sets.charged_bytes());
+        self.account.release(std::mem::take(&mut *self.sets()).charged_bytes());
         drop(query);
         self.account.end();
     }
 
-    /// Gives access to the sets of the query's IN operators.
-    pub(crate) fn with_sets<T>(&self, work: impl FnOnce(&mut ValueSets) -> T) -> T {
-        work(&mut self.query().sets)
+    /// The sets of the query's IN operators.
+    pub(crate) fn sets(&self) -> MutexGuard<'_, ValueSets> {
+        self.sets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn snapshot(&self) -> Result<Arc<dyn Snapshot>, Error> {

@@ -1,17 +1,22 @@
 //! The right sides of IN operators that compare by value.
 //!
 //! SQLite's own sets cannot hold them, because that equality is not transitive: 7 equals both `'7'`
-//! and `'007'`, which differ from each other.
+//! and `'007'`, which differ from each other. A set that outgrows its memory moves to a file.
 
 use std::collections::HashMap;
 use std::iter;
 
 use kimberlite_sql::Scalar;
+use kimberlite_wire::Error;
 
+use super::sorted_file::SortedFile;
 use crate::sql::resources::MemoryAccount;
+use crate::sql::resources::temporary_space::TemporaryFile;
 
 /// The approximate memory for a row in addition to its fields.
-const ROW_OVERHEAD_BYTES: usize = 48;
+const ROW_OVERHEAD_BYTES: usize = 64;
+/// In a file, all rows with a NULL have this key.
+const NULL_KEY: i64 = i64::MIN;
 
 /// A query's sets, by the number that the generated statement gives each.
 #[derive(Default)]
@@ -29,6 +34,9 @@ struct ValueSet {
     last_by_key: HashMap<i64, usize>,
     offsets_with_null: Vec<usize>,
     charged_bytes: usize,
+    /// If there is a file, a finished set has all its rows there.
+    file: Option<SortedFile>,
+    has_tried_file: bool,
 }
 
 impl ValueSets {
@@ -38,10 +46,19 @@ impl ValueSets {
         number: i64,
         mut row: impl Iterator<Item = Option<Scalar<'a>>> + Clone,
         account: &MemoryAccount,
-    ) -> bool {
+        open_file: impl FnOnce() -> Option<TemporaryFile>,
+    ) -> Result<bool, Error> {
         let (set, key) = (self.filling.entry(number).or_default(), key_of(row.clone()));
-        if set.offsets(key).any(|at| row.clone().zip(set.fields(at)).all(|(a, b)| a == b)) {
-            return true;
+        if set.offsets(key).any(|at| row.clone().zip(fields(&set.bytes[at..])).all(|(a, b)| a == b))
+        {
+            return Ok(true);
+        }
+        let limit = account.limit_bytes();
+        if account.used_bytes() > limit / 3 && set.charged_bytes as u64 > limit / 32 {
+            if !std::mem::replace(&mut set.has_tried_file, true) {
+                set.file = open_file().map(SortedFile::new);
+            }
+            set.spill(account)?;
         }
         let (offset, index) = (set.bytes.len(), set.rows.len());
         row.clone().for_each(|field| encode(field, &mut set.bytes));
@@ -50,14 +67,21 @@ impl ValueSets {
         let bytes = set.bytes.len() - offset + ROW_OVERHEAD_BYTES;
         let is_charged = account.charge(bytes);
         set.charged_bytes += if is_charged { bytes } else { 0 };
-        is_charged
+        Ok(is_charged)
     }
 
     /// Replaces a set's previous contents by the rows that were added since.
-    pub(crate) fn finish(&mut self, number: i64, account: &MemoryAccount) {
-        let previous =
-            self.finished.insert(number, self.filling.remove(&number).unwrap_or_default());
-        account.release(previous.map_or(0, |set| set.charged_bytes));
+    pub(crate) fn finish(
+        &mut self,
+        number: i64,
+        account: &MemoryAccount,
+        check: &dyn Fn() -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let set = self.finished.entry(number).or_default();
+        account.release(set.charged_bytes);
+        *set = self.filling.remove(&number).unwrap_or_default();
+        set.spill(account)?;
+        set.file.as_mut().map_or(Ok(()), |file| file.merge(check))
     }
 
     /// The result of IN. Unless `may_be_null`, false is returned instead of NULL.
@@ -66,21 +90,27 @@ impl ValueSets {
         number: i64,
         row: impl Iterator<Item = Option<Scalar<'a>>> + Clone,
         may_be_null: bool,
-    ) -> Option<bool> {
-        let set = self.finished.get(&number)?;
-        let matches = |offset, if_null| {
-            let mut pairs = row.clone().zip(set.fields(offset));
+        check: &dyn Fn() -> Result<(), Error>,
+    ) -> Result<Option<bool>, Error> {
+        let Some(set) = self.finished.get(&number) else { return Ok(None) };
+        let matches = |other: &[u8], if_null| {
+            let mut pairs = row.clone().zip(fields(other));
             pairs.all(|(a, b)| a.zip(b).map_or(if_null, |(a, b)| a.compare(b).is_eq()))
         };
-        let is_found = set.offsets(key_of(row.clone())).any(|offset| matches(offset, false));
+        let search = |offsets: &mut dyn Iterator<Item = usize>, keys, if_null| match &set.file {
+            Some(file) => file.any(keys, |other| matches(other, if_null), check),
+            None => Ok(offsets.map(|at| &set.bytes[at..]).any(|other| matches(other, if_null))),
+        };
+        let key = key_of(row.clone());
+        let is_found = search(&mut set.offsets(key), key..=key, false)?;
         if is_found || !may_be_null {
-            return Some(is_found);
+            return Ok(Some(is_found));
         }
         let is_unknown = match row.clone().any(|field| field.is_none()) {
-            true => set.rows.iter().any(|(offset, _)| matches(*offset, true)),
-            false => set.offsets_with_null.iter().any(|offset| matches(*offset, true)),
+            true => search(&mut set.rows.iter().map(|row| row.0), i64::MIN..=i64::MAX, true)?,
+            false => search(&mut set.offsets_with_null.iter().copied(), NULL_KEY..=NULL_KEY, true)?,
         };
-        (!is_unknown).then_some(false)
+        Ok((!is_unknown).then_some(false))
     }
 
     pub(super) fn charged_bytes(&self) -> usize {
@@ -95,21 +125,37 @@ impl ValueSet {
         iter::successors(self.last_by_key.get(&key).copied(), previous).map(|at| self.rows[at].0)
     }
 
-    /// Decodes the fields from an offset on, past the end of its row.
-    fn fields(&self, offset: usize) -> impl Iterator<Item = Option<Scalar<'_>>> {
-        let mut rest = &self.bytes[offset..];
-        iter::from_fn(move || {
-            let tag = *rest.split_off_first()?;
-            let word = u64::from_le_bytes(rest.split_off(..8)?.try_into().ok()?);
-            Some(match tag {
-                b'i' => Some(Scalar::Integer(word.cast_signed())),
-                b'r' => Some(Scalar::Real(f64::from_bits(word))),
-                b't' => Some(Scalar::Text(rest.split_off(..word as usize)?)),
-                b'b' => Some(Scalar::Bytes(rest.split_off(..word as usize)?)),
-                _ => None,
-            })
-        })
+    /// Moves the rows in memory to the file, if there is one.
+    fn spill(&mut self, account: &MemoryAccount) -> Result<(), Error> {
+        let Some(mut file) = self.file.take() else { return Ok(()) };
+        let ValueSet { bytes, rows, charged_bytes, .. } = std::mem::take(self);
+        account.release(charged_bytes);
+        let row = |at: usize| &bytes[rows[at].0..rows.get(at + 1).map_or(bytes.len(), |r| r.0)];
+        let key = |row| match fields(row).any(|field| field.is_none()) {
+            true => NULL_KEY,
+            false => key_of(fields(row)),
+        };
+        let mut order: Vec<_> = (0..rows.len()).map(|at| (key(row(at)), at)).collect();
+        order.sort_unstable();
+        file.add_run(order.into_iter().map(|(key, at)| (key, row(at))))?;
+        (self.file, self.has_tried_file) = (Some(file), true);
+        Ok(())
     }
+}
+
+/// Decodes fields up to the end of the bytes, which may be past the end of their row.
+fn fields(mut rest: &[u8]) -> impl Iterator<Item = Option<Scalar<'_>>> {
+    iter::from_fn(move || {
+        let tag = *rest.split_off_first()?;
+        let word = u64::from_le_bytes(rest.split_off(..8)?.try_into().ok()?);
+        Some(match tag {
+            b'i' => Some(Scalar::Integer(word.cast_signed())),
+            b'r' => Some(Scalar::Real(f64::from_bits(word))),
+            b't' => Some(Scalar::Text(rest.split_off(..word as usize)?)),
+            b'b' => Some(Scalar::Bytes(rest.split_off(..word as usize)?)),
+            _ => None,
+        })
+    })
 }
 
 fn encode(field: Option<Scalar<'_>>, output: &mut Vec<u8>) {

@@ -31,10 +31,10 @@ const SHORT_TIME: Duration = Duration::from_millis(1);
 /// A compiled statement.
 pub(super) struct CompiledStatement {
     sql: String,
-    /// The types of its parameters, and what numbers mean as times. Comparisons depend on the value
-    /// of a text, so that a statement with one is compiled for that value alone.
+    /// The types of its parameters, and what numbers mean as times.
     param_types: Vec<(Discriminant<Value>, TimeForm)>,
-    has_text_param: bool,
+    /// Whether it is valid only for the values that its string parameters had.
+    depends_on_strings: bool,
     pub(super) columns: Vec<Column>,
     /// Every stream that it reads, each once.
     pub(super) tables: Vec<TableRead>,
@@ -76,7 +76,7 @@ impl CompiledStatement {
         Ok(CompiledStatement {
             sql: sql.to_string(),
             param_types: params.iter().map(type_of).collect(),
-            has_text_param: params.iter().any(|value| matches!(value, Value::String(_))),
+            depends_on_strings: plan.interpreted_strings > 0,
             columns: plan.columns,
             tables: tables_of(&streams),
             reads_all_streams,
@@ -112,7 +112,7 @@ impl CompiledStatement {
 
     /// Whether its text and parameters allow it to be cached.
     pub(super) fn may_be_cached(&self) -> bool {
-        !self.has_text_param && self.sql.len() <= MAX_TEXT_BYTES
+        !self.depends_on_strings && self.sql.len() <= MAX_TEXT_BYTES
     }
 
     /// The stream and the conditions, if the statement only counts the events of one stream.

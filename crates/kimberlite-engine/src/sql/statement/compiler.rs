@@ -60,7 +60,7 @@ impl<'a> Compiler<'a> {
         self.state.set_may_search(!plan.has_row_in);
         // The front end rejects a statement with a NUL.
         let text = CString::new(&*plan.sql).unwrap_or_default();
-        let (statement, _) = connection
+        let statement = connection
             .watched(&AtomicBool::new(false), COMPILE_STEPS, || connection.compile(&text))
             .map_err(|failure| errors::compile(self.state, &plan, &failure))?;
         if statement.is_empty() || !self.state.selects() || !statement.only_reads() {

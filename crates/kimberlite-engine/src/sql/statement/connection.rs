@@ -137,8 +137,8 @@ impl SqliteConnection {
         work()
     }
 
-    /// Compiles the first statement; also returns where it ends.
-    pub(crate) fn compile(&self, sql: &CStr) -> Result<(SqliteStatement, usize), SqliteFailure> {
+    /// Compiles a statement.
+    pub(crate) fn compile(&self, sql: &CStr) -> Result<SqliteStatement, SqliteFailure> {
         if !self.has_numeric_functions.get() && functions::may_call_numeric(sql.to_bytes()) {
             // SAFETY: the connection is open, only this thread uses it, and the state outlives it.
             match unsafe { functions::register_numeric(self.db.as_ptr(), &self.state) } {
@@ -147,7 +147,6 @@ impl SqliteConnection {
             }
         }
         let mut statement = ptr::null_mut();
-        let mut tail = ptr::null();
         let length = c_int::try_from(sql.count_bytes() + 1).unwrap_or(c_int::MAX);
         // SAFETY: the connection is open, the text is a C string of this length with its NUL.
         let code = unsafe {
@@ -157,22 +156,19 @@ impl SqliteConnection {
                 length,
                 0,
                 &mut statement,
-                &mut tail,
+                ptr::null_mut(),
             )
         };
         if code != ffi::SQLITE_OK {
             return Err(self.failure(code));
         }
-        // SAFETY: the tail points into the text or just behind it.
-        let end = unsafe { tail.offset_from(sql.as_ptr()) };
-        Ok((SqliteStatement(statement), usize::try_from(end).unwrap_or(0)))
+        Ok(SqliteStatement(statement))
     }
 
     /// Compiles a statement's text again.
     pub(crate) fn compile_again(&self, statement: &SqliteStatement) -> Option<SqliteStatement> {
         // SAFETY: the statement is valid, and so is its text for as long.
-        let again = unsafe { self.compile(CStr::from_ptr(ffi::sqlite3_sql(statement.0))) };
-        Some(again.ok()?.0)
+        unsafe { self.compile(CStr::from_ptr(ffi::sqlite3_sql(statement.0))) }.ok()
     }
 
     /// SQLite's error for the last call, which returned `code`.

@@ -14,7 +14,7 @@ use super::all_events_scan::{
     AllEventsScan, COLUMN_POSITION, COLUMN_STREAM, EventScope, FIRST_EVENT_COLUMN,
 };
 use super::bounds::{Comparison, KeyColumn, narrow_range};
-use super::columns::{COLUMN_SUBJECT, COLUMN_TYPE};
+use super::columns::{COLUMN_SUBJECT, COLUMN_TIME, COLUMN_TIME_NS, COLUMN_TYPE};
 use super::join_scan::{JoinScan, ScanRequest};
 use super::operands::Operands;
 use super::scan_plan::{comparison_of, key_of};
@@ -39,6 +39,8 @@ const ASSUMED_STREAMS: f64 = 1e4;
 enum Condition {
     Key(KeyColumn, Comparison),
     Position(Comparison),
+    /// The event time, in a unit of so many nanoseconds.
+    Time(i128, Comparison),
     Name,
     /// Excludes the names on one side of the operand.
     NameBound(Ordering),
@@ -67,6 +69,8 @@ impl Condition {
             _ => match (column - FIRST_EVENT_COLUMN, comparison?) {
                 (COLUMN_TYPE, Equal) => Condition::Type,
                 (COLUMN_SUBJECT, Equal) => Condition::Subject,
+                (COLUMN_TIME, comparison) => Condition::Time(1_000_000_000, comparison),
+                (COLUMN_TIME_NS, comparison) => Condition::Time(1, comparison),
                 (column, comparison) => Condition::Key(key_of(column)?, comparison),
             },
         })
@@ -80,6 +84,8 @@ impl Condition {
             Condition::Subject => (16.0, 1e5),
             // A type may be in every block.
             Condition::Type => (1.0, 1.5),
+            // Every block is still read.
+            Condition::Time(..) => (1.0, 1.1),
             Condition::Key(_, Comparison::Equal) | Condition::Position(Comparison::Equal) => {
                 (1.0, 1e3)
             }
@@ -127,6 +133,9 @@ impl VirtualTable for AllEventsTable {
                 | Condition::Position(Comparison::Equal)
                     if !may_search || (!is_named && request.is_list(index)) =>
                 {
+                    false
+                }
+                Condition::Time(_, Comparison::Equal) if !may_search || request.is_list(index) => {
                     false
                 }
                 Condition::Key(..) | Condition::Position(_) => {
@@ -188,6 +197,7 @@ impl TableCursor for AllEventsCursor {
                 Condition::Position(comparison) => {
                     scope.positions = narrow_range(scope.positions, comparison, key());
                 }
+                Condition::Time(unit, comparison) => scope.times.narrow(unit, comparison, key()),
                 Condition::Name => scope.names.listed = operands.texts(number),
                 Condition::NameBound(side) => scope.names.bounds.extend(string().zip(Some(side))),
                 Condition::NamePattern(wildcards) => {

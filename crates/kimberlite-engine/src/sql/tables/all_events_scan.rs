@@ -9,7 +9,7 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use super::attribute_scan::check;
 use super::block_reader::{READ_COST, ReadEffort};
-use super::bounds::KeyBounds;
+use super::bounds::{EventTimeBounds, KeyBounds};
 use super::cell::Cell;
 use super::columns::{COLUMN_SUBJECT, COLUMN_TIMESTAMP_NS};
 use super::event_scan::EventScan;
@@ -32,6 +32,7 @@ const OFFSET_BITS: u32 = 37;
 const FEW_STREAMS: usize = 64;
 /// The cost of listing a stream and including it in a search.
 const LISTING_COST: u64 = 256;
+const EVENTS_BETWEEN_CHECKS: u64 = 256;
 
 /// The conditions on `_events` other than those on type and subject.
 #[derive(Clone, Debug, PartialEq)]
@@ -39,12 +40,14 @@ pub(super) struct EventScope {
     pub(super) names: NameConditions,
     pub(super) keys: KeyBounds,
     pub(super) positions: Range<u64>,
+    /// SQLite rechecks these.
+    pub(super) times: EventTimeBounds,
 }
 
 impl Default for EventScope {
     fn default() -> EventScope {
-        let names = NameConditions::default();
-        EventScope { names, keys: KeyBounds::new(), positions: 0..u64::MAX }
+        let (names, times) = Default::default();
+        EventScope { names, times, keys: KeyBounds::new(), positions: 0..u64::MAX }
     }
 }
 
@@ -72,6 +75,29 @@ struct CurrentStream {
 }
 
 impl CurrentStream {
+    /// Goes to the first remaining event whose time is within the bounds, or to the end.
+    fn find_match(
+        &mut self,
+        times: &EventTimeBounds,
+        may_continue: &dyn Fn() -> bool,
+    ) -> Result<(), Error> {
+        let (events, mut skipped) = (&mut self.events, 0u64);
+        loop {
+            if events.is_at_end() {
+                events.find_more(may_continue)?;
+            }
+            if events.is_at_end()
+                || times.allows_all()
+                || events.time_ns()?.is_some_and(|time_ns| times.contains(time_ns))
+            {
+                return Ok(());
+            }
+            events.advance();
+            skipped += 1;
+            check(skipped % EVENTS_BETWEEN_CHECKS != 0 || may_continue())?;
+        }
+    }
+
     fn position(&mut self) -> Result<u64, Error> {
         let id = self.events.at;
         match self.block.filter(|block| (block.first_offset..block.end_offset()).contains(&id)) {
@@ -91,6 +117,8 @@ pub(super) struct AllEventsScan {
     /// The ids of the remaining streams, the next one last.
     remaining: Vec<u64>,
     current: Option<CurrentStream>,
+    /// Whether the current event's time has yet to be compared.
+    is_unchecked: bool,
     charged_bytes: usize,
     /// The cost of finding and opening streams.
     cost: u64,
@@ -107,6 +135,7 @@ impl AllEventsScan {
             backwards: false,
             remaining: Vec::new(),
             current: None,
+            is_unchecked: false,
             charged_bytes: 0,
             cost: 0,
         }
@@ -195,23 +224,24 @@ impl RowSource for AllEventsScan {
 
     fn advance(&mut self) {
         self.current.iter_mut().for_each(|current| current.events.advance());
+        self.is_unchecked = !self.scope.times.allows_all();
     }
 
     fn is_at_end(&self) -> bool {
-        self.current.as_ref().is_none_or(|current| current.events.is_at_end())
+        self.is_unchecked || self.current.as_ref().is_none_or(|current| current.events.is_at_end())
     }
 
     fn find_more(&mut self, may_continue: &dyn Fn() -> bool) -> Result<(), Error> {
-        if let Some(current) = &mut self.current {
-            current.events.find_more(may_continue)?;
-        }
-        while self.is_at_end()
-            && let Some(stream_id) = self.remaining.pop()
-        {
+        self.is_unchecked = false;
+        loop {
+            if let Some(current) = &mut self.current {
+                current.find_match(&self.scope.times, may_continue)?;
+            }
+            let next = self.is_at_end().then(|| self.remaining.pop()).flatten();
+            let Some(stream_id) = next else { return Ok(()) };
             check(may_continue())?;
             self.enter(stream_id, may_continue)?;
         }
-        Ok(())
     }
 
     fn id(&self) -> i64 {

@@ -9,10 +9,7 @@ use kimberlite_sql::ATTRIBUTE_PREFIX;
 use kimberlite_wire::{Error, Operation};
 use serde_json::Value as Json;
 
-use super::columns::{
-    self, ATTRIBUTE_NAMES, AUDIT_FIELDS, COLUMN_ACTING_FOR, COLUMN_AUDIT, COLUMN_PURPOSE,
-    is_column_of,
-};
+use super::columns::{self, AUDIT_FIELDS, COLUMN_ACTING_FOR, COLUMN_AUDIT, COLUMN_PURPOSE};
 use super::operands::Operands;
 use super::stream::{StreamCursor, StreamTable};
 use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
@@ -23,7 +20,7 @@ static SCHEMA: LazyLock<CString> = LazyLock::new(|| {
     let mut of_stream = columns::SCHEMA.to_string_lossy().into_owned();
     // Records have no attributes, so `WHERE subject = ?` would answer "nobody". The columns keep
     // their numbers, under names that no statement uses.
-    for name in ATTRIBUTE_NAMES.iter().filter(|name| !is_column_of(name, true)) {
+    for name in ["type", "subject", "event_id", "time", "time_ns", "metadata", "written_by"] {
         of_stream = of_stream.replace(&format!("${name} "), &format!("$absent_{name} "));
     }
     let fields =

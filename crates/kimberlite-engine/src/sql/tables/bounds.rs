@@ -184,6 +184,28 @@ impl KeyBounds {
     }
 }
 
+/// Conditions on the attributes `time` and `time_ns`, which have no order within a stream.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct EventTimeBounds(Option<Interval>);
+
+impl EventTimeBounds {
+    /// Adds a condition on the time in a unit of so many nanoseconds.
+    pub(super) fn narrow(&mut self, unit_ns: i128, comparison: Comparison, operand: KeyOperand) {
+        let Interval { low, high } = Interval::of(comparison, operand);
+        let high = high.saturating_mul(unit_ns).saturating_add(unit_ns - 1);
+        let nanos = Interval { low: low.saturating_mul(unit_ns), high };
+        self.0.get_or_insert(EVERYTHING).intersect(nanos);
+    }
+
+    pub(super) fn allows_all(&self) -> bool {
+        self.0.is_none()
+    }
+
+    pub(super) fn contains(&self, time_ns: i64) -> bool {
+        self.0.is_none_or(|Interval { low, high }| (low..=high).contains(&time_ns.into()))
+    }
+}
+
 /// The part of a range whose values fulfil a condition.
 pub(super) fn narrow_range(
     range: Range<u64>,

@@ -36,27 +36,14 @@ pub(super) const COLUMN_ROWID: c_int = -1;
 pub(crate) const PATH_COLUMNS: usize = 8;
 const _: () = assert!(PATH_COLUMNS == 8, "the schema has as many columns for paths");
 
-/// The attributes of every stream.
-const STREAM_ATTRIBUTES: [&str; 9] = [
-    "type",
-    "subject",
-    "event_id",
-    "time",
-    "time_ns",
-    "metadata",
-    "written_by",
-    "acting_for",
-    "purpose",
-];
-
 const TEXT: &str = "TEXT";
-pub(crate) const INTEGER: &str = "INTEGER";
+const INTEGER: &str = "INTEGER";
 /// Times in nanoseconds.
-pub(crate) const NANOS: &str = "BIGINT";
+const NANOS: &str = "BIGINT";
 
 /// The fields of records that are columns of `_audit`, with their types. None may have the name of
 /// a column of `_streams` or `json_each`.
-pub(crate) const AUDIT_FIELDS: [(&str, &str); 17] = [
+pub(super) const AUDIT_FIELDS: [(&str, &str); 17] = [
     ("event", TEXT),
     ("principal", TEXT),
     ("operation", TEXT),
@@ -75,22 +62,3 @@ pub(crate) const AUDIT_FIELDS: [(&str, &str); 17] = [
     ("token", TEXT),
     ("detail", TEXT),
 ];
-
-/// The names that statements have for attributes. The fields of `_audit` follow the same rules.
-pub(crate) const ATTRIBUTE_NAMES: [&str; STREAM_ATTRIBUTES.len() + AUDIT_FIELDS.len()] = {
-    let (mut names, mut at) = ([""; STREAM_ATTRIBUTES.len() + AUDIT_FIELDS.len()], 0);
-    while at < names.len() {
-        names[at] = match at.checked_sub(STREAM_ATTRIBUTES.len()) {
-            Some(field) => AUDIT_FIELDS[field].0,
-            None => STREAM_ATTRIBUTES[at],
-        };
-        at += 1;
-    }
-    names
-};
-
-/// Whether `_audit`, or any other stream, has the attribute with this name in lower case.
-pub(crate) fn is_column_of(name: &str, is_audit: bool) -> bool {
-    let is_field = AUDIT_FIELDS.iter().any(|(field, _)| *field == name);
-    if is_audit { is_field || matches!(name, "acting_for" | "purpose") } else { !is_field }
-}

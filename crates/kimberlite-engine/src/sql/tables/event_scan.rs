@@ -55,12 +55,13 @@ impl EventScan {
         self.at = if self.step == 1 { ids.start } else { ids.end.wrapping_sub(1) };
     }
 
+    #[inline(always)]
     fn text(&mut self, attribute: Attribute) -> Result<Cell<'_>, Error> {
         self.reader.text_attribute(attribute, self.at).map(Cell::text_or_null)
     }
 
     #[inline(always)]
-    fn time_ns(&mut self) -> Result<Option<i64>, Error> {
+    pub(super) fn time_ns(&mut self) -> Result<Option<i64>, Error> {
         let value = self.reader.attribute(Attribute::Time, self.at)?;
         match value.try_into() {
             Ok(bytes) => Ok(Some(i64::from_le_bytes(bytes))),

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
+use std::time::Duration;
 
 use bytes::Bytes;
 use flate2::read::GzDecoder;
@@ -288,7 +289,13 @@ impl Client {
     }
 
     pub fn ask(&self, request: QueryRequest) -> Result<Rows, Error> {
-        let response = self.call(Request::Query(request))?;
+        self.ask_within(request, TIMEOUT)
+    }
+
+    pub fn ask_within(&self, request: QueryRequest, timeout: Duration) -> Result<Rows, Error> {
+        let (Client { engine, caller, may_block }, request) = (self, Request::Query(request));
+        let call = engine.handle_blocking(caller, request, Bytes::new(), Some(timeout), *may_block);
+        let response = block_on(call)?;
         let Response::Query(body) = response.body else { panic!("another response") };
         let mut bytes = Bytes::from(drain(response.payload.expect("rows"), 1 << 18)?);
         let mut rows = Vec::new();
