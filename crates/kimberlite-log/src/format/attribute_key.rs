@@ -18,10 +18,12 @@ pub(crate) fn hash_value(attribute: Attribute, value: &[u8]) -> u32 {
         // The sum turns -0 into 0.
         return mix(mix(!hash ^ (number + 0.0).to_bits())) as u32;
     }
-    for part in value.chunks(8) {
-        let word =
-            part.iter().fold(0, |word, byte| word << 8 | u64::from(byte.to_ascii_lowercase()));
-        hash = mix(hash ^ word);
+    let (words, rest) = value.as_chunks::<8>();
+    for word in words {
+        hash = mix(hash ^ lowercase(u64::from_be_bytes(*word)));
+    }
+    if !rest.is_empty() {
+        hash = mix(hash ^ lowercase(rest.iter().fold(0, |word, b| word << 8 | u64::from(*b))));
     }
     mix(hash ^ value.len() as u64) as u32
 }
@@ -29,6 +31,13 @@ pub(crate) fn hash_value(attribute: Attribute, value: &[u8]) -> u32 {
 /// The key of a value in one stream.
 pub(crate) fn key_in(stream_id: u64, hash: u32) -> u32 {
     hash.wrapping_add(mix(stream_id) as u32)
+}
+
+/// Converts the ASCII letters among eight bytes to lower case.
+fn lowercase(word: u64) -> u64 {
+    let each = |byte: u8| u64::from_ne_bytes([byte; 8]);
+    let at_least = |byte: u8| (word & each(0x7f)) + each(0x80 - byte);
+    word | (at_least(b'A') & !at_least(b'Z' + 1) & !word & each(0x80)) >> 2
 }
 
 fn mix(word: u64) -> u64 {
@@ -80,6 +89,16 @@ mod tests {
     fn keys_never_change() {
         let keys = ["patient/7", "Zoë", "12.5"].map(|value| key_in(3, hash(value)));
         assert_eq!(keys, [3_776_156_337, 1_171_512_045, 3_136_349_628]);
+    }
+
+    /// Every byte is converted as it is alone, whatever its neighbors are.
+    #[test]
+    fn words_are_lowercased_byte_by_byte() {
+        for [a, b] in (0..=u16::MAX).map(u16::to_be_bytes) {
+            let bytes = [a, b, a, b, a, b, a, b];
+            let expected = bytes.map(|byte| byte.to_ascii_lowercase());
+            assert_eq!(lowercase(u64::from_be_bytes(bytes)).to_be_bytes(), expected);
+        }
     }
 
     /// Texts that some comparison takes for equal share a hash, and others hardly ever do.

@@ -183,16 +183,23 @@ fn take_steps(bytes: &mut &[u8]) -> Option<(u32, u32)> {
 }
 
 /// Decodes a page; `None` if the bytes are not one.
-pub(crate) fn decode_postings(mut bytes: &[u8]) -> Option<Vec<Posting>> {
+pub(crate) fn decode_postings(bytes: &[u8]) -> Option<Vec<Posting>> {
     let mut postings = Vec::with_capacity(POSTINGS_PER_PAGE.min(bytes.len() / 2));
+    visit_postings(bytes, |posting| postings.push(posting))?;
+    Some(postings)
+}
+
+/// Like [`decode_postings`], without collecting them.
+#[inline]
+pub(crate) fn visit_postings(mut bytes: &[u8], mut visit: impl FnMut(Posting)) -> Option<()> {
     let (mut key, mut number) = (0u32, 0u32);
     while !bytes.is_empty() {
         let (key_step, step) = take_steps(&mut bytes)?;
         key = key.checked_add(key_step)?;
         number = if key_step == 0 { number.checked_add(step)? } else { step };
-        postings.push(posting(key, number));
+        visit(posting(key, number));
     }
-    Some(postings)
+    Some(())
 }
 
 #[cfg(test)]

@@ -123,10 +123,16 @@ impl StreamSearch<'_> {
             if wanted.is_empty() {
                 continue;
             }
+            let mut listed = Vec::new();
+            let note = |posting| {
+                if keys.may_contain(key_of(posting)) {
+                    listed.push(key_of(posting));
+                }
+            };
             // A search may pass every page, which would displace everything else in the cache.
-            let read = self.index.with_reader(footer, |reader| reader.postings(page));
-            let listed = read.map_err(|_| footer)?.into_iter().map(key_of);
-            for key in listed.filter(|key| keys.may_contain(*key)) {
+            let read = self.index.with_reader(footer, |reader| reader.visit_postings(page, note));
+            read.map_err(|_| footer)?;
+            for key in listed {
                 for found in between(wanted, key, key) {
                     self.found[*found as u32 as usize].set(true);
                 }
