@@ -1699,7 +1699,7 @@ typedef struct {
 #define KMB_ERR_OFFSET_MISMATCH 16
 
 /**
- * A stream with this name exists with a different data class.
+ * A stream with this name exists with a different data class or case.
  */
 #define KMB_ERR_STREAM_EXISTS 17
 

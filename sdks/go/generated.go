@@ -108,8 +108,8 @@ const (
 	// ErrOffsetMismatch: The stream's next offset does not match the expected offset. Read the
 	// newly appended events, then retry with the offset given in the error detail.
 	ErrOffsetMismatch ErrorCode = 16
-	// ErrStreamExists: A stream with this name exists with a different data class. Use a different
-	// name, or the data class given in the error detail.
+	// ErrStreamExists: A stream with this name exists with a different data class or case. Use a
+	// different name, or the data class or spelling given in the error detail.
 	ErrStreamExists ErrorCode = 17
 	// ErrInvalidArgument: An argument is not valid. Correct the argument named in the error detail.
 	ErrInvalidArgument ErrorCode = 18
@@ -188,7 +188,7 @@ func (c ErrorCode) text() (name, message string) {
 	case ErrOffsetMismatch:
 		return "OFFSET_MISMATCH", "The stream's next offset does not match the expected offset."
 	case ErrStreamExists:
-		return "STREAM_EXISTS", "A stream with this name exists with a different data class."
+		return "STREAM_EXISTS", "A stream with this name exists with a different data class or case."
 	case ErrInvalidArgument:
 		return "INVALID_ARGUMENT", "An argument is not valid."
 	case ErrLimitExceeded:

@@ -58,7 +58,7 @@ pub const KMB_ERR_UNKNOWN: KmbError = 15;
 /// The stream's next offset does not match the expected offset.
 pub const KMB_ERR_OFFSET_MISMATCH: KmbError = 16;
 
-/// A stream with this name exists with a different data class.
+/// A stream with this name exists with a different data class or case.
 pub const KMB_ERR_STREAM_EXISTS: KmbError = 17;
 
 /// An argument is not valid.

@@ -837,7 +837,7 @@ pub enum ErrorCode {
     Unknown = 15,
     /// The stream's next offset does not match the expected offset. Read the newly appended events, then retry with the offset given in the error detail.
     OffsetMismatch = 16,
-    /// A stream with this name exists with a different data class. Use a different name, or the data class given in the error detail.
+    /// A stream with this name exists with a different data class or case. Use a different name, or the data class or spelling given in the error detail.
     StreamExists = 17,
     /// An argument is not valid. Correct the argument named in the error detail.
     InvalidArgument = 18,
@@ -1013,7 +1013,7 @@ impl ErrorCode {
                 "The stream's next offset does not match the expected offset."
             }
             ErrorCode::StreamExists => {
-                "A stream with this name exists with a different data class."
+                "A stream with this name exists with a different data class or case."
             }
             ErrorCode::InvalidArgument => "An argument is not valid.",
             ErrorCode::LimitExceeded => "A limit was exceeded.",
@@ -1073,7 +1073,7 @@ impl ErrorCode {
                 "Read the newly appended events, then retry with the offset given in the error detail."
             }
             ErrorCode::StreamExists => {
-                "Use a different name, or the data class given in the error detail."
+                "Use a different name, or the data class or spelling given in the error detail."
             }
             ErrorCode::InvalidArgument => "Correct the argument named in the error detail.",
             ErrorCode::LimitExceeded => "Stay within the limit given in the error detail.",

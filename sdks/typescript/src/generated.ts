@@ -380,7 +380,7 @@ export class OffsetMismatchError extends KimberliteError {
   }
 }
 
-/** A stream with this name exists with a different data class. Use a different name, or the data class given in the error detail. */
+/** A stream with this name exists with a different data class or case. Use a different name, or the data class or spelling given in the error detail. */
 export class StreamExistsError extends KimberliteError {
   declare readonly code: 'STREAM_EXISTS';
 
@@ -390,7 +390,7 @@ export class StreamExistsError extends KimberliteError {
       name: 'StreamExistsError',
       code: 'STREAM_EXISTS',
       number: 17,
-      meaning: "A stream with this name exists with a different data class.",
+      meaning: "A stream with this name exists with a different data class or case.",
       retryable: false,
       helpUrl: `${ERROR_PAGES}STREAM_EXISTS.html`,
     };

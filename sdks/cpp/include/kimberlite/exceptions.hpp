@@ -131,8 +131,8 @@ class OffsetMismatchError final : public Error {
   explicit OffsetMismatchError(Error error) : Error(std::move(error)) {}
 };
 
-/// A stream with this name exists with a different data class. Use a different name, or the data
-/// class given in the error detail.
+/// A stream with this name exists with a different data class or case. Use a different name, or the
+/// data class or spelling given in the error detail.
 class StreamExistsError final : public Error {
  public:
   /// Made by the library, and by tests.

@@ -163,8 +163,8 @@ enum class ErrorCode : std::uint32_t {
   /// The stream's next offset does not match the expected offset. Read the newly appended events,
   /// then retry with the offset given in the error detail.
   OffsetMismatch = 16,
-  /// A stream with this name exists with a different data class. Use a different name, or the data
-  /// class given in the error detail.
+  /// A stream with this name exists with a different data class or case. Use a different name, or
+  /// the data class or spelling given in the error detail.
   StreamExists = 17,
   /// An argument is not valid. Correct the argument named in the error detail.
   InvalidArgument = 18,

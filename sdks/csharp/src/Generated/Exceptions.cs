@@ -255,8 +255,8 @@ namespace Kimberlite.Client
             "The stream's next offset does not match the expected offset.";
     }
 
-    /// <summary>A stream with this name exists with a different data class. Use a different name,
-    /// or the data class given in the error detail.</summary>
+    /// <summary>A stream with this name exists with a different data class or case. Use a different
+    /// name, or the data class or spelling given in the error detail.</summary>
     public sealed class StreamExistsException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -268,7 +268,7 @@ namespace Kimberlite.Client
             : base(failure, "STREAM_EXISTS", Meaning) { }
 
         private const string Meaning =
-            "A stream with this name exists with a different data class.";
+            "A stream with this name exists with a different data class or case.";
     }
 
     /// <summary>An argument is not valid. Correct the argument named in the error detail.</summary>

@@ -439,14 +439,14 @@ class OffsetMismatchError(KimberliteError):
 
 
 class StreamExistsError(KimberliteError):
-    """A stream with this name exists with a different data class.
+    """A stream with this name exists with a different data class or case.
 
-    Use a different name, or the data class given in the error detail.
+    Use a different name, or the data class or spelling given in the error detail.
     """
 
     code = 17
     name = "STREAM_EXISTS"
-    message = "A stream with this name exists with a different data class."
+    message = "A stream with this name exists with a different data class or case."
     retryable = False
 
 

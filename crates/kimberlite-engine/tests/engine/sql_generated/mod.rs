@@ -100,6 +100,7 @@ pub fn oracle_rows(oracle: &Connection, sql: &str) -> rusqlite::Result<Vec<Vec<V
 #[test]
 fn generated_queries_match_the_oracle() {
     let (mut differences, mut nonempty, databases) = (Vec::new(), 0, u64::from(rounds(3, 100)));
+    let mut ambiguous = 0;
     for database in 0..databases {
         let ours = Client { may_block: true, ..writer(&memory()) };
         let oracle = load(&ours, &mut Generator::new(database));
@@ -111,6 +112,12 @@ fn generated_queries_match_the_oracle() {
             nonempty += u64::from(!expected.is_empty());
             differences.extend(forms.iter().map(|form| dialect(form, 1)).find_map(|sql| {
                 let found = ours.query(&sql).map(|rows| sorted(rows.into_iter()));
+                // A name whose meaning depends on whether the statement predates attributes.
+                if found.as_ref().is_err_and(|e| e.detail.starts_with("ambiguous column name")) {
+                    ambiguous += 1;
+                    assert!(ambiguous * 5_000 <= seed, "seed {seed}: too many rejections: {sql}");
+                    return None;
+                }
                 (found.as_ref() != Ok(&expected))
                     .then(|| format!("seed {seed}: {sql}\n{found:?}\n{expected:?}"))
             }));

@@ -2,9 +2,9 @@
 package com.kimberlite;
 
 /**
- * A stream with this name exists with a different data class.
+ * A stream with this name exists with a different data class or case.
  *
- * <p>Use a different name, or the data class given in the error detail.
+ * <p>Use a different name, or the data class or spelling given in the error detail.
  */
 public final class StreamExistsException extends KimberliteException {
     private static final long serialVersionUID = 1L;
@@ -19,6 +19,6 @@ public final class StreamExistsException extends KimberliteException {
     }
 
     StreamExistsException(Failure failure) {
-        super(failure, "STREAM_EXISTS", "A stream with this name exists with a different data class.");
+        super(failure, "STREAM_EXISTS", "A stream with this name exists with a different data class or case.");
     }
 }
