@@ -29,6 +29,7 @@ macro_rules! sizes {
 #[cfg(target_pointer_width = "64")]
 fn structs_have_their_sizes_in_c() {
     let mut ours = sizes![
+        KmbAppendOptions,
         KmbAppended,
         KmbAttributes,
         KmbBlocks,
@@ -36,6 +37,7 @@ fn structs_have_their_sizes_in_c() {
         KmbCallOptions,
         KmbCells,
         KmbCompletion,
+        KmbDelivery,
         KmbDetail,
         KmbEvent,
         KmbFilter,
@@ -46,12 +48,15 @@ fn structs_have_their_sizes_in_c() {
         KmbQueryParam,
         KmbQueryResult,
         KmbReadInto,
+        KmbReadOptions,
         KmbReadResult,
         KmbReaderInfo,
         KmbReaderList,
         KmbStreamInfo,
         KmbStreamList,
         KmbStreamPart,
+        KmbSubjectCondition,
+        KmbSubscribeOptions,
         KmbTenantList,
         KmbTransacted,
         KmbVerification,
