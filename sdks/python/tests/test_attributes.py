@@ -196,3 +196,13 @@ def test_a_bad_attribute_leaves_nothing_behind(
     with pytest.raises(error, match="line 2: "):
         client.import_events(stream, path, batch_events=1)
     assert not client.read(stream)
+
+
+@pytest.mark.parametrize("longest", [255, 256])
+def test_lengths_around_one_byte(client: Client, stream: StreamId, longest: int) -> None:
+    """Short and long columns are packed in different ways."""
+    events = [
+        NewEvent(b"x" * n, type="t" * (n % 3), subject="s" * (n % 256)) for n in (1, 0, longest)
+    ]
+    client.append(stream, events)
+    assert [event.to_new_event() for event in client.read(stream)] == events

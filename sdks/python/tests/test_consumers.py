@@ -57,6 +57,18 @@ def test_nothing_follows_closing_the_client(client: Client, stream: StreamId, na
             next(items)
 
 
+def test_an_iterator_closed_during_its_wait_takes_nothing(client: Client, stream: StreamId) -> None:
+    """The events that end the wait remain for the next consumer."""
+    with ThreadPoolExecutor(1) as pool, client.subscribe(stream) as subscription:
+        events: Any = iter(subscription)
+        waiting = pool.submit(lambda: next(events, None))
+        wait_until(lambda: subscription.state is SubscriptionState.CAUGHT_UP)
+        events.close()
+        client.append(stream, [b"x"] * 5)
+        assert waiting.result(TIMEOUT_S) is None
+        assert next(iter(subscription)).offset == 0
+
+
 def test_closing_an_iterator_leaves_its_events(client: Client, stream: StreamId) -> None:
     """The closed iterator ends like a generator, and the subscription continues."""
     client.append(stream, [b"x"] * 5)

@@ -29,6 +29,7 @@ from kimberlite._generated import (
     Role,
     SubscriptionState,
 )
+from kimberlite._logging import enable_logging
 from kimberlite._pages import Page
 from kimberlite._retries import append_key_of
 from kimberlite._rows import QueryResult, Row, Value
@@ -71,7 +72,6 @@ from kimberlite.errors import (
 
 if TYPE_CHECKING:
     from kimberlite._cloud_events import from_cloud_events, to_cloud_event
-    from kimberlite._logging import enable_logging
     from kimberlite._progress import Progress
     from kimberlite._results import (
         AppendResult,
@@ -94,7 +94,6 @@ else:
     # These modules import slow parts of the standard library, so they load on first use.
     _LAZY = {
         "_cloud_events": "from_cloud_events to_cloud_event",
-        "_logging": "enable_logging",
         "_progress": "Progress",
         "_results": "AppendResult Column ReaderInfo StreamInfo TransactResult Verification",
         "_transfers": "Transferred",

@@ -1,10 +1,9 @@
 """The operations that write: appends and transactions, with their options."""
 
-from __future__ import annotations
-
+# Annotations are not postponed here, because typing would compile them and slow down the import.
 from collections.abc import Iterable
 from itertools import chain
-from typing import Any, Final, NamedTuple, Union
+from typing import Any, Final, NamedTuple, Optional, Union
 
 from kimberlite._abi import (
     ANY_OFFSET,
@@ -37,7 +36,7 @@ class Append(NamedTuple):
     """The stream."""
     events: Iterable[Appendable]
     """Its events, as for ``append``."""
-    expected_offset: int | None = None
+    expected_offset: Optional[int] = None
     """The next offset that the stream must have; None for any."""
 
 
@@ -50,7 +49,7 @@ class SubjectCondition(NamedTuple):
     """The subject must have no event at or after this offset. Pass the ``resume_offset`` of the
     forward read that the write is based on (``stream_end_offset`` after a backwards read of the
     newest events), or 0 if the subject must be new."""
-    stream_id: StreamId | None = None
+    stream_id: Optional[StreamId] = None
     """The stream to check. It is required in a transaction; an append checks its own stream."""
 
 
@@ -83,7 +82,7 @@ def checked_key(key: AppendKey) -> AppendKey:
     return key
 
 
-def _expected(offset: int | None, name: str) -> int:
+def _expected(offset: Optional[int], name: str) -> int:
     """Returns an expected offset as the library takes it."""
     if offset is None:
         return ANY_OFFSET
@@ -106,8 +105,8 @@ def _packed_conditions(conditions: Iterable[SubjectCondition], keep: list[bytes]
 
 def _options(
     attributes: int,
-    expected_offset: int | None,
-    key: AppendKey | None,
+    expected_offset: Optional[int],
+    key: Optional[AppendKey],
     idempotent: bool,
     conditions: Iterable[SubjectCondition],
 ) -> tuple[bytes, list[bytes]]:
@@ -132,9 +131,9 @@ def append(
     client: int,
     stream_id: int,
     events: Iterable[Appendable],
-    expected_offset: int | None,
-    timeout_ms: int | None,
-    key: AppendKey | None = None,
+    expected_offset: Optional[int],
+    timeout_ms: Optional[int],
+    key: Optional[AppendKey] = None,
     idempotent: bool = False,
     conditions: Iterable[SubjectCondition] = (),
 ) -> Write:
@@ -156,8 +155,8 @@ def transact(
     client: int,
     appends: Appends,
     unchanged: Unchanged,
-    timeout_ms: int | None,
-    key: AppendKey | None,
+    timeout_ms: Optional[int],
+    key: Optional[AppendKey],
     idempotent: bool,
     conditions: Iterable[SubjectCondition],
 ) -> Write:

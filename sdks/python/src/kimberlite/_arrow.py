@@ -7,7 +7,6 @@ either, so their types are ``Any`` here.
 from __future__ import annotations
 
 import ctypes
-import importlib
 import sys
 from collections.abc import Sequence
 from functools import partial
@@ -131,6 +130,8 @@ def with_offsets(stream: object, offsets: Sequence[int]) -> object:
 
 def imported(name: str, needed_for: str) -> Any:
     """Imports an optional package; the error says how to install it."""
+    import importlib
+
     try:
         return importlib.import_module(name)
     except ImportError as error:

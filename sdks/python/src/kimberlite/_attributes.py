@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-from array import array
 from collections.abc import Iterator, Mapping
 from functools import cache
 from io import BytesIO, StringIO
@@ -122,6 +121,20 @@ class HasAttributes:
         return "".join(f", {name}={value!r}" for name, value in found.items() if value is not None)
 
 
+# Events of one type share its bytes, which saves memory and lets a batch compare them by identity.
+# A plain dict is faster than encoding, and lru_cache is slower.
+_encoded_types: Final[dict[str | None, bytes]] = {}
+_CACHED_TYPES: Final = 1024
+
+
+def _encoded_type(kind: str | None) -> bytes:
+    encoded = b"" if kind is None else utf8(kind, "type")
+    if len(_encoded_types) >= _CACHED_TYPES:
+        _encoded_types.clear()
+    _encoded_types[kind] = encoded
+    return encoded
+
+
 class NewEvent(HasAttributes):
     """An event to append: its data, and any of the attributes. It cannot be changed.
 
@@ -148,11 +161,11 @@ class NewEvent(HasAttributes):
     ) -> None:
         self._data = data if isinstance(data, bytes) else _copied(data)
         try:
-            self._type = b"" if type is None else _encode(type)
+            self._type = _encoded_types[type]
             self._subject = b"" if subject is None else _encode(subject)
-        except (TypeError, UnicodeEncodeError):
-            # The slower function names the argument in its error.
-            self._type = b"" if type is None else utf8(type, "type")
+        except (KeyError, TypeError, UnicodeEncodeError):
+            # The slower functions name the argument in their errors.
+            self._type = _encoded_type(type)
             self._subject = b"" if subject is None else utf8(subject, "subject")
         if event_id is None and time is None and time_ns is None and metadata is None:
             self._extras: Values = NO_EXTRAS
@@ -294,8 +307,8 @@ class AttributeColumns:
     def of(cls, events: list[Values]) -> AttributeColumns:
         """Packs the values of events."""
         values: list[bytes] = list(chain.from_iterable(zip(*events)))
-        ends = array("I", accumulate(map(len, values)))
-        return cls(sum(BITS), len(events), b"".join(values), ends.tobytes())
+        ends = Struct(f"={len(values)}I").pack(*accumulate(map(len, values)))
+        return cls(sum(BITS), len(events), b"".join(values), ends)
 
     def __getitem__(self, index: int) -> Values:
         values: list[bytes] = []

@@ -53,7 +53,7 @@ def _packed_with_attributes(events: list[Any]) -> tuple[bytes, bytes, int, int]:
     extras = [event._extras for event in events]
     if extras.count(NO_EXTRAS) != count:
         columns += ([values[i] for values in extras] for i in range(len(NO_EXTRAS)))
-    parts = [_joined([event._data for event in events])]
+    parts = [_joined_bytes([event._data for event in events])]
     attributes = 0
     for bit, column in zip(BITS, columns):
         if column[0] == column[-1] and column.count(column[0]) == count:
@@ -62,10 +62,22 @@ def _packed_with_attributes(events: list[Any]) -> tuple[bytes, bytes, int, int]:
             value, length = _joined(column[:1])
             parts.append((value * count, length * count))
         else:
-            parts.append(_joined(column))
+            parts.append(_joined_bytes(column))
         attributes |= bit
     data, lens = map(b"".join, zip(*parts))
     return data, lens, count, attributes
+
+
+def _joined_bytes(values: list[bytes]) -> tuple[bytes, bytes]:
+    """Like ``_joined``, for the values of a NewEvent, whose types are already checked."""
+    try:
+        short_lens = bytearray(map(len, values))
+    except ValueError:
+        return _joined(values)
+    # Each length is the first byte of a little-endian number.
+    lens = bytearray(4 * len(values))
+    lens[::4] = short_lens
+    return b"".join(values), bytes(lens)
 
 
 def _joined(events: Sequence[Any]) -> tuple[bytes, bytes]:

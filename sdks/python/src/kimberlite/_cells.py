@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kimberlite._abi import CELL_OFFSET_SHIFT, CELLS
 from kimberlite._generated import ValueType
-from kimberlite._memory import Owned, unchecked, window
+from kimberlite._memory import MEMORY, Owned, unchecked, window
 from kimberlite._native import error_from_detail, quick, string_at
 
 _CellsOut: Any = ctypes.c_char * CELLS.size
@@ -28,20 +28,24 @@ _BYTES: Final = int(ValueType.BYTES)
 class Cells:
     """The cells of a KmbQueryResult, which stay in the library's memory."""
 
-    __slots__ = ("_heap", "_kinds", "_values", "count", "width")
+    __slots__ = ("_heap", "_kinds", "_values", "count", "result", "width")
 
     def __init__(self, result: Owned) -> None:
         out = _CellsOut()
         if code := _get_cells(result, out, None):
             raise error_from_detail(code, None)
         self.count: int
-        self.count, self.width, self._kinds, self._values, heap, _ = CELLS.unpack(out)
-        self._heap = window(result, heap)
+        self.count, self.width, self._kinds, self._values, self._heap, _ = CELLS.unpack(out)
+        self.result = result
 
     def first_row(self) -> tuple[Any, ...]:
         """Returns the values of the first row, which must exist."""
-        values = memoryview(string_at(self._values, self.width * 8)).cast("q")
-        return tuple(map(self._cell, string_at(self._kinds, self.width), values))
+        row: list[Any] = []
+        address = self._values
+        for kind in MEMORY[self._kinds : self._kinds + self.width]:
+            row.append(self._cell(kind, _I64.unpack_from(MEMORY, address)[0]))
+            address += _I64.size
+        return tuple(row)
 
     def rows(self, start: int, end: int) -> Iterable[tuple[Any, ...]]:
         """Returns the values of a range of rows."""
@@ -54,7 +58,7 @@ class Cells:
         return zip(*[self._column(kinds[i::width], values, i) for i in range(width)])
 
     def _column(self, kinds: bytes, values: memoryview, index: int) -> list[Any]:
-        width, heap = self.width, self._heap
+        width, heap = self.width, window(self._heap)
         kind = kinds[0] if kinds.count(kinds[0]) == len(kinds) else None
         if kind == _INT:
             return values.cast("q")[index::width].tolist()
@@ -72,8 +76,8 @@ class Cells:
         if kind == _INT:
             return number
         if kind in (_STRING, _BYTES):
-            start = number >> CELL_OFFSET_SHIFT & _LEN_MASK
-            data = self._heap[start : start + (number & _LEN_MASK)]
+            start = self._heap + (number >> CELL_OFFSET_SHIFT & _LEN_MASK)
+            data = MEMORY[start : start + (number & _LEN_MASK)]
             return data if kind == _BYTES else data.decode()
         if kind == _FLOAT:
             return _F64.unpack(_I64.pack(number))[0]

@@ -1,8 +1,7 @@
 """The base class of all errors; its subclasses are generated."""
 
-from __future__ import annotations
-
-from typing import ClassVar, NamedTuple
+# Annotations are not postponed here, because typing would compile them and slow down the import.
+from typing import ClassVar, NamedTuple, Optional
 
 from kimberlite._abi import ERROR_PAGES, UNKNOWN_CODE
 
@@ -43,8 +42,8 @@ class KimberliteError(Exception):
         *,
         value: int = 0,
         retry_after_ms: int = 0,
-        append_key: AppendKey | None = None,
-        stream_id: int | None = None,
+        append_key: Optional[AppendKey] = None,
+        stream_id: Optional[int] = None,
     ) -> None:
         super().__init__(detail)
         self.detail = detail

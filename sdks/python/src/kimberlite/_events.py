@@ -1,8 +1,7 @@
 """Events, and the numbers that locate them."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, NamedTuple, NewType
+# Annotations are not postponed here, because typing would compile them and slow down the import.
+from typing import TYPE_CHECKING, Any, NamedTuple, NewType, Optional
 
 from kimberlite._attributes import HasAttributes, NewEvent, Values, new_event_of, utc
 from kimberlite._origins import Source
@@ -54,42 +53,42 @@ class Event(_EventFields, HasAttributes):
     __slots__ = ()
 
     @property
-    def timestamp(self) -> datetime.datetime:
+    def timestamp(self) -> "datetime.datetime":
         """When it was committed, in UTC, to the microsecond."""
         return utc(self.timestamp_ns)
 
     @property
-    def stream_id(self) -> StreamId | None:
+    def stream_id(self) -> Optional[StreamId]:
         """Its stream, if it is a ``SourcedEvent``."""
         return None
 
     @property
-    def stream(self) -> str | None:
+    def stream(self) -> Optional[str]:
         """The name of its stream, if it is a ``SourcedEvent``."""
         return None
 
     @property
-    def position(self) -> Position | None:
+    def position(self) -> Optional[Position]:
         """The position of its append, if it is a ``SourcedEvent``."""
         return None
 
     @property
-    def written_by(self) -> str | None:
+    def written_by(self) -> Optional[str]:
         """The principal who wrote it, if it is a ``SourcedEvent``."""
         return None
 
     @property
-    def acting_for(self) -> str | None:
+    def acting_for(self) -> Optional[str]:
         """The person for whom it was written, if it is a ``SourcedEvent``."""
         return None
 
     @property
-    def purpose(self) -> str | None:
+    def purpose(self) -> Optional[str]:
         """Why it was written, if it is a ``SourcedEvent``."""
         return None
 
     @property
-    def next_place(self) -> Place | None:
+    def next_place(self) -> Optional[Place]:
         """The place right after it, if it is a ``SourcedEvent``."""
         return None
 
@@ -166,17 +165,17 @@ class SourcedEvent(EventWithAttributes):
         return self._position
 
     @property
-    def written_by(self) -> str | None:
+    def written_by(self) -> Optional[str]:
         """The principal of the writer's token; None if the database did not record it."""
         return self._origin.written_by
 
     @property
-    def acting_for(self) -> str | None:
+    def acting_for(self) -> Optional[str]:
         """The person for whom it was written, as the writer claims."""
         return self._origin.acting_for
 
     @property
-    def purpose(self) -> str | None:
+    def purpose(self) -> Optional[str]:
         """Why it was written, as the writer claims."""
         return self._origin.purpose
 

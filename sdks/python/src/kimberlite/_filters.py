@@ -19,7 +19,7 @@ Texts = Union[str, Iterable[str], None]
 Classes = Union[DataClass, Iterable[DataClass], None]
 """The same for data classes."""
 
-Filter = Optional["ctypes.Array[ctypes.c_char]"]
+Filter = Optional[ctypes.Array[ctypes.c_char]]
 """A KmbFilter and the memory that it points to; None lets everything pass."""
 
 

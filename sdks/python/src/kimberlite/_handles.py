@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import ctypes
 import warnings
+from _weakref import ref
 from typing import TYPE_CHECKING, Any, Callable, ClassVar, NoReturn
-from weakref import ref
 
 from kimberlite._abi import CLOSE_TIMEOUT_MS
 from kimberlite._arrow import schema_capsule

@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import atexit
 import ctypes
-import logging
+import sys
+from contextlib import suppress
 from typing import Any, Final
 
 from kimberlite._generated import LogLevel
 from kimberlite._native import check, string_at, waiting
 
-_LEVELS: Final[dict[int, int]] = {
-    LogLevel.ERROR: logging.ERROR,
-    LogLevel.WARN: logging.WARNING,
-    LogLevel.INFO: logging.INFO,
-    LogLevel.DEBUG: logging.DEBUG,
-    LogLevel.TRACE: logging.DEBUG,
+_METHODS: Final[dict[int, str]] = {
+    LogLevel.ERROR: "error",
+    LogLevel.WARN: "warning",
+    LogLevel.INFO: "info",
 }
 
 _CALLBACK = ctypes.CFUNCTYPE(
@@ -34,12 +33,24 @@ def _log(
 ) -> None:
     name = string_at(target, target_len).decode("utf-8", "replace")
     message = string_at(text, text_len).decode("utf-8", "replace")
-    number = _LEVELS.get(level, logging.INFO)
-    logging.getLogger("kimberlite").log(number, "%s: %s", name, message)
+    if "logging" in sys.modules:
+        import logging
+
+        write = getattr(logging.getLogger("kimberlite"), _METHODS.get(level, "debug"))
+        write("%s: %s", name, message)
+    elif level <= LogLevel.WARN and sys.stderr:
+        # This is what unconfigured logging does. Importing it here would make the threading module
+        # mistake the library's thread for the main thread.
+        with suppress(OSError, ValueError):
+            sys.stderr.write(f"{name}: {message}\n")
 
 
 # The library keeps the address of this object, so it must live as long as the process.
 _callback: Final[Any] = _CALLBACK(_log)
+
+
+# It is emptied once the level is set. Only one thread can pop from a list.
+_default_level: Final = [LogLevel.WARN]
 
 
 def _set(callback: Any, level: int) -> None:
@@ -51,20 +62,26 @@ def _set(callback: Any, level: int) -> None:
 def enable_logging(level: LogLevel | None = LogLevel.INFO) -> None:
     """Sends the library's log messages, up to a level, to the logger ``kimberlite``.
 
-    None turns this off. The logger is called on a thread of the library. Messages never contain
-    tokens or data.
+    Warnings and errors are sent by default; None turns them off too. The logger is called on a
+    thread of the library. Messages never contain tokens or data.
     """
-    if level is None:
-        _set(None, 0)
-    else:
-        _set(_callback, LogLevel(level))
+    callback, number = (None, 0) if level is None else (_callback, LogLevel(level))
+    _default_level.clear()
+    _set(callback, number)
+
+
+def log_by_default() -> None:
+    """Enables warnings, unless a level was set. At import, its thread would rule out forking."""
+    with suppress(IndexError):
+        _set(_callback, _default_level.pop())
 
 
 def _end() -> None:
     # The library must not call into an interpreter that is shutting down.
+    _default_level.clear()
     waiting.kmb_log_set_callback(None, None, 0, None)
 
 
 atexit.register(_end)
 
-__all__ = ["enable_logging"]
+__all__ = ["enable_logging", "log_by_default"]

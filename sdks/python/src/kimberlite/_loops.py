@@ -15,6 +15,7 @@ from typing import Any, Callable, Final, TypeVar
 from kimberlite._buffers import BatchBuffer
 from kimberlite._completions import Completion, Operation, cancel
 from kimberlite._generated import ClosedError
+from kimberlite._memory import unchecked
 from kimberlite._native import check, quick, waiting
 from kimberlite._steps import in_thread
 
@@ -24,6 +25,7 @@ _BATCH: Final = 64
 # For how long calls that end at once may keep other tasks waiting.
 _TURN_S: Final = 0.001
 
+_queue_poll: Final = unchecked(quick, "kmb_queue_poll")
 _WAKE = ctypes.CFUNCTYPE(None, ctypes.c_void_p)
 
 
@@ -87,9 +89,11 @@ class LoopQueue:
         self._operation = ctypes.c_uint64()
         self._detail = ctypes.c_void_p()
         self._detail_ref = ctypes.byref(self._detail)
-        self._outputs = (ctypes.byref(self._operation), self._detail_ref)
+        # ctypes converts addresses faster than references.
+        self._outputs = ctypes.addressof(self._operation), ctypes.addressof(self._detail)
         self._poll = (
-            self._handle, self._buffer, _BATCH, 0, ctypes.byref(self._count), self._detail_ref,
+            self._handle, self._buffer, ctypes.c_size_t(_BATCH), ctypes.c_uint64(0),
+            ctypes.byref(self._count), self._detail_ref,
         )  # fmt: skip
         self._turn_ends = 0.0
         self.users = 0
@@ -110,7 +114,7 @@ class LoopQueue:
         fd = ctypes.c_int32()
         self._check(quick.kmb_queue_fd(self._handle, ctypes.byref(fd), self._detail_ref))
         self._fd = fd.value
-        self._loop.add_reader(self._fd, self._drain)
+        self._loop.add_reader(self._fd, self._woken)
 
     def _be_called(self) -> None:
         """Has the library call back, for a loop that cannot watch descriptors."""
@@ -128,7 +132,7 @@ class LoopQueue:
 
     def _wake_loop(self) -> None:
         try:
-            self._loop.call_soon_threadsafe(self._drain)
+            self._loop.call_soon_threadsafe(self._woken)
         except RuntimeError:
             return  # The loop has been closed, so no task is waiting.
 
@@ -166,7 +170,7 @@ class LoopQueue:
             raise ClosedError("the client is closed")
         tag, call = next(self._tags), _Call(operation)
         code = operation.function(
-            operation.target, self._handle, *operation.arguments, tag, *self._outputs
+            operation.target, self._handle.value, *operation.arguments, tag, *self._outputs
         )
         if code:
             self._check(code)
@@ -217,9 +221,14 @@ class LoopQueue:
         """Returns the object that fills a buffer on this loop."""
         return AsyncFetcher(self, buffer)
 
+    def _woken(self) -> None:
+        # The loop is running its callbacks, so the tasks that resume need not yield again at once.
+        self._turn_ends = time.monotonic() + _TURN_S
+        self._drain()
+
     def _drain(self) -> None:
         while self._handle:
-            code = quick.kmb_queue_poll(*self._poll)
+            code = _queue_poll(*self._poll)
             if code:
                 self._check(code)
             count = self._count.value

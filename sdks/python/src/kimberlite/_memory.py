@@ -5,7 +5,7 @@ from __future__ import annotations
 import ctypes
 import sys
 from itertools import starmap
-from typing import Any, Callable
+from typing import Any, Callable, Final
 
 from kimberlite._native import quick
 
@@ -26,6 +26,7 @@ def unchecked(library: Any, name: str) -> Any:
 class Owned(ctypes.c_void_p):
     """A pointer to a result, which is freed when the pointer is collected."""
 
+    value: Any
     _free: Callable[[Any], object]
 
     def __del__(self) -> None:
@@ -45,20 +46,20 @@ class OwnedResult(Owned):
     _free = unchecked(quick, "kmb_query_result_free")
 
 
-# Larger than any allocation. Views are slices of it, because ctypes would otherwise create a type
+# Larger than any address. Views are slices of it, because ctypes would otherwise create a type
 # for each size, which takes longer than decoding a page.
 _Window: Any = ctypes.c_char * (sys.maxsize // 2)
 
 
-def window(owner: Owned, address: int) -> Any:
-    """Returns the memory from an address on, whose slices are bytes. It keeps the owner alive."""
-    memory = _Window.from_address(address)
+window: Final[Callable[[int], Any]] = _Window.from_address
+"""Returns the memory from an address on. The caller must keep its owner alive."""
+
+MEMORY: Final = window(0)
+"""The process's memory, indexed by address. Slices are bytes, and cost no foreign call."""
+
+
+def memory_of(owner: Owned) -> memoryview:
+    """Like ``MEMORY``, but its slices are read-only views that keep the owner alive."""
+    memory = window(0)
     memory.owner = owner
-    return memory
-
-
-def view(owner: Owned, address: int, size: int) -> memoryview:
-    """Returns a read-only view that keeps the owner alive."""
-    if not size:
-        return memoryview(b"")
-    return memoryview(window(owner, address)).cast("B")[:size].toreadonly()
+    return memoryview(memory).cast("B").toreadonly()

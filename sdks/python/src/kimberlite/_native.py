@@ -33,23 +33,44 @@ string_at: Any = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_void_p, ctypes.c_s
 )
 
 
+class _Functions:
+    """The library's functions. Each is declared on first use, which shortens the import."""
+
+    def __init__(self, loaded: ctypes.CDLL) -> None:
+        self._loaded = loaded
+        self._prototypes = {prototype[0]: prototype for prototype in PROTOTYPES}
+
+    def __getitem__(self, name: str) -> Any:
+        """Returns a function without its prototype."""
+        try:
+            return self._loaded[name]
+        except AttributeError:
+            raise VersionMismatchError(
+                f"{self._loaded._name} has no function {name}; install a package and a library of"
+                " the same version"
+            ) from None
+
+    def __getattr__(self, name: str) -> Any:
+        if name not in self._prototypes:
+            raise AttributeError(name)
+        function = self[name]
+        _, function.restype, function.argtypes = self._prototypes[name]
+        setattr(self, name, function)
+        return function
+
+
 class Library:
     """The loaded library, of which there is one per process."""
 
     def __init__(self, path: str) -> None:
         self.path = path
-        self.waiting: Any = ctypes.CDLL(path)
-        self.quick: Any = ctypes.PyDLL(path)
-        self._check_version()
-        for name, result, arguments in PROTOTYPES:
-            for handle in (self.waiting, self.quick):
-                function = getattr(handle, name)
-                function.restype = result
-                function.argtypes = arguments
+        loaded = ctypes.PyDLL(path)
+        self._check_version(loaded.kmb_abi_version)
+        self.waiting: Any = _Functions(ctypes.CDLL(path))
+        self.quick: Any = _Functions(loaded)
 
-    def _check_version(self) -> None:
+    def _check_version(self, get_version: Any) -> None:
         """Refuses a library with another ABI version before calling anything else."""
-        get_version = self.quick.kmb_abi_version
         get_version.restype = ctypes.c_uint32
         get_version.argtypes = ()
         version = int(get_version())

@@ -8,7 +8,6 @@ from __future__ import annotations
 import ctypes
 import os
 import sys
-from array import array
 from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Callable, Final, TypeVar, cast
@@ -31,6 +30,7 @@ from kimberlite._generated import (
     InvalidArgumentError,
     InvalidDataClassError,
 )
+from kimberlite._logging import log_by_default
 from kimberlite._native import check, quick, string_at, u64, utf8
 
 if TYPE_CHECKING:
@@ -153,7 +153,7 @@ def delete_tenant(client: int, tenant_id: int, timeout_ms: int | None) -> Operat
 
 def _decode_tenants(completion: Completion) -> list[int]:
     address, count = TENANT_LIST.unpack(string_at(completion.result, TENANT_LIST.size))
-    return array("Q", string_at(address, count * 8)).tolist()
+    return memoryview(string_at(address, count * 8)).cast("Q").tolist()
 
 
 def list_tenants(client: int, timeout_ms: int | None) -> Operation[list[int]]:
@@ -246,6 +246,7 @@ class Options:
 
 
 def connect(options: Options, adopt: Callable[[int], T]) -> Operation[T]:
+    log_by_default()
     decode = partial(adopted, adopt)
     return Operation(quick.kmb_submit_connect, options.handle, (), decode, keep=options)
 

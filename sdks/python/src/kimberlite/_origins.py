@@ -1,11 +1,9 @@
 """Where the events of a filter or a follower are, and who wrote them."""
 
-from __future__ import annotations
-
+# Annotations are not postponed here, because typing would compile them and slow down the import.
 import ctypes
-from array import array
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Optional
 
 from kimberlite._abi import ORIGINS
 from kimberlite._native import error_from_detail, quick, string_at
@@ -16,9 +14,9 @@ class Source(NamedTuple):
 
     stream_id: int
     stream: str
-    written_by: str | None
-    acting_for: str | None
-    purpose: str | None
+    written_by: Optional[str]
+    acting_for: Optional[str]
+    purpose: Optional[str]
 
 
 class Origins(NamedTuple):
@@ -29,7 +27,7 @@ class Origins(NamedTuple):
     sources: Sequence[Source]
     resume_offset: int
 
-    def tail(self, start: int) -> Origins:
+    def tail(self, start: int) -> "Origins":
         """Returns the origins from an index on."""
         columns = self.offsets[start:], self.positions[start:], self.sources[start:]
         return Origins(*columns, self.resume_offset)
@@ -39,7 +37,9 @@ _OriginsOut: Any = ctypes.c_char * ORIGINS.size
 _TEXTS = len(Source._fields) - 1
 
 
-def _numbers(kind: str, address: int, count: int) -> array[int]:
+def _numbers(kind: str, address: int, count: int) -> Sequence[int]:
+    from array import array
+
     numbers: array[int] = array(kind)
     numbers.frombytes(string_at(address, count * numbers.itemsize))
     return numbers

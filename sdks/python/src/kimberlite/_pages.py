@@ -24,8 +24,8 @@ from kimberlite._events import (
     StreamId,
     attribute_dict,
 )
-from kimberlite._memory import Owned, unchecked, view
-from kimberlite._native import error_from_detail, quick, string_at
+from kimberlite._memory import MEMORY, Owned, memory_of, unchecked
+from kimberlite._native import error_from_detail, quick
 from kimberlite._origins import Origins, origins_of
 
 _Columns = Sequence[Sequence[Any]]
@@ -309,23 +309,23 @@ def _sourced_events(fields: _Columns, more: _Columns, start: int, end: int) -> l
 
 def decode_page(page: Owned, *, sourced: bool = False, copy: bool = False) -> Page:
     """Decodes a KmbPage. A large one stays in the library's memory unless ``copy`` is set."""
-    count, first, data, data_len, _, lens, timestamps, resume, end, position = PAGE.unpack(
-        string_at(page, PAGE.size)
+    count, first, data, data_len, _, lens, timestamps, resume, end, position = PAGE.unpack_from(
+        MEMORY, page.value
     )
     out = _AttributesOut()
     if code := _get_attributes(page, out, None):
         raise error_from_detail(code, None)
     bits, columns, values, values_len, ends = ATTRIBUTES.unpack(out)
-    memory = string_at if copy or data_len < _VIEW_BYTES else partial(view, page)
+    memory = MEMORY if copy or data_len < _VIEW_BYTES else memory_of(page)
     attributes = None
     if bits and count:
-        packed = memory(values, values_len), memory(ends, columns * count * 4)
+        packed = memory[values : values + values_len], memory[ends : ends + columns * count * 4]
         attributes = AttributeColumns(bits, count, *packed)
     return Page(
         first,
-        memory(data, data_len),
-        memoryview(memory(lens, count * 4)).cast("I"),
-        memoryview(memory(timestamps, count * 8)).cast("Q"),
+        memory[data : data + data_len],
+        memoryview(memory[lens : lens + count * 4]).cast("I"),
+        memoryview(memory[timestamps : timestamps + count * 8]).cast("Q"),
         end,
         position,
         attributes,

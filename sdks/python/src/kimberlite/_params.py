@@ -27,23 +27,23 @@ _PLAIN: Final = (int, str, float, type(None), bool, bytes, bytearray, memoryview
 
 def packed_params(params: Params) -> tuple[bytes, list[bytes]]:
     """Returns parameters in the library's memory layout, and the bytes that they point to."""
-    out = bytearray()
+    parts: list[bytes] = []
     kept: list[bytes] = []
     if type(params) in (list, tuple) or (
         isinstance(params, Sequence) and not isinstance(params, (str, bytes, bytearray, memoryview))
     ):
         for index, param in enumerate(params):
             if type(param) is int and -_I64_END <= param < _I64_END:
-                out += QUERY_PARAM_I64.pack(_INT64, param)
+                parts.append(QUERY_PARAM_I64.pack(_INT64, param))
             else:
-                out += _packed(param, f"params[{index}]", kept)
+                parts.append(_packed(param, f"params[{index}]", kept))
     elif isinstance(params, Mapping):
         for name, param in params.items():
-            out += _packed_bytes(PARAM_NAME, utf8(name, "a key of params"), kept)
-            out += _packed(param, f"params[{name!r}]", kept)
+            parts.append(_packed_bytes(PARAM_NAME, utf8(name, "a key of params"), kept))
+            parts.append(_packed(param, f"params[{name!r}]", kept))
     else:
         raise TypeError(f"params must be a list or a mapping, not {type(params).__name__}")
-    return bytes(out), kept
+    return b"".join(parts), kept
 
 
 def _packed(param: Param, name: str, kept: list[bytes]) -> bytes:

@@ -15,11 +15,11 @@ from kimberlite._cells import Cells
 from kimberlite._completions import Completion, Operation, adopted
 from kimberlite._events import Position
 from kimberlite._generated import AtKind, InvalidArgumentError
-from kimberlite._memory import Owned, OwnedResult, unchecked
+from kimberlite._memory import OwnedResult, unchecked
 from kimberlite._native import check, error_from_detail, quick, u64, utf8
 from kimberlite._operations import call_options, nothing
 from kimberlite._params import packed_params
-from kimberlite._rows import QueryResult, RowBatch, Schema
+from kimberlite._rows import QueryResult, Row, RowBatch, Schema
 
 if TYPE_CHECKING:
     import datetime
@@ -61,33 +61,51 @@ def as_of(
     return AtKind.TIMESTAMP, u64(nanoseconds, "timestamp in nanoseconds since the Unix epoch")
 
 
-def _head(result: Owned, column_count: int) -> tuple[Schema, Position]:
+class _Outputs:
+    """The ctypes objects of ``_head``. They are reused, because creating them is slow."""
+
+    def __init__(self) -> None:
+        self.column, self.text = ctypes.c_size_t(), ctypes.c_char_p()
+        self.number: Any = ctypes.c_uint64()
+        self.text_out, self.number_out = ctypes.byref(self.text), ctypes.byref(self.number)
+
+
+_idle_outputs: list[_Outputs] = []
+
+
+def _head(cells: Cells) -> tuple[Schema, Position]:
     """Returns a query result's columns and position."""
-    text, number = ctypes.c_char_p(), ctypes.c_uint64()
-    text_out, number_out = ctypes.byref(text), ctypes.byref(number)
+    try:
+        out = _idle_outputs.pop()
+    except IndexError:
+        out = _Outputs()
     texts: list[bytes | None] = []
-    for column in map(ctypes.c_size_t, range(column_count)):
+    arguments = cells.result, out.column, out.text_out, out.number_out, None
+    for column in range(cells.width):
+        out.column.value = column
         for function in (_get_name, _get_type):
-            if code := function(result, column, text_out, number_out, None):
+            if code := function(*arguments):
                 raise error_from_detail(code, None)
-            texts.append(text.value)
-    if code := _get_position(result, number_out, None):
+            texts.append(out.text.value)
+    if code := _get_position(cells.result, out.number_out, None):
         raise error_from_detail(code, None)
-    return _schema_of(tuple(texts)), Position(number.value)
+    head = _schema_of(tuple(texts)), out.number.value
+    _idle_outputs.append(out)
+    return head
 
 
 def _decode(completion: Completion, row_type: type[Any] | None = None) -> QueryResult[Any]:
-    result = completion.take(OwnedResult())
-    cells = Cells(result)
-    schema, position = _head(result, cells.width)
-    batch = RowBatch(result, schema.indexes, cells)
-    if row_type is None:
-        return QueryResult(batch, schema, position)
-    from kimberlite._fields import into
+    cells = Cells(completion.take(OwnedResult()))
+    schema, position = _head(cells)
+    rows = None
+    if row_type is not None:
+        from kimberlite._fields import into
 
-    # The rows are built now, so that the query itself raises if they do not match the type.
-    rows = into(row_type, schema.names, batch.cells.rows(0, len(batch)))
-    return QueryResult(batch, schema, position, rows)
+        # The rows are built now, so that the query itself raises if they do not match the type.
+        rows = into(row_type, schema.names, cells.rows(0, cells.count))
+    elif cells.count == 1:
+        rows = [Row(cells.first_row(), schema.indexes)]
+    return QueryResult(cells, schema, position, rows)
 
 
 def query(
@@ -142,14 +160,14 @@ def cursor_schema(cursor: int) -> tuple[Schema, Position]:
     """Returns a cursor's columns and position."""
     result, detail = OwnedResult(), ctypes.c_void_p()
     check(quick.kmb_cursor_schema(cursor, ctypes.byref(result), ctypes.byref(detail)), detail)
-    return _head(result, Cells(result).width)
+    return _head(Cells(result))
 
 
 class RowBuffer(BatchBuffer):
     """The buffer of a cursor."""
 
     def __init__(self, cursor: int, schema: Schema) -> None:
-        super().__init__("cursor", OwnedResult, partial(RowBatch, indexes=schema.indexes))
+        super().__init__("cursor", OwnedResult, lambda rows: RowBatch(Cells(rows), schema.indexes))
         self._cursor = cursor
 
     def request(self) -> Operation[Any]:

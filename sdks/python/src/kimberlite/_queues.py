@@ -71,7 +71,8 @@ class _Slot:
         self._fd = ctypes.c_int32()
         if watched:
             check(quick.kmb_queue_fd(self._handle, ctypes.byref(self._fd), detail), self._detail)
-        self._outputs = (ctypes.byref(self._operation), detail)
+        # ctypes converts addresses faster than references.
+        self._outputs = ctypes.addressof(self._operation), ctypes.addressof(self._detail)
         self._poll = (
             self._handle, ctypes.byref(self.completion), ctypes.c_size_t(1),
             ctypes.c_uint64(0 if watched else _SLICE_MS), ctypes.byref(self._count), detail,
@@ -94,7 +95,7 @@ class _Slot:
     def submit(self, operation: Operation[Any]) -> None:
         """Starts an operation."""
         code = operation.function(
-            operation.target, self._handle, *operation.arguments, 0, *self._outputs
+            operation.target, self._handle.value, *operation.arguments, 0, *self._outputs
         )
         if code:
             check(code, self._detail)

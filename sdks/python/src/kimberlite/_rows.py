@@ -11,7 +11,6 @@ from kimberlite._arrow import ArrowSource, capsule, schema_address
 from kimberlite._cells import Cells
 from kimberlite._chunks import in_chunks
 from kimberlite._events import Position
-from kimberlite._memory import Owned
 from kimberlite._native import waiting
 
 if TYPE_CHECKING:
@@ -104,22 +103,17 @@ class Row:
 class RowBatch:
     """A KmbQueryResult: a whole result, or a batch of a cursor."""
 
-    __slots__ = ("cells", "indexes", "result")
+    __slots__ = ("cells", "indexes")
 
-    def __init__(
-        self, result: Owned, indexes: Mapping[str, int], cells: Cells | None = None
-    ) -> None:
-        self.result = result
+    def __init__(self, cells: Cells, indexes: Mapping[str, int]) -> None:
+        self.cells = cells
         self.indexes = indexes
-        self.cells = cells or Cells(result)
 
     def __len__(self) -> int:
         return self.cells.count
 
     def rows(self, start: int, end: int) -> list[Row]:
         """Builds a range of rows."""
-        if (start, end) == (0, 1):
-            return [Row(self.cells.first_row(), self.indexes)]
         # This is faster than calling Row.__init__ for each.
         rows: list[Any] = list(starmap(object.__new__, repeat((Row,), end - start)))
         indexes = self.indexes
@@ -163,17 +157,17 @@ class QueryResult(Sequence[RowT], ArrowSource, Generic[RowT]):
     For JSON, convert the rows to dicts, ``[dict(row) for row in result]``, or use a ``row_type``.
     """
 
-    __slots__ = ("_batch", "_iterated", "_made", "_schema", "position")
+    __slots__ = ("_cells", "_iterated", "_made", "_schema", "position")
 
     def __init__(
         self,
-        batch: RowBatch | None,
+        cells: Cells | None,
         schema: Schema,
         position: Position,
         rows: list[RowT] | None = None,
     ) -> None:
         """Created by a client's ``query``."""
-        self._batch: Any = batch
+        self._cells: Any = cells
         self._schema = schema
         self._made = rows
         self._iterated = False
@@ -185,43 +179,46 @@ class QueryResult(Sequence[RowT], ArrowSource, Generic[RowT]):
         """The columns in order."""
         return self._schema.columns
 
+    def _build(self, start: int, end: int) -> list[Any]:
+        return RowBatch(self._cells, self._schema.indexes).rows(start, end)
+
     @property
     def _rows(self) -> list[RowT]:
         if self._made is not None:
             return self._made
         # Two threads may do this at once, which is harmless: their rows are equal.
-        rows: list[RowT] = self._batch.rows(0, self._batch.cells.count)
+        rows: list[RowT] = self._build(0, self._cells.count)
         self._made = rows
         return rows
 
     def __arrow_c_stream__(self, requested_schema: object | None = None) -> object:
         """Returns the result as a PyCapsule of Arrow's C stream, in the requested types."""
-        if self._batch is None:
+        if self._cells is None:
             raise TypeError(
                 "a result that was pickled has only rows; convert it to columns before pickling"
             )
         schema = schema_address(requested_schema)
-        return capsule(partial(waiting.kmb_query_result_arrow, self._batch.result, schema))
+        return capsule(partial(waiting.kmb_query_result_arrow, self._cells.result, schema))
 
     @overload
     def __getitem__(self, index: int) -> RowT: ...
     @overload
     def __getitem__(self, index: slice) -> list[RowT]: ...
     def __getitem__(self, index: int | slice) -> RowT | list[RowT]:
-        return self._rows[index]
+        return (self._made or self._rows)[index]
 
     def __reduce__(self) -> tuple[Any, ...]:
         return restore_result, (self._rows, self.columns, self.position)
 
     def __len__(self) -> int:
-        return len(self._batch if self._made is None else self._made)
+        return int(self._cells.count) if self._made is None else len(self._made)
 
     def __iter__(self) -> Iterator[RowT]:
         if self._iterated or self._made is not None:
             return iter(self._rows)
         # Most results are iterated once, which is faster without keeping the rows.
         self._iterated = True
-        return in_chunks(self._batch.rows, len(self._batch))
+        return in_chunks(self._build, self._cells.count)
 
     def keys(self) -> NoReturn:
         """Raises an error for ``dict(result)``, which could otherwise succeed by accident."""

@@ -90,7 +90,11 @@ def iterate(
     running = [(offer, stop)]
 
     def fetch() -> Iterator[Any] | None:
-        return running[0][0]() if running else None
+        # Another thread may close the iterator at any point, including during the wait.
+        for wait, _ in running:
+            items = wait()
+            return items if running else None
+        return None
 
     def close() -> None:
         if running:
