@@ -151,10 +151,14 @@ function measureAscii(
   if (bytes > JOINED_BYTES * values.length) {
     return undefined;
   }
-  const content = isConstant ? sample : values.join('');
+  const content = isConstant ? sample : concatenated(values as readonly string[]);
   // Only ASCII has one byte for each character, and it is always valid.
   return utf8Length(content) === content.length ? { content, bytes } : undefined;
 }
+
+/** V8 does this faster than `join` for short strings. */
+const concatenated = (values: readonly string[]): string =>
+  values.reduce((all, value) => all + value, '');
 
 function measureAny(
   { values, path }: EventColumn,

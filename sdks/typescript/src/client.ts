@@ -24,6 +24,7 @@ import {
 } from './filters.js';
 import { type ClientOptions, type DataClass, InvalidArgumentError } from './generated.js';
 import type { Offset, StreamId } from './ids.js';
+import { logByDefault } from './logging.js';
 import { withJson } from './json.js';
 import type { Connection, ReaderRecord, Started, StreamRecord, U64 } from './native.js';
 import { OPTIONS } from './option-names.js';
@@ -192,6 +193,7 @@ export class Client extends CompatibilityMethods implements AsyncDisposable {
    */
   static async connect(options: ConnectOptions): Promise<Client> {
     checkObject(options, 'options', ['addresses', 'tenantId']);
+    logByDefault();
     const start = (tag: number): Started => queue.connect(connection(options), tag);
     const handle = await run(undefined, start, handleOf, options.signal);
     return new Client(new Caller(new ClientHandle(handle)), options.tenantId);

@@ -2,6 +2,7 @@
 
 import './dispose.js';
 import { CancelledError } from './generated.js';
+import type { PendingCalls } from './pending-calls.js';
 import { queue } from './queue.js';
 import { abortHandlers, checkSignal } from './signals.js';
 
@@ -39,6 +40,7 @@ export class Consumer {
 export interface Feed<T> {
   /** Whether an item can be taken without asking the library. */
   readonly isReady: boolean;
+  readonly calls?: PendingCalls;
   take(): T;
   /**
    * Waits for an item, then calls `take` synchronously after checking the consumer. Returns
@@ -78,6 +80,7 @@ export class FeedIterator<T> implements AsyncGenerator<T, undefined> {
 
   async #wait(): Promise<Step<T>> {
     this.#pending += 1;
+    this.#feed.calls?.add();
     try {
       if (this.#pending > 1) {
         await this.#previous?.catch(() => undefined);
@@ -92,6 +95,7 @@ export class FeedIterator<T> implements AsyncGenerator<T, undefined> {
       }
     } finally {
       this.#pending -= 1;
+      this.#feed.calls?.remove();
     }
     return { done: true, value: undefined };
   }

@@ -2,6 +2,7 @@ import { addon } from './addon.js';
 import { wrongType } from './arguments.js';
 import { errorOf } from './failures.js';
 import { LogLevel } from './generated.js';
+import { warn } from './platform.js';
 
 /** The destination of log messages: the console, or a logger such as pino's or winston's. */
 export interface Logger {
@@ -34,8 +35,16 @@ function sinkOf(logger: Logger): (level: number, target: string, message: string
   };
 }
 
+/** Reports warnings and errors until the program calls {@link setLogger}. @internal */
+export function logByDefault(): void {
+  addon.setDefaultLog(LogLevel.Warn, (_level, target, message) => {
+    warn(`${target}: ${message}`);
+  });
+}
+
 /**
- * Sends the library's log messages, up to a level, to a logger; `null` turns this off.
+ * Sends the library's log messages, up to a level, to a logger; `null` discards them. By default,
+ * warnings and errors go to `process.emitWarning`, or in WebAssembly to `console.warn`.
  *
  * There is one log per process, which goes to the last thread that called this. Messages never
  * contain tokens or data, and logging does not keep the process alive.

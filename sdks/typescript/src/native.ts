@@ -245,6 +245,11 @@ export interface Addon {
     offset: U64,
     source: string,
   ): string | Failure;
+  /** Does nothing if any thread has a sink, or has turned the log off. */
+  setDefaultLog(
+    level: number,
+    sink: (level: number, target: string, message: string) => void,
+  ): void;
   setLog(
     level: number,
     sink: ((level: number, target: string, message: string) => void) | null,

@@ -84,12 +84,23 @@ export function columnsOf(events: readonly (Data | NewEvent)[]): Columns {
   }
   const data = new Array<Data>(count);
   const byAttribute = new AttributeValues(count);
+  // The two common columns are local variables, which V8 fills faster.
+  let types: ColumnValue[] | undefined;
+  let subjects: ColumnValue[] | undefined;
   for (let index = 0; index < count; index += 1) {
     const event: unknown = events[index];
     if (isEventObject(event)) {
       checkProperties(event, index);
       data[index] = dataOf(event.data, index);
-      putAttributes(byAttribute, event, index);
+      const type = textOf(event.type, index, '.type');
+      if (type !== '') {
+        (types ??= byAttribute.column(Attribute.Type))[index] = type;
+      }
+      const subject = textOf(event.subject, index, '.subject');
+      if (subject !== '') {
+        (subjects ??= byAttribute.column(Attribute.Subject))[index] = subject;
+      }
+      putRareAttributes(byAttribute, event, index);
     } else if (typeof event === 'string' || isBytes(event)) {
       data[index] = event;
     } else {
@@ -119,16 +130,18 @@ class AttributeValues {
 
   constructor(private readonly count: number) {}
 
+  column(attribute: Attribute): ColumnValue[] {
+    return (this.columns[attribute] ??= new Array<ColumnValue>(this.count).fill(''));
+  }
+
   put(attribute: Attribute, index: number, value: string | bigint): void {
     if (value !== '') {
-      (this.columns[attribute] ??= new Array<ColumnValue>(this.count).fill(''))[index] = value;
+      this.column(attribute)[index] = value;
     }
   }
 }
 
-function putAttributes(values: AttributeValues, event: NewEvent, index: number): void {
-  values.put(Attribute.Type, index, textOf(event.type, index, '.type'));
-  values.put(Attribute.Subject, index, textOf(event.subject, index, '.subject'));
+function putRareAttributes(values: AttributeValues, event: NewEvent, index: number): void {
   if (isGiven(event.eventId)) {
     values.put(Attribute.EventId, index, textOf(event.eventId, index, '.eventId'));
   }

@@ -140,39 +140,65 @@ interface PageParts {
 /** @internal */
 export type PageMemory = PackedPage['bytes'];
 
+/** Creates views of consecutive parts, none of which spans two buffers. */
+class PartReader {
+  #index = 0;
+  #used = 0;
+  #memory!: ArrayBuffer;
+
+  constructor(private readonly buffers: readonly Uint8Array[]) {}
+
+  /** Selects the memory of the next part, and returns the part's offset in it. */
+  #advance(bytes: number): number {
+    if (bytes > 0 && this.#used === this.buffers[this.#index]?.length) {
+      this.#index += 1;
+      this.#used = 0;
+    }
+    const { buffer, byteOffset } = this.buffers[this.#index] as Uint8Array<ArrayBuffer>;
+    const start = byteOffset + this.#used;
+    this.#memory = buffer;
+    this.#used += bytes;
+    return start;
+  }
+
+  wide(length: number): BigUint64Array {
+    const start = this.#advance(8 * length);
+    return new BigUint64Array(this.#memory, start, length);
+  }
+
+  narrow(length: number): Uint32Array {
+    const start = this.#advance(4 * length);
+    return new Uint32Array(this.#memory, start, length);
+  }
+
+  bytes(length: number): Buffer {
+    const start = this.#advance(length);
+    return view(this.#memory, start, length);
+  }
+}
+
+/** @internal */
+export const buffersOf = (memory: PageMemory): readonly Uint8Array[] =>
+  ArrayBuffer.isView(memory) ? [memory] : memory;
+
 /** Returns views of a page's parts; `sources` is the number of its events' sources. @internal */
 export function partsOf(page: PackedPage, sources = 0): PageParts {
   const { count, attributes, dataBytes } = page;
-  const memory = ArrayBuffer.isView(page.bytes) ? [page.bytes] : page.bytes;
-  let [index, used] = [0, 0];
-  // The parts follow each other, and none spans two buffers.
-  const next = (length: number, width: number): [ArrayBuffer, number, number] => {
-    if (length > 0 && used === memory[index]?.length) {
-      [index, used] = [index + 1, 0];
-    }
-    const { buffer, byteOffset } = memory[index] as Uint8Array<ArrayBuffer>;
-    const start = byteOffset + used;
-    used += length * width;
-    return [buffer, start, length];
-  };
-  const wide = (length: number): BigUint64Array => new BigUint64Array(...next(length, 8));
-  const narrow = (length: number): Uint32Array => new Uint32Array(...next(length, 4));
-  const bytes = (length: number): Buffer => view(...next(length, 1));
-
-  const timestamps = wide(count);
+  const next = new PartReader(buffersOf(page.bytes));
+  const timestamps = next.wide(count);
   const places =
     sources === 0
       ? undefined
-      : { offsets: wide(count), positions: wide(count), streamIds: wide(sources) };
-  const lengths = narrow(count);
-  const ends = attributes === 0 ? undefined : narrow(count * columnCount(attributes));
+      : { offsets: next.wide(count), positions: next.wide(count), streamIds: next.wide(sources) };
+  const lengths = next.narrow(count);
+  const ends = attributes === 0 ? undefined : next.narrow(count * columnCount(attributes));
   let origins: OriginColumns | undefined;
   if (places !== undefined) {
-    const numbers = { sources: narrow(count), textEnds: narrow(SOURCE_TEXTS * sources) };
-    origins = { ...places, ...numbers, text: bytes(numbers.textEnds.at(-1) ?? 0) };
+    const numbers = { sources: next.narrow(count), textEnds: next.narrow(SOURCE_TEXTS * sources) };
+    origins = { ...places, ...numbers, text: next.bytes(numbers.textEnds.at(-1) ?? 0) };
   }
-  const data = bytes(dataBytes);
-  const columns = ends && new AttributeColumns(attributes, ends, bytes(ends.at(-1) ?? 0));
+  const data = next.bytes(dataBytes);
+  const columns = ends && new AttributeColumns(attributes, ends, next.bytes(ends.at(-1) ?? 0));
   return { timestamps, lengths, data, attributes: columns, origins };
 }
 
@@ -185,7 +211,9 @@ export function pageOf(answer: Pick<Answer, 'number' | 'payload'>): Page {
     bytes: answer.payload as PageMemory,
   };
   const parts = partsOf(packed, answer.number(7));
-  const [first, end, position] = [answer.number(1), answer.number(2), answer.number(3)];
+  const first = answer.number(1);
+  const end = answer.number(2);
+  const position = answer.number(3);
   const page = new Page(first, end, position, parts.data, parts.lengths, parts.timestamps);
   return Page.completed(page, parts, answer.number(6));
 }

@@ -13,7 +13,7 @@ import { FeedIterator } from './iterators.js';
 import type { NativeRead, Started, U64 } from './native.js';
 import { OPTIONS } from './option-names.js';
 import { checkOptions } from './options.js';
-import { type Page, type PageMemory, pageOf } from './page.js';
+import { type Page, type PageMemory, buffersOf, pageOf } from './page.js';
 import { type Answer, queue, run } from './queue.js';
 import type { PageOptions, RangeOptions } from './types.js';
 
@@ -60,7 +60,7 @@ class PageSource<T> implements BatchSource<T> {
     const reader = (this.#reader ??= this.#open());
     const zeroCopy = flag(this.options.zeroCopy, 'zeroCopy');
     const borrows = flag(this.options.borrow, 'borrow') && this.canBorrow;
-    for (const part of [this.#borrowed].flat()) {
+    for (const part of buffersOf(this.#borrowed)) {
       // It is empty if the program has transferred it.
       if (part.length > 0) {
         addon.detach(part.buffer as ArrayBuffer);

@@ -9,6 +9,7 @@ import { ClosedError, SubscriptionState } from './generated.js';
 import type { Consumer, Feed } from './iterators.js';
 import type { Delivery, NativePlace, Started, U64 } from './native.js';
 import { pageOf } from './page.js';
+import { PendingCalls } from './pending-calls.js';
 import { nowMs, soon } from './platform.js';
 import { queue, run } from './queue.js';
 import { markTransactionEnds } from './transaction-ends.js';
@@ -24,6 +25,7 @@ const forgotten = new FinalizationRegistry((handle: U64) => {
 
 /** @internal */
 export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
+  readonly calls = new PendingCalls();
   readonly #client: ClientHandle;
   readonly #onState: StateOptions['onState'];
   #events: readonly E[] = [];
@@ -174,9 +176,11 @@ export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
       consumer.operation = typeof started === 'number' ? started : undefined;
       return started;
     };
+    this.calls.waiting += 1;
     try {
       await run(this, start, () => undefined, consumer.signal);
     } finally {
+      this.calls.waiting -= 1;
       consumer.operation = undefined;
     }
     this.#yieldAtMs = nowMs() + TURN_MS;

@@ -102,7 +102,12 @@ export class Subscription<E extends StreamEvent = StreamEvent>
     const { timeoutMs, signal } = options;
     const waitMs = timeoutMs === undefined ? Infinity : Number(u64(timeoutMs, 'timeoutMs'));
     const feed = this.#feed;
-    return (await feed.whenReady(new Consumer(signal), () => feed.takeRest(), waitMs)) ?? [];
+    feed.calls.add();
+    try {
+      return (await feed.whenReady(new Consumer(signal), () => feed.takeRest(), waitMs)) ?? [];
+    } finally {
+      feed.calls.remove();
+    }
   }
 
   /**

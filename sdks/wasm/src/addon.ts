@@ -549,6 +549,12 @@ export const addon: Addon = {
     const decode = ({ payload }: Answer): string => payload.whole().toString();
     return convert('to_cloud_event', [attributes, offset], pieces, decode);
   },
+  setDefaultLog(level, sink) {
+    if (log.sink === undefined) {
+      log.sink = sink;
+      log.level = level;
+    }
+  },
   setLog(level, sink) {
     if (!Object.values<number>(LogLevel).includes(level)) {
       return new InvalidArgumentError(`there is no level ${level}`);

@@ -8,7 +8,7 @@ import { Sockets } from './sockets.js';
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /** The destination and the level of all modules' log messages. @internal */
-export const log: { level: number; sink: Sink | null } = { level: 0, sink: null };
+export const log: { level: number; sink?: Sink | null } = { level: 0 };
 
 /** Receives the events of a module. @internal */
 export interface Listener {

@@ -26,9 +26,15 @@ struct LogSink {
     owner: usize,
 }
 
+struct LogState {
+    sink: Option<Box<LogSink>>,
+    /// Whether the program has turned the log off, including its default sink.
+    is_silenced: bool,
+}
+
 /// The library has one log, which the last environment to ask for it gets. The callback never takes
 /// this lock: replacing it waits for its last call.
-static SINK: Mutex<Option<Box<LogSink>>> = Mutex::new(None);
+static LOG: Mutex<LogState> = Mutex::new(LogState { sink: None, is_silenced: false });
 
 unsafe extern "C" fn on_line(
     sink: *mut c_void,
@@ -73,6 +79,16 @@ fn replace(
     }
 }
 
+fn sink_of(env: &Env, function: &Function<'_, LogLine, ()>) -> Result<Box<LogSink>> {
+    let owner = env.raw().addr();
+    let builder = function.build_threadsafe_function::<LogLine>();
+    let builder = builder.callee_handled::<false>().weak::<true>();
+    let function = builder.max_queue_size::<WAITING_LINES>().build()?;
+    // It runs before the end of the function, which was made earlier.
+    env.add_env_cleanup_hook(owner, end)?;
+    Ok(Box::new(LogSink { function, owner }))
+}
+
 /// Sets the function of this thread that gets the log lines; `None` removes it.
 #[napi]
 pub fn set_log(
@@ -80,26 +96,30 @@ pub fn set_log(
     level: u32,
     function: Option<Function<'_, LogLine, ()>>,
 ) -> Result<Option<Failure>> {
-    let owner = env.raw().addr();
-    let sink = match function {
-        None => None,
-        Some(function) => {
-            let builder = function.build_threadsafe_function::<LogLine>();
-            let builder = builder.callee_handled::<false>().weak::<true>();
-            let function = builder.max_queue_size::<WAITING_LINES>().build()?;
-            // It runs before the end of the function, which was made earlier.
-            env.add_env_cleanup_hook(owner, end)?;
-            Some(Box::new(LogSink { function, owner }))
-        }
-    };
-    let mut kept = SINK.lock().unwrap_or_else(PoisonError::into_inner);
-    Ok(replace(level, sink, &mut kept))
+    let sink = function.map(|function| sink_of(env, &function)).transpose()?;
+    let mut log = LOG.lock().unwrap_or_else(PoisonError::into_inner);
+    let failure = replace(level, sink, &mut log.sink);
+    if failure.is_none() {
+        log.is_silenced = log.sink.is_none();
+    }
+    Ok(failure)
+}
+
+/// Like [`set_log`], unless any thread already gets the lines or has turned them off.
+#[napi]
+pub fn set_default_log(env: &Env, level: u32, function: Function<'_, LogLine, ()>) -> Result<()> {
+    let mut log = LOG.lock().unwrap_or_else(PoisonError::into_inner);
+    if log.sink.is_none() && !log.is_silenced {
+        // A program that has not asked for a log must not fail without one.
+        replace(level, Some(sink_of(env, &function)?), &mut log.sink);
+    }
+    Ok(())
 }
 
 /// Removes the function of a thread that ends.
 fn end(owner: usize) {
-    let mut kept = SINK.lock().unwrap_or_else(PoisonError::into_inner);
-    if kept.as_ref().is_some_and(|sink| sink.owner == owner) {
-        replace(0, None, &mut kept);
+    let mut log = LOG.lock().unwrap_or_else(PoisonError::into_inner);
+    if log.sink.as_ref().is_some_and(|sink| sink.owner == owner) {
+        replace(0, None, &mut log.sink);
     }
 }
