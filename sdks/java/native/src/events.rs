@@ -16,7 +16,9 @@ struct Events {
 impl Events {
     fn new(env: *mut JNIEnv, data: jbyteArray, lens: jintArray, attributes: jint) -> Events {
         let env = Env::new(env);
-        let (data, lens) = (env.all_bytes(data), env.all_ints(lens));
+        let lens = env.all_ints(lens);
+        // Java reuses its arrays, so this one may be longer than its values.
+        let data = env.bytes(data, lens.iter().map(|&len| len as usize).sum());
         Events { data, lens, attributes: attributes as u32 }
     }
 
