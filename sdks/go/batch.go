@@ -67,7 +67,7 @@ func packData(events [][]byte) *batch {
 	return b
 }
 
-// packEvents packs events with their attributes. It only visits the columns that have a value.
+// packEvents packs events with attributes. One pass sizes the columns, and another fills them.
 func packEvents(events []NewEvent) (*batch, error) {
 	var data, types, subjects, ids, times, metadata int
 	for i := range events {
@@ -80,50 +80,52 @@ func packEvents(events []NewEvent) (*batch, error) {
 	}
 	b := newBatch(len(events))
 	b.buffer = slices.Grow(b.buffer, data+types+subjects+ids+times+metadata)[:data]
-	room, lengths, end := b.buffer, b.nextLengths(), 0
+	// The columns are views of both slices, which must not move.
+	b.lengths = slices.Grow(b.lengths, maxColumns*len(events))
+	dataColumn := column{data: b.buffer, lengths: b.nextLengths()}
+	typeColumn := b.nextColumn(native.AttributeType, types)
+	subjectColumn := b.nextColumn(native.AttributeSubject, subjects)
+	idColumn := b.nextColumn(native.AttributeEventID, ids)
+	timeColumn := b.nextColumn(native.AttributeTime, times)
+	metadataColumn := b.nextColumn(native.AttributeMetadata, metadata)
 	for i := range events {
-		lengths[i] = length32(len(events[i].Data))
-		end += copy(room[end:], events[i].Data)
+		e := &events[i]
+		put(&dataColumn, i, e.Data)
+		put(&typeColumn, i, e.Type)
+		put(&subjectColumn, i, e.Subject)
+		put(&idColumn, i, e.EventID)
+		put(&metadataColumn, i, e.Metadata)
 	}
-	b.addTexts(native.AttributeType, types, events)
-	b.addTexts(native.AttributeSubject, subjects, events)
-	b.addTexts(native.AttributeEventID, ids, events)
-	if times > 0 {
-		if err := b.addTimes(events); err != nil {
-			return nil, err
-		}
-	}
-	b.addTexts(native.AttributeMetadata, metadata, events)
 	b.data = b.buffer
-	return b, nil
+	return b, timeColumn.putTimes(events)
 }
 
-// addTexts adds a column whose values have this total size, unless it is empty.
-func (b *batch) addTexts(attribute, size int, events []NewEvent) {
+const maxColumns = 6
+
+// column is the part of a batch that holds the data or one attribute.
+type column struct {
+	data    []byte
+	lengths []uint32
+	end     int
+}
+
+// nextColumn adds a column whose values have this total size, unless it is empty.
+func (b *batch) nextColumn(attribute, size int) column {
 	if size == 0 {
-		return
+		return column{}
 	}
 	b.attributes |= 1 << attribute
-	end := len(b.buffer)
-	room, lengths := b.buffer[:end+size], b.nextLengths()
-	for i := range events {
-		value := events[i].text(attribute)
-		lengths[i] = length32(len(value))
-		end += copy(room[end:], value)
-	}
-	b.buffer = room
+	start := len(b.buffer)
+	b.buffer = b.buffer[:start+size]
+	return column{data: b.buffer[start:], lengths: b.nextLengths()}
 }
 
-func (e *NewEvent) text(attribute int) string {
-	switch attribute {
-	case native.AttributeType:
-		return e.Type
-	case native.AttributeSubject:
-		return e.Subject
-	case native.AttributeEventID:
-		return e.EventID
+// put stores an event's value, unless the batch does not have the column.
+func put[T string | []byte](c *column, index int, value T) {
+	if index < len(c.lengths) {
+		c.lengths[index] = length32(len(value))
+		c.end += copy(c.data[c.end:], value)
 	}
-	return e.Metadata
 }
 
 const timeBytes = 8
@@ -131,19 +133,17 @@ const timeBytes = 8
 // The times that fit into 64 bits of nanoseconds.
 var firstTime, lastTime = time.Unix(0, math.MinInt64), time.Unix(0, math.MaxInt64)
 
-func (b *batch) addTimes(events []NewEvent) error {
-	b.attributes |= 1 << native.AttributeTime
-	lengths := b.nextLengths()
-	for i := range events {
-		before := len(b.buffer)
+func (c *column) putTimes(events []NewEvent) error {
+	for i := range c.lengths {
+		value := make([]byte, 0, timeBytes)
 		if at := events[i].Time; !at.IsZero() {
 			if at.Before(firstTime) || at.After(lastTime) {
 				return failed(ErrInvalidArgument, "event %d's time does not fit into 64 bits of "+
 					"nanoseconds; it must lie in the years 1678 to 2261", i)
 			}
-			b.buffer = binary.LittleEndian.AppendUint64(b.buffer, uint64(at.UnixNano()))
+			value = binary.LittleEndian.AppendUint64(value, uint64(at.UnixNano()))
 		}
-		lengths[i] = length32(len(b.buffer) - before)
+		put(c, i, value)
 	}
 	return nil
 }

@@ -88,7 +88,7 @@ func (c *Client) begin(ctx context.Context) (*native.Call, error) {
 	if err := c.check(ctx); err != nil {
 		return nil, err
 	}
-	call := c.queue.Begin(ctx)
+	call := c.queue.BeginRequest(ctx)
 	if call == nil {
 		return nil, failed(ErrClosed, "the client is closed")
 	}

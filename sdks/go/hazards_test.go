@@ -96,6 +96,40 @@ func TestCallsInFlightTakeNoThreads(t *testing.T) {
 	}
 }
 
+// A call that is alone waits inside the library, and the next one on the poller. Both end with
+// their context or their client, and neither blocks other calls.
+func TestEveryWayOfWaitingEnds(t *testing.T) {
+	for _, want := range []error{kimberlite.ErrCancelled, kimberlite.ErrClosed} {
+		client := kimberlitetest.Open(t)
+		id := stream(t, client, "a")
+		ctx, cancel := context.WithCancel(background)
+		defer cancel()
+		ended := make(chan error, 2)
+		for range cap(ended) {
+			waits := make(chan struct{})
+			own := watched{ctx, sync.OnceFunc(func() { close(waits) })}
+			go func() {
+				_, err := client.Read(own, id, kimberlite.ReadOptions{MinPosition: 1 << 40})
+				ended <- err
+			}()
+			<-waits
+		}
+		if err := useEverything(client, id, "b"); err != nil {
+			t.Fatal(err)
+		}
+		if want == kimberlite.ErrCancelled {
+			cancel()
+		} else if err := client.Close(); err != nil {
+			t.Fatal(err)
+		}
+		for range cap(ended) {
+			if err := <-ended; !errors.Is(err, want) {
+				t.Errorf("got %v instead of %v", err, want)
+			}
+		}
+	}
+}
+
 // Many goroutines use one client for everything at once; run this with -race.
 func TestGoroutinesShareAClient(t *testing.T) {
 	client := kimberlitetest.Open(t)

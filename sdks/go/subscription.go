@@ -173,9 +173,9 @@ func (s *Subscription) take(count int) []Event {
 
 // wait returns when a poll may have news. It consumes nothing.
 func (s *Subscription) wait(ctx context.Context, ticket uint64) error {
-	call, err := s.client.begin(ctx)
-	if err != nil {
-		return err
+	call := s.client.queue.Begin(ctx)
+	if call == nil {
+		return failed(ErrClosed, "the client is closed")
 	}
 	defer call.Release()
 	call.Stepwise = true

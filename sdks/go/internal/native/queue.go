@@ -19,6 +19,8 @@ const (
 type Queue struct {
 	handle uintptr
 	watch  watch
+	// direct is a second queue of the library; see BeginRequest.
+	direct uintptr
 	// ended is closed when the goroutine has ended.
 	ended chan struct{}
 
@@ -51,6 +53,8 @@ type Call struct {
 	queue  *Queue
 	done   chan struct{}
 	flying bool
+	// direct and counted are set by BeginRequest.
+	direct, counted bool
 	// early is memory for completions that arrive during the submission.
 	early [few]Completion
 	count uintptr
@@ -59,7 +63,11 @@ type Call struct {
 // NewQueue creates a queue and starts its goroutine. If it fails, the caller owns the detail.
 func NewQueue() (queue *Queue, code uint32, detail uintptr) {
 	q := &Queue{ended: make(chan struct{})}
+	if code := QueueNew(false, &q.direct, &detail); code != 0 {
+		return nil, code, detail
+	}
 	if code, detail := q.open(); code != 0 {
+		QueueClose(q.direct, nil)
 		return nil, code, detail
 	}
 	// A call that ends during its submission is completed by its caller, without switching threads.
@@ -71,19 +79,13 @@ func NewQueue() (queue *Queue, code uint32, detail uintptr) {
 // Close ends pending calls with CLOSED, and ends the goroutine.
 func (q *Queue) Close() {
 	QueueClose(q.handle, nil)
+	QueueClose(q.direct, nil)
 	q.watch.stop()
 	<-q.ended
 }
 
 // Begin returns a call with the context's deadline; nil if the queue is closed.
-func (q *Queue) Begin(ctx context.Context) *Call {
-	call := q.next()
-	if call == nil {
-		return nil
-	}
-	call.Options, call.Stepwise = CallOptions{TimeoutMS: TimeoutMS(ctx)}, false
-	return call
-}
+func (q *Queue) Begin(ctx context.Context) *Call { return q.next(ctx, false) }
 
 // TimeoutMS is the time until a context's deadline; without one it is 0, which means the client's.
 func TimeoutMS(ctx context.Context) uint64 {
@@ -96,7 +98,8 @@ func TimeoutMS(ctx context.Context) uint64 {
 	return uint64(min(max(left, 1), MaxTimeoutMS))
 }
 
-func (q *Queue) next() *Call {
+func (q *Queue) next(ctx context.Context, direct bool) *Call {
+	options := CallOptions{TimeoutMS: TimeoutMS(ctx)}
 	q.mutex.Lock()
 	defer q.mutex.Unlock()
 	if q.closed {
@@ -109,12 +112,18 @@ func (q *Queue) next() *Call {
 		call = &Call{queue: q, done: make(chan struct{}, 1), Tag: uint64(len(q.calls))}
 		q.calls = append(q.calls, call)
 	}
-	call.flying = true
+	call.Options, call.Stepwise = options, false
+	call.flying, call.direct, call.counted = !direct, direct, false
 	return call
 }
 
 // Queue is the handle to pass to every submitting function.
-func (c *Call) Queue() uintptr { return c.queue.handle }
+func (c *Call) Queue() uintptr {
+	if c.direct {
+		return c.queue.direct
+	}
+	return c.queue.handle
+}
 
 // Wait returns when the call has ended; code is the result of its submission. If the context ends,
 // the call is cancelled in the library. Wait still waits for its completion, which says whether the
@@ -125,17 +134,26 @@ func (c *Call) Wait(ctx context.Context, code uint32) {
 		c.Completion = Completion{Error: code, Detail: c.Detail}
 		return
 	}
+	if c.direct {
+		c.waitDirectly(ctx)
+		return
+	}
 	c.queue.take(c.early[:], 0, &c.count)
 	select {
 	case <-c.done:
 		return
 	case <-ctx.Done():
 	}
-	// The library enforces a call's deadline itself, with a more detailed error.
-	if c.Stepwise || !errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		Cancel(c.Operation, nil)
-	}
+	cancel(ctx, c.Operation, c.Stepwise)
 	<-c.done
+}
+
+// cancel stops an operation whose context has ended.
+func cancel(ctx context.Context, operation uint64, stepwise bool) {
+	// The library enforces a call's deadline itself, with a more detailed error.
+	if stepwise || !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		Cancel(operation, nil)
+	}
 }
 
 // withdraw removes a call that was not submitted.
@@ -158,6 +176,9 @@ func (c *Call) Release() {
 		CompletionFree(&c.Completion)
 	}
 	c.Completion = Completion{}
+	if c.counted {
+		requests.Add(-1)
+	}
 	q := c.queue
 	q.mutex.Lock()
 	if !q.closed {
