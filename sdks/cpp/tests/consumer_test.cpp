@@ -125,6 +125,21 @@ TEST_F(ConsumerTest, NoWaiterIsStranded) {
   EXPECT_EQ(std::move(waiting).get().value().size(), 1U);
 }
 
+// Committing the place does not skip the events of a future that nobody has read.
+TEST_F(ConsumerTest, ThePlaceStaysBeforeAnUnreadFuture) {
+  append(2);
+  auto reader = client.reader("r");
+  auto unread = async.next(reader).future();
+  unread.wait();
+  append(1);
+  EXPECT_EQ(async.next(reader).future().get().value().size(), 1U);
+  reader.commit(reader.place());
+  EXPECT_EQ(client.readers().at(0).lag_events, 3U);
+  unread.get();
+  reader.commit(reader.place());
+  EXPECT_EQ(client.readers().at(0).lag_events, 0U);
+}
+
 // The callback runs after the backlog, and an exception from it loses no event.
 TEST_F(ConsumerTest, TheStateIsReportedInOrder) {
   append(2);

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <iterator>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -104,7 +105,7 @@ class Buffer : public std::enable_shared_from_this<Buffer<Batch>> {
   std::chrono::milliseconds wait_time(const Countdown &countdown) const {
     constexpr std::chrono::milliseconds slice(10);
     const auto guard = lock();
-    const bool may_change = lent_.use_count() > 1 || !slots_.empty();
+    const bool may_change = first_undelivered().has_value();
     return (std::min)(may_change ? slice : forever, countdown.left());
   }
 
@@ -125,9 +126,16 @@ class Buffer : public std::enable_shared_from_this<Buffer<Batch>> {
     const auto first = *slots_.begin();
     taken = Batch(*first.second.batch, first.second.index);
     if (is_future) {
-      taken->receipt_.request([self = this->shared_from_this(), first, lent = lent_] {
+      // The receipt owns the loan, and drops it when the batch is read.
+      auto loan = std::make_shared<const Slot>(first.second);
+      for (auto lent = lent_.begin(); lent != lent_.end();) {
+        lent = lent->second.expired() ? lent_.erase(lent) : std::next(lent);
+      }
+      lent_[first.first] = loan;
+      taken->receipt_.request([self = this->shared_from_this(), number = first.first, loan] {
         const auto guard = self->lock();
-        self->slots_.insert(first);
+        self->lent_.erase(number);
+        self->slots_.emplace(number, *loan);
       });
     }
     slots_.erase(slots_.begin());
@@ -151,6 +159,17 @@ class Buffer : public std::enable_shared_from_this<Buffer<Batch>> {
   /// The next item; null if the buffer is empty.
   const Slot *front() const noexcept { return slots_.empty() ? nullptr : &slots_.begin()->second; }
 
+  /// The first item in the buffer or in an unread future. The caller holds the lock.
+  std::optional<Slot> first_undelivered() const {
+    for (const auto &[number, lent] : lent_) {
+      const auto slot = lent.lock();
+      if (slot && (slots_.empty() || number < slots_.begin()->first)) {
+        return *slot;
+      }
+    }
+    return slots_.empty() ? std::nullopt : std::optional(slots_.begin()->second);
+  }
+
   void push(Batch batch) {
     if (!batch.empty()) {
       slots_.emplace(++pushed_, Slot{std::make_shared<const Batch>(std::move(batch))});
@@ -166,13 +185,13 @@ class Buffer : public std::enable_shared_from_this<Buffer<Batch>> {
 
   const ClosedFlag client_closed_;
   const StateCallback on_state_;
-  /// Each unread future holds a reference.
-  const std::shared_ptr<const bool> lent_ = std::make_shared<const bool>();
   std::atomic<bool> is_concurrent_{false};
   mutable std::recursive_mutex mutex_;
   bool is_closed_ = false;
   /// In order of arrival. There are several only if a future has given one back.
   std::map<std::uint64_t, Slot> slots_;
+  /// The batches in futures, by their numbers in `slots_`. Those that were read have expired.
+  std::map<std::uint64_t, std::weak_ptr<const Slot>> lent_;
   std::uint64_t pushed_ = 0;
   /// Keeps a loop's last item valid after the loop.
   std::shared_ptr<const Batch> last_;

@@ -51,8 +51,8 @@ class SubscriptionBuffer final : public Buffer<Page> {
       return Error::take(error, detail);
     }
     Place found{raw.position, StreamId{raw.stream_id}, raw.offset};
-    // The library counts the buffered events as delivered.
-    if (const Slot *slot = front()) {
+    // The library counts the events in the buffer and in unread futures as delivered.
+    if (const std::optional<Slot> slot = first_undelivered()) {
       const unsigned begun = slot->index == 0 ? 0 : 1;
       const Event event = (*slot->batch)[slot->index - begun];
       found = event.place_after().value_or(found);
