@@ -87,6 +87,18 @@ TEST_F(AttributesTest, BatchIsReused) {
   EXPECT_THAT(typed(client.read(stream)), ElementsAre("a:none", "d:t", "b:none", "c:none"));
 }
 
+// A batch that was built from a container can still grow, with or without attributes.
+TEST_F(AttributesTest, ConvertedBatchesGrow) {
+  Batch first = std::vector<NewEvent>{full};
+  Batch second = first;
+  EXPECT_EQ(first.data(), "d");
+  first.add("a");
+  second.add(NewEvent{"e", "u"});
+  client.append(stream, first);
+  client.append(stream, second);
+  EXPECT_THAT(typed(client.read(stream)), ElementsAre("d:t", "a:none", "d:t", "e:u"));
+}
+
 // Appending what was read, and converting it to JSON, keeps every attribute.
 TEST_F(AttributesTest, CopiesKeepThem) {
   client.append(stream, {full, "plain"});

@@ -84,13 +84,18 @@ class NewColumns {
     return sum;
   }
 
-  /// Writes the columns of `set()` after the data and the lengths of `count` events.
-  void write(std::size_t count, std::vector<std::uint8_t> &data,
-             std::vector<std::uint32_t> &lengths) const {
+  /// Appends the values of all columns.
+  void write_values(std::vector<std::uint8_t> &data) const {
+    for (const Values &column : columns_) {
+      data.insert(data.end(), column.data.begin(), column.data.end());
+    }
+  }
+
+  /// Appends `count` lengths for each column of `set()`.
+  void write_lengths(std::size_t count, std::vector<std::uint32_t> &lengths) const {
     for (const Values &column : columns_) {
       if (!column.lengths.empty()) {
         const std::size_t end = lengths.size() + count;
-        data.insert(data.end(), column.data.begin(), column.data.end());
         lengths.insert(lengths.end(), column.lengths.begin(), column.lengths.end());
         lengths.resize(end);
       }

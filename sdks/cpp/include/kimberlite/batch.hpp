@@ -77,6 +77,7 @@ class Batch {
 
   /// Copies an event to the end of the batch.
   void add(ByteView event) {
+    unpack();
     data_.insert(data_.end(), event.begin(), event.end());
     lengths_.push_back(internal::length_of(event));
   }
@@ -84,6 +85,7 @@ class Batch {
   /// Copies a NewEvent, or an Event that was read, with its attributes to the end of the batch.
   template <typename Attributed, std::enable_if_t<internal::has_attributes<Attributed>, int> = 0>
   void add(const Attributed &event) {
+    unpack();
     add_attributes(event);
     add(ByteView(event.data));
   }
@@ -99,6 +101,7 @@ class Batch {
     data_.clear();
     lengths_.clear();
     columns_.clear();
+    is_packed_ = false;
     unfit_time_.reset();
   }
 
@@ -107,7 +110,9 @@ class Batch {
   /// Whether it is empty.
   bool empty() const noexcept { return lengths_.empty(); }
   /// The data of all events, concatenated.
-  ByteView data() const noexcept { return data_; }
+  ByteView data() const noexcept {
+    return {data_.data(), data_.size() - (is_packed_ ? columns_.bytes() : 0)};
+  }
   /// The length of each event.
   const std::vector<std::uint32_t> &lengths() const noexcept { return lengths_; }
 
@@ -115,13 +120,22 @@ class Batch {
   friend class internal::PackedBatch;
   friend class internal::PackedTransaction;
 
+  /// Removes the attribute values from the end of the data, so that an event can follow.
+  void unpack() {
+    if (is_packed_) {
+      data_.resize(data().size());
+      is_packed_ = false;
+    }
+  }
+
   /// Copies the events of another batch to the end of this one.
   void extend(const Batch &other) {
+    unpack();
     if (other.unfit_time_ && !unfit_time_) {
       unfit_time_ = size() + *other.unfit_time_;
     }
     columns_.extend(size(), other.columns_);
-    data_.insert(data_.end(), other.data_.begin(), other.data_.end());
+    data_.insert(data_.end(), other.data().begin(), other.data().end());
     lengths_.insert(lengths_.end(), other.lengths_.begin(), other.lengths_.end());
   }
 
@@ -131,12 +145,26 @@ class Batch {
     std::size_t bytes = 0;
     for (const auto &event : events) {
       count += 1;
-      bytes += data_of(event).size();
+      bytes += data_of(event).size() + attribute_bytes(event);
     }
     reserve(count, bytes);
     for (const auto &event : events) {
       add_attributes(event);
       add(data_of(event));
+    }
+    columns_.write_values(data_);
+    is_packed_ = true;
+  }
+
+  /// The room to reserve for an event's attributes; 0 if that is not known without a lookup.
+  template <typename T>
+  static std::size_t attribute_bytes([[maybe_unused]] const T &event) {
+    if constexpr (std::is_base_of_v<NewEvent, T>) {
+      const auto length = [](Text text) { return text ? text->size() : 0; };
+      return length(event.type) + length(event.subject) + length(event.event_id) +
+             length(event.metadata) + sizeof(Timestamp);
+    } else {
+      return 0;
     }
   }
 
@@ -181,6 +209,8 @@ class Batch {
   std::vector<std::uint8_t> data_;
   std::vector<std::uint32_t> lengths_;
   internal::NewColumns columns_;
+  /// Whether `data_` ends with the values of the columns, so that an append need not copy it.
+  bool is_packed_ = false;
   /// The first event with a time that cannot be stored. Appending reports it, because `add` has no
   /// result.
   std::optional<std::size_t> unfit_time_;
@@ -197,7 +227,7 @@ inline Result<std::uint64_t> expected(const std::optional<Offset> &offset) {
   return offset.value_or(KMB_ANY_OFFSET);
 }
 
-/// A batch as `kmb_stream_append` takes it. Without attributes, it is a view of the batch.
+/// A batch as `kmb_stream_append` takes it. Where possible, it is a view of the batch.
 class PackedBatch {
  public:
   static Result<PackedBatch> of(const Batch &batch) {
@@ -208,7 +238,7 @@ class PackedBatch {
     return PackedBatch(batch);
   }
 
-  ByteView data() const noexcept { return attributes_ == 0 ? batch_->data() : ByteView(data_); }
+  ByteView data() const noexcept { return data_.empty() ? batch_->data_ : data_; }
   const std::uint32_t *lengths() const noexcept {
     return attributes_ == 0 ? batch_->lengths().data() : lengths_.data();
   }
@@ -216,11 +246,15 @@ class PackedBatch {
 
  private:
   explicit PackedBatch(const Batch &batch) : batch_(&batch), attributes_(batch.columns_.set()) {
-    if (attributes_ != 0) {
+    if (attributes_ == 0) {
+      return;
+    }
+    lengths_ = batch.lengths_;
+    batch.columns_.write_lengths(batch.size(), lengths_);
+    if (!batch.is_packed_) {
       data_.reserve(batch.data_.size() + batch.columns_.bytes());
       data_.assign(batch.data_.begin(), batch.data_.end());
-      lengths_ = batch.lengths_;
-      batch.columns_.write(batch.size(), data_, lengths_);
+      batch.columns_.write_values(data_);
     }
   }
 
