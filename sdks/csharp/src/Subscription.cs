@@ -60,7 +60,8 @@ namespace Kimberlite.Client
 
         /// <summary>The events as they are committed, until the subscription is disposed; a loop
         /// continues where the previous one stopped. Disposing the enumerator cancels a pending
-        /// wait.</summary>
+        /// wait. An event that arrives during a wait counts as delivered once the enumerator is
+        /// used again; disposing it before that returns the event.</summary>
         /// <param name="cancellationToken">Ends the loop with an
         /// <see cref="OperationCanceledException"/>.</param>
         /// <returns>The events.</returns>
@@ -92,7 +93,7 @@ namespace Kimberlite.Client
                 {
                     return attempt;
                 }
-                await Buffer.WaitAsync(attempt.Ticket, timeoutMs - elapsedMs, cancellationToken)
+                await Buffer.WaitAsync(attempt, timeoutMs - elapsedMs, cancellationToken)
                     .ConfigureAwait(false);
             }
         }
@@ -123,7 +124,7 @@ namespace Kimberlite.Client
             {
                 get
                 {
-                    unseen = false;
+                    Accept();
                     return current.Page == null ? default : current.Page[current.Index];
                 }
             }
@@ -134,7 +135,7 @@ namespace Kimberlite.Client
                 {
                     throw new InvalidOperationException("the previous MoveNextAsync is pending");
                 }
-                unseen = false;
+                Accept();
                 try
                 {
                     current = disposed ? default : owner.Buffer.Take(1, cancellationToken);
@@ -172,16 +173,25 @@ namespace Kimberlite.Client
                 }
             }
 
+            private void Accept()
+            {
+                if (unseen)
+                {
+                    unseen = false;
+                    owner.Buffer.Accept(current);
+                }
+            }
+
             private async Task<bool> WaitAsync()
             {
                 try
                 {
                     while (current.Page == null)
                     {
-                        await owner.Buffer.WaitAsync(current.Ticket, Abi.Forever, stop.Token)
+                        await owner.Buffer.WaitAsync(current, Abi.Forever, stop.Token)
                             .ConfigureAwait(false);
                         cancellationToken.ThrowIfCancellationRequested();
-                        current = owner.Buffer.Take(1, stop.Token);
+                        current = owner.Buffer.Take(1, stop.Token, offers: true);
                     }
                     unseen = true;
                     return true;

@@ -10,6 +10,8 @@ namespace Kimberlite.Client
     /// any.</summary>
     internal sealed unsafe class SubscriptionBuffer
     {
+        private const ulong OfferCheckMs = 50;
+
         private readonly object gate = new object();
         private readonly Connection connection;
         private readonly Handle handle;
@@ -28,8 +30,12 @@ namespace Kimberlite.Client
         /// <summary>When the library must confirm the lease again, in stopwatch ticks.</summary>
         private long validUntil;
 
-        /// <summary>Counts calls, to tell whether another followed a given one.</summary>
-        private long calls;
+        /// <summary>The last event that was taken, if its consumer may have stopped waiting for
+        /// it.</summary>
+        private Offer? offer;
+
+        /// <summary>A page that an undone offer has displaced; it comes next.</summary>
+        private (Page Page, SubscriptionState State)? displaced;
 
         /// <summary>The error that ended the subscription.</summary>
         private Exception? failure;
@@ -55,9 +61,13 @@ namespace Kimberlite.Client
             {
                 lock (gate)
                 {
+                    if (offer != null)
+                    {
+                        return offer.Place;
+                    }
                     KmbPlace at;
                     // The library's place also moves past events that the filter skips.
-                    if (!HasEvents && !Ended
+                    if (!HasEvents && !Ended && displaced == null
                         && Native.kmb_subscription_place(Value, &at, null) == 0)
                     {
                         DropPage();
@@ -109,15 +119,15 @@ namespace Kimberlite.Client
                 ?? new Place(0, place.StreamId, page[taken - 1].Offset + 1);
 
         /// <summary>Takes up to a number of events without waiting, and reports state
-        /// changes.</summary>
-        internal Attempt Take(int limit, CancellationToken cancellationToken)
+        /// changes. If the caller may be gone, the events are only offered: see
+        /// <see cref="Accept"/> and <see cref="Undo"/>.</summary>
+        internal Attempt Take(int limit, CancellationToken cancellationToken, bool offers = false)
         {
             while (true)
             {
                 KmbDelivery delivery;
                 lock (gate)
                 {
-                    calls++;
                     if (Ended)
                     {
                         throw Disposed || failure == null
@@ -129,14 +139,20 @@ namespace Kimberlite.Client
                     delivery = valid ? new KmbDelivery { Action = Abi.DeliveryResume } : Poll();
                     if (HasEvents && delivery.Action is Abi.DeliveryPage or Abi.DeliveryResume)
                     {
-                        var attempt = new Attempt { Page = page, Index = taken, Call = calls };
+                        if (limit > 0)
+                        {
+                            offer = offers
+                                ? new Offer { Place = Delivered, PageState = pageState }
+                                : null;
+                        }
+                        var attempt = new Attempt { Page = page, Index = taken, Offer = offer };
                         taken += Math.Min(limit, page!.Count - taken);
                         return attempt;
                     }
-                }
-                if (delivery.Action == Abi.DeliveryWait)
-                {
-                    return new Attempt { Ticket = delivery.Ticket };
+                    if (delivery.Action == Abi.DeliveryWait)
+                    {
+                        return new Attempt { Ticket = delivery.Ticket, Offer = offer };
+                    }
                 }
                 if (delivery.Action == Abi.DeliveryState)
                 {
@@ -145,28 +161,48 @@ namespace Kimberlite.Client
             }
         }
 
-        /// <summary>Returns events that nobody has seen to the buffer, unless another call has
-        /// followed, which they would now be out of order with.</summary>
+        /// <summary>Records that an offered event has reached its consumer.</summary>
+        internal void Accept(in Attempt attempt)
+        {
+            lock (gate)
+            {
+                offer = offer == attempt.Offer ? null : offer;
+            }
+        }
+
+        /// <summary>Returns an offered event to the buffer, unless a later one has been taken,
+        /// which it would now be out of order with.</summary>
         internal void Undo(in Attempt attempt)
         {
             lock (gate)
             {
-                if (attempt.Call == calls && attempt.Page == page)
+                if (offer == null || offer != attempt.Offer)
                 {
-                    taken = attempt.Index;
+                    return;
                 }
+                if (page != null && page != attempt.Page)
+                {
+                    displaced = (page, pageState);
+                }
+                (page, taken) = (attempt.Page, attempt.Index);
+                (place, pageState) = (offer.Place, offer.PageState);
+                (offer, validUntil) = (null, 0);
             }
         }
 
         /// <summary>Completes when another attempt may succeed, or at the timeout.</summary>
         internal Task WaitAsync(
-            ulong ticket, ulong timeoutMs, CancellationToken cancellationToken) =>
-            Call<bool>.Copying(
+            Attempt attempt, ulong timeoutMs, CancellationToken cancellationToken)
+        {
+            // The library cannot wake a waiter when an offer is undone.
+            ulong waitMs = attempt.Offer == null ? timeoutMs : Math.Min(timeoutMs, OfferCheckMs);
+            return Call<bool>.Copying(
                 this,
                 (queue, tag, operation, detail) => Native.kmb_submit_subscription_wait(
-                    Value, queue, ticket, timeoutMs, tag, operation, detail),
+                    Value, queue, attempt.Ticket, waitMs, tag, operation, detail),
                 completion => true,
                 cancellationToken);
+        }
 
         /// <summary>Makes the next delivery confirm the lease first.</summary>
         internal void DoubtLease()
@@ -199,6 +235,11 @@ namespace Kimberlite.Client
             if (!HasEvents)
             {
                 DropPage();
+                if (displaced != null)
+                {
+                    (page, pageState) = displaced.Value;
+                    displaced = null;
+                }
             }
             KmbDelivery delivery;
             KmbPage* arrived = null;
@@ -241,6 +282,14 @@ namespace Kimberlite.Client
             return delivery;
         }
 
+        /// <summary>What the buffer restores if an offered event is returned.</summary>
+        internal sealed class Offer
+        {
+            internal Place Place { get; init; }
+
+            internal SubscriptionState PageState { get; init; }
+        }
+
         /// <summary>The events of a page from an index on or, without a page, a ticket to wait
         /// with.</summary>
         internal readonly struct Attempt
@@ -249,7 +298,8 @@ namespace Kimberlite.Client
 
             internal int Index { get; init; }
 
-            internal long Call { get; init; }
+            /// <summary>The offer that was open after this attempt.</summary>
+            internal Offer? Offer { get; init; }
 
             internal ulong Ticket { get; init; }
         }

@@ -104,6 +104,42 @@ namespace Kimberlite.Client.Tests
             Check.Equal("b", (await subscription.NextPageAsync(TimeSpan.Zero))?[0].Text);
         }
 
+        /// <summary>The event of an abandoned wait is not part of the place, and returns in order
+        /// whatever other calls have done without taking an event.</summary>
+        [Test]
+        public async Task AnAbandonedEventSurvivesOtherCalls()
+        {
+            (KimberliteClient client, StreamId stream) = await ClientTests.OpenAsync();
+            await using var _ = client;
+            await using Subscription subscription = await client.SubscribeAsync(stream);
+            async Task<IAsyncDisposable> AbandonAsync(string text)
+            {
+                IAsyncEnumerator<Event> events = subscription.GetAsyncEnumerator();
+                Task late = events.MoveNextAsync().AsTask();
+                await client.AppendAsync(stream, text);
+                await late;
+                return events;
+            }
+
+            Task<Page?> waiter;
+            await using (await AbandonAsync("a"))
+            {
+                Check.Equal(0, subscription.Place.Offset);
+                waiter = subscription.NextPageAsync(Forever);
+            }
+            Check.Equal("a", (await waiter)?[0].Text);
+            await using (await AbandonAsync("b"))
+            {
+                await client.AppendAsync(stream, "c");
+                await subscription.WaitForEventsAsync();
+            }
+            foreach (long offset in new[] { 1, 2 })
+            {
+                Check.Equal(offset, subscription.Place.Offset);
+                Check.Equal(offset, (await FollowingTests.FirstAsync(subscription)).Offset);
+            }
+        }
+
         /// <summary>The callback reports catching up after the backlog. Its exception reaches the
         /// consumer, and the subscription continues.</summary>
         [Test]
