@@ -29,11 +29,13 @@ namespace Kimberlite.Client
             }
             for (uint attribute = Abi.AttributeType; attribute < Members.Length; attribute++)
             {
-                for (int i = 0; (set & Bit(attribute, true)) != 0 && i < events.Length; i++)
+                if ((set & Bit(attribute, true)) != 0)
                 {
-                    int length = Write(events[i], i, attribute, packed.AsSpan(size));
-                    lengths[values++] = (uint)length;
-                    size += length;
+                    Span<uint> column = lengths.AsSpan(values, events.Length);
+                    size += attribute == Abi.AttributeTime
+                        ? WriteTimes(events, packed.AsSpan(size), column)
+                        : WriteTexts(events, attribute, packed.AsSpan(size), column);
+                    values += events.Length;
                 }
             }
             return new Packed(
@@ -64,22 +66,50 @@ namespace Kimberlite.Client
 
         private static uint Bit(uint attribute, bool present) => present ? 1u << (int)attribute : 0;
 
-        private static int Write(NewEvent one, int index, uint attribute, Span<byte> room)
+        private static int WriteTimes(NewEvent[] events, Span<byte> room, Span<uint> lengths)
         {
-            if (attribute == Abi.AttributeTime && one.TimeNs is long ns)
+            int size = 0;
+            lengths.Clear();
+            for (int i = 0; i < events.Length; i++)
             {
-                BinaryPrimitives.WriteInt64LittleEndian(room, ns);
-                return sizeof(long);
+                if (events[i].TimeNs is long ns)
+                {
+                    BinaryPrimitives.WriteInt64LittleEndian(room.Slice(size), ns);
+                    lengths[i] = sizeof(long);
+                    size += sizeof(long);
+                }
             }
-            string? text = attribute switch
+            return size;
+        }
+
+        private static int WriteTexts(
+            NewEvent[] events, uint attribute, Span<byte> room, Span<uint> lengths)
+        {
+            string? previous = null;
+            int size = 0, length = 0;
+            for (int i = 0; i < events.Length; i++)
             {
-                Abi.AttributeType => one.Type,
-                Abi.AttributeSubject => one.Subject,
-                Abi.AttributeEventId => one.EventId,
-                Abi.AttributeMetadata => one.Metadata,
-                _ => null,
-            };
-            return Text.Write(text, room, "events", index, Members[attribute]);
+                string? text = attribute switch
+                {
+                    Abi.AttributeType => events[i].Type,
+                    Abi.AttributeSubject => events[i].Subject,
+                    Abi.AttributeEventId => events[i].EventId,
+                    _ => events[i].Metadata,
+                };
+                // Neighbors often share a string, such as their type, which is then encoded once.
+                if (ReferenceEquals(text, previous))
+                {
+                    room.Slice(size - length, length).CopyTo(room.Slice(size));
+                }
+                else
+                {
+                    length = Text.Write(text, room.Slice(size), "events", i, Members[attribute]);
+                    previous = text;
+                }
+                lengths[i] = (uint)length;
+                size += length;
+            }
+            return size;
         }
     }
 }

@@ -43,6 +43,9 @@ namespace Kimberlite.Client.Tests
             Same(new[] { Full, Full, "a", "b", Plain, "" }, page);
             Check.Equal(DateTimeOffset.UnixEpoch.AddTicks(-1), page[0].Time);
             Check.Equal(null, page[2].Time);
+            NewEvent[] repeated = { Plain, Full, Full, Plain, Plain, Full };
+            await client.AppendAsync(stream, repeated);
+            Same(repeated, await client.ReadAsync(stream, page.Count));
             string line = page[0].ToCloudEvent("/s");
             Check.Equal(Fields(Full), Fields(NewEvent.FromCloudEvents(line).Single()));
         }
