@@ -97,6 +97,9 @@ final class Call<T> extends CompletableFuture<T> implements Completions.Receiver
             return;
         }
         if (isDone()) {
+            if (completion.error() != 0) {
+                operation.failed();
+            }
             completion.discard();
             return;
         }

@@ -119,6 +119,23 @@ class ConsumerTest {
         }
     }
 
+    /** A rejected commit stops delivery even if its future was cancelled in the meantime. */
+    @Test
+    void anAbandonedCommitStillReportsALostLease() throws InterruptedException {
+        append(10);
+        try (NamedReader reader = client.reader("r", ALL)) {
+            Iterator<Event> events = reader.iterator();
+            Place place = events.next().nextPlace();
+            client.deleteReader("r");
+            BlockingQueue<Runnable> executor = new LinkedBlockingQueue<>();
+            var commit = Call.start(reader.source().commit(place), executor::add);
+            Runnable completion = executor.take();
+            commit.cancel(false);
+            completion.run();
+            assertThrows(ReaderTakenException.class, events::hasNext);
+        }
+    }
+
     /** After a commit has shown that the lease is lost, buffered events are not delivered. */
     @Test
     void aLostLeaseStopsDelivery() throws InterruptedException {
