@@ -9,8 +9,19 @@ import java.util.List;
  * Events packed for the library: a call with one block of bytes costs much less than one with many.
  */
 final class Batch {
-    /** The concatenated data of the events, then their values of each attribute in the set. */
-    final byte[] data;
+    /** The size range of arrays that are reused. Small ones are cheaper to allocate. */
+    private static final int MIN_REUSED_BYTES = 4096;
+
+    private static final int MAX_REUSED_BYTES = 1 << 20;
+
+    /** The array of a released batch, which needs no zeroing and is probably still cached. */
+    private static byte[] spare;
+
+    /**
+     * The concatenated data of the events, then their values of each attribute in the set. Unused
+     * bytes may follow. It is null after {@link #release}.
+     */
+    byte[] data;
 
     /** The length of each event's data, then that of each value. */
     final int[] lengths;
@@ -32,6 +43,25 @@ final class Batch {
     /** The number of events. */
     int count() {
         return lengths.length / (1 + Integer.bitCount(attributes));
+    }
+
+    /** Makes the data's array available to the next batch, once the library has copied it. */
+    void release() {
+        // A single value may be the caller's own array.
+        if (lengths.length > 1 && isReused(data.length)) {
+            exchangeSpare(data);
+        }
+        data = null;
+    }
+
+    private static boolean isReused(long size) {
+        return size >= MIN_REUSED_BYTES && size <= MAX_REUSED_BYTES;
+    }
+
+    private static synchronized byte[] exchangeSpare(byte[] array) {
+        byte[] previous = spare;
+        spare = array;
+        return previous;
     }
 
     /** Keeps null elements, so that packing can name them. */
@@ -104,6 +134,7 @@ final class Batch {
             throw new LimitExceededException(
                     "events has " + size + " bytes, but a batch has at most " + Limits.BATCH_BYTES);
         }
-        return new byte[(int) size];
+        byte[] reused = isReused(size) ? exchangeSpare(null) : null;
+        return reused != null && reused.length >= size ? reused : new byte[(int) size];
     }
 }

@@ -176,6 +176,7 @@ final class Operations {
                             options.subjects(),
                             appended));
         } finally {
+            batch.release();
             Reference.reachabilityFence(connection);
         }
         return new AppendResult(appended[0], batch.count(), appended[2], appended[1]);
@@ -187,19 +188,22 @@ final class Operations {
         return new Operation<>() {
             @Override
             public long start(long queue, long tag) {
-                return Native.append(
-                        client,
-                        queue,
-                        tag,
-                        timeout,
-                        position,
-                        flags,
-                        id,
-                        batch.data,
-                        batch.lengths,
-                        batch.attributes,
-                        numbers,
-                        options.subjects());
+                long submitted =
+                        Native.append(
+                                client,
+                                queue,
+                                tag,
+                                timeout,
+                                position,
+                                flags,
+                                id,
+                                batch.data,
+                                batch.lengths,
+                                batch.attributes,
+                                numbers,
+                                options.subjects());
+                batch.release();
+                return submitted;
             }
 
             @Override
@@ -218,21 +222,24 @@ final class Operations {
         return new Operation<>() {
             @Override
             public long start(long queue, long tag) {
-                return Native.transact(
-                        client,
-                        queue,
-                        tag,
-                        timeout,
-                        position,
-                        flags,
-                        packed.parts,
-                        packed.appendCount,
-                        packed.unchangedCount,
-                        batch.data,
-                        batch.lengths,
-                        batch.attributes,
-                        numbers,
-                        options.subjects());
+                long submitted =
+                        Native.transact(
+                                client,
+                                queue,
+                                tag,
+                                timeout,
+                                position,
+                                flags,
+                                packed.parts,
+                                packed.appendCount,
+                                packed.unchangedCount,
+                                batch.data,
+                                batch.lengths,
+                                batch.attributes,
+                                numbers,
+                                options.subjects());
+                batch.release();
+                return submitted;
             }
 
             @Override

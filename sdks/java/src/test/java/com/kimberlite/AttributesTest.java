@@ -22,6 +22,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.stream.IntStream;
 
 /** Tests of attributes in Java's types; the scenarios cover what all languages share. */
@@ -47,6 +48,23 @@ class AttributesTest {
             Class<? extends KimberliteException> type, String detail, Executable call) {
         KimberliteException error = assertThrows(type, call);
         assertTrue(error.detail().contains(detail), error.detail());
+    }
+
+    /** Batches that reuse an array change neither pending appends nor the caller's own array. */
+    @Test
+    void batchesOfDifferentSizesStayIntact() {
+        byte[] own = new byte[50_000];
+        client.append(stream, own);
+        List<NewEvent> expected = new ArrayList<>(List.of(NewEvent.of(own)));
+        List<CompletableFuture<?>> pending = new ArrayList<>();
+        for (int size : new int[] {9_000, 5_000, 10, 12_000, 7_000}) {
+            NewEvent event = NewEvent.of((size + " ").repeat(size / 2));
+            pending.add(client.async().append(stream, event, FULL));
+            expected.addAll(List.of(event, FULL));
+        }
+        pending.forEach(CompletableFuture::join);
+        assertEquals(expected, client.read(stream).stream().map(Event::toNewEvent).toList());
+        assertEquals(expected.get(0), NewEvent.of(own));
     }
 
     /** An event that was read has each attribute, or an empty Optional. */
