@@ -1,7 +1,6 @@
 package com.kimberlite;
 
 import java.lang.ref.Cleaner;
-import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * A handle of an open object in the library, which is closed once: by its owner, or after its owner
@@ -38,7 +37,7 @@ final class Handle {
     }
 
     boolean closed() {
-        return state.closed.get();
+        return state.closed;
     }
 
     /**
@@ -46,7 +45,7 @@ final class Handle {
      * before.
      */
     boolean release() {
-        if (!state.closed.compareAndSet(false, true)) {
+        if (!state.markClosed()) {
             return false;
         }
         cleanable.clean();
@@ -62,7 +61,8 @@ final class Handle {
 
     /** Run after the owner is collected, so it must not refer to the owner. */
     private static final class Forgotten implements Runnable {
-        private final AtomicBoolean closed = new AtomicBoolean();
+        // An AtomicBoolean would link a VarHandle, which delays the first connection.
+        private volatile boolean closed;
         private final String name;
         private final long value;
         private final Kind kind;
@@ -71,6 +71,13 @@ final class Handle {
             this.name = name;
             this.value = value;
             this.kind = kind;
+        }
+
+        /** Returns false if it was marked before. */
+        synchronized boolean markClosed() {
+            boolean wasOpen = !closed;
+            closed = true;
+            return wasOpen;
         }
 
         /** Closes the handle without waiting. */
@@ -86,7 +93,7 @@ final class Handle {
 
         @Override
         public void run() {
-            if (closed.compareAndSet(false, true)) {
+            if (markClosed()) {
                 // This comes first, because a logger may throw an exception.
                 close();
                 if (name != null) {

@@ -57,7 +57,7 @@ final class NativeLibrary {
             path = Path.of(chosen).toAbsolutePath().toString();
             System.load(path);
         } else {
-            path = extract(chosen == null ? folders() : List.of(Path.of(chosen)));
+            path = extract(chosen);
         }
         int version = Native.abiVersion();
         if (version != Abi.VERSION) {
@@ -90,9 +90,8 @@ final class NativeLibrary {
     }
 
     /** Folders from which programs may run; that is often not allowed in the temporary folder. */
-    private static List<Path> folders() {
+    private static List<Path> fallbackFolders() {
         List<Path> folders = new ArrayList<>();
-        folders.add(Path.of(System.getProperty("java.io.tmpdir")));
         for (String variable : List.of("XDG_RUNTIME_DIR", "XDG_CACHE_HOME", "LOCALAPPDATA")) {
             String value = System.getenv(variable);
             if (value != null && !value.isEmpty()) {
@@ -131,10 +130,10 @@ final class NativeLibrary {
         }
     }
 
-    private static String extract(List<Path> folders) {
+    private static String extract(String chosen) {
         String resource = "/native/" + platform() + "/" + NAME;
         try (ZipFile jar = jarWith(resource)) {
-            return extract(jar, resource, folders);
+            return extract(jar, resource, chosen);
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         }
@@ -171,7 +170,7 @@ final class NativeLibrary {
                 : jar.getInputStream(jar.getEntry(resource.substring(1)));
     }
 
-    private static String extract(ZipFile jar, String resource, List<Path> folders) {
+    private static String extract(ZipFile jar, String resource, String chosen) {
         if (jar == null && NativeLibrary.class.getResource(resource) == null) {
             throw new UnsatisfiedLinkError(
                     String.format(
@@ -181,11 +180,18 @@ final class NativeLibrary {
                             resource, platform(), PATH_PROPERTY));
         }
         StringBuilder tried = new StringBuilder();
-        for (Path folder : folders) {
+        List<Path> folders = new ArrayList<>();
+        folders.add(Path.of(chosen == null ? System.getProperty("java.io.tmpdir") : chosen));
+        for (int i = 0; i < folders.size(); i++) {
+            Path folder = folders.get(i);
             try {
                 return copyAndLoad(jar, resource, folder);
             } catch (IOException | UnsatisfiedLinkError e) {
                 tried.append("\n  ").append(folder).append(": ").append(e);
+            }
+            // Reading the environment takes milliseconds, so it waits until it is needed.
+            if (i == 0 && chosen == null) {
+                folders.addAll(fallbackFolders());
             }
         }
         throw new UnsatisfiedLinkError(
@@ -206,11 +212,9 @@ final class NativeLibrary {
                     OutputStream to = new FileOutputStream(file.toFile())) {
                 written = checksum(from, to);
             }
-            // Without this check, a full or faulty disk would crash the process later.
-            try (InputStream from = new FileInputStream(file.toFile())) {
-                if (checksum(from, OutputStream.nullOutputStream()) != written) {
-                    throw new IOException(file + " does not contain what was written");
-                }
+            // ZipFile does not verify entries, and a damaged library would crash the process.
+            if (jar != null && written != jar.getEntry(resource.substring(1)).getCrc()) {
+                throw new IOException(resource + " in " + jar.getName() + " is damaged");
             }
             System.load(file.toAbsolutePath().toString());
             return file.toString();

@@ -5,10 +5,13 @@ import static org.junit.jupiter.api.Assertions.assertNotSame;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
+
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 import java.io.File;
+import java.io.InputStream;
 import java.net.URL;
 import java.net.URLClassLoader;
 import java.nio.file.Files;
@@ -17,6 +20,8 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.stream.Stream;
+import java.util.zip.ZipEntry;
+import java.util.zip.ZipOutputStream;
 
 /** Tests of finding and loading the native library in difficult environments. */
 class LibraryTest {
@@ -115,6 +120,29 @@ class LibraryTest {
         String missing = folder.resolve("missing.so").toString();
         String error = run(folder, property + missing);
         assertTrue(error.contains(missing), error);
+    }
+
+    /** A library that does not match its checksum in the jar is not loaded. */
+    @Test
+    void aDamagedJarIsRejected(@TempDir Path folder) throws Exception {
+        Path jar = folder.resolve("damaged.jar");
+        String loader = "com/kimberlite/NativeLibrary.class";
+        try (ZipOutputStream out = new ZipOutputStream(Files.newOutputStream(jar));
+                InputStream code = LibraryTest.class.getResourceAsStream("/" + loader)) {
+            out.setLevel(0);
+            out.putNextEntry(new ZipEntry(loader));
+            code.transferTo(out);
+            String library = System.mapLibraryName("kimberlite_jni");
+            out.putNextEntry(new ZipEntry("native/riscv64-macos/" + library));
+            out.write("intact".getBytes(ISO_8859_1));
+        }
+        String damaged = Files.readString(jar, ISO_8859_1).replace("intact", "broken");
+        Files.writeString(jar, damaged, ISO_8859_1);
+        String path = jar + File.pathSeparator + System.getProperty("java.class.path");
+        String property = "-Dkimberlite.native.path=" + folder;
+        String error =
+                run(folder, "-cp", path, property, "-Dos.name=Mac OS X", "-Dos.arch=riscv64");
+        assertTrue(error.contains("damaged.jar is damaged"), error);
     }
 
     /** A jar of another platform names the classifier that is needed. */
