@@ -21,7 +21,6 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.atomic.LongAdder;
-import java.util.function.LongSupplier;
 import java.util.stream.Stream;
 
 /**
@@ -37,11 +36,12 @@ final class Sdk {
     private final ReadOptions largePages = ReadOptions.DEFAULT.withMaxEvents(10_000);
     private final ReadOptions firstEvent = ReadOptions.DEFAULT.withMaxEvents(1);
 
-    /** The warm-up time of each way of reading, after which its code is compiled. */
+    /** The warm-up time of each workload on each backend, after which its code is compiled. */
     private static final long WARM_UP_NS = 1_000_000_000L;
 
     private final KimberliteClient client;
     private final StreamId stream;
+    private final String address;
     private final String name;
     private final boolean async;
 
@@ -50,21 +50,22 @@ final class Sdk {
     private final List<NewEvent> typedEvents = new ArrayList<>();
     private final List<Page> held = new ArrayList<>();
 
-    private Sdk(KimberliteClient client, String name, boolean async) {
+    private Sdk(KimberliteClient client, String address, String name, boolean async) {
+        this.address = address;
         this.client = client;
         this.stream = client.createStream(name, DataClass.NON_PHI);
         this.name = name;
         this.async = async;
     }
 
-    private long append(int batches) {
+    private long append(StreamId stream, int batches) {
         for (int i = 0; i < batches; i++) {
             client.append(stream, EVENTS);
         }
         return (long) batches * EVENTS.size();
     }
 
-    private long typed(int batches) {
+    private long typed(StreamId stream, int batches) {
         for (int i = 0; i < batches; i++) {
             client.append(stream, typedEvents, AppendOptions.DEFAULT);
         }
@@ -164,25 +165,28 @@ final class Sdk {
             String subject = "patient/" + typedEvents.size();
             typedEvents.add(NewEvent.of(ONE).withType("visit.recorded").withSubject(subject));
         }
-        LongSupplier work =
-                switch (words[0]) {
-                    case "append" -> () -> append(Integer.parseInt(words[1]));
-                    case "pages" -> this::pages;
-                    case "typed" -> () -> typed(Integer.parseInt(words[1]));
-                    case "zero" -> this::zero;
-                    case "events" -> this::events;
-                    case "query" -> this::query;
-                    default -> throw new IllegalArgumentException("unknown command " + words[0]);
-                };
-        long start = System.nanoTime();
-        if (!List.of("append", "typed").contains(words[0]) && compiled.add(words[0])) {
-            while (System.nanoTime() - start < WARM_UP_NS) {
-                work.getAsLong();
+        if (compiled.add(words[0] + " " + address)) {
+            // Appends use their own stream, so that the measured one stays as long as Rust's.
+            StreamId other = client.createStream("warm_up", DataClass.NON_PHI);
+            for (long start = System.nanoTime(); System.nanoTime() - start < WARM_UP_NS; ) {
+                work(words, other);
             }
-            start = System.nanoTime();
         }
-        long done = work.getAsLong();
+        long start = System.nanoTime();
+        long done = work(words, stream);
         return String.valueOf(done / ((System.nanoTime() - start) / 1e9));
+    }
+
+    private long work(String[] words, StreamId appendTo) {
+        return switch (words[0]) {
+            case "append" -> append(appendTo, Integer.parseInt(words[1]));
+            case "typed" -> typed(appendTo, Integer.parseInt(words[1]));
+            case "pages" -> pages();
+            case "zero" -> zero();
+            case "events" -> events();
+            case "query" -> query();
+            default -> throw new IllegalArgumentException("unknown command " + words[0]);
+        };
     }
 
     public static void main(String[] arguments) throws IOException {
@@ -199,11 +203,11 @@ final class Sdk {
                 if (!words[2].equals("-")) {
                     builder.authToken(words[2]);
                 }
-                work = new Sdk(builder.connect(), words[3], async);
+                work = new Sdk(builder.connect(), words[1], words[3], async);
                 System.out.println(0);
             } else {
                 if (work == null) {
-                    work = new Sdk(KimberliteClient.connect("memory:"), "events", async);
+                    work = new Sdk(KimberliteClient.connect("memory:"), "memory:", "events", async);
                 }
                 System.out.println(work.answer(words));
             }

@@ -13,7 +13,7 @@ internal sealed class Sdk
 {
     private static readonly byte[] One = new byte[100];
 
-    /// <summary>The warm-up time of each way of reading, after which its code is
+    /// <summary>The warm-up time of each workload on each backend, after which its code is
     /// compiled.</summary>
     private static readonly TimeSpan WarmUpTime = TimeSpan.FromSeconds(1);
 
@@ -21,18 +21,21 @@ internal sealed class Sdk
 
     private readonly KimberliteClient client;
     private readonly StreamId stream;
+    private readonly string address;
     private readonly string sql;
     private readonly List<RetainedPage> held = new List<RetainedPage>();
 
-    private Sdk(KimberliteClient client, StreamId stream, string name)
+    private Sdk(KimberliteClient client, string address, StreamId stream, string name)
     {
+        this.address = address;
         this.client = client;
         this.stream = stream;
         sql = $"SELECT id, timestamp, data FROM {name}";
     }
 
-    private static async Task<Sdk> StartAsync(KimberliteClient client, string name) =>
-        new Sdk(client, await client.CreateStreamAsync(name, DataClass.NonPhi), name);
+    private static async Task<Sdk> StartAsync(
+        KimberliteClient client, string address, string name) =>
+        new Sdk(client, address, await client.CreateStreamAsync(name, DataClass.NonPhi), name);
 
     private async Task<long> AppendAsync(int batches, Events events)
     {
@@ -44,14 +47,15 @@ internal sealed class Sdk
         return appended;
     }
 
-    /// <summary>Compiles the append path on another database, so that the measured stream stays as
-    /// long as the Rust program's.</summary>
-    private static async Task WarmUpAppendsAsync(string command)
+    /// <summary>Appends use their own stream, so that the measured one stays as long as the Rust
+    /// program's.</summary>
+    private async Task WarmUpAsync(string[] words)
     {
+        bool appends = words[0] == "append" || words[0] == "typed";
+        Sdk target = appends ? await StartAsync(client, address, "warm_up") : this;
         for (var clock = Stopwatch.StartNew(); clock.Elapsed < WarmUpTime;)
         {
-            await using KimberliteClient other = await KimberliteClient.ConnectAsync("memory:");
-            await (await StartAsync(other, "compiled")).WorkAsync(new[] { command, "100" });
+            await target.WorkAsync(words);
         }
     }
 
@@ -151,19 +155,11 @@ internal sealed class Sdk
         {
             return Format(await HoldAsync());
         }
-        if ((words[0] == "append" || words[0] == "typed") && Compiled.Add(words[0]))
+        if (Compiled.Add(words[0] + " " + address))
         {
-            await WarmUpAppendsAsync(words[0]);
+            await WarmUpAsync(words);
         }
         var clock = Stopwatch.StartNew();
-        if (Compiled.Add(words[0]))
-        {
-            while (clock.Elapsed < WarmUpTime)
-            {
-                await WorkAsync(words);
-            }
-            clock.Restart();
-        }
         long done = await WorkAsync(words);
         return Format(done / clock.Elapsed.TotalSeconds);
     }
@@ -193,12 +189,14 @@ internal sealed class Sdk
                 work?.client.Dispose();
                 string? token = words[2] == "-" ? null : words[2];
                 var options = new KimberliteOptions(words[1]) { AuthToken = token };
-                work = await StartAsync(await KimberliteClient.ConnectAsync(options), words[3]);
+                work = await StartAsync(
+                    await KimberliteClient.ConnectAsync(options), words[1], words[3]);
                 Console.WriteLine(0);
             }
             else
             {
-                work ??= await StartAsync(await KimberliteClient.ConnectAsync("memory:"), "events");
+                work ??= await StartAsync(
+                    await KimberliteClient.ConnectAsync("memory:"), "memory:", "events");
                 Console.WriteLine(await work.AnswerAsync(words));
             }
         }
