@@ -275,6 +275,25 @@ fn footers_are_merged_level_by_level() {
     assert_same_as_log(&disk, &[], "damaged footers");
 }
 
+/// A merged footer finds streams in all of its chunks, whichever segments they are in.
+#[test]
+fn footers_of_many_streams_are_merged() {
+    let disk = FaultyDisk::new(1);
+    let engine = open(on(&disk));
+    let ours = writer(&engine);
+    let streams: Vec<u64> = (0..150).map(|n| ours.stream(&format!("s{n}"))).collect();
+    let event = |n: usize| format!("{n:3000}").into_bytes();
+    for n in 0..400 {
+        ours.append(streams[n % 150], &[&event(n)]).expect("done");
+    }
+    engine.close();
+    assert_eq!(names(&disk, "footer-1-").len(), 1);
+    let ours = writer(&open(on(&disk.duplicate())));
+    for (first, stream) in streams.into_iter().enumerate() {
+        assert!(ours.data(stream).into_iter().eq((first..400).step_by(150).map(event)), "s{first}");
+    }
+}
+
 /// If checkpoints and footers cannot be written, the engine still finds everything it wrote.
 #[test]
 fn a_full_disk_without_footers() {

@@ -363,50 +363,86 @@ fn array_at<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     array
 }
 
-/// Encodes a footer from its streams, by stream id with their page refs, and its pages. Positions
-/// of pages in `root`, the summaries and the page refs are relative to the first page.
+/// Encodes a footer from its streams, by stream id with their page refs, and its pages.
 pub(crate) fn assemble(
-    mut root: FooterRoot,
-    mut streams: Vec<(StreamSummary, Vec<PageRef>)>,
-    mut pages: Vec<u8>,
+    root: FooterRoot,
+    streams: Vec<(StreamSummary, Vec<PageRef>)>,
+    pages: Vec<u8>,
 ) -> Vec<u8> {
-    root.stream_count = streams.len() as u64;
-    let chunks = streams.len().div_ceil(STREAMS_PER_CHUNK);
-    let root_len = FooterRoot::len_of(chunks, root.timestamp_pages.len(), root.digests.len());
-    root.streams_at = root_len.next_multiple_of(8) as u64;
-    let page_refs_at = root.streams_at + (streams.len() * STREAM_BYTES) as u64;
-    let page_ref_count: usize = streams.iter().map(|(_, page_refs)| page_refs.len()).sum();
-    let pages_at = page_refs_at + (page_ref_count * PAGE_REF_BYTES) as u64;
-    root.timestamp_pages.iter_mut().for_each(|page| page.at += pages_at);
-    let (mut stream_part, mut page_ref_part) = (Vec::new(), Vec::new());
-    for (stream, page_refs) in &mut streams {
-        let from = page_ref_part.len();
-        for page_ref in page_refs.iter_mut() {
-            if root.id.level == 0 {
-                page_ref.at += pages_at;
-            }
-            page_ref.encode(&mut page_ref_part);
-        }
-        stream.page_refs_at = page_refs_at + from as u64;
-        stream.page_ref_count = page_refs.len() as u32;
-        stream.crc = crc32c::crc32c(&page_ref_part[from..]);
-        if let StreamAttributes::Listed(list) = &mut stream.attributes {
-            list.at += pages_at;
-        }
-        stream.encode(&mut stream_part);
+    let page_ref_count = streams.iter().map(|(_, page_refs)| page_refs.len()).sum();
+    let mut encoder = FooterEncoder::new(root, streams.len(), page_ref_count, pages);
+    streams.into_iter().for_each(|(stream, page_refs)| encoder.push(stream, &page_refs));
+    encoder.finish()
+}
+
+/// Encodes a footer in place, one stream at a time, so that no part of it is held twice. Positions
+/// of pages in the root, the summaries and the page refs are given relative to the first page.
+pub(crate) struct FooterEncoder {
+    root: FooterRoot,
+    out: Vec<u8>,
+    stream_count: usize,
+    next_page_ref_at: usize,
+    pages_at: u64,
+    scratch: Vec<u8>,
+}
+
+impl FooterEncoder {
+    /// Reserves space for exactly this many streams and page refs.
+    pub(crate) fn new(
+        mut root: FooterRoot,
+        stream_count: usize,
+        page_ref_count: usize,
+        mut pages: Vec<u8>,
+    ) -> FooterEncoder {
+        let chunks = stream_count.div_ceil(STREAMS_PER_CHUNK);
+        let root_len = FooterRoot::len_of(chunks, root.timestamp_pages.len(), root.digests.len());
+        let streams_at = root_len.next_multiple_of(8);
+        let next_page_ref_at = streams_at + stream_count * STREAM_BYTES;
+        let pages_at = next_page_ref_at + page_ref_count * PAGE_REF_BYTES;
+        pages.reserve_exact(pages_at);
+        pages.splice(..0, std::iter::repeat_n(0, pages_at));
+        let (pages_at, scratch) = (pages_at as u64, Vec::new());
+        (root.stream_count, root.streams_at) = (stream_count as u64, streams_at as u64);
+        root.stream_chunks = Vec::with_capacity(chunks);
+        root.timestamp_pages.iter_mut().for_each(|page| page.at += pages_at);
+        FooterEncoder { root, out: pages, stream_count: 0, next_page_ref_at, pages_at, scratch }
     }
-    let first_streams = streams.iter().step_by(STREAMS_PER_CHUNK).map(|(first, _)| first.stream_id);
-    let crcs = stream_part.chunks(STREAMS_PER_CHUNK * STREAM_BYTES).map(crc32c::crc32c);
-    let chunk_refs = first_streams.zip(crcs);
-    root.stream_chunks =
-        chunk_refs.map(|(first_stream, crc)| StreamChunkRef { first_stream, crc }).collect();
-    let mut out = root.encode();
-    out.resize(root.streams_at as usize, 0);
-    out.extend_from_slice(&stream_part);
-    out.extend_from_slice(&page_ref_part);
-    // The pages are most of a footer, so they are not held twice.
-    pages.splice(..0, out);
-    pages
+
+    /// Adds the stream with the next higher id.
+    pub(crate) fn push(&mut self, mut stream: StreamSummary, page_refs: &[PageRef]) {
+        let base = if self.root.id.level == 0 { self.pages_at } else { 0 };
+        self.scratch.clear();
+        for page_ref in page_refs {
+            PageRef { at: base + page_ref.at, ..*page_ref }.encode(&mut self.scratch);
+        }
+        stream.page_refs_at = self.next_page_ref_at as u64;
+        stream.page_ref_count = page_refs.len() as u32;
+        stream.crc = crc32c::crc32c(&self.scratch);
+        self.out[self.next_page_ref_at..][..self.scratch.len()].copy_from_slice(&self.scratch);
+        self.next_page_ref_at += self.scratch.len();
+
+        if let StreamAttributes::Listed(list) = &mut stream.attributes {
+            list.at += self.pages_at;
+        }
+        self.scratch.clear();
+        stream.encode(&mut self.scratch);
+        let at = self.root.streams_at as usize + self.stream_count * STREAM_BYTES;
+        self.out[at..at + STREAM_BYTES].copy_from_slice(&self.scratch);
+        if self.stream_count.is_multiple_of(STREAMS_PER_CHUNK) {
+            self.root.stream_chunks.push(StreamChunkRef { first_stream: stream.stream_id, crc: 0 });
+        }
+        let chunk = &mut self.root.stream_chunks[self.stream_count / STREAMS_PER_CHUNK];
+        chunk.crc = crc32c::crc32c_append(chunk.crc, &self.scratch);
+        self.stream_count += 1;
+    }
+
+    pub(crate) fn finish(mut self) -> Vec<u8> {
+        debug_assert_eq!(self.stream_count as u64, self.root.stream_count);
+        debug_assert_eq!(self.next_page_ref_at as u64, self.pages_at);
+        let root = self.root.encode();
+        self.out[..root.len()].copy_from_slice(&root);
+        self.out
+    }
 }
 
 #[cfg(test)]

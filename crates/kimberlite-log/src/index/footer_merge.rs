@@ -4,7 +4,7 @@ use super::attribute_merge::{ChildList, MergedList, merge_lists};
 use super::footer_reader::{DamagedFooter, FooterReader};
 use crate::disk::atomic_write::Throttle;
 use crate::format::attribute_list::{ListRef, StreamAttributes};
-use crate::format::footer::{FooterId, FooterRoot, PageRef, StreamSummary, assemble};
+use crate::format::footer::{FooterEncoder, FooterId, FooterRoot, PageRef, StreamSummary};
 
 /// Goes through the streams of a footer by id.
 struct MergeCursor<'a> {
@@ -40,37 +40,19 @@ pub(super) fn merge(
     let (Some((first, _)), Some((last, _))) = (children.first(), children.last()) else {
         return Ok(None);
     };
-    let mut cursors = Vec::with_capacity(children.len());
-    for (root, reader) in children {
-        let chunk = Vec::new().into_iter();
-        let mut cursor = MergeCursor { reader, root, next_chunk: 0, chunk, next: None, list: None };
-        cursor.advance().map_err(|DamagedFooter| root.id)?;
-        cursors.push(cursor);
-    }
-    let mut streams: Vec<(StreamSummary, Vec<PageRef>)> = Vec::new();
-    while let Some(stream_id) = cursors.iter().filter_map(|c| Some(c.next?.stream_id)).min() {
-        let mut merged: Option<(StreamSummary, Vec<PageRef>)> = None;
-        for cursor in &mut cursors {
-            let Some(stream) = cursor.next.filter(|stream| stream.stream_id == stream_id) else {
-                continue;
-            };
-            cursor.advance().map_err(|DamagedFooter| cursor.root.id)?;
-            let (whole, page_refs) = merged.get_or_insert_with(|| (empty(&stream), Vec::new()));
-            page_refs.push(PageRef {
-                first_block: stream.first_block,
-                data_bytes_before: whole.data_bytes,
-                at: cursor.root.id.number,
-                len: 0,
-                crc: 0,
-            });
-            whole.end_offset = stream.end_offset;
-            whole.last_index = stream.last_index;
-            whole.data_bytes += stream.data_bytes;
-            whole.attributes = joined(whole.attributes, stream.attributes);
-        }
-        streams.extend(merged);
-    }
-    let Some(pages) = list_attributes(&cursors, &mut streams, throttle)? else { return Ok(None) };
+    // The streams are read twice, because holding them takes several times the footer's size.
+    let (mut stream_count, mut page_ref_count, mut has_list) = (0, 0, false);
+    let lists = merge_streams(children, |stream, page_refs| {
+        stream_count += 1;
+        page_ref_count += page_refs.len();
+        has_list |= stream.attributes.list().is_some();
+    })?;
+    let list = if has_list { merge_lists(&lists, throttle)? } else { MergedList::Omitted };
+    let (pages, attributes) = match list {
+        MergedList::Made(bytes, list) => (bytes, StreamAttributes::Listed(list)),
+        MergedList::Omitted => (Vec::new(), StreamAttributes::Unlisted),
+        MergedList::Stopped => return Ok(None),
+    };
     let root = FooterRoot {
         id,
         log_id: first.log_id,
@@ -85,7 +67,60 @@ pub(super) fn merge(
         timestamp_pages: Vec::new(),
         digests: Vec::new(),
     };
-    Ok(Some(assemble(root, streams, pages)))
+    let mut encoder = FooterEncoder::new(root, stream_count, page_ref_count, pages);
+    merge_streams(children, |mut stream, page_refs| {
+        if stream.attributes.list().is_some() {
+            stream.attributes = attributes;
+        }
+        encoder.push(stream, page_refs);
+    })?;
+    Ok(Some(encoder.finish()))
+}
+
+/// Visits each stream in order of id, with a page ref for each child that has it. Returns the
+/// children's attribute lists.
+fn merge_streams<'a>(
+    children: &'a [(FooterRoot, FooterReader<'a>)],
+    mut visit: impl FnMut(StreamSummary, &[PageRef]),
+) -> Result<Vec<ChildList<'a>>, FooterId> {
+    let mut cursors = Vec::with_capacity(children.len());
+    for (root, reader) in children {
+        let chunk = Vec::new().into_iter();
+        let mut cursor = MergeCursor { reader, root, next_chunk: 0, chunk, next: None, list: None };
+        cursor.advance().map_err(|DamagedFooter| root.id)?;
+        cursors.push(cursor);
+    }
+    let mut page_refs = Vec::new();
+    while let Some(stream_id) = cursors.iter().filter_map(|c| Some(c.next?.stream_id)).min() {
+        let mut merged = None;
+        page_refs.clear();
+        for cursor in &mut cursors {
+            let Some(stream) = cursor.next.filter(|stream| stream.stream_id == stream_id) else {
+                continue;
+            };
+            cursor.advance().map_err(|DamagedFooter| cursor.root.id)?;
+            let whole = merged.get_or_insert_with(|| empty(&stream));
+            page_refs.push(PageRef {
+                first_block: stream.first_block,
+                data_bytes_before: whole.data_bytes,
+                at: cursor.root.id.number,
+                len: 0,
+                crc: 0,
+            });
+            whole.end_offset = stream.end_offset;
+            whole.last_index = stream.last_index;
+            whole.data_bytes += stream.data_bytes;
+            whole.attributes = joined(whole.attributes, stream.attributes);
+        }
+        if let Some(stream) = merged {
+            visit(stream, &page_refs);
+        }
+    }
+    let lists = cursors.iter().zip(0..).filter_map(|(cursor, number)| {
+        let (footer, reader) = (cursor.root.id, cursor.reader);
+        Some(ChildList { footer, number, reader, list: cursor.list? })
+    });
+    Ok(lists.collect())
 }
 
 /// What two footers together know about the attributes of a stream.
@@ -96,31 +131,6 @@ fn joined(a: StreamAttributes, b: StreamAttributes) -> StreamAttributes {
         (Listed(list), Absent | Listed(_)) | (Absent, Listed(list)) => Listed(list),
         _ => Unlisted,
     }
-}
-
-/// Merges the lists that the cursors have passed, and makes the streams refer to the result, whose
-/// bytes it returns; `None` if the throttle has stopped the work.
-fn list_attributes(
-    cursors: &[MergeCursor<'_>],
-    streams: &mut [(StreamSummary, Vec<PageRef>)],
-    throttle: Throttle<'_>,
-) -> Result<Option<Vec<u8>>, FooterId> {
-    if streams.iter().all(|(stream, _)| stream.attributes.list().is_none()) {
-        return Ok(Some(Vec::new()));
-    }
-    let lists = cursors.iter().zip(0..).filter_map(|(cursor, number)| {
-        let (footer, reader) = (cursor.root.id, cursor.reader);
-        Some(ChildList { footer, number, reader, list: cursor.list? })
-    });
-    let (bytes, attributes) = match merge_lists(&lists.collect::<Vec<_>>(), throttle)? {
-        MergedList::Made(bytes, list) => (bytes, StreamAttributes::Listed(list)),
-        MergedList::Omitted => (Vec::new(), StreamAttributes::Unlisted),
-        MergedList::Stopped => return Ok(None),
-    };
-    for (stream, _) in streams.iter_mut().filter(|(stream, _)| stream.attributes.list().is_some()) {
-        stream.attributes = attributes;
-    }
-    Ok(Some(bytes))
 }
 
 /// The summary to which a stream's blocks are added, beginning with those of `first`.
