@@ -270,6 +270,11 @@ impl EventTable for StreamSnapshot {
         Some(self.loader.partial_reads.clone())
     }
 
+    fn locate(&self, id: u64) -> Result<Option<BlockLocation>, Error> {
+        self.stream.check_alive()?;
+        self.block_of(id).map(Some)
+    }
+
     fn principal(&self, number: u32) -> Option<Arc<str>> {
         self.applied.catalogue().principals.name(number).cloned()
     }

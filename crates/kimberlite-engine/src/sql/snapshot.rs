@@ -66,6 +66,12 @@ pub trait EventTable: Send + Sync {
         None
     }
 
+    /// The block that contains an event, if the table supports partial reads.
+    #[doc(hidden)]
+    fn locate(&self, _id: u64) -> Result<Option<BlockLocation>, Error> {
+        Ok(None)
+    }
+
     /// The principal that blocks without attributes name by this number, if there is one.
     fn principal(&self, _number: u32) -> Option<Arc<str>> {
         None

@@ -125,6 +125,34 @@ fn partial_reads_detect_corruption() {
     }
 }
 
+/// Lookups by offset return what a scan returns, and read and verify only the pages they need.
+#[test]
+fn lookups_by_offset_read_blocks_in_part() {
+    let (disk, mut random) = (FaultyDisk::new(1), Random(1));
+    let ours = writer(&open(on(&disk, 1 << 20)));
+    for count in [100, 2, 100] {
+        let events: Vec<_> = (0..count).map(|_| random_event(&mut random)).collect();
+        append(&ours, ours.stream("visits"), &events);
+    }
+    let plain: Vec<_> = (202..300).map(|n| NewEvent::new(format!("<{n}>{:500}", ""))).collect();
+    append(&ours, ours.stream("visits"), &plain);
+    let select =
+        "SELECT v.id, v.timestamp_ns, v.data, v.type, v.subject, v.time, v.written_by FROM";
+    let query = |from: &str| ours.query(&format!("{select} {from}"));
+    let all = query("visits v").unwrap();
+    for id in (0..40).map(|_| random.below(300)).chain([0, 99, 100, 102, 299]) {
+        assert_eq!(query(&format!("visits v WHERE id = {id}")).unwrap(), all[id..=id]);
+        assert_eq!(query(&format!("_events v WHERE id = {id}")).unwrap(), all[id..=id]);
+    }
+    for step in [1, 77] {
+        let joined = query(&format!("visits p CROSS JOIN visits v ON v.id = p.id * {step} % 300"));
+        assert!(joined.unwrap().iter().eq((0..300).map(|id| &all[id * step % 300])));
+    }
+    damage(&disk, "<250>");
+    assert_eq!(query("visits v WHERE id = 210").unwrap(), all[210..=210]);
+    assert_eq!(code(query("visits v WHERE id = 250")), ErrorCode::Corruption);
+}
+
 /// Corruption in a block that none of a join's subjects is in does not fail the join.
 #[test]
 fn a_join_ignores_corruption_that_it_does_not_need() {

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
-use kimberlite_log::{AttributeFilter, Candidates};
+use kimberlite_log::{AttributeFilter, BlockLocation, Candidates};
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use crate::sql::{EventTable, PartialReads, Snapshot, TableRead};
@@ -99,6 +99,10 @@ impl EventTable for BoundStream {
 
     fn partial_reads(&self) -> Option<Arc<PartialReads>> {
         self.table().ok()?.partial_reads()
+    }
+
+    fn locate(&self, id: u64) -> Result<Option<BlockLocation>, Error> {
+        self.table()?.locate(id)
     }
 
     fn principal(&self, number: u32) -> Option<Arc<str>> {

@@ -13,7 +13,7 @@ use super::attributes::DecodedColumn;
 use super::wanted::SubjectMatcher;
 use crate::sql::EventTable;
 use crate::sql::json::{FoundValue, PathColumn, is_strict_block, note_strict_block};
-use crate::sql::partial_reads::{BlockOutline, PartialBlock, attribute_slot};
+use crate::sql::partial_reads::{BlockOutline, PartialBlock, PartialReads, attribute_slot};
 use crate::sql::running::QueryState;
 
 /// A scan begins with a small read and doubles it each time, so that a LIMIT reads little and a
@@ -83,6 +83,8 @@ pub(crate) struct BlockReader {
     retained_bytes: usize,
     pub(super) effort: ReadEffort,
     next_load_bytes: usize,
+    /// The scan needs a single event, whose block has not been opened yet.
+    is_lookup: bool,
     backwards: bool,
     /// The stream's number, for noting which event is read.
     stream: usize,
@@ -108,6 +110,7 @@ impl BlockReader {
             retained_bytes: 0,
             effort: ReadEffort::default(),
             next_load_bytes: FIRST_LOAD_BYTES,
+            is_lookup: false,
             backwards: false,
             strict: 0..0,
             columns: Default::default(),
@@ -139,12 +142,14 @@ impl BlockReader {
     /// Starts a scan of so many events. Loaded blocks are kept.
     pub(crate) fn start(&mut self, events: u64, backwards: bool) {
         self.backwards = backwards;
+        self.is_lookup = events == 1;
         // A single event needs only its own block.
         self.next_load_bytes = if events <= 1 { 1 } else { FIRST_LOAD_BYTES };
     }
 
     /// Goes on with events whose blocks take about so many bytes. What follows them is not needed.
     pub(crate) fn expect_bytes(&mut self, bytes: usize) {
+        self.is_lookup = false;
         self.next_load_bytes = bytes.min(FIRST_LOAD_BYTES);
     }
 
@@ -392,7 +397,11 @@ impl BlockReader {
         if self.find(id) {
             return Ok(());
         }
-        self.load(id)?;
+        let block = if std::mem::take(&mut self.is_lookup) { self.table.locate(id)? } else { None };
+        match block.filter(PartialReads::suits) {
+            Some(block) => self.open_in_part(&block)?,
+            None => self.load(id)?,
+        }
         if self.find(id) {
             return Ok(());
         }
