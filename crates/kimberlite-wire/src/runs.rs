@@ -96,6 +96,7 @@ pub struct RunView<'a> {
 
 impl<'a> RunView<'a> {
     /// The length of the run that begins with these bytes, or of its header until that is there.
+    #[inline]
     pub fn min_len(bytes: &[u8]) -> Result<usize, Error> {
         let Some(header) = bytes.first_chunk() else { return Ok(RUN_HEADER_BYTES) };
         let (head_len, body_len) = (half(header, 1) as usize, half(header, 2) as usize);
@@ -106,6 +107,7 @@ impl<'a> RunView<'a> {
     }
 
     /// The position and event count in a run's header, which are not validated yet.
+    #[inline]
     pub fn peek(bytes: &[u8]) -> Option<(u64, u32)> {
         let header: &[u8; RUN_HEADER_BYTES] = bytes.first_chunk()?;
         Some((u64::from_le_bytes(header.as_chunks().0[3]), half(header, 4)))
@@ -122,6 +124,41 @@ impl<'a> RunView<'a> {
     /// Reads the run at the start of `bytes` and returns its length too; `None` if more bytes are
     /// needed. PROTOCOL if it is damaged, VERSION_MISMATCH for attributes that may not be skipped.
     pub fn parse(bytes: &'a [u8]) -> Result<Option<(RunView<'a>, usize)>, Error> {
+        let Some((run, len)) = RawRun::parse(bytes)? else { return Ok(None) };
+        let RunSource { stream, origin, .. } = run.source()?;
+        let RawRun { place, timestamp_ns, events, attributes, indexes, .. } = run;
+        Ok(Some((
+            RunView { place, timestamp_ns, stream, origin, events, attributes, indexes },
+            len,
+        )))
+    }
+
+    /// The offsets of its events, which rise.
+    pub fn offsets(&self) -> impl DoubleEndedIterator<Item = u64> + use<'a> {
+        offsets(self.place.offset, self.events.count(), self.indexes)
+    }
+}
+
+/// A [`RunView`] whose strings are not decoded yet. Most runs repeat those of an earlier one.
+#[derive(Clone, Copy)]
+pub struct RawRun<'a> {
+    /// See [`RunView::place`].
+    pub place: Place,
+    /// When its events were committed, in nanoseconds since the Unix epoch.
+    pub timestamp_ns: u64,
+    /// The encoded stream name and origin.
+    pub texts: &'a [u8],
+    /// The data of its events.
+    pub events: PackedEvents<'a>,
+    /// Their attributes.
+    pub attributes: AttributeSection<'a>,
+    indexes: &'a [[u8; 4]],
+}
+
+impl<'a> RawRun<'a> {
+    /// Like [`RunView::parse`], but only the checksum of the strings is validated.
+    #[inline]
+    pub fn parse(bytes: &'a [u8]) -> Result<Option<(RawRun<'a>, usize)>, Error> {
         let len = RunView::min_len(bytes)?;
         let (Some(header), Some(run)) = (bytes.first_chunk(), bytes.get(..len)) else {
             return Ok(None);
@@ -134,42 +171,61 @@ impl<'a> RunView<'a> {
         let count = half(header, 4);
         let (packed, section) = PackedEvents::split_body(body, count);
         let attributes = AttributeSection::parse(section, count)?;
-        let view = RunView::of_parts(header, &head[RUN_HEADER_BYTES..], packed, attributes);
+        let view = RawRun::of_parts(header, &head[RUN_HEADER_BYTES..], packed, attributes);
         Ok(Some((view.ok_or_else(|| malformed("is malformed"))?, len)))
     }
 
+    #[inline]
     fn of_parts(
         header: &[u8; RUN_HEADER_BYTES],
         rest: &'a [u8],
         packed: &'a [u8],
         attributes: AttributeSection<'a>,
-    ) -> Option<RunView<'a>> {
+    ) -> Option<RawRun<'a>> {
         let word = |at: usize| u64::from_le_bytes(header.as_chunks().0[at]);
         let place = Place { position: word(3), stream_id: word(4), offset: word(5) };
         let count = half(header, 4);
         let events = PackedEvents::parse(packed, count, limit::EVENT_BYTES as u32).ok()?;
-        let (mut texts, indexes) = rest.split_at_checked(half(header, 5) as usize)?;
-        let stream = if texts.is_empty() { "" } else { take_text(&mut texts)? };
+        let (texts, indexes) = rest.split_at_checked(half(header, 5) as usize)?;
         let (indexes, []) = indexes.as_chunks() else { return None };
         let rise = indexes.is_sorted_by(|a, b| u32::from_le_bytes(*a) < u32::from_le_bytes(*b));
-        let (origin, timestamp_ns) = (Origin::take(texts)?, word(6));
         place.offset.checked_add(1 << 32)?;
-        (rise && (indexes.is_empty() || indexes.len() == count as usize)).then_some(RunView {
+        (rise && (indexes.is_empty() || indexes.len() == count as usize)).then_some(RawRun {
             place,
-            timestamp_ns,
-            stream,
-            origin,
+            timestamp_ns: word(6),
+            texts,
             events,
             attributes,
             indexes,
         })
     }
 
-    /// The offsets of its events, which rise.
+    /// Decodes the strings. PROTOCOL if they are malformed.
+    pub fn source(&self) -> Result<RunSource<'a>, Error> {
+        let mut texts = self.texts;
+        let stream = if texts.is_empty() { Some("") } else { take_text(&mut texts) };
+        let decoded = stream.zip(Origin::take(texts));
+        let (stream, origin) = decoded.ok_or_else(|| malformed("is malformed"))?;
+        Ok(RunSource { position: self.place.position, stream, origin })
+    }
+
+    /// The offsets of its events, in ascending order.
+    #[inline]
     pub fn offsets(&self) -> impl DoubleEndedIterator<Item = u64> + use<'a> {
-        let (first, indexes) = (self.place.offset, self.indexes);
-        let index = move |at: u32| indexes.get(at as usize).map_or(at, |i| u32::from_le_bytes(*i));
-        (0..self.events.count()).map(move |at| first + u64::from(index(at)))
+        offsets(self.place.offset, self.events.count(), self.indexes)
+    }
+}
+
+#[inline]
+fn offsets(first: u64, count: u32, indexes: &[[u8; 4]]) -> impl DoubleEndedIterator<Item = u64> {
+    let index = move |at: u32| indexes.get(at as usize).map_or(at, |i| u32::from_le_bytes(*i));
+    (0..count).map(move |at| first + u64::from(index(at)))
+}
+
+impl std::fmt::Debug for RawRun<'_> {
+    /// Shows the shape, never the data.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("RawRun").field("place", &self.place).finish_non_exhaustive()
     }
 }
 
@@ -181,10 +237,12 @@ impl std::fmt::Debug for RunView<'_> {
     }
 }
 
+#[inline]
 fn half(header: &[u8; RUN_HEADER_BYTES], at: usize) -> u32 {
     u32::from_le_bytes(header.as_chunks().0[at])
 }
 
+#[cold]
 fn malformed(what: &str) -> Error {
     Error::protocol(format!("a run of events in the response {what}"))
 }

@@ -6,7 +6,7 @@ use std::sync::PoisonError;
 use kimberlite_wire::attributes::AttributeSection;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::events::PackedEvents;
-use kimberlite_wire::runs::RunView;
+use kimberlite_wire::runs::RawRun;
 use kimberlite_wire::{Attributes, Error, EventBatch, limit};
 
 use super::block_assembler::check_stream;
@@ -352,9 +352,11 @@ impl PageBuilder {
     }
 
     /// Copies all events of a run.
-    pub(crate) fn add_run(&mut self, run: &RunView<'_>) -> Result<(), Error> {
+    #[inline]
+    pub(crate) fn add_run(&mut self, run: &RawRun<'_>) -> Result<(), Error> {
+        let source = self.origins.source_of(run)?;
         self.copy(run.events, run.attributes, run.timestamp_ns, 0)?;
-        self.origins.add(run);
+        self.origins.add(run, source);
         Ok(())
     }
 
@@ -369,6 +371,7 @@ impl PageBuilder {
         PageBuilder { next_offset, ..self }
     }
 
+    #[inline]
     fn copy(
         &mut self,
         events: PackedEvents<'_>,
@@ -401,7 +404,9 @@ impl PageBuilder {
         let copied = buffers.ends.len() - before;
         self.next_offset += copied as u64;
         buffers.timestamps.resize(buffers.ends.len(), timestamp_ns);
-        self.attributes.add(attributes, first..first + copied, before)?;
+        if !attributes.is_empty() {
+            self.attributes.add(attributes, first..first + copied, before)?;
+        }
         // A type that is stored once may be repeated for thousands of events.
         self.full |=
             buffers.ends.len() == self.max_events || self.attributes.bytes() > self.max_bytes;

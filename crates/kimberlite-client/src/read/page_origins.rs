@@ -1,14 +1,17 @@
 //! Where the events of a page are and who wrote them, as columns.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
-use kimberlite_wire::runs::RunView;
-use kimberlite_wire::{Origin, Place};
+use kimberlite_wire::runs::{RawRun, RunSource};
+use kimberlite_wire::{Error, Origin, Place};
 
 use crate::types::StreamId;
 
 /// A stream's name, the principal, the person and the purpose.
 const TEXTS_OF_A_SOURCE: usize = 4;
+/// Stream ids are consecutive, so about this many streams can alternate without a search.
+const RECENT_SOURCES: usize = 512;
 
 /// Where an event is, and who wrote it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,6 +119,11 @@ pub(super) struct OriginsBuilder {
     columns: OriginColumns,
     /// By stream: its last source, which its next run is likely to have too.
     last_sources: BTreeMap<u64, u32>,
+    /// A direct-mapped cache of `last_sources`.
+    recent_sources: Vec<u32>,
+    /// The strings of all sources as runs encode them, and the range of each source.
+    encoded: Vec<u8>,
+    encoded_ranges: Vec<Range<usize>>,
 }
 
 impl OriginsBuilder {
@@ -123,22 +131,50 @@ impl OriginsBuilder {
         self.columns.offsets.first().copied()
     }
 
-    pub(super) fn add(&mut self, run: &RunView<'_>) {
-        let Origin { written_by, acting_for, purpose, .. } = run.origin;
-        let (columns, texts) = (&mut self.columns, [run.stream, written_by, acting_for, purpose]);
-        let new = columns.stream_ids.len() as u32;
-        let source = self.last_sources.entry(run.place.stream_id).or_insert(new);
-        if *source == new || columns.texts(*source) != texts {
-            *source = new;
-            columns.stream_ids.push(run.place.stream_id);
-            for text in texts {
-                columns.text.push_str(text);
-                columns.text_ends.push(columns.text.len() as u32);
-            }
+    /// The number of a run's source, which is added if it is new.
+    #[inline]
+    pub(super) fn source_of(&mut self, run: &RawRun<'_>) -> Result<u32, Error> {
+        let slot = run.place.stream_id as usize % RECENT_SOURCES;
+        if let Some(source) = self.recent_sources.get(slot).filter(|s| self.matches(**s, run)) {
+            return Ok(*source);
         }
+        let source = match self.last_sources.get(&run.place.stream_id) {
+            Some(source) if self.matches(*source, run) => *source,
+            _ => self.add_source(run)?,
+        };
+        self.recent_sources.resize(RECENT_SOURCES, source);
+        self.recent_sources[slot] = source;
+        Ok(source)
+    }
+
+    #[inline]
+    fn matches(&self, source: u32, run: &RawRun<'_>) -> bool {
+        self.columns.stream_ids[source as usize] == run.place.stream_id
+            && self.encoded[self.encoded_ranges[source as usize].clone()] == *run.texts
+    }
+
+    fn add_source(&mut self, run: &RawRun<'_>) -> Result<u32, Error> {
+        let RunSource { stream, origin, .. } = run.source()?;
+        let Origin { written_by, acting_for, purpose, .. } = origin;
+        let columns = &mut self.columns;
+        let source = columns.stream_ids.len() as u32;
+        columns.stream_ids.push(run.place.stream_id);
+        for text in [stream, written_by, acting_for, purpose] {
+            columns.text.push_str(text);
+            columns.text_ends.push(columns.text.len() as u32);
+        }
+        self.encoded_ranges.push(self.encoded.len()..self.encoded.len() + run.texts.len());
+        self.encoded.extend_from_slice(run.texts);
+        self.last_sources.insert(run.place.stream_id, source);
+        Ok(source)
+    }
+
+    #[inline]
+    pub(super) fn add(&mut self, run: &RawRun<'_>, source: u32) {
+        let columns = &mut self.columns;
         columns.offsets.extend(run.offsets());
         columns.positions.resize(columns.offsets.len(), run.place.position);
-        columns.sources.resize(columns.offsets.len(), *source);
+        columns.sources.resize(columns.offsets.len(), source);
     }
 
     pub(super) fn build(self) -> OriginColumns {

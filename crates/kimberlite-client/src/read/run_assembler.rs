@@ -1,7 +1,7 @@
 //! Finds runs in the chunks of a response, and checks their order.
 
 use bytes::Bytes;
-use kimberlite_wire::runs::RunView;
+use kimberlite_wire::runs::{RawRun, RunView};
 use kimberlite_wire::{Error, Place};
 
 use super::page::PageBuilder;
@@ -28,33 +28,50 @@ struct RunOrder {
 }
 
 impl RunOrder {
-    fn receive(&mut self, run: Bytes, page: &mut PageBuilder) -> Result<(), Error> {
-        let (position, count) = RunView::peek(&run).unwrap_or_default();
+    /// Takes runs of one position from `bytes[at..]`, and returns their length. `None` if the first
+    /// is incomplete.
+    fn receive(
+        &mut self,
+        bytes: &Bytes,
+        at: usize,
+        page: &mut PageBuilder,
+    ) -> Result<Option<usize>, Error> {
+        let rest = &bytes[at..];
+        let Some(run) = rest.get(..RunView::min_len(rest)?) else { return Ok(None) };
+        let (position, count) = RunView::peek(run).unwrap_or_default();
         if position != self.withheld_position && !self.withheld.is_empty() {
-            RunView::check_header(&run)?;
+            RunView::check_header(run)?;
             let mut complete = std::mem::take(&mut self.withheld);
             // A malformed run must not leave half of its transaction in the page.
             complete
                 .drain(..)
-                .try_for_each(|run| self.add(&run, page))
+                .try_for_each(|runs| self.add_all(&runs, page))
                 .inspect_err(|_| page.discard())?;
             (self.withheld, self.withheld_bytes) = (complete, 0);
         }
         // Within one stream, an append never spans runs.
         if self.stream_id != 0 || (count == 0 && self.withheld.is_empty()) {
-            return self.add(&run, page);
+            return self.add_all(run, page).map(|()| Some(run.len()));
         }
+        let len = len_of_position(rest, position);
         self.withheld_position = position;
-        self.withheld_bytes += run.len();
-        self.withheld.push(run);
+        self.withheld_bytes += len;
+        self.withheld.push(bytes.slice(at..at + len));
         if self.withheld_bytes > MAX_WITHHELD_BYTES {
             return Err(Error::protocol("a transaction in the response is too large"));
+        }
+        Ok(Some(len))
+    }
+
+    fn add_all(&mut self, mut runs: &[u8], page: &mut PageBuilder) -> Result<(), Error> {
+        while let Some((run, len)) = RawRun::parse(runs)? {
+            self.add(&run, page)?;
+            runs = &runs[len..];
         }
         Ok(())
     }
 
-    fn add(&mut self, run: &[u8], page: &mut PageBuilder) -> Result<(), Error> {
-        let Some((run, _)) = RunView::parse(run)? else { return Ok(()) };
+    fn add(&mut self, run: &RawRun<'_>, page: &mut PageBuilder) -> Result<(), Error> {
         let position = if self.stream_id == 0 { run.place.position } else { 0 };
         let at = |offset: Option<u64>| Place {
             position,
@@ -67,11 +84,23 @@ impl RunOrder {
             return Err(Error::protocol(detail));
         }
         if run.events.count() > 0 {
-            page.add_run(&run)?;
+            page.add_run(run)?;
         }
         self.place = at(run.offsets().next_back().map(|last| last + 1));
         Ok(())
     }
+}
+
+/// The length of the leading runs that are complete and have this position.
+fn len_of_position(runs: &[u8], position: u64) -> usize {
+    let mut rest = runs;
+    while RunView::peek(rest).is_some_and(|(found, _)| found == position) {
+        let Some(after) = RunView::min_len(rest).ok().and_then(|len| rest.get(len..)) else {
+            break;
+        };
+        rest = after;
+    }
+    runs.len() - rest.len()
 }
 
 impl RunAssembler {
@@ -89,13 +118,7 @@ impl RunAssembler {
 
     /// Adds the events that are complete with this chunk to a page. An error is final.
     pub(crate) fn feed(&mut self, chunk: &Bytes, page: &mut PageBuilder) -> Result<(), Error> {
-        self.chunks.feed(chunk, RunView::min_len, |bytes, at| {
-            let len = RunView::min_len(&bytes[at..])?;
-            if len > bytes.len() - at {
-                return Ok(None);
-            }
-            self.order.receive(bytes.slice(at..at + len), page).map(|()| Some(len))
-        })
+        self.chunks.feed(chunk, RunView::min_len, |bytes, at| self.order.receive(bytes, at, page))
     }
 
     /// PROTOCOL if the response ended within a run.

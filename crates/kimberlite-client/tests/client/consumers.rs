@@ -62,6 +62,28 @@ fn pages_hold_whole_transactions() {
     assert!(proxy.accepted() > 1);
 }
 
+/// Events keep their stream and actor when a page has more sources than its cache has slots.
+#[test]
+fn pages_tell_many_sources_apart() {
+    let client = Client::connect(Config::new(["memory:"])).unwrap();
+    let streams: Vec<_> = (0..600).map(|n| stream(&client, &format!("s{n}"))).collect();
+    let (mut random, mut left) = (fastrand::Rng::with_seed(1), 1500);
+    for _ in 0..left {
+        let (n, user) = (random.usize(..streams.len()), ["ann", "bob"][random.usize(..2)]);
+        let event = EventBatch::from_events([format!("s{n} {user}")]).unwrap();
+        client.acting_for(user, "").unwrap().append(streams[n], ANY, event, &NONE).unwrap();
+    }
+    let subscription = client.follow(0, all(), &NONE).unwrap();
+    while left > 0 {
+        let page = subscription.next(Some(TIMEOUT)).unwrap().unwrap();
+        for (event, _, source) in page.events_with_sources() {
+            let described = format!("{} {}", source.stream, source.acting_for.unwrap());
+            assert_eq!(event.data, described.as_bytes());
+            left -= 1;
+        }
+    }
+}
+
 /// State changes are announced once each, in order with the pages.
 #[test]
 fn states_follow_the_connection() {

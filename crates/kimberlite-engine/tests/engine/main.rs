@@ -15,6 +15,7 @@ mod damage;
 mod defects;
 mod exactly_once;
 mod follow_model;
+mod follow_small_blocks;
 mod full_disk;
 mod gated_disk;
 mod later_fields;

@@ -79,6 +79,7 @@ pub struct AttributeSection<'a> {
 
 impl<'a> AttributeSection<'a> {
     /// Checks the fields of `count` events, but not what they contain.
+    #[inline]
     pub fn parse(bytes: &'a [u8], count: u32) -> Result<AttributeSection<'a>, SectionError> {
         let section = AttributeSection { bytes, count };
         let (mut length, mut last) = (0, 0);

@@ -11,6 +11,7 @@ impl<'a> PackedEvents<'a> {
     /// Splits packed bytes. Checks that the ends never decrease, that no event exceeds
     /// `max_event_bytes`, and that the last one ends with the data. This takes one pass over the
     /// ends and allocates nothing.
+    #[inline]
     pub fn parse(
         bytes: &'a [u8],
         count: u32,
@@ -31,6 +32,7 @@ impl<'a> PackedEvents<'a> {
     }
 
     /// The packed events at the start of a body, and the attributes behind them.
+    #[inline]
     pub(crate) fn split_body(body: &[u8], count: u32) -> (&[u8], &[u8]) {
         let data_start = (count as usize).saturating_mul(4);
         let last_end = body.get(..data_start).and_then(<[u8]>::last_chunk);
@@ -40,6 +42,7 @@ impl<'a> PackedEvents<'a> {
     }
 
     /// Splits packed bytes that were checked before.
+    #[inline]
     pub(crate) fn split(bytes: &'a [u8], count: u32) -> Option<PackedEvents<'a>> {
         let (ends, data) = bytes.split_at_checked((count as usize).checked_mul(4)?)?;
         Some(PackedEvents { ends, data })
@@ -57,6 +60,7 @@ impl<'a> PackedEvents<'a> {
     }
 
     /// Where in the data each event ends.
+    #[inline]
     pub fn ends(&self) -> impl ExactSizeIterator<Item = u32> + use<'a> {
         self.ends.as_chunks().0.iter().map(|end| u32::from_le_bytes(*end))
     }

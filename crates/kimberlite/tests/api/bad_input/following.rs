@@ -7,7 +7,7 @@ use kimberlite::{
 };
 use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::block::hide_writer_number;
-use kimberlite_wire::runs::RunView;
+use kimberlite_wire::runs::{RawRun, RunView};
 use kimberlite_wire::{AppendKey, ErrorCode, EventBatch, EventFilter, Place, limit};
 
 use super::table::Table;
@@ -79,6 +79,7 @@ pub fn of_wire(t: &mut Table) {
     t.refused("runs::RunView::min_len", "huge lengths", protocol, &["lengths"], || {
         RunView::min_len(&[255; 56])
     });
+    t.refused("runs::RawRun::parse", "zeros", protocol, &["lengths"], || RawRun::parse(&[0; 56]));
     t.refused("runs::RunView::parse", "zeros", protocol, &["lengths"], || RunView::parse(&[0; 56]));
 }
 

@@ -1,0 +1,97 @@
+//! Subscriptions to thousands of small blocks that are interleaved with another tenant's.
+
+use kimberlite_log::FaultyDisk;
+use kimberlite_wire::runs::RunView;
+use kimberlite_wire::*;
+
+use crate::damage::flip;
+use crate::sql_index::{Random, on};
+use crate::support::*;
+
+const STREAMS: usize = 100;
+
+/// An event's place, stream name and data.
+type ModelEvent = (Place, String, Vec<u8>);
+
+/// Appends to random streams concurrently, and returns each tenant's events in order.
+fn write(tenants: &[Client; 2], random: &mut Random) -> [Vec<ModelEvent>; 2] {
+    let names: Vec<_> = (0..STREAMS).map(|n| format!("s-{n:02}")).collect();
+    let ids = tenants.each_ref().map(|t| names.iter().map(|n| t.stream(n)).collect::<Vec<_>>());
+    let mut model = [Vec::new(), Vec::new()];
+    for round in 0..100 {
+        let mut started = Vec::new();
+        for number in 0..random.below(80) {
+            let (tenant, stream) = (usize::from(random.below(8) == 0), random.below(STREAMS));
+            let padding = if random.below(500) == 0 { 60_000 } else { random.below(40) };
+            let data = format!("<event {round}/{number}>{:padding$}", "").into_bytes();
+            let append =
+                tenants[tenant].start_append(ids[tenant][stream], ANY, &events([&data]), NO_KEY);
+            started.push((tenant, stream, data, append));
+        }
+        for (tenant, stream, data, append) in started {
+            let Response::Append(done) = block_on(append).unwrap().body else { panic!() };
+            let AppendResponse { position, first_offset, .. } = done;
+            let place = Place { position, stream_id: ids[tenant][stream], offset: first_offset };
+            model[tenant].push((place, names[stream].clone(), data));
+        }
+    }
+    model.iter_mut().for_each(|events| events.sort());
+    model
+}
+
+/// The events up to a position, and the error that came before it, if any.
+fn follow(
+    client: &Client,
+    from: Place,
+    prefix: &str,
+    upto: u64,
+) -> (Vec<ModelEvent>, Option<ErrorCode>) {
+    let filter = EventFilter::default().stream_prefix(prefix);
+    let request = Request::Follow(FollowRequest { from, filter, ..Default::default() });
+    let (mut payload, mut found) = (client.call(request).unwrap().payload.unwrap(), Vec::new());
+    loop {
+        let chunk = match next_chunk(&mut *payload, 1 << 20).unwrap() {
+            Ok(chunk) => chunk,
+            Err(error) => return (found, Some(error.code)),
+        };
+        let mut rest = &chunk[..];
+        while let Some((run, len)) = RunView::parse(rest).unwrap() {
+            for (offset, data) in run.offsets().zip(run.events.iter()) {
+                found.push((Place { offset, ..run.place }, run.stream.into(), data.to_vec()));
+            }
+            if run.place.position > upto {
+                return (found, None);
+            }
+            rest = &rest[len..];
+        }
+    }
+}
+
+/// Whatever share of the log a subscription wants, it gets exactly its events. Damage ends it at
+/// the damaged block, and does not affect a subscription that only reads across that block.
+#[test]
+fn dense_and_sparse_subscriptions_match_the_model() {
+    for seed in 0..u64::from(rounds(2, 20)) {
+        let (disk, mut random) = (FaultyDisk::new(seed), Random(seed));
+        let engine = open(on(&disk, 1 << 19));
+        let tenants = [writer(&engine), client(&engine, "other", 2, Role::Writer)];
+        let model = write(&tenants, &mut random);
+        // The second tenant's damage is in the gaps between the first one's blocks.
+        for (client, events) in tenants.iter().zip(&model).rev() {
+            let (start, upto) = (Place::default(), events.last().unwrap().0.position);
+            for prefix in ["", "s-3", "s-42"] {
+                for from in [start, events[random.below(events.len())].0] {
+                    let mut expected = events.clone();
+                    expected.retain(|(place, name, _)| *place >= from && name.starts_with(prefix));
+                    let found = follow(client, from, prefix, upto);
+                    assert!(found == (expected, None), "seed {seed}: {prefix:?} from {from:?}");
+                }
+            }
+            let (place, _, data) = &events[random.below(events.len())];
+            flip(&disk, data);
+            let intact = events.partition_point(|event| event.0 < Place { offset: 0, ..*place });
+            let expected = (events[..intact].to_vec(), Some(ErrorCode::Corruption));
+            assert!(follow(client, start, "", upto) == expected, "seed {seed}: {place:?}");
+        }
+    }
+}
