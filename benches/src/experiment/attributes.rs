@@ -109,7 +109,9 @@ fn measure_checks(
             new().condition(SubjectCondition::new("patient/100000", offset)),
             new().condition(SubjectCondition::new(format!("new/{offset}"), 0u64)),
         ];
-        for (kind, options) in kinds.iter().enumerate() {
+        // The order rotates, so that no kind always follows the pause for building the batch.
+        let first = offset as usize / events.len() % kinds.len();
+        for (kind, options) in kinds.iter().enumerate().cycle().skip(first).take(kinds.len()) {
             seconds[kind] += timed(streams[kind], &batch, options)?;
         }
     }

@@ -7,6 +7,7 @@ use kimberlite_client::{CallOptions, Error, EventFilter, ExpectedOffset, StreamI
 use tokio::task::JoinSet;
 
 use crate::context::{BenchContext, remove};
+use crate::figures::Figures;
 use crate::report::Report;
 use crate::stats::Latencies;
 use crate::table::Table;
@@ -15,6 +16,7 @@ use crate::{Failure, peers};
 
 const STREAMS: usize = 100;
 const IN_FLIGHT: usize = 64;
+const TURNS: usize = 5;
 const OPTIONS: CallOptions = CallOptions { timeout_ms: None, min_position: 0, stale: false };
 
 /// Measures each round on an empty server.
@@ -63,8 +65,13 @@ fn catch_up(client: &Client, count: usize, events: usize) -> Result<(f64, f64), 
         })?;
     }
     let filter = EventFilter::default().stream_prefix(prefix);
-    let many = receive_rate(events, || client.follow(0, filter, &OPTIONS))?;
-    Ok((many, receive_rate(events, || client.subscribe(one[0], 0, &OPTIONS))?))
+    // They take turns, so that indexing the last appends does not slow down only the first.
+    let (mut of_many, mut of_one) = (Figures::default(), Figures::default());
+    for _ in 0..TURNS {
+        of_many.push(receive_rate(events, || client.follow(0, filter.clone(), &OPTIONS))?);
+        of_one.push(receive_rate(events, || client.subscribe(one[0], 0, &OPTIONS))?);
+    }
+    Ok((of_many.median(), of_one.median()))
 }
 
 fn receive_rate(
