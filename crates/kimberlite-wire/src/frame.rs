@@ -128,13 +128,15 @@ fn frame_crc(header: &[u8], body: &[u8]) -> u32 {
 #[derive(Debug)]
 pub struct FrameDecoder {
     buffer: BytesMut,
+    /// The bytes after `buffer`. Unless this is empty, `buffer` holds exactly one frame.
+    following: BytesMut,
     max_frame_bytes: usize,
 }
 
 impl FrameDecoder {
     /// A decoder that refuses frames whose body and payload together exceed `max_frame_bytes`.
     pub fn new(max_frame_bytes: usize) -> FrameDecoder {
-        FrameDecoder { buffer: BytesMut::new(), max_frame_bytes }
+        FrameDecoder { buffer: BytesMut::new(), following: BytesMut::new(), max_frame_bytes }
     }
 
     /// A client's decoder, with the limits for what a server sends.
@@ -149,17 +151,25 @@ impl FrameDecoder {
 
     /// Adds received bytes by copying them.
     pub fn push(&mut self, bytes: &[u8]) {
-        self.buffer.extend_from_slice(bytes);
+        self.buffer_mut().extend_from_slice(bytes);
     }
 
     /// Adds received bytes. They are not copied if they continue the last ones in the same
-    /// allocation, or if the decoder is empty.
-    pub fn push_buffer(&mut self, bytes: BytesMut) {
+    /// allocation, or if the decoder is empty. Otherwise, usually only the current frame is copied.
+    pub fn push_buffer(&mut self, mut bytes: BytesMut) {
+        let has_header = self.buffer_mut().len() >= FRAME_HEADER_BYTES;
+        let missing = self.missing();
+        if has_header && (1..bytes.len()).contains(&missing) {
+            self.following = bytes.split_off(missing);
+        }
         self.buffer.unsplit(bytes);
     }
 
     /// The bytes that are not part of a frame yet. More can be received into the buffer.
     pub fn buffer_mut(&mut self) -> &mut BytesMut {
+        if !self.following.is_empty() {
+            self.buffer.unsplit(std::mem::take(&mut self.following));
+        }
         &mut self.buffer
     }
 
@@ -207,6 +217,9 @@ impl FrameDecoder {
             return Ok(None);
         }
         let mut rest = self.buffer.split_to(frame_len).freeze();
+        if !self.following.is_empty() {
+            self.buffer = std::mem::take(&mut self.following);
+        }
         let head = rest.split_to(FRAME_HEADER_BYTES);
         let body = rest.split_to(header.body_len as usize);
         let crc = (&head[28..]).get_u32_le();

@@ -79,14 +79,14 @@ fn lengths_come_before_memory() {
 }
 
 proptest! {
-    /// Shows that frames come out as they went in, however the bytes are torn, and by either way of
-    /// adding them.
+    /// Shows that frames come out as they went in, however the bytes are torn, and with any mix of
+    /// ways to add them.
     #[test]
     fn torn_anywhere(
         bodies in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..50), 1..6),
         payload_len in 0usize..60,
         cuts in prop::collection::vec(1usize..120, 1..10),
-        in_place in any::<bool>(),
+        steps in prop::collection::vec((0..3, any::<bool>()), 1..5),
     ) {
         let payload = vec![7; 300];
         // Each payload has another length.
@@ -97,18 +97,34 @@ proptest! {
         let mut decoder = FrameDecoder::new(400);
         let mut whole = BytesMut::from(&sent[..]);
         let mut received = Vec::new();
-        let mut cuts = cuts.iter().cycle();
+        let (mut cuts, mut steps) = (cuts.iter().cycle(), steps.iter().cycle());
         while !whole.is_empty() {
             let piece = whole.split_to((*cuts.next().unwrap()).min(whole.len()));
-            if in_place {
-                decoder.push_buffer(piece);
-            } else {
-                decoder.push(&piece);
+            let (way, decodes) = *steps.next().unwrap();
+            match way {
+                0 => decoder.push(&piece),
+                1 => decoder.push_buffer(piece),
+                _ => decoder.push_buffer(BytesMut::from(&piece[..])),
             }
-            while let Some(frame) = decoder.next().unwrap() {
+            while (decodes || whole.is_empty()) && let Some(frame) = decoder.next().unwrap() {
                 received.push((frame.body.to_vec(), frame.payload.len()));
             }
         }
         prop_assert_eq!(received, frames);
     }
+}
+
+/// When a frame spans two allocations, the frames after it are not copied.
+#[test]
+fn only_a_spanning_frame_is_copied() {
+    let sent = [frame(b"", &[1; 100]), frame(b"", &[2; 100])].concat();
+    let second = BytesMut::from(&sent[50..]);
+    let allocation = second.as_ptr_range();
+    let mut decoder = FrameDecoder::new(400);
+    decoder.push_buffer(BytesMut::from(&sent[..50]));
+    decoder.push_buffer(second);
+    assert_eq!(decoder.next().unwrap().unwrap().payload[..], [1; 100]);
+    let payload = decoder.next().unwrap().unwrap().payload;
+    assert_eq!(payload[..], [2; 100]);
+    assert!(allocation.contains(&payload.as_ptr()));
 }

@@ -22,6 +22,9 @@ const BUSY_BUFFER: usize = 1 << 20;
 pub(super) struct ReceiveBuffer {
     plain: BytesMut,
     encrypted: BytesMut,
+    /// The buffer that `plain` replaced. It is reused once its responses are dropped, because
+    /// allocators return such large buffers to the system, and a new one costs page faults.
+    previous: BytesMut,
     /// The last read filled the buffer, so more may have arrived.
     filled: bool,
     /// Much arrives at a time.
@@ -57,6 +60,11 @@ impl ReceiveBuffer {
     fn read(&mut self, socket: &Socket, encrypted: bool) -> io::Result<()> {
         let buffer = if encrypted { &mut self.encrypted } else { &mut self.plain };
         if buffer.capacity() < MIN_FREE_BYTES {
+            if !self.busy {
+                self.previous = BytesMut::new();
+            } else if !encrypted && !buffer.try_reclaim(BUSY_BUFFER) {
+                std::mem::swap(buffer, &mut self.previous);
+            }
             buffer.reserve(if self.busy { BUSY_BUFFER } else { QUIET_BUFFER });
         }
         let free = buffer.capacity();
