@@ -19,9 +19,9 @@ use crate::wait::block_on::block_on;
 use crate::wait::timer::Timer;
 use crate::{process, runtime};
 
-/// A page is only read ahead for callers who work at least this long on each. To hand a read to
-/// another thread costs about ten microseconds, which faster callers would lose.
-pub(super) const MIN_WORK: Duration = Duration::from_micros(100);
+/// Pages are read ahead only for callers that spend at least this long on each. Reading a large
+/// page on another thread costs nearly as much in wakeups and cache misses.
+pub(super) const MIN_WORK: Duration = Duration::from_micros(300);
 
 /// The time at which a caller gets a page.
 pub(super) fn now() -> Option<Instant> {
