@@ -70,3 +70,6 @@ pub use transaction::{Transacted, Transaction};
 pub use types::{Appended, LogEntries, StreamId};
 #[cfg(not(target_family = "wasm"))]
 pub use wait::block_on::block_on;
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub use wait::block_on::{before_blocking, block_on_for};

@@ -8,6 +8,8 @@ mod chosen {
     pub(crate) use std::thread::{Builder, ThreadId, current};
     pub(crate) use std::thread_local;
 
+    pub(crate) use kimberlite_client::block_on_for;
+
     /// Marks a system call, during which any other thread may run.
     #[inline]
     pub(crate) fn system_call() {}
@@ -19,6 +21,11 @@ mod chosen {
     pub(crate) use shuttle::sync::{Condvar, Mutex, MutexGuard, RwLock};
     pub(crate) use shuttle::thread::{Builder, ThreadId, current};
     pub(crate) use shuttle::thread_local;
+
+    /// Schedules have no clock, so the timeout never expires.
+    pub(crate) fn block_on_for<F: Future>(_: std::time::Duration, future: F) -> Option<F::Output> {
+        Some(shuttle::future::block_on(future))
+    }
 
     static SWITCH_POINT: AtomicU8 = AtomicU8::new(0);
 

@@ -1,7 +1,7 @@
 //! Waits for a future by parking the calling thread.
 
 use std::cell::Cell;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 #[cfg(target_os = "linux")]
 use std::os::fd::AsFd;
 use std::pin::pin;
@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
+use std::time::Duration;
 
+use super::timer::Timer;
 #[cfg(target_os = "linux")]
 use super::wake_event::WakeEvent;
 
@@ -64,8 +66,7 @@ thread_local! {
     /// This thread's waker while no wait uses it. A wait inside another wait must not consume the
     /// outer one's wake-ups, so it creates its own.
     static IDLE_WAKER: Cell<Option<(Arc<ThreadWaker>, Waker)>> = const { Cell::new(None) };
-    /// Whether the thread is in [`block_on`], so that it has nothing else to do.
-    static IN_BLOCKING_WAIT: Cell<bool> = const { Cell::new(false) };
+    static WAIT: Cell<Wait> = const { Cell::new(Wait::None) };
     /// What the thread does instead of sleeping.
     #[cfg(target_os = "linux")]
     static WORK_WHILE_WAITING: Cell<Option<Box<dyn WorkWhileWaiting>>> = const { Cell::new(None) };
@@ -86,25 +87,68 @@ pub(crate) fn work_while_waiting(work: impl WorkWhileWaiting + 'static) {
     let _ = WORK_WHILE_WAITING.try_with(|slot| slot.set(Some(Box::new(work))));
 }
 
-/// Restores [`IN_BLOCKING_WAIT`], also after a panic.
-struct BlockingWaitScope(bool);
+/// How a thread waits for the future that it is polling.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Wait {
+    /// It has other work.
+    None,
+    /// It has nothing else to do, but must return in time.
+    Bounded,
+    /// It has nothing else to do until the future completes.
+    Unbounded,
+}
 
-impl Drop for BlockingWaitScope {
+/// Restores [`WAIT`], also after a panic.
+struct WaitScope(Wait);
+
+impl Drop for WaitScope {
     fn drop(&mut self) {
-        IN_BLOCKING_WAIT.set(self.0);
+        WAIT.set(self.0);
     }
 }
 
-/// Whether the future that this thread polls now is all that the thread waits for, so that it may
-/// block.
-#[cfg(any(feature = "embedded", target_os = "linux"))]
+/// Whether the future that this thread is polling may block it.
+#[cfg(feature = "embedded")]
 pub(crate) fn in_blocking_wait() -> bool {
-    IN_BLOCKING_WAIT.try_with(Cell::get).unwrap_or(false)
+    WAIT.get() == Wait::Unbounded
+}
+
+/// Whether this thread accepts [`work_while_waiting`].
+#[cfg(target_os = "linux")]
+pub(crate) fn can_work_while_waiting() -> bool {
+    WAIT.get() != Wait::None
+}
+
+/// Runs `poll` for a caller that will pass the polled future to [`block_on_for`] next, so that no
+/// I/O thread is woken for it. If the future is not polled again, an I/O thread takes over within
+/// 40 ms.
+pub fn before_blocking<T>(poll: impl FnOnce() -> T) -> T {
+    let _scope = WaitScope(WAIT.replace(Wait::Bounded));
+    let polled = poll();
+    // The next poll offers the work again.
+    #[cfg(target_os = "linux")]
+    let _ = WORK_WHILE_WAITING.try_with(Cell::take);
+    polled
+}
+
+/// Like [`block_on`], but returns `None` after `timeout`.
+pub fn block_on_for<F: Future>(timeout: Duration, future: F) -> Option<F::Output> {
+    let (mut future, mut timer) = (pin!(future), Timer::after(timeout));
+    let bounded = poll_fn(|context| match future.as_mut().poll(context) {
+        Poll::Ready(output) => Poll::Ready(Some(output)),
+        Poll::Pending => timer.poll(context).map(|_| None),
+    });
+    run(Wait::Bounded, bounded)
 }
 
 /// Runs a future to completion on this thread, which is parked whenever the future is pending. It
 /// needs no runtime, and it works inside one.
 pub fn block_on<F: Future>(future: F) -> F::Output {
+    run(Wait::Unbounded, future)
+}
+
+#[inline]
+fn run<F: Future>(wait: Wait, future: F) -> F::Output {
     // Inside a task, tokio's channels stop being ready after a budget of 128 operations, until the
     // task yields, which a blocking caller never does.
     let mut future = pin!(tokio::task::coop::unconstrained(future));
@@ -114,8 +158,10 @@ pub fn block_on<F: Future>(future: F) -> F::Output {
             let thread_waker = ThreadWaker::new();
             (Arc::clone(&thread_waker), Waker::from(thread_waker))
         });
+    // A wakeup left by an earlier wait would end the work below prematurely.
+    thread_waker.woken.store(false, Ordering::Relaxed);
     let output = loop {
-        let scope = BlockingWaitScope(IN_BLOCKING_WAIT.replace(true));
+        let scope = WaitScope(WAIT.replace(wait));
         let polled = future.as_mut().poll(&mut Context::from_waker(&waker));
         drop(scope);
         #[cfg(target_os = "linux")]
@@ -144,7 +190,7 @@ mod tests {
     fn waits_for_another_thread() {
         let (sender, receiver) = tokio::sync::oneshot::channel();
         let (mut sender, mut receiver) = (Some(sender), pin!(receiver));
-        let sent_after_first_poll = std::future::poll_fn(|context| {
+        let sent_after_first_poll = poll_fn(|context| {
             let polled = receiver.as_mut().poll(context);
             if let Some(sender) = sender.take() {
                 thread::spawn(move || sender.send(7));
@@ -153,6 +199,14 @@ mod tests {
         });
         assert_eq!(block_on(sent_after_first_poll), Ok(7));
         assert_eq!(block_on(async { 8 }), 8);
+    }
+
+    /// A bounded wait expires, and never lets the future block the thread.
+    #[test]
+    fn a_bounded_wait_expires() {
+        assert_eq!(block_on_for(Duration::from_millis(1), std::future::pending::<()>()), None);
+        assert!(block_on_for(Duration::MAX, async { WAIT.get() }) == Some(Wait::Bounded));
+        assert!(WAIT.get() == Wait::None);
     }
 
     /// Inside a task, more waits succeed than tokio's budget for it allows.
@@ -164,7 +218,7 @@ mod tests {
                 let (sender, receiver) = tokio::sync::oneshot::channel();
                 sender.send(number).unwrap();
                 let mut receiver = pin!(receiver);
-                let first_poll = std::future::poll_fn(|cx| Poll::Ready(receiver.as_mut().poll(cx)));
+                let first_poll = poll_fn(|cx| Poll::Ready(receiver.as_mut().poll(cx)));
                 assert_eq!(block_on(first_poll), Poll::Ready(Ok(number)));
             }
         });

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use kimberlite_client::{CallOptions, Stop, runtime};
+use kimberlite_client::{CallOptions, Stop, before_blocking, runtime};
 use kimberlite_wire::{CompletionKind, Error, ErrorCode};
 
 use super::call_options::{KmbCallOptions, read_options};
@@ -15,7 +15,7 @@ use crate::boundary::arguments::OutParam;
 use crate::boundary::panicked;
 use crate::cancellation::{register, unregister};
 use crate::objects::client::{ClientState, PendingOperation};
-use crate::queue::{self, Completion, CompletionPayload, KmbQueue, Queue};
+use crate::queue::{self, Completion, CompletionPayload, KmbQueue, ParkedTask, Queue};
 
 type PayloadFuture = Pin<Box<dyn Future<Output = Result<CompletionPayload, Error>> + Send>>;
 
@@ -71,11 +71,20 @@ impl SubmittedCall {
         operation_out.write(id);
         let (stop, future) = ((!heeds_stop).then_some(stop), Some(future));
         let mut operation = SubmittedOperation { id, queue, kind, tag, stop, future, pending };
-        match operation.step(&mut Context::from_waker(Waker::noop())) {
-            Poll::Pending => drop(runtime.spawn(operation)),
+        let parked = ParkedTask::new(move |task| drop(runtime.spawn(task)));
+        let waker = Waker::from(Arc::clone(&parked));
+        let polled_next = operation.queue.expects_poll().then(|| Arc::clone(&operation.queue));
+        let mut step = || operation.step(&mut Context::from_waker(&waker));
+        match if polled_next.is_some() { before_blocking(step) } else { step() } {
+            Poll::Pending => {
+                parked.park(Box::pin(operation));
+                if let Some(queue) = polled_next {
+                    queue.offer(parked);
+                }
+            }
             // A callback must not run inside the submitting call: its caller may hold a lock.
             Poll::Ready(result) if operation.queue.has_callback() => {
-                drop(runtime.spawn(async move { operation.complete(result, Queue::post) }));
+                parked.spawn(Box::pin(async move { operation.complete(result, Queue::post) }));
             }
             Poll::Ready(result) => operation.complete(result, Queue::post_submitted),
         }

@@ -3,6 +3,7 @@
 //! freed with its queue, and no callback runs after it was replaced or its queue was closed.
 
 mod completion;
+mod parked_task;
 #[cfg(all(test, shuttle))]
 #[path = "queue_schedules.rs"]
 mod schedules;
@@ -11,13 +12,16 @@ mod wake_fd;
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::ffi::c_void;
+use std::future::poll_fn;
 use std::sync::{Arc, PoisonError};
+use std::task::{Poll, Wake, Waker};
 use std::time::{Duration, Instant};
 
 use kimberlite_wire::Error;
 
 pub(crate) use completion::{Completion, CompletionPayload};
 pub use completion::{KmbCompletion, kmb_completion_free};
+pub(crate) use parked_task::ParkedTask;
 use wake_fd::WakeFd;
 
 use crate::boundary::arguments::{OutParam, null};
@@ -27,7 +31,7 @@ use crate::cancellation::{self, QueueId};
 use crate::detail::KmbDetail;
 use crate::library;
 use crate::numbers::KmbError;
-use crate::sync::{Condvar, Mutex, MutexGuard, thread_local};
+use crate::sync::{Condvar, Mutex, MutexGuard, block_on_for, thread_local};
 
 /// Where submitted operations complete.
 ///
@@ -69,6 +73,25 @@ struct QueueState {
     wake_again: bool,
     /// How many threads wait in kmb_queue_poll.
     pollers: usize,
+    /// An operation that the next kmb_queue_poll runs on its own thread.
+    offered: Option<Arc<ParkedTask>>,
+    /// Wakes the thread that is running such an operation.
+    runner: Option<Waker>,
+}
+
+impl QueueState {
+    /// Whether completions are only noticed by a kmb_queue_poll that has not started yet.
+    fn expects_poll(&self) -> bool {
+        let is_watched = self.fd.is_some() || self.wake.is_some();
+        let is_polled = self.pollers > 0 || self.runner.is_some();
+        !is_watched && !is_polled && !self.closed && self.offered.is_none()
+    }
+
+    fn wake_runner(&self) {
+        if let Some(runner) = &self.runner {
+            runner.wake_by_ref();
+        }
+    }
 }
 
 /// A queue behind its handle.
@@ -109,6 +132,8 @@ impl Queue {
             waking: false,
             wake_again: false,
             pollers: 0,
+            offered: None,
+            runner: None,
         };
         Queue { state: Mutex::new(state), arrived: Condvar::new(), woken: Condvar::new() }
     }
@@ -125,6 +150,51 @@ impl Queue {
     /// Whether posting a completion may run a callback.
     pub(crate) fn has_callback(&self) -> bool {
         self.state().wake.is_some()
+    }
+
+    /// Whether the caller is likely to wait for its next operation in kmb_queue_poll.
+    pub(crate) fn expects_poll(&self) -> bool {
+        self.state().expects_poll()
+    }
+
+    /// Lets the next poll run an operation. On a connection with one caller, that thread then
+    /// receives the response itself, as a blocking call does.
+    pub(crate) fn offer(&self, operation: Arc<ParkedTask>) {
+        let mut state = self.state();
+        if state.expects_poll() {
+            state.offered = Some(operation);
+        } else {
+            drop(state);
+            operation.wake();
+        }
+    }
+
+    /// Runs the offered operation until the poll has a reason to return. If the operation is
+    /// unfinished then, it continues in the background.
+    fn run_offered<'a>(
+        &'a self,
+        mut state: MutexGuard<'a, QueueState>,
+        timeout: Duration,
+    ) -> MutexGuard<'a, QueueState> {
+        let Some(offered) = state.offered.take() else { return state };
+        let Some(mut task) = offered.take() else { return state };
+        state.runner = Some(Waker::noop().clone());
+        drop(state);
+        let run = poll_fn(|context| {
+            let mut state = self.state();
+            if state.closed || state.wake.is_some() || !state.completions.is_empty() {
+                return Poll::Ready(false);
+            }
+            state.runner = Some(context.waker().clone());
+            drop(state);
+            task.as_mut().poll(context).map(|()| true)
+        });
+        if timeout.is_zero() || block_on_for(timeout, run) != Some(true) {
+            offered.spawn(task);
+        }
+        let mut state = self.state();
+        state.runner = None;
+        state
     }
 
     /// Adds the completion of an operation that ended within its submission.
@@ -148,6 +218,7 @@ impl Queue {
             return;
         }
         state.completions.push_back(completion);
+        state.wake_runner();
         if std::mem::replace(&mut state.signalled, true) {
             let pollers = state.pollers;
             drop(state);
@@ -202,11 +273,12 @@ impl Queue {
     }
 
     fn set_callback(&self, wake: Option<WakeCallback>) -> Result<(), Error> {
-        let mut state = self.state();
+        let mut state = self.run_offered(self.state(), Duration::ZERO);
         if state.closed {
             return Err(QUEUES.closed("queue"));
         }
         state.wake = wake;
+        state.wake_runner();
         let mut state = self.await_callback(state);
         if wake.is_some() && !state.completions.is_empty() {
             // No later completion signals these.
@@ -221,8 +293,9 @@ impl Queue {
 
     /// Moves completions to `out`, waiting for the first.
     fn poll(&self, out: &mut Vec<Completion>, max: usize, timeout_ms: u64) -> Result<(), Error> {
-        let deadline = Instant::now().checked_add(Duration::from_millis(timeout_ms));
-        let mut state = self.state();
+        let timeout = Duration::from_millis(timeout_ms);
+        let deadline = Instant::now().checked_add(timeout);
+        let mut state = self.run_offered(self.state(), timeout);
         while state.completions.is_empty() {
             if state.closed {
                 return Err(QUEUES.closed("queue"));
@@ -257,12 +330,13 @@ impl Queue {
     }
 
     fn close(self: &Arc<Queue>) {
-        let mut state = self.state();
+        let mut state = self.run_offered(self.state(), Duration::ZERO);
         if state.closed {
             return;
         }
         state.closed = true;
         state.wake = None;
+        state.wake_runner();
         let discarded = std::mem::take(&mut state.completions);
         let fd = state.fd.take();
         self.arrived.notify_all();

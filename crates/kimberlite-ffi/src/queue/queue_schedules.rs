@@ -259,3 +259,81 @@ fn a_close_ends_everything() {
         assert!(queue.set_callback(Some(host.wake())).is_err());
     });
 }
+
+/// Something that an operation waits for.
+#[derive(Default)]
+struct Signal(Mutex<(bool, Option<Waker>)>);
+
+impl Signal {
+    fn set(&self) {
+        let (_, waker) = std::mem::replace(&mut *self.0.lock().unwrap(), (true, None));
+        waker.into_iter().for_each(Waker::wake);
+    }
+}
+
+/// Submits an operation that completes with `tag` once the signal is set.
+fn submit(queue: &Arc<Queue>, signal: &Arc<Signal>, tag: u64) {
+    let (destination, signal) = (queue.clone(), signal.clone());
+    let mut task = Box::pin(poll_fn(move |context| {
+        let mut state = signal.0.lock().unwrap();
+        if !state.0 {
+            state.1 = Some(context.waker().clone());
+            return Poll::Pending;
+        }
+        drop(state);
+        destination.post(completion(tag));
+        Poll::Ready(())
+    }));
+    let parked = ParkedTask::new(|task| drop(thread::spawn(|| shuttle::future::block_on(task))));
+    let waker = Waker::from(parked.clone());
+    if task.as_mut().poll(&mut std::task::Context::from_waker(&waker)).is_pending() {
+        parked.park(task);
+        queue.offer(parked);
+    }
+}
+
+fn wait_for_one(queue: &Queue) -> Result<u64, Error> {
+    let mut out = Vec::new();
+    queue.poll(&mut out, 1, FOR_EVER)?;
+    Ok(out.remove(0).into_raw().tag)
+}
+
+/// Each operation completes once, whether a poll or the background runs it.
+#[test]
+fn offered_operations_complete_once() {
+    explore(|| {
+        let queue = queue(false);
+        let callers = [0, 1].map(|tag| {
+            let (queue, signal) = (queue.clone(), Arc::<Signal>::default());
+            let response = signal.clone();
+            thread::spawn(move || response.set());
+            thread::spawn(move || {
+                submit(&queue, &signal, tag);
+                wait_for_one(&queue).unwrap()
+            })
+        });
+        let mut tags = callers.map(|caller| caller.join().unwrap());
+        tags.sort_unstable();
+        assert_eq!(tags, [0, 1]);
+        assert!(take(&queue, 1).is_empty());
+    });
+}
+
+/// A poll that runs an operation still returns for another completion and for a close, and the
+/// operation continues.
+#[test]
+fn a_running_poll_can_be_interrupted() {
+    explore(|| {
+        let (queue, first, second) = (queue(false), Arc::default(), Arc::default());
+        let (posting, closing) = (queue.clone(), queue.clone());
+        submit(&queue, &first, 1);
+        thread::spawn(move || posting.post(completion(2)));
+        assert_eq!(wait_for_one(&queue), Ok(2));
+        first.set();
+        assert_eq!(wait_for_one(&queue), Ok(1));
+        submit(&queue, &second, 3);
+        thread::spawn(move || closing.close());
+        assert_eq!(wait_for_one(&queue).unwrap_err().code, ErrorCode::Closed);
+        second.set();
+    });
+}

@@ -41,6 +41,7 @@ static const struct {
     {"submit", test_submit},
     {"queue", test_queue},
     {"quiet_queue", test_quiet_queue},
+    {"polling_caller", test_polling_caller},
     {"wake", test_wake},
     {"cancel", test_cancel},
     {"close in flight", test_close_in_flight},

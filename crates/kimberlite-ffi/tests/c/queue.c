@@ -228,6 +228,44 @@ void test_queue(const Backend *backend) {
   CHECK(fcntl(fd, F_GETFD) < 0 && errno == EBADF);
 }
 
+/* A caller that waits for each operation runs it in kmb_queue_poll. An operation still completes
+ * when that caller stops waiting: its poll expires, has a timeout of 0, or follows the close. */
+void test_polling_caller(const Backend *backend) {
+  enum { ROUND = 20 };
+  KmbClient *c = client_for(backend);
+  uint64_t s = stream_for(c, "polling"), op = 0;
+  const uint32_t lens[] = {1};
+  KmbQueue *q = NULL;
+  KmbCompletion taken;
+  size_t count = 0;
+  OK(kmb_queue_new(false, &q, DETAIL));
+
+  KmbSubscription *subscription = NULL;
+  OK(kmb_subscribe(c, s, 0, NULL, &subscription, DETAIL));
+  OK(kmb_submit_subscription_next(subscription, q, LONG_TIMEOUT_MS, 0, &op, DETAIL));
+  OK(kmb_queue_poll(q, &taken, 1, 5, &count, DETAIL));
+  CHECK(count == 0);
+  append_some(c, s, 1);
+  taken = done(q, 0, KMB_COMPLETION_SUBSCRIPTION_NEXT, op);
+  CHECK(taken.result != NULL);
+  kmb_completion_free(&taken);
+  OK(kmb_subscription_close(subscription, DETAIL));
+
+  for (uint64_t i = 1; i <= 2 * ROUND; i++) {
+    OK(kmb_submit_append(c, q, s, i, (const uint8_t *)"x", 1, lens, 1, NULL, i, &op, DETAIL));
+    if (i == 2 * ROUND) OK(kmb_client_close(c, CLOSE_TIMEOUT_MS, DETAIL));
+    uint64_t timeout_ms = i % ROUND == 0 ? 0 : LONG_TIMEOUT_MS;
+    while (kmb_queue_poll(q, &taken, 1, timeout_ms, &count, NULL) == KMB_OK && count == 0) {
+      poll_pause();
+    }
+    CHECK(count == 1 && taken.tag == i);
+    bool was_closed = i == 2 * ROUND && taken.error == KMB_ERR_CLOSED;
+    CHECK(was_closed || (taken.error == KMB_OK && taken.values[0] == i));
+    kmb_completion_free(&taken);
+  }
+  OK(kmb_queue_close(q, DETAIL));
+}
+
 /* A quiet queue signals operations that end later, not those that end within their submission. */
 void test_quiet_queue(const Backend *backend) {
   enum { MANY = 50 };

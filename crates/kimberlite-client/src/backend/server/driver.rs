@@ -32,7 +32,9 @@ use crate::config::Config;
 use crate::runtime;
 use crate::sync::lock;
 #[cfg(target_os = "linux")]
-use crate::wait::block_on::{ThreadWaker, WorkWhileWaiting, in_blocking_wait, work_while_waiting};
+use crate::wait::block_on::{
+    ThreadWaker, WorkWhileWaiting, can_work_while_waiting, work_while_waiting,
+};
 
 /// The server's log shows this name for clients that have no `client_name`.
 const CLIENT_NAME: &str = "kimberlite-rust";
@@ -248,7 +250,7 @@ impl SessionDriver {
     /// is the only one that waits, else that of the connection's task.
     #[cfg(target_os = "linux")]
     pub(super) fn await_response(self: &Arc<SessionDriver>) {
-        let may_receive = in_blocking_wait();
+        let may_receive = can_work_while_waiting();
         if !may_receive && !self.callers_receive.load(Ordering::SeqCst) {
             return;
         }

@@ -60,6 +60,8 @@ fn client() {
         ("ExpectedOffset::from_number", "takes every number"),
         ("StreamId", "names a stream; the call judges it"),
         ("block_on", "runs every future"),
+        ("block_on_for", "accepts every future and duration"),
+        ("before_blocking", "accepts every function"),
         ("Config::options", "takes every option; connect judges them, as the other rows show"),
         ("PackedCells::of", "takes every result but one of 4 GiB"),
         ("host::install", HOST),
