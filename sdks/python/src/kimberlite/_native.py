@@ -101,6 +101,8 @@ def _candidates() -> Iterator[str]:
 
 
 def _load() -> Library:
+    if sys.maxsize < 2**32:
+        raise ImportError("Kimberlite needs a 64-bit Python, but this one has 32 bits")
     tried: list[str] = []
     for path in _candidates():
         try:
