@@ -2257,8 +2257,8 @@ KmbError kmb_list_tenants(KmbClient *client,
 
 /**
  * Sets the function that gets the library's log lines, on a thread named `kimberlite-log`. NULL
- * removes it. Returns after the last call of the callback that this one replaces, except from
- * within it.
+ * removes it, after waiting up to 250 ms for queued lines. Returns after the last call of the
+ * callback that this one replaces, except from within it.
  *
  * user_data: passed to the callback; must stay valid until the callback is replaced. max_level:
  * the least important KMB_LOG_LEVEL_* to report.

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::ffi::{c_char, c_void};
 use std::sync::{OnceLock, PoisonError};
+use std::time::{Duration, Instant};
 
 use kimberlite_client::LogSubscriber;
 use kimberlite_wire::{Error, ErrorCode, LogLevel};
@@ -37,6 +38,8 @@ pub type KmbLogCallback = Option<
 
 /// At most this many lines wait for the callback.
 const WAITING_LINES: usize = 1_000;
+/// How long removing the callback waits for those lines.
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy)]
 struct LogSink {
@@ -139,6 +142,18 @@ impl Log {
         self.returned.notify_all();
     }
 
+    /// Waits for the queued lines, so that a program that exits does not lose its last warnings.
+    fn flush(&self, timeout: Duration) {
+        let (started, mut state) = (Instant::now(), self.state());
+        while !state.lines.is_empty()
+            && state.thread != Some(current().id())
+            && let Some(left) = timeout.checked_sub(started.elapsed())
+        {
+            let waited = self.returned.wait_timeout(state, left);
+            state = waited.unwrap_or_else(PoisonError::into_inner).0;
+        }
+    }
+
     /// Replaces the callback and waits until no earlier one runs any more and, if there is no new
     /// one, until the log's thread has ended. On that thread itself it does not wait.
     fn replace(&'static self, sink: Option<LogSink>, max_level: u8) -> Result<(), Error> {
@@ -193,6 +208,7 @@ fn call_back(sink: LogSink, line: &LogLine) {
 
 /// Removes the callback.
 pub(crate) fn stop() {
+    LOG.flush(FLUSH_TIMEOUT);
     let _ = LOG.replace(None, 0);
 }
 
@@ -207,8 +223,8 @@ fn subscribe() -> Result<(), Error> {
 }
 
 /// Sets the function that gets the library's log lines, on a thread named `kimberlite-log`. NULL
-/// removes it. Returns after the last call of the callback that this one replaces, except from
-/// within it.
+/// removes it, after waiting up to 250 ms for queued lines. Returns after the last call of the
+/// callback that this one replaces, except from within it.
 ///
 /// user_data: passed to the callback; must stay valid until the callback is replaced. max_level:
 /// the least important KMB_LOG_LEVEL_* to report.
@@ -229,6 +245,8 @@ pub unsafe extern "C" fn kmb_log_set_callback(
         if sink.is_some() {
             crate::library::start();
             subscribe()?;
+        } else {
+            LOG.flush(FLUSH_TIMEOUT);
         }
         LOG.replace(sink, level.number())
     })

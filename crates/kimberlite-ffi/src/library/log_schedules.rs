@@ -95,7 +95,7 @@ fn a_replaced_callback_is_over() {
     });
 }
 
-/// Every line reaches a callback that stays.
+/// Every line reaches a callback that is removed after a flush.
 #[test]
 fn no_line_is_lost() {
     explore(|| {
@@ -104,14 +104,10 @@ fn no_line_is_lost() {
         log.replace(host.sink(), 5).unwrap();
         let loggers = [logger(log, 2), logger(log, 1)];
         loggers.into_iter().for_each(|logger| logger.join().unwrap());
-        let mut state = log.state();
-        while !state.lines.is_empty() || state.calling.is_some() {
-            state = log.returned.wait(state).unwrap();
-        }
-        drop(state);
-        assert_eq!(host.lines(), 3);
+        log.flush(Duration::MAX);
         log.replace(None, 0).unwrap();
         host.over();
+        assert_eq!(host.lines(), 3);
     });
 }
 

@@ -885,8 +885,9 @@ namespace Kimberlite.Client
             KmbDetail** @detailOut);
 
         /// <summary>Sets the function that gets the library's log lines, on a thread named
-        /// <c>kimberlite-log</c>. NULL removes it. Returns after the last call of the callback that
-        /// this one replaces, except from within it.</summary>
+        /// <c>kimberlite-log</c>. NULL removes it, after waiting up to 250 ms for queued lines.
+        /// Returns after the last call of the callback that this one replaces, except from within
+        /// it.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern uint kmb_log_set_callback(
             IntPtr @callback,

@@ -757,7 +757,7 @@ func GenesisHash(tenantID uint64, streamID uint64, name *byte, nameLen uintptr, 
 	return uint32(r)
 }
 
-// LogSetCallback is kmb_log_set_callback: Sets the function that gets the library's log lines, on a thread named `kimberlite-log`. NULL removes it. Returns after the last call of the callback that this one replaces, except from within it.
+// LogSetCallback is kmb_log_set_callback: Sets the function that gets the library's log lines, on a thread named `kimberlite-log`. NULL removes it, after waiting up to 250 ms for queued lines. Returns after the last call of the callback that this one replaces, except from within it.
 func LogSetCallback(callback uintptr, userData uintptr, maxLevel uint32, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inLogSetCallback], callback, userData, uintptr(maxLevel), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
