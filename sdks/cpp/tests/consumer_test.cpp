@@ -12,6 +12,9 @@
 #include <string>
 #include <thread>
 #include <vector>
+#ifdef __cpp_lib_ranges
+#include <ranges>
+#endif
 
 #include <kimberlite/kimberlite.hpp>
 #include <kimberlite/testing.hpp>
@@ -123,6 +126,27 @@ TEST_F(ConsumerTest, NoWaiterIsStranded) {
   EXPECT_FALSE(waiting.wait_for(5ms));
   unread = {};
   EXPECT_EQ(std::move(waiting).get().value().size(), 1U);
+}
+
+// `std::views::take` advances past its last event. The event that it reaches is not lost.
+TEST_F(ConsumerTest, ACountedLoopLosesNoEvent) {
+  append(5);
+  auto reader = client.reader("r");
+  Offset next = 0;
+  for (const Offset left : {3U, 1U}) {
+#ifdef __cpp_lib_ranges
+    for (const kimberlite::Event event : reader | std::views::take(2)) {
+      EXPECT_EQ(event.offset, next++);
+    }
+#else
+    for (auto event = reader.begin(); next + left < 5; ++event) {
+      EXPECT_EQ((*event).offset, next++);
+    }
+#endif
+    reader.commit(reader.place());
+    ASSERT_EQ(client.readers().at(0).lag_events, left);
+  }
+  EXPECT_EQ((*reader.begin()).offset, 4U);
 }
 
 // Committing the place does not skip the events of a future that nobody has read.

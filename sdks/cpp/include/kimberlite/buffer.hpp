@@ -112,7 +112,8 @@ class Buffer : public std::enable_shared_from_this<Buffer<Batch>> {
   /// Takes one item, which stays valid as long as the slot. The caller holds the lock.
   void take_item(Slot &taken) {
     Slot &first = slots_.begin()->second;
-    if (taken.batch != first.batch) {
+    last_item_ = {slots_.begin()->first, first.index};
+    if (taken.batch != first.batch || last_ != first.batch) {
       taken.batch = last_ = first.batch;
     }
     taken.index = first.index++;
@@ -121,9 +122,19 @@ class Buffer : public std::enable_shared_from_this<Buffer<Batch>> {
     }
   }
 
+  /// Undoes `take_item`, unless something else has been taken since.
+  void return_item(const Slot &taken) {
+    const auto guard = lock();
+    if (last_item_ && last_ == taken.batch && last_item_->second == taken.index) {
+      slots_.insert_or_assign(last_item_->first, taken);
+      last_item_.reset();
+    }
+  }
+
   /// Takes the rest of the first batch. The caller holds the lock.
   void take_batch(std::optional<Batch> &taken, bool is_future = false) {
     const auto first = *slots_.begin();
+    last_item_.reset();
     taken = Batch(*first.second.batch, first.second.index);
     if (is_future) {
       // The receipt owns the loan, and drops it when the batch is read.
@@ -195,6 +206,8 @@ class Buffer : public std::enable_shared_from_this<Buffer<Batch>> {
   std::uint64_t pushed_ = 0;
   /// Keeps a loop's last item valid after the loop.
   std::shared_ptr<const Batch> last_;
+  /// The number of `last_` in `slots_` and the index of its item, if that was the last thing taken.
+  std::optional<std::pair<std::uint64_t, std::size_t>> last_item_;
 };
 
 /// The buffer of a page reader or a cursor. Its requests consume, so only one runs at a time, and

@@ -27,6 +27,23 @@ namespace internal {
 using ReaderBuffer = FetchBuffer<Page, KmbPage, KmbReader>;
 using CursorBuffer = FetchBuffer<QueryResult, KmbQueryResult, KmbCursor>;
 
+/// The current item of an iterator and its copies.
+template <typename Batch>
+struct HeldItem {
+  explicit HeldItem(std::weak_ptr<Buffer<Batch>> from) noexcept : source(std::move(from)) {}
+  HeldItem(const HeldItem &) = delete;
+  HeldItem &operator=(const HeldItem &) = delete;
+  ~HeldItem() {
+    if (const auto buffer = source.lock(); buffer && is_unseen) {
+      buffer->return_item(slot);
+    }
+  }
+
+  std::weak_ptr<Buffer<Batch>> source;
+  typename Buffer<Batch>::Slot slot;
+  bool is_unseen = false;
+};
+
 inline Error moved_from() { return {ErrorCode::NullPointer, "the object was moved from"}; }
 
 }  // namespace internal
@@ -60,7 +77,9 @@ class Feed {
     }
   }
 
-  /// Iterates over the items, once. Creating or advancing an iterator consumes an item.
+  /// Iterates over the items, once. Creating or advancing an iterator consumes an item. If it is
+  /// advanced and then destroyed without being read or compared, as by `std::views::take`, the item
+  /// is returned, provided that no other consumer has moved past it.
   class Iterator {
    public:
     /// Each item can be read only once.
@@ -77,12 +96,22 @@ class Feed {
     /// Creates an iterator after the last item.
     Iterator() noexcept = default;
     /// Creates an iterator at the next item, or after the last one if there is no feed.
-    explicit Iterator(Feed *feed) : feed_(feed) { ++*this; }
+    explicit Iterator(Feed *feed) {
+      if (feed != nullptr) {
+        held_ = std::make_shared<Held>(feed->buffer_);
+        feed_ = feed->advance(held_->slot) ? feed : nullptr;
+      }
+    }
     /// The item.
-    Item operator*() const noexcept { return (*slot_.batch)[slot_.index]; }
+    Item operator*() const noexcept {
+      observe();
+      return (*held_->slot.batch)[held_->slot.index];
+    }
     /// Advances to the next item, waiting for it if necessary.
     Iterator &operator++() {
-      if (feed_ != nullptr && !feed_->advance(slot_)) {
+      if (observe() != nullptr && feed_->advance(held_->slot)) {
+        held_->is_unseen = true;
+      } else {
         feed_ = nullptr;
       }
       return *this;
@@ -91,7 +120,7 @@ class Feed {
     void operator++(int) { ++*this; }
     /// Whether both are at the end.
     friend bool operator==(const Iterator &left, const Iterator &right) noexcept {
-      return left.feed_ == right.feed_;
+      return left.observe() == right.observe();
     }
     /// Whether one is not at the end.
     friend bool operator!=(const Iterator &left, const Iterator &right) noexcept {
@@ -99,8 +128,17 @@ class Feed {
     }
 
    private:
+    using Held = internal::HeldItem<Batch>;
+
+    Feed *observe() const noexcept {
+      if (held_) {
+        held_->is_unseen = false;
+      }
+      return feed_;
+    }
+
     Feed *feed_ = nullptr;
-    typename Source::Slot slot_;
+    std::shared_ptr<Held> held_;
   };
 
   /// The next item.
