@@ -134,7 +134,8 @@ TEST_F(ConsumerTest, ACountedLoopLosesNoEvent) {
   auto reader = client.reader("r");
   Offset next = 0;
   for (const Offset left : {3U, 1U}) {
-#ifdef __cpp_lib_ranges
+// Clang before 16 cannot compile the views of libstdc++.
+#if defined(__cpp_lib_ranges) && (!defined(__clang__) || __clang_major__ >= 16)
     for (const kimberlite::Event event : reader | std::views::take(2)) {
       EXPECT_EQ(event.offset, next++);
     }
