@@ -28,7 +28,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
             if !results.program.sdk.latency_only {
                 footprint::measure(context, &filled, results)?;
             }
-            let server = context.server()?;
+            let server = pairs::start_server(context)?;
             pairs::measure(context, &server, &rust.program, results)?;
             if results.program.sdk.name == "typescript" {
                 responsiveness::event_loop(context, &mut other, &server, &results.program)?;

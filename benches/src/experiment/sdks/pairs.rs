@@ -7,7 +7,7 @@ use kimberlite_client::CallOptions;
 
 use super::catalog::{Program, open};
 use super::results::{Backend, Metric, Results};
-use crate::context::BenchContext;
+use crate::context::{BenchContext, remove};
 use crate::coprocess::Coprocess;
 use crate::figures::median;
 use crate::server::Server;
@@ -27,6 +27,15 @@ struct Pair<'a> {
 struct Turn<const N: usize> {
     rust: [f64; N],
     sdk: [f64; N],
+}
+
+/// Starts an empty server with one I/O thread. With more, the two programs get different threads,
+/// and even identical clients then differ by about 10 %.
+pub fn start_server(context: &BenchContext) -> Result<Server, Failure> {
+    let (folder, config) = (context.path("server"), context.path("server.toml"));
+    remove(&folder)?;
+    std::fs::write(&config, "io_threads = 1\n")?;
+    Server::start(&context.arguments.built, &folder, &["--config", &config.to_string_lossy()])
 }
 
 /// Runs one round of every workload on both backends.
