@@ -385,8 +385,9 @@ def test_a_page_that_a_cancelled_wait_reports_late_is_not_held_back() -> None:
             stream = await client.create_stream("events", DataClass.NON_PHI)
             queue = client._queue
             async with await client.subscribe(stream) as subscription:
+                end_the_turn(queue)
                 waiting = asyncio.ensure_future(subscription.next_page())
-                await asyncio.sleep(0)
+                await until(lambda: queue._pending)
                 # The loop learns of the completion only after the cancellation.
                 loop.remove_reader(queue._fd)
                 with Client.connect(["memory:late"], 1) as writer:
