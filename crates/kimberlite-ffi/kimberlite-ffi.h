@@ -1774,6 +1774,21 @@ typedef struct {
 #define KMB_ERR_EVENT_ID_CONFLICT 31
 
 /**
+ * A required encryption or signing key is missing or wrong.
+ */
+#define KMB_ERR_KEY_UNAVAILABLE 32
+
+/**
+ * A proof or signed checkpoint is invalid, or the history contradicts it.
+ */
+#define KMB_ERR_PROOF_INVALID 33
+
+/**
+ * A legal hold or retention policy forbids this change.
+ */
+#define KMB_ERR_RETAINED 34
+
+/**
  * A signed 64-bit integer.
  */
 #define KMB_PARAM_INT64 0

@@ -150,6 +150,15 @@ const (
 	// ErrEventIDConflict: An idempotent append reuses an event id, but does not repeat the original
 	// append. Retry with exactly the original events, or give new events new ids.
 	ErrEventIDConflict ErrorCode = 31
+	// ErrKeyUnavailable: A required encryption or signing key is missing or wrong. Configure the
+	// key that the error detail names. No data was changed.
+	ErrKeyUnavailable ErrorCode = 32
+	// ErrProofInvalid: A proof or signed checkpoint is invalid, or the history contradicts it.
+	// Check the public key and the origin. If both are correct, keep the files as evidence.
+	ErrProofInvalid ErrorCode = 33
+	// ErrRetained: A legal hold or retention policy forbids this change. Release the hold, or wait
+	// until the retention period ends. A locked period cannot be shortened.
+	ErrRetained ErrorCode = 34
 )
 
 // text gives an error's name in the contract and what it means.
@@ -217,6 +226,12 @@ func (c ErrorCode) text() (name, message string) {
 		return "READER_TAKEN", "The named reader has another owner, or was deleted."
 	case ErrEventIDConflict:
 		return "EVENT_ID_CONFLICT", "An idempotent append reuses an event id, but does not repeat the original append."
+	case ErrKeyUnavailable:
+		return "KEY_UNAVAILABLE", "A required encryption or signing key is missing or wrong."
+	case ErrProofInvalid:
+		return "PROOF_INVALID", "A proof or signed checkpoint is invalid, or the history contradicts it."
+	case ErrRetained:
+		return "RETAINED", "A legal hold or retention policy forbids this change."
 	}
 	return ErrUnknown.text()
 }

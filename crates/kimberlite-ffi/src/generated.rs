@@ -103,6 +103,15 @@ pub const KMB_ERR_READER_TAKEN: KmbError = 30;
 /// An idempotent append reuses an event id, but does not repeat the original append.
 pub const KMB_ERR_EVENT_ID_CONFLICT: KmbError = 31;
 
+/// A required encryption or signing key is missing or wrong.
+pub const KMB_ERR_KEY_UNAVAILABLE: KmbError = 32;
+
+/// A proof or signed checkpoint is invalid, or the history contradicts it.
+pub const KMB_ERR_PROOF_INVALID: KmbError = 33;
+
+/// A legal hold or retention policy forbids this change.
+pub const KMB_ERR_RETAINED: KmbError = 34;
+
 /// Protected health information: every read and query is audited.
 pub const KMB_DATA_CLASS_PHI: u8 = 0;
 

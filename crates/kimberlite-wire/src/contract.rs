@@ -867,11 +867,17 @@ pub enum ErrorCode {
     ReaderTaken = 30,
     /// An idempotent append reuses an event id, but does not repeat the original append. Retry with exactly the original events, or give new events new ids.
     EventIdConflict = 31,
+    /// A required encryption or signing key is missing or wrong. Configure the key that the error detail names. No data was changed.
+    KeyUnavailable = 32,
+    /// A proof or signed checkpoint is invalid, or the history contradicts it. Check the public key and the origin. If both are correct, keep the files as evidence.
+    ProofInvalid = 33,
+    /// A legal hold or retention policy forbids this change. Release the hold, or wait until the retention period ends. A locked period cannot be shortened.
+    Retained = 34,
 }
 
 impl ErrorCode {
     /// Every error, in the contract's order.
-    pub const ALL: [ErrorCode; 32] = [
+    pub const ALL: [ErrorCode; 35] = [
         ErrorCode::Ok,
         ErrorCode::NullPointer,
         ErrorCode::InvalidUtf8,
@@ -904,6 +910,9 @@ impl ErrorCode {
         ErrorCode::ProducerExpired,
         ErrorCode::ReaderTaken,
         ErrorCode::EventIdConflict,
+        ErrorCode::KeyUnavailable,
+        ErrorCode::ProofInvalid,
+        ErrorCode::Retained,
     ];
 
     /// The error with this number, if this version knows it.
@@ -941,6 +950,9 @@ impl ErrorCode {
             29 => Some(ErrorCode::ProducerExpired),
             30 => Some(ErrorCode::ReaderTaken),
             31 => Some(ErrorCode::EventIdConflict),
+            32 => Some(ErrorCode::KeyUnavailable),
+            33 => Some(ErrorCode::ProofInvalid),
+            34 => Some(ErrorCode::Retained),
             _ => None,
         }
     }
@@ -985,6 +997,9 @@ impl ErrorCode {
             ErrorCode::ProducerExpired => "PRODUCER_EXPIRED",
             ErrorCode::ReaderTaken => "READER_TAKEN",
             ErrorCode::EventIdConflict => "EVENT_ID_CONFLICT",
+            ErrorCode::KeyUnavailable => "KEY_UNAVAILABLE",
+            ErrorCode::ProofInvalid => "PROOF_INVALID",
+            ErrorCode::Retained => "RETAINED",
         }
     }
 
@@ -1033,6 +1048,13 @@ impl ErrorCode {
             ErrorCode::EventIdConflict => {
                 "An idempotent append reuses an event id, but does not repeat the original append."
             }
+            ErrorCode::KeyUnavailable => {
+                "A required encryption or signing key is missing or wrong."
+            }
+            ErrorCode::ProofInvalid => {
+                "A proof or signed checkpoint is invalid, or the history contradicts it."
+            }
+            ErrorCode::Retained => "A legal hold or retention policy forbids this change.",
         }
     }
 
@@ -1105,6 +1127,15 @@ impl ErrorCode {
             ErrorCode::EventIdConflict => {
                 "Retry with exactly the original events, or give new events new ids."
             }
+            ErrorCode::KeyUnavailable => {
+                "Configure the key that the error detail names. No data was changed."
+            }
+            ErrorCode::ProofInvalid => {
+                "Check the public key and the origin. If both are correct, keep the files as evidence."
+            }
+            ErrorCode::Retained => {
+                "Release the hold, or wait until the retention period ends. A locked period cannot be shortened."
+            }
         }
     }
 
@@ -1143,6 +1174,9 @@ impl ErrorCode {
             ErrorCode::ProducerExpired => false,
             ErrorCode::ReaderTaken => false,
             ErrorCode::EventIdConflict => false,
+            ErrorCode::KeyUnavailable => false,
+            ErrorCode::ProofInvalid => false,
+            ErrorCode::Retained => false,
         }
     }
 }

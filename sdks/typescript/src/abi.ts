@@ -15,6 +15,7 @@ import {
   InvalidArgumentError,
   InvalidDataClassError,
   InvalidUtf8Error,
+  KeyUnavailableError,
   LimitExceededError,
   NullPointerError,
   OffsetMismatchError,
@@ -23,10 +24,12 @@ import {
   PanicError,
   PermissionDeniedError,
   ProducerExpiredError,
+  ProofInvalidError,
   ProtocolError,
   QueryExecutionError,
   QuerySyntaxError,
   ReaderTakenError,
+  RetainedError,
   StorageError,
   StreamExistsError,
   StreamNotFoundError,
@@ -255,6 +258,9 @@ export const ERROR_CLASSES: ReadonlyMap<number, ErrorClass> = new Map<number, Er
   [29, ProducerExpiredError],
   [30, ReaderTakenError],
   [31, EventIdConflictError],
+  [32, KeyUnavailableError],
+  [33, ProofInvalidError],
+  [34, RetainedError],
 ]);
 
 /** Each option's name in the contract. */

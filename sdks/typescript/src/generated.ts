@@ -650,6 +650,60 @@ export class EventIdConflictError extends KimberliteError {
   }
 }
 
+/** A required encryption or signing key is missing or wrong. Configure the key that the error detail names. No data was changed. */
+export class KeyUnavailableError extends KimberliteError {
+  declare readonly code: 'KEY_UNAVAILABLE';
+
+  /** Made by the library, and by tests. */
+  constructor(detail = '', facts: ErrorFacts = {}) {
+    const kind = {
+      name: 'KeyUnavailableError',
+      code: 'KEY_UNAVAILABLE',
+      number: 32,
+      meaning: "A required encryption or signing key is missing or wrong.",
+      retryable: false,
+      helpUrl: `${ERROR_PAGES}KEY_UNAVAILABLE.html`,
+    };
+    super(kind, detail, facts);
+  }
+}
+
+/** A proof or signed checkpoint is invalid, or the history contradicts it. Check the public key and the origin. If both are correct, keep the files as evidence. */
+export class ProofInvalidError extends KimberliteError {
+  declare readonly code: 'PROOF_INVALID';
+
+  /** Made by the library, and by tests. */
+  constructor(detail = '', facts: ErrorFacts = {}) {
+    const kind = {
+      name: 'ProofInvalidError',
+      code: 'PROOF_INVALID',
+      number: 33,
+      meaning: "A proof or signed checkpoint is invalid, or the history contradicts it.",
+      retryable: false,
+      helpUrl: `${ERROR_PAGES}PROOF_INVALID.html`,
+    };
+    super(kind, detail, facts);
+  }
+}
+
+/** A legal hold or retention policy forbids this change. Release the hold, or wait until the retention period ends. A locked period cannot be shortened. */
+export class RetainedError extends KimberliteError {
+  declare readonly code: 'RETAINED';
+
+  /** Made by the library, and by tests. */
+  constructor(detail = '', facts: ErrorFacts = {}) {
+    const kind = {
+      name: 'RetainedError',
+      code: 'RETAINED',
+      number: 34,
+      meaning: "A legal hold or retention policy forbids this change.",
+      retryable: false,
+      helpUrl: `${ERROR_PAGES}RETAINED.html`,
+    };
+    super(kind, detail, facts);
+  }
+}
+
 /** The name of an error in the contract. */
 export type ErrorCode =
   | 'NULL_POINTER'
@@ -682,7 +736,10 @@ export type ErrorCode =
   | 'CORRUPTION'
   | 'PRODUCER_EXPIRED'
   | 'READER_TAKEN'
-  | 'EVENT_ID_CONFLICT';
+  | 'EVENT_ID_CONFLICT'
+  | 'KEY_UNAVAILABLE'
+  | 'PROOF_INVALID'
+  | 'RETAINED';
 
 /** The limits of the contract. */
 export const Limit = {

@@ -247,6 +247,30 @@ class EventIdConflictError final : public Error {
   explicit EventIdConflictError(Error error) : Error(std::move(error)) {}
 };
 
+/// A required encryption or signing key is missing or wrong. Configure the key that the error
+/// detail names. No data was changed.
+class KeyUnavailableError final : public Error {
+ public:
+  /// Made by the library, and by tests.
+  explicit KeyUnavailableError(Error error) : Error(std::move(error)) {}
+};
+
+/// A proof or signed checkpoint is invalid, or the history contradicts it. Check the public key and
+/// the origin. If both are correct, keep the files as evidence.
+class ProofInvalidError final : public Error {
+ public:
+  /// Made by the library, and by tests.
+  explicit ProofInvalidError(Error error) : Error(std::move(error)) {}
+};
+
+/// A legal hold or retention policy forbids this change. Release the hold, or wait until the
+/// retention period ends. A locked period cannot be shortened.
+class RetainedError final : public Error {
+ public:
+  /// Made by the library, and by tests.
+  explicit RetainedError(Error error) : Error(std::move(error)) {}
+};
+
 /// Throws an error as the class of its code; one that this version does not know as an Error.
 [[noreturn]] inline void raise(Error error) {
   switch (error.code()) {
@@ -281,6 +305,9 @@ class EventIdConflictError final : public Error {
     case ErrorCode::ProducerExpired: throw ProducerExpiredError(std::move(error));
     case ErrorCode::ReaderTaken: throw ReaderTakenError(std::move(error));
     case ErrorCode::EventIdConflict: throw EventIdConflictError(std::move(error));
+    case ErrorCode::KeyUnavailable: throw KeyUnavailableError(std::move(error));
+    case ErrorCode::ProofInvalid: throw ProofInvalidError(std::move(error));
+    case ErrorCode::Retained: throw RetainedError(std::move(error));
   }
   throw error;
 }

@@ -204,6 +204,15 @@ enum class ErrorCode : std::uint32_t {
   /// An idempotent append reuses an event id, but does not repeat the original append. Retry with
   /// exactly the original events, or give new events new ids.
   EventIdConflict = 31,
+  /// A required encryption or signing key is missing or wrong. Configure the key that the error
+  /// detail names. No data was changed.
+  KeyUnavailable = 32,
+  /// A proof or signed checkpoint is invalid, or the history contradicts it. Check the public key
+  /// and the origin. If both are correct, keep the files as evidence.
+  ProofInvalid = 33,
+  /// A legal hold or retention policy forbids this change. Release the hold, or wait until the
+  /// retention period ends. A locked period cannot be shortened.
+  Retained = 34,
 };
 
 /// The limits of every database.

@@ -492,6 +492,54 @@ namespace Kimberlite.Client
             "An idempotent append reuses an event id, but does not repeat the original append.";
     }
 
+    /// <summary>A required encryption or signing key is missing or wrong. Configure the key that
+    /// the error detail names. No data was changed.</summary>
+    public sealed class KeyUnavailableException : KimberliteException
+    {
+        /// <summary>Makes one, for tests of programs that handle it.</summary>
+        /// <param name="detail">What was wrong with which field or bound.</param>
+        public KeyUnavailableException(string detail)
+            : this(Failure.Of(32, false, detail)) { }
+
+        internal KeyUnavailableException(Failure failure)
+            : base(failure, "KEY_UNAVAILABLE", Meaning) { }
+
+        private const string Meaning =
+            "A required encryption or signing key is missing or wrong.";
+    }
+
+    /// <summary>A proof or signed checkpoint is invalid, or the history contradicts it. Check the
+    /// public key and the origin. If both are correct, keep the files as evidence.</summary>
+    public sealed class ProofInvalidException : KimberliteException
+    {
+        /// <summary>Makes one, for tests of programs that handle it.</summary>
+        /// <param name="detail">What was wrong with which field or bound.</param>
+        public ProofInvalidException(string detail)
+            : this(Failure.Of(33, false, detail)) { }
+
+        internal ProofInvalidException(Failure failure)
+            : base(failure, "PROOF_INVALID", Meaning) { }
+
+        private const string Meaning =
+            "A proof or signed checkpoint is invalid, or the history contradicts it.";
+    }
+
+    /// <summary>A legal hold or retention policy forbids this change. Release the hold, or wait
+    /// until the retention period ends. A locked period cannot be shortened.</summary>
+    public sealed class RetainedException : KimberliteException
+    {
+        /// <summary>Makes one, for tests of programs that handle it.</summary>
+        /// <param name="detail">What was wrong with which field or bound.</param>
+        public RetainedException(string detail)
+            : this(Failure.Of(34, false, detail)) { }
+
+        internal RetainedException(Failure failure)
+            : base(failure, "RETAINED", Meaning) { }
+
+        private const string Meaning =
+            "A legal hold or retention policy forbids this change.";
+    }
+
     /// <summary>The exceptions by their numbers.</summary>
     internal static class Failures
     {
@@ -529,6 +577,9 @@ namespace Kimberlite.Client
                 case 29: return new ProducerExpiredException(failure);
                 case 30: return new ReaderTakenException(failure);
                 case 31: return new EventIdConflictException(failure);
+                case 32: return new KeyUnavailableException(failure);
+                case 33: return new ProofInvalidException(failure);
+                case 34: return new RetainedException(failure);
                 default: return new UnknownException(failure);
             }
         }

@@ -617,6 +617,42 @@ class EventIdConflictError(KimberliteError):
     retryable = False
 
 
+class KeyUnavailableError(KimberliteError):
+    """A required encryption or signing key is missing or wrong.
+
+    Configure the key that the error detail names. No data was changed.
+    """
+
+    code = 32
+    name = "KEY_UNAVAILABLE"
+    message = "A required encryption or signing key is missing or wrong."
+    retryable = False
+
+
+class ProofInvalidError(KimberliteError):
+    """A proof or signed checkpoint is invalid, or the history contradicts it.
+
+    Check the public key and the origin. If both are correct, keep the files as evidence.
+    """
+
+    code = 33
+    name = "PROOF_INVALID"
+    message = "A proof or signed checkpoint is invalid, or the history contradicts it."
+    retryable = False
+
+
+class RetainedError(KimberliteError):
+    """A legal hold or retention policy forbids this change.
+
+    Release the hold, or wait until the retention period ends. A locked period cannot be shortened.
+    """
+
+    code = 34
+    name = "RETAINED"
+    message = "A legal hold or retention policy forbids this change."
+    retryable = False
+
+
 ERROR_CLASSES: Final[dict[int, type[KimberliteError]]] = {
     1: NullPointerError,
     2: InvalidUtf8Error,
@@ -649,6 +685,9 @@ ERROR_CLASSES: Final[dict[int, type[KimberliteError]]] = {
     29: ProducerExpiredError,
     30: ReaderTakenError,
     31: EventIdConflictError,
+    32: KeyUnavailableError,
+    33: ProofInvalidError,
+    34: RetainedError,
 }
 
 
@@ -816,6 +855,7 @@ __all__ = [
     "InvalidArgumentError",
     "InvalidDataClassError",
     "InvalidUtf8Error",
+    "KeyUnavailableError",
     "Limit",
     "LimitExceededError",
     "LogLevel",
@@ -826,10 +866,12 @@ __all__ = [
     "PanicError",
     "PermissionDeniedError",
     "ProducerExpiredError",
+    "ProofInvalidError",
     "ProtocolError",
     "QueryExecutionError",
     "QuerySyntaxError",
     "ReaderTakenError",
+    "RetainedError",
     "Role",
     "StorageError",
     "StreamExistsError",

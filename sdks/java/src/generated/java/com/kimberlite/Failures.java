@@ -37,6 +37,9 @@ final class Failures {
             case 29 -> new ProducerExpiredException(failure);
             case 30 -> new ReaderTakenException(failure);
             case 31 -> new EventIdConflictException(failure);
+            case 32 -> new KeyUnavailableException(failure);
+            case 33 -> new ProofInvalidException(failure);
+            case 34 -> new RetainedException(failure);
             default -> new UnknownException(failure);
         };
     }

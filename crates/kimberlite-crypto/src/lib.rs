@@ -1,0 +1,1 @@
+//! Kimberlite's keys and encryption at rest.

@@ -1,0 +1,1 @@
+//! Kimberlite's ledger records, signed checkpoints and proofs; no I/O.
