@@ -574,6 +574,16 @@ struct ArrowArrayStream {
 #define KMB_LIMIT_LIST_ELEMENTS 65536
 
 /**
+ * Legal holds and retention policies per tenant, together.
+ */
+#define KMB_LIMIT_RETENTION_RULES 65536
+
+/**
+ * The longest retention period: 200 years.
+ */
+#define KMB_LIMIT_KEEP_FOR_DAYS 73050
+
+/**
  * Addresses per client.
  */
 #define KMB_LIMIT_ADDRESSES 64

@@ -292,6 +292,10 @@ const (
 	LimitListStreams = 4096
 	// Elements of one list inside a message.
 	LimitListElements = 65536
+	// Legal holds and retention policies per tenant, together.
+	LimitRetentionRules = 65536
+	// The longest retention period: 200 years.
+	LimitKeepForDays = 73050
 	// Addresses per client.
 	LimitAddresses = 64
 	// Concurrent requests per connection; more fail with OVERLOADED.

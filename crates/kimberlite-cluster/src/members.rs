@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
 
 const VERSION: u16 = 1;
-/// The newest kinds of entries and messages that this release understands. A later release writes
-/// newer ones only when every member has announced their format.
-pub(crate) const FORMAT: u16 = 1;
+/// The newest kinds of entries and messages that this release understands. Format 2 adds the
+/// ledger and legal holds, which a leader writes only when every member has announced it.
+pub(crate) const FORMAT: u16 = 2;
 
 pub(crate) type Membership = openraft::Membership<u64, MemberInfo>;
 
@@ -85,4 +85,9 @@ pub(crate) fn is_majority(membership: &Membership, counts: impl Fn(u64) -> bool)
 
 pub(crate) fn is_voter(membership: &Membership, id: u64) -> bool {
     membership.get_joint_config().iter().any(|ids| ids.contains(&id))
+}
+
+/// The address of a voter or learner that has not announced this release's format.
+pub(crate) fn outdated(membership: &Membership) -> Option<String> {
+    membership.nodes().find(|(_, info)| info.format < FORMAT).map(|(_, info)| info.address.clone())
 }

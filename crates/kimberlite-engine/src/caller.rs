@@ -19,6 +19,7 @@ pub struct Caller {
     admin_of_all: bool,
     knows_attributes: bool,
     requires_actor: bool,
+    allows_removal: bool,
     /// The person of one request, and the caller of the connection on which it came.
     acting: Option<(Arc<Actor>, Arc<Caller>)>,
 }
@@ -32,6 +33,7 @@ impl Caller {
             admin_of_all,
             knows_attributes: true,
             requires_actor: false,
+            allows_removal: false,
             acting: None,
         }
     }
@@ -51,6 +53,16 @@ impl Caller {
     /// Whether it must act for a person to read or write events.
     pub fn requires_actor(&self) -> bool {
         self.requires_actor
+    }
+
+    /// The same caller with or without the token flag `allow_removal`.
+    pub fn allowing_removal(&self, allows_removal: bool) -> Caller {
+        Caller { allows_removal, ..self.clone() }
+    }
+
+    /// Whether it has the token flag `allow_removal`.
+    pub fn allows_removal(&self) -> bool {
+        self.allows_removal
     }
 
     /// The same caller on behalf of a person. Fails as [`Actor::check`] does.

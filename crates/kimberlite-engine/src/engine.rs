@@ -13,7 +13,7 @@ use kimberlite_wire::{Error, ErrorCode, Operation, Origin, Request, Role, SentTw
 use crate::audit::{AdminAct, Attempt};
 use crate::caller::{Caller, LOCAL_PRINCIPAL};
 use crate::clock::CommitClock;
-use crate::commit::{Committer, Decider, WritePath, checks};
+use crate::commit::{Committer, Decider, WritePath, change_retention, checks};
 use crate::conditional::{self, LookupQueue};
 use crate::may_block::may_block;
 use crate::options::{EngineOptions, Storage};
@@ -21,7 +21,7 @@ use crate::panics::log_panic;
 use crate::permissions;
 use crate::pool::QueryPool;
 use crate::query::{self, QueryPath};
-use crate::queue::{Deadline, ReaderChange, WriteOperation};
+use crate::queue::{Deadline, ReaderChange, RetentionChange, WriteOperation};
 use crate::read::{self, BackupProgress, BlockLoader, Damage, LogReads, ReadPath};
 use crate::response::{BoxFuture, EngineResponse, ready};
 use crate::state::{AppliedState, EngineStateMachine};
@@ -378,6 +378,7 @@ impl Engine {
             return ready(Err(error));
         }
         let change_reader = |change| write(checks::change_reader(applied, caller, change));
+        let retain = |change| write(change_retention(applied, caller, change));
         match request {
             Request::Transact(request) => {
                 let done = write(checks::transact(applied, caller, &request, payload));
@@ -392,6 +393,9 @@ impl Engine {
             Request::DeleteReader(request) => {
                 change_reader(ReaderChange::Delete { name: request.name })
             }
+            Request::SetPolicy(request) => retain(RetentionChange::SetPolicy(request)),
+            Request::PlaceHold(request) => retain(RetentionChange::PlaceHold(request)),
+            Request::ReleaseHold(request) => retain(RetentionChange::ReleaseHold(request)),
             Request::ListReaders(_) => self.list_readers(caller.clone(), deadline),
             Request::ReadFiltered(request) => {
                 Box::pin(read::read_filtered(reads.clone(), caller.clone(), request, deadline))

@@ -5,7 +5,7 @@
 
 use kimberlite_wire::{Error, ErrorCode, Operation, Role};
 
-use crate::caller::Caller;
+use crate::caller::{Caller, LOCAL_PRINCIPAL};
 use crate::sql::TableRead;
 use crate::state::{Catalogue, TenantState, stream_names, tenant_not_found};
 
@@ -63,6 +63,12 @@ pub(crate) fn check_reader(
 /// Whether a role may read its tenant's audit stream.
 pub(crate) fn may_read_audit(role: Role) -> bool {
     matches!(role, Role::Admin | Role::Auditor)
+}
+
+/// Whether a role may query `_holds` and `_policies`.
+pub(crate) fn check_retention_tables(role: Role) -> Result<(), Error> {
+    let detail = "reading _holds or _policies needs the role Auditor or Admin";
+    if may_read_audit(role) { Ok(()) } else { Err(Error::new(ErrorCode::PermissionDenied, detail)) }
 }
 
 /// Whether a role may read the events of its tenant's other streams.
@@ -160,6 +166,21 @@ pub(crate) fn check_audit(caller: &Caller, operation: Operation) -> Result<(), E
 }
 
 impl Caller {
+    /// PERMISSION_DENIED unless the caller has `allow_removal`. The role is checked separately.
+    pub(crate) fn check_removal(&self, operation: Operation) -> Result<(), Error> {
+        if self.allows_removal() {
+            return Ok(());
+        }
+        let remedy = match self.principal() {
+            LOCAL_PRINCIPAL => "add allow_removal=true to the database's address",
+            _ => "use an admin token created with --allow-removal",
+        };
+        let (operation, principal) = (operation.name(), self.principal());
+        let detail =
+            format!("{operation} needs allow_removal, which {principal:?} does not have; {remedy}");
+        Err(Error::new(ErrorCode::PermissionDenied, detail))
+    }
+
     /// PERMISSION_DENIED unless the caller is admin of all tenants, as an operation about the whole
     /// database requires.
     pub fn check_admin_of_all(&self, operation: Operation) -> Result<(), Error> {

@@ -442,6 +442,12 @@ pub const KMB_LIMIT_LIST_STREAMS: u64 = 4096;
 /// Elements of one list inside a message.
 pub const KMB_LIMIT_LIST_ELEMENTS: u64 = 65536;
 
+/// Legal holds and retention policies per tenant, together.
+pub const KMB_LIMIT_RETENTION_RULES: u64 = 65536;
+
+/// The longest retention period: 200 years.
+pub const KMB_LIMIT_KEEP_FOR_DAYS: u64 = 73050;
+
 /// Addresses per client.
 pub const KMB_LIMIT_ADDRESSES: u64 = 64;
 

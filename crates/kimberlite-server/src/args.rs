@@ -157,6 +157,10 @@ pub(crate) struct TokenArgs {
     #[arg(long)]
     pub(crate) require_actor: bool,
 
+    /// Lets this admin token change retention policies and release legal holds.
+    #[arg(long)]
+    pub(crate) allow_removal: bool,
+
     /// Reads the token from standard input instead of generating one.
     #[arg(long)]
     pub(crate) token_stdin: bool,

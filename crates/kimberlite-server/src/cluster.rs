@@ -16,7 +16,7 @@ use kimberlite_wire::{Error, ErrorCode, Request, Response};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::config::{ServerConfig, TokenConfig};
+use crate::config::{ServerSettings, TokenConfig};
 
 /// How long a hello waits for a leader, in election timeouts. Clients go on at once when there is
 /// one, whereas a refusal makes them pause.
@@ -45,7 +45,7 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Blocks until the server is a member. `clients` is where it listens for clients.
     pub(crate) fn start(
-        config: &ServerConfig,
+        config: &ServerSettings,
         engine: EngineOptions,
         tls: LinkTls,
         clients: SocketAddr,
@@ -80,13 +80,14 @@ impl Cluster {
     }
 
     /// Takes the tokens and tenants of a configuration.
-    pub(crate) fn configure(&self, config: &ServerConfig) {
+    pub(crate) fn configure(&self, config: &ServerSettings) {
         let tenants = config.tenants_from_start();
         // Earlier releases compare the configuration digest, so its input must not change: options
         // at their defaults add nothing, and the hashes have a separate digest.
         let describe = |token: &TokenConfig| {
             let actor = if token.require_actor { " require_actor" } else { "" };
-            format!("{:?}{actor}", (&token.name, token.role, &token.tenants))
+            let removal = if config.allows_removal(token) { " allow_removal" } else { "" };
+            format!("{:?}{actor}{removal}", (&token.name, token.role, &token.tenants))
         };
         let tokens: BTreeSet<String> = config.tokens.iter().map(describe).collect();
         let deletions = if self.allows_deletions { "" } else { " no deletions" };
@@ -225,7 +226,7 @@ fn with_token_digests(mut response: EngineResponse, member: &Member) -> EngineRe
     response
 }
 
-fn client_address(config: &ServerConfig, clients: SocketAddr) -> Result<String, Error> {
+fn client_address(config: &ServerSettings, clients: SocketAddr) -> Result<String, Error> {
     let cluster = &config.cluster;
     if !cluster.client_address.is_empty() {
         return Ok(cluster.client_address.clone());

@@ -58,7 +58,7 @@ mod truncate;
 
 pub use config::{
     AdminConfig, AuditConfig, ClusterConfig, ConfigText, LimitsConfig, LogConfig, LogFormat,
-    Purpose, QueryConfig, ServerConfig, StorageConfig, TEMPLATE, TlsConfig, TokenConfig,
+    Purpose, QueryConfig, ServerConfig, ServerSettings, StorageConfig, TEMPLATE, TlsConfig, TokenConfig,
     parse_role,
 };
 pub use log_output::{LogOutput, log_panics};

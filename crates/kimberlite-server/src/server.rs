@@ -16,7 +16,7 @@ use crate::admin::health::HealthChecks;
 use crate::admin::http;
 use crate::certificate_monitor::monitor_certificates;
 use crate::cluster::Cluster;
-use crate::config::{ClusterConfig, Problems, ServerConfig, addresses};
+use crate::config::{ClusterConfig, Problems, ServerConfig, ServerSettings, addresses};
 use crate::config_audit::ConfigAudit;
 use crate::net::listen;
 use crate::net::threads::IoRuntimes;
@@ -34,7 +34,7 @@ const DATABASE_CLOSING_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Server {
     pub(crate) shared: Arc<SharedState>,
     /// The configuration at startup, to find changes that a reload does not apply.
-    started_with: ServerConfig,
+    started_with: ServerSettings,
     config_audit: ConfigAudit,
     addresses: Vec<SocketAddr>,
     admin_addresses: Vec<SocketAddr>,
@@ -52,6 +52,11 @@ impl Server {
     /// fails with CLUSTER_UNAVAILABLE. INVALID_ARGUMENT names the wrong option or the address that cannot be
     /// bound, STORAGE the problem with the data directory.
     pub fn start(config: ServerConfig) -> Result<Server, Error> {
+        Server::start_with(config.into())
+    }
+
+    /// [`Server::start`] with the complete configuration.
+    pub fn start_with(config: ServerSettings) -> Result<Server, Error> {
         let mut problems = Problems::default();
         config.find_problems(&mut problems);
         let endpoints = addresses::resolve(&config, &mut problems);
@@ -213,6 +218,12 @@ impl Server {
     /// Connections whose token was removed or grants something else now are closed. If it fails,
     /// everything stays as it was. INVALID_ARGUMENT names what is wrong.
     pub fn reload(&self, config: &ServerConfig) -> Result<(), Error> {
+        self.reload_with(&config.clone().into()).map(drop)
+    }
+
+    /// [`Server::reload`] with the complete configuration. Returns the changed options that need a
+    /// restart.
+    pub fn reload_with(&self, config: &ServerSettings) -> Result<Vec<String>, Error> {
         config.check().inspect_err(|_| self.shared.metrics.failed_reloads.add(1))?;
         // The address stays as it was started, so the certificate must still name that.
         let address = self.started_with.cluster.address.clone();
@@ -231,13 +242,13 @@ impl Server {
         }
         // The tokens are in force even if a tenant could not be created.
         self.config_audit.reloaded(config);
-        created
+        created.map(|()| config.differences(&self.started_with))
     }
 
     /// The options of this configuration that have changed since startup but that a reload does not
     /// apply, each with its section.
     pub fn changes_left_out(&self, config: &ServerConfig) -> Vec<String> {
-        config.differences(&self.started_with)
+        ServerSettings::from(config.clone()).differences(&self.started_with)
     }
 }
 

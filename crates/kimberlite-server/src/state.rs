@@ -17,7 +17,7 @@ use crate::auth::registry::TokenRegistry;
 use crate::budget::{BufferMemory, RequestMemory};
 use crate::cluster::Cluster;
 use crate::config::validity::{CertificateState, CertificateValidity};
-use crate::config::{LimitsConfig, ServerConfig, tls};
+use crate::config::{LimitsConfig, ServerSettings, tls};
 use crate::metrics::Metrics;
 use crate::net::threads::IoThreads;
 use crate::process::descriptor_limit;
@@ -101,12 +101,14 @@ impl std::fmt::Debug for SharedState {
 
 impl Credentials {
     /// Reads the files. INVALID_ARGUMENT names the one that is unusable.
-    pub(crate) fn load(config: &ServerConfig) -> Result<Credentials, Error> {
+    pub(crate) fn load(config: &ServerSettings) -> Result<Credentials, Error> {
         let tls = config.tls.as_ref().map(tls::load).transpose()?;
         let for_clients = tls.iter().flat_map(|tls| tls.validities.clone());
         let certificates = for_clients.chain(config.cluster.certificate_validities()).collect();
         Ok(Credentials {
-            tokens: Arc::new(TokenRegistry::new(config.tokens.clone())),
+            tokens: Arc::new(
+                TokenRegistry::new(config.tokens.clone()).allowing_removal(&config.removal_tokens),
+            ),
             certificates,
             tls: tls.map(|tls| TlsAcceptor::from(tls.rustls)),
         })
@@ -116,7 +118,7 @@ impl Credentials {
 impl SharedState {
     /// Expects a valid configuration.
     pub(crate) fn new(
-        config: &ServerConfig,
+        config: &ServerSettings,
         engine: Engine,
         cluster: Option<Cluster>,
         credentials: Credentials,
@@ -152,7 +154,7 @@ impl SharedState {
     }
 
     /// Replaces tokens and certificates, and makes all connections check their tokens again.
-    pub(crate) fn reload(&self, config: &ServerConfig) -> Result<(), Error> {
+    pub(crate) fn reload(&self, config: &ServerSettings) -> Result<(), Error> {
         let new = Credentials::load(config).inspect_err(|_| self.metrics.failed_reloads.add(1))?;
         {
             // It is only replaced as a whole, so a poisoned lock still holds a valid value.

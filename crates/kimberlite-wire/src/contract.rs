@@ -147,6 +147,10 @@ pub mod limit {
     pub const LIST_STREAMS: u64 = 4096;
     /// Elements of one list inside a message.
     pub const LIST_ELEMENTS: u64 = 65536;
+    /// Legal holds and retention policies per tenant, together.
+    pub const RETENTION_RULES: u64 = 65536;
+    /// The longest retention period: 200 years.
+    pub const KEEP_FOR_DAYS: u64 = 73050;
     /// Addresses per client.
     pub const ADDRESSES: u64 = 64;
     /// Concurrent requests per connection; more fail with OVERLOADED.
@@ -1237,6 +1241,12 @@ pub enum Operation {
     CheckReader = 25,
     /// An append or a transaction that is idempotent by event id, or has subject conditions.
     AppendIf = 26,
+    /// Replaces the retention policy of a stream, a name prefix or the tenant. Needs `allow_removal`.
+    SetPolicy = 30,
+    /// Places a legal hold on existing and future events.
+    PlaceHold = 31,
+    /// Releases a legal hold. Needs `allow_removal`.
+    ReleaseHold = 32,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1254,7 +1264,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 26] = [
+    pub const ALL: [Operation; 29] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1281,6 +1291,9 @@ impl Operation {
         Operation::ReadBackwards,
         Operation::CheckReader,
         Operation::AppendIf,
+        Operation::SetPolicy,
+        Operation::PlaceHold,
+        Operation::ReleaseHold,
     ];
 
     /// The operation with this number, if there is one.
@@ -1312,6 +1325,9 @@ impl Operation {
             24 => Some(Operation::ReadBackwards),
             25 => Some(Operation::CheckReader),
             26 => Some(Operation::AppendIf),
+            30 => Some(Operation::SetPolicy),
+            31 => Some(Operation::PlaceHold),
+            32 => Some(Operation::ReleaseHold),
             _ => None,
         }
     }
@@ -1350,6 +1366,9 @@ impl Operation {
             Operation::ReadBackwards => "read_backwards",
             Operation::CheckReader => "check_reader",
             Operation::AppendIf => "append_if",
+            Operation::SetPolicy => "set_policy",
+            Operation::PlaceHold => "place_hold",
+            Operation::ReleaseHold => "release_hold",
         }
     }
 
@@ -1382,6 +1401,9 @@ impl Operation {
             Operation::ReadBackwards => Role::Reader,
             Operation::CheckReader => Role::Reader,
             Operation::AppendIf => Role::Writer,
+            Operation::SetPolicy => Role::Admin,
+            Operation::PlaceHold => Role::Admin,
+            Operation::ReleaseHold => Role::Admin,
         }
     }
 
@@ -1414,6 +1436,9 @@ impl Operation {
             Operation::ReadBackwards => SentTwice::Read,
             Operation::CheckReader => SentTwice::Read,
             Operation::AppendIf => SentTwice::Producer,
+            Operation::SetPolicy => SentTwice::Same,
+            Operation::PlaceHold => SentTwice::Same,
+            Operation::ReleaseHold => SentTwice::Same,
         }
     }
 }

@@ -2145,6 +2145,178 @@ impl AppendIfResponse {
     }
 }
 
+/// Replaces the retention policy of a stream, a name prefix or the tenant. Needs `allow_removal`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SetPolicyRequest {
+    /// The stream; 0 for all streams with the prefix.
+    pub stream_id: u64,
+    /// The start of stream names, ignoring ASCII case; empty for the whole tenant.
+    pub prefix: String,
+    /// How long events must be kept after their commit; 0 for no minimum.
+    pub keep_for_ms: u64,
+    /// Permanently forbids shortening the period or removing the policy.
+    pub locked: bool,
+    /// Validates the policy without changing anything.
+    pub dry_run: bool,
+}
+
+impl SetPolicyRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.prefix.put(out);
+        self.keep_for_ms.put(out);
+        self.locked.put(out);
+        self.dry_run.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<SetPolicyRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(SetPolicyRequest {
+            stream_id: reader.field("stream_id")?,
+            prefix: reader.field("prefix")?,
+            keep_for_ms: reader.field("keep_for_ms")?,
+            locked: reader.field("locked")?,
+            dry_run: reader.field("dry_run")?,
+        })
+    }
+}
+
+/// The answer to [`SetPolicyRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SetPolicyResponse {
+    /// The number of existing streams in the policy's scope.
+    pub streams: u64,
+    /// The position that the response reflects.
+    pub position: u64,
+}
+
+impl SetPolicyResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.streams.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<SetPolicyResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(SetPolicyResponse {
+            streams: reader.required("streams")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Places a legal hold on existing and future events.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct PlaceHoldRequest {
+    /// The hold's name, unique within the tenant.
+    pub name: String,
+    /// The stream; 0 for all streams.
+    pub stream_id: u64,
+    /// The exact subject; empty for all events.
+    pub subject: String,
+}
+
+impl PlaceHoldRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.name.put(out);
+        self.stream_id.put(out);
+        self.subject.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<PlaceHoldRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(PlaceHoldRequest {
+            name: reader.field("name")?,
+            stream_id: reader.field("stream_id")?,
+            subject: reader.field("subject")?,
+        })
+    }
+}
+
+/// The answer to [`PlaceHoldRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct PlaceHoldResponse {
+    /// False if the same hold already existed.
+    pub created: bool,
+    /// The position that the response reflects.
+    pub position: u64,
+}
+
+impl PlaceHoldResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.created.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<PlaceHoldResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(PlaceHoldResponse {
+            created: reader.required("created")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Releases a legal hold. Needs `allow_removal`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ReleaseHoldRequest {
+    /// The hold's name.
+    pub name: String,
+}
+
+impl ReleaseHoldRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.name.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ReleaseHoldRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ReleaseHoldRequest { name: reader.field("name")? })
+    }
+}
+
+/// The answer to [`ReleaseHoldRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ReleaseHoldResponse {
+    /// False if there was no such hold.
+    pub released: bool,
+    /// The position that the response reflects.
+    pub position: u64,
+}
+
+impl ReleaseHoldResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.released.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ReleaseHoldResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ReleaseHoldResponse {
+            released: reader.required("released")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
 /// A request's body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -2200,6 +2372,12 @@ pub enum Request {
     CheckReader(CheckReaderRequest),
     /// An append or a transaction that is idempotent by event id, or has subject conditions.
     AppendIf(AppendIfRequest),
+    /// Replaces the retention policy of a stream, a name prefix or the tenant. Needs `allow_removal`.
+    SetPolicy(SetPolicyRequest),
+    /// Places a legal hold on existing and future events.
+    PlaceHold(PlaceHoldRequest),
+    /// Releases a legal hold. Needs `allow_removal`.
+    ReleaseHold(ReleaseHoldRequest),
 }
 
 impl Request {
@@ -2232,6 +2410,9 @@ impl Request {
             Request::ReadBackwards(_) => Operation::ReadBackwards,
             Request::CheckReader(_) => Operation::CheckReader,
             Request::AppendIf(_) => Operation::AppendIf,
+            Request::SetPolicy(_) => Operation::SetPolicy,
+            Request::PlaceHold(_) => Operation::PlaceHold,
+            Request::ReleaseHold(_) => Operation::ReleaseHold,
         }
     }
 
@@ -2264,6 +2445,9 @@ impl Request {
             Request::ReadBackwards(body) => body.encode(out),
             Request::CheckReader(body) => body.encode(out),
             Request::AppendIf(body) => body.encode(out),
+            Request::SetPolicy(body) => body.encode(out),
+            Request::PlaceHold(body) => body.encode(out),
+            Request::ReleaseHold(body) => body.encode(out),
         }
     }
 
@@ -2296,6 +2480,9 @@ impl Request {
             Operation::ReadBackwards => Request::ReadBackwards(ReadBackwardsRequest::decode(body)?),
             Operation::CheckReader => Request::CheckReader(CheckReaderRequest::decode(body)?),
             Operation::AppendIf => Request::AppendIf(AppendIfRequest::decode(body)?),
+            Operation::SetPolicy => Request::SetPolicy(SetPolicyRequest::decode(body)?),
+            Operation::PlaceHold => Request::PlaceHold(PlaceHoldRequest::decode(body)?),
+            Operation::ReleaseHold => Request::ReleaseHold(ReleaseHoldRequest::decode(body)?),
         })
     }
 }
@@ -2355,6 +2542,12 @@ pub enum Response {
     CheckReader(CheckReaderResponse),
     /// An append or a transaction that is idempotent by event id, or has subject conditions.
     AppendIf(AppendIfResponse),
+    /// Replaces the retention policy of a stream, a name prefix or the tenant. Needs `allow_removal`.
+    SetPolicy(SetPolicyResponse),
+    /// Places a legal hold on existing and future events.
+    PlaceHold(PlaceHoldResponse),
+    /// Releases a legal hold. Needs `allow_removal`.
+    ReleaseHold(ReleaseHoldResponse),
 }
 
 impl Response {
@@ -2387,6 +2580,9 @@ impl Response {
             Response::ReadBackwards(_) => Operation::ReadBackwards,
             Response::CheckReader(_) => Operation::CheckReader,
             Response::AppendIf(_) => Operation::AppendIf,
+            Response::SetPolicy(_) => Operation::SetPolicy,
+            Response::PlaceHold(_) => Operation::PlaceHold,
+            Response::ReleaseHold(_) => Operation::ReleaseHold,
         }
     }
 
@@ -2419,6 +2615,9 @@ impl Response {
             Response::ReadBackwards(body) => body.encode(out),
             Response::CheckReader(body) => body.encode(out),
             Response::AppendIf(body) => body.encode(out),
+            Response::SetPolicy(body) => body.encode(out),
+            Response::PlaceHold(body) => body.encode(out),
+            Response::ReleaseHold(body) => body.encode(out),
         }
     }
 
@@ -2457,6 +2656,9 @@ impl Response {
             }
             Operation::CheckReader => Response::CheckReader(CheckReaderResponse::decode(body)?),
             Operation::AppendIf => Response::AppendIf(AppendIfResponse::decode(body)?),
+            Operation::SetPolicy => Response::SetPolicy(SetPolicyResponse::decode(body)?),
+            Operation::PlaceHold => Response::PlaceHold(PlaceHoldResponse::decode(body)?),
+            Operation::ReleaseHold => Response::ReleaseHold(ReleaseHoldResponse::decode(body)?),
         })
     }
 }

@@ -793,6 +793,10 @@ export const Limit = {
   LIST_STREAMS: 4096,
   /** Elements of one list inside a message. */
   LIST_ELEMENTS: 65536,
+  /** Legal holds and retention policies per tenant, together. */
+  RETENTION_RULES: 65536,
+  /** The longest retention period: 200 years. */
+  KEEP_FOR_DAYS: 73050,
   /** Addresses per client. */
   ADDRESSES: 64,
   /** Concurrent requests per connection; more fail with OVERLOADED. */

@@ -47,6 +47,7 @@ pub(crate) struct RelayedWrite {
     pub role: Role,
     pub is_admin_of_all: bool,
     pub requires_actor: bool,
+    pub allows_removal: bool,
     pub actor: Option<Arc<Actor>>,
     pub timeout: Duration,
     pub request: ClientRequest,
@@ -247,7 +248,10 @@ fn put_relayed(write: &RelayedWrite, out: &mut Vec<u8>) {
     put_bytes(out, &body);
     put_bytes(out, &write.payload);
     write.requires_actor.put(out);
-    write.actor.iter().for_each(|actor| actor.put(out));
+    if write.actor.is_some() || write.allows_removal {
+        write.actor.as_deref().unwrap_or(&Actor::default()).put(out);
+        write.allows_removal.put(out);
+    }
 }
 
 /// Members compare the errors of older leaders with this text, so it must not change.
@@ -268,6 +272,7 @@ fn take_relayed(reader: &mut Reader<'_>) -> Result<RelayedWrite, Error> {
         payload: Bytes::copy_from_slice(reader.take_bytes()?),
         requires_actor: reader.required("requires_actor")?,
         actor: Some(reader.field::<Actor>("actor")?).filter(|a| !a.user.is_empty()).map(Arc::new),
+        allows_removal: reader.field("allows_removal")?,
     })
 }
 

@@ -47,6 +47,7 @@ fn requests() -> Vec<Request> {
         is_admin_of_all: false,
         timeout: Duration::from_secs(1),
         requires_actor: true,
+        allows_removal: false,
         actor: None,
         request: ClientRequest::Append(AppendRequest::default()),
         payload: Bytes::from_static(b"event"),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use kimberlite_wire::{ChangeClusterRequest, ClusterChange, Error};
+use kimberlite_wire::{ChangeClusterRequest, ClusterChange, Error, ErrorCode};
 use openraft::ChangeMembers;
 use tokio::time::{sleep, timeout};
 use tracing::info;
@@ -12,7 +12,7 @@ use tracing::info;
 use super::handover::{hand_over, transfer};
 use super::reads::catch_up;
 use super::state::Node;
-use crate::environment::unavailable;
+use crate::environment::{lock, unavailable};
 use crate::link::reply::Report;
 use crate::link::request::{Addressee, Announcement, Request};
 use crate::members::{MemberInfo, Membership, is_majority, is_voter};
@@ -93,6 +93,14 @@ async fn add(node: &Node, address: &str) -> Result<u64, Error> {
 
 /// Sends a server the log. It votes once it has caught up.
 async fn admit(node: &Node, id: u64, info: MemberInfo) -> Result<u64, Error> {
+    if info.format < 2 && lock(&node.committer).has_format_2() {
+        let detail = format!(
+            "the server at {} is too old for this cluster, which uses a ledger or legal holds; \
+             upgrade it",
+            info.address
+        );
+        return Err(Error::new(ErrorCode::VersionMismatch, detail));
+    }
     let members = node.members();
     let members = members.membership();
     match members.get_node(&id) {

@@ -19,6 +19,7 @@ use super::reads::confirm_term;
 use super::state::{Node, Role};
 use crate::environment::lock;
 use crate::link::request::Request;
+use crate::members;
 use crate::types::Proposal;
 
 pub(super) async fn run(node: Arc<Node>) -> Error {
@@ -67,6 +68,8 @@ async fn commit_group(
         node.is_clock_settled().then_some(())?;
     }
     let (started, position) = (Instant::now(), node.engine.position());
+    let outdated = members::outdated(node.members().membership());
+    lock(&node.committer).set_outdated_member(outdated);
     let (drafts, writes) = lock(&node.committer).decide_within(group, space, &admission.error);
     let count = drafts.len() as u64;
     // Mismatches, refusals and repeats log nothing, but were decided on a state that may be stale.

@@ -76,6 +76,7 @@ impl WriteRelay {
             role: caller.role(),
             is_admin_of_all: caller.is_admin_of_all(),
             requires_actor: caller.requires_actor(),
+            allows_removal: caller.allows_removal(),
             actor: caller.actor().cloned(),
             timeout,
             request,
@@ -114,7 +115,7 @@ fn rejection(operation: Operation, error: &Error) -> Option<RelayReply> {
 
 /// The callers whose writes have come over one link.
 #[derive(Default)]
-pub(super) struct RelayedCallers(HashMap<(String, u64, u8, bool, bool), Arc<Caller>>);
+pub(super) struct RelayedCallers(HashMap<(String, u64, u8, [bool; 3]), Arc<Caller>>);
 
 impl RelayedCallers {
     /// Queues a write before it returns, so that writes keep their order.
@@ -125,15 +126,15 @@ impl RelayedCallers {
     ) -> BoxFuture<'static, RelayReply> {
         let RelayedWrite { principal, tenant_id, role, is_admin_of_all, requires_actor, .. } =
             write;
-        let RelayedWrite { actor, timeout, request, payload, .. } = write;
+        let RelayedWrite { allows_removal, actor, timeout, request, payload, .. } = write;
         if self.0.len() >= MAX_CALLERS || !WriteRelay::takes(&request) {
             return Box::pin(std::future::ready(RelayReply(Err(node.refusal()))));
         }
-        let caller =
-            self.0.entry((principal, tenant_id, role.number(), is_admin_of_all, requires_actor));
+        let flags = [is_admin_of_all, requires_actor, allows_removal];
+        let caller = self.0.entry((principal, tenant_id, role.number(), flags));
         let caller = caller.or_insert_with_key(|key| {
             let caller = node.engine.caller(&key.0, tenant_id, role, is_admin_of_all);
-            Arc::new(caller.requiring_actor(requires_actor))
+            Arc::new(caller.requiring_actor(requires_actor).allowing_removal(allows_removal))
         });
         let response = match actor.map_or(Ok(caller.clone()), |actor| caller.acting_for(actor)) {
             Ok(caller) => node.engine.handle(&caller, request, payload, Some(timeout)),

@@ -49,6 +49,10 @@ pub enum AdminAct {
     ClockConfirmed(u64),
     /// An admin let a member vote although acknowledged appends may be lost.
     LossAccepted,
+    /// A token gained the flag `allow_removal`.
+    RemovalGranted(AuditedToken),
+    /// A token lost that flag, or was removed.
+    RemovalRevoked(AuditedToken),
 }
 
 impl AdminAct {
@@ -65,6 +69,8 @@ impl AdminAct {
             AdminAct::DeletionsAllowed(value) => {
                 ("option_changed", json!({ "option": "allow_delete_tenant", "value": value }))
             }
+            AdminAct::RemovalGranted(token) => ("removal_granted", token.fields()),
+            AdminAct::RemovalRevoked(token) => ("removal_revoked", token.fields()),
             AdminAct::Reloaded => ("config_reloaded", json!({})),
             AdminAct::ClusterChange(request) => {
                 let action = ClusterChange::from_number(request.action).map(ClusterChange::name);

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::deliveries::{Deliveries, Delivery};
 use crate::sql::EventScope;
 
-pub(super) fn encode_record(by: Origin<'_>, mut fields: Value) -> Result<EventBatch, Error> {
+pub(crate) fn encode_record(by: Origin<'_>, mut fields: Value) -> Result<EventBatch, Error> {
     fields["principal"] = json!(by.written_by);
     for (name, text) in [("acting_for", by.acting_for), ("purpose", by.purpose)] {
         if !text.is_empty() {

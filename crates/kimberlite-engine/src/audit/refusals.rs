@@ -33,6 +33,8 @@ impl Attempt {
         let (stream_id, tenant_id) = match request {
             Request::Append(request) => (request.stream_id, 0),
             Request::AppendIf(request) => (request.stream_id(), 0),
+            Request::SetPolicy(request) => (request.stream_id, 0),
+            Request::PlaceHold(request) => (request.stream_id, 0),
             Request::Read(request) => (request.stream_id, 0),
             Request::ReadBackwards(request) => (request.stream_id, 0),
             Request::ReadFiltered(request) => (request.stream_id, 0),

@@ -142,6 +142,7 @@ impl CommitGroup<'_> {
         if let Some(position) = deleted {
             return Ok(Response::DeleteTenant(DeleteTenantResponse { position }));
         }
+        self.check_deletable(tenant_id)?;
         // Recorded first: nothing can be added to the audit stream of a deleted tenant.
         self.audit_command("tenant_deleted", caller, tenant_id)?;
         tracing::warn!(

@@ -71,6 +71,17 @@ impl MemberCommitter {
         self.decider.machine.history_digest
     }
 
+    /// Whether the log has entries that members of format 1 cannot apply.
+    pub fn has_format_2(&self) -> bool {
+        self.decider.machine.has_format_2
+    }
+
+    /// Sets the address of a member that does not support format 2. While there is one, operations
+    /// that need that format fail with VERSION_MISMATCH.
+    pub fn set_outdated_member(&mut self, address: Option<String>) {
+        self.decider.machine.outdated_member = address;
+    }
+
     /// Whether it would give times by its clock, which it does not after a long jump ahead.
     pub fn accepts_clock(&self) -> bool {
         self.decider.clock.commit_ns(0).is_ok()

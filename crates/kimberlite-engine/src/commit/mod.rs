@@ -15,6 +15,7 @@ mod failures;
 pub(crate) mod forwarding;
 pub(crate) mod member;
 mod named_readers;
+mod retention;
 mod sequencer;
 mod staged;
 mod staged_values;
@@ -24,4 +25,5 @@ mod write_path;
 
 pub(crate) use self::committer::Committer;
 pub(crate) use self::decider::Decider;
+pub(crate) use self::retention::change_retention;
 pub(crate) use self::write_path::WritePath;

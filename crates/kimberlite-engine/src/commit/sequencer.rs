@@ -8,7 +8,7 @@ use std::collections::hash_map::Entry;
 
 use kimberlite_log::{EntryDraft, EntryKind, LogSpace, RequestRow};
 use kimberlite_wire::block::BlockWriter;
-use kimberlite_wire::{Error, EventBatch};
+use kimberlite_wire::{Error, ErrorCode, EventBatch};
 
 use super::staged::{BlockSink, StagedChanges, StagedStream, StagedTenant};
 use crate::queue::{AppendEvents, CommitJob, CommitResult, WriteOperation};
@@ -45,6 +45,7 @@ pub(super) struct CommitGroup<'a> {
     pub(super) producers: &'a Producers,
     pub(super) streams_per_tenant: u64,
     pub(super) staged: StagedChanges,
+    outdated_member: Option<&'a str>,
     next_entry: NextEntry,
     drafts: Vec<EntryDraft>,
     /// The producers' appends in the current append entry.
@@ -76,6 +77,7 @@ impl<'a> CommitGroup<'a> {
             producers: &machine.producers,
             streams_per_tenant: machine.streams_per_tenant,
             staged,
+            outdated_member: machine.outdated_member.as_deref(),
             next_entry,
             drafts: Vec::new(),
             rows: Vec::new(),
@@ -121,6 +123,16 @@ impl<'a> CommitGroup<'a> {
         self.no_space.clone().map_or(Ok(()), Err)
     }
 
+    /// Every operation calls this before it stages a change that older releases cannot apply.
+    pub(super) fn check_format_2(&self) -> Result<(), Error> {
+        let Some(address) = self.outdated_member else { return Ok(()) };
+        let detail = format!(
+            "the cluster member at {address} runs a release without the ledger and legal holds; \
+             upgrade or remove it first"
+        );
+        Err(Error::new(ErrorCode::VersionMismatch, detail))
+    }
+
     /// Decides on an operation. The result holds once the group's entries are durable.
     pub(super) fn add(&mut self, operation: &WriteOperation) -> CommitResult {
         self.operations += 1;
@@ -129,6 +141,9 @@ impl<'a> CommitGroup<'a> {
             WriteOperation::Transact(transaction) => self.transact(transaction).map(Some),
             WriteOperation::AppendIf(write, guards) => self.append_if(write, guards).map(Some),
             WriteOperation::Reader { caller, change } => self.change_reader(caller, change),
+            WriteOperation::Retention { caller, change } => {
+                self.change_retention(caller, change).map(Some)
+            }
             WriteOperation::CreateStream { caller, name, data_class } => {
                 self.create_stream(caller.tenant_id(), name, *data_class).map(Some)
             }

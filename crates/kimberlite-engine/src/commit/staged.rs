@@ -7,6 +7,7 @@ use kimberlite_wire::block::{BlockDraft, BlockWriter, Hash, write_block_by};
 use kimberlite_wire::{DataClass, EventBatch};
 
 use super::bodies;
+use super::retention::StagedRetention;
 use super::staged_values::StagedValues;
 use crate::queue::BlockBody;
 use crate::state::{AppendOutcome, ReaderRecord};
@@ -199,6 +200,7 @@ pub(super) struct StagedChanges {
     pub(super) principals: Vec<String>,
     /// By tenant and name; `None` for one that the group deletes.
     pub(super) readers: HashMap<(u64, String), Option<ReaderRecord>>,
+    pub(super) retention: HashMap<u64, StagedRetention>,
     pub(super) last_stream_id: u64,
     pub(super) last_producer_id: u64,
 }

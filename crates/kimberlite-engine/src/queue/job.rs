@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use kimberlite_wire::block::{BlockWriter, Hash};
 use kimberlite_wire::{
-    AppendKey, ClaimReaderRequest, CommitReaderRequest, DataClass, Error, EventBatch, Response,
-    StreamOffset,
+    AppendKey, ClaimReaderRequest, CommitReaderRequest, DataClass, Error, EventBatch,
+    PlaceHoldRequest, ReleaseHoldRequest, Response, SetPolicyRequest, StreamOffset,
 };
 use tokio::sync::watch;
 
@@ -39,6 +39,10 @@ pub(crate) enum WriteOperation {
         caller: Arc<Caller>,
         change: ReaderChange,
     },
+    Retention {
+        caller: Arc<Caller>,
+        change: RetentionChange,
+    },
     CreateStream {
         caller: Arc<Caller>,
         name: String,
@@ -69,6 +73,14 @@ pub(crate) enum WriteOperation {
     },
     /// Forgets producers that were idle for too long.
     ExpireProducers,
+}
+
+/// A change to a tenant's holds or policies.
+#[derive(Debug)]
+pub(crate) enum RetentionChange {
+    SetPolicy(SetPolicyRequest),
+    PlaceHold(PlaceHoldRequest),
+    ReleaseHold(ReleaseHoldRequest),
 }
 
 /// What is asked about a named reader.
@@ -213,6 +225,8 @@ impl CommitJob {
         OVERHEAD
             + match &self.operation {
                 WriteOperation::Audit { events, .. } => events.payload().len(),
+                // The change and its audit record both contain its names.
+                WriteOperation::Retention { .. } => 4 << 10,
                 WriteOperation::AppendIf(write, guards) => {
                     write.request.payload_len + guards.bytes()
                 }
@@ -234,6 +248,7 @@ impl CommitJob {
             self.operation,
             WriteOperation::Audit { spares_reserve: false, .. }
                 | WriteOperation::PassTime { .. }
+                | WriteOperation::Retention { .. }
                 | WriteOperation::DeleteTenant { .. }
                 | WriteOperation::ExpireProducers
         )

@@ -14,5 +14,5 @@ pub(crate) use self::deadline::Deadline;
 pub(crate) use self::guards::{IdGuard, MatchedEvent, SubjectGuard, WriteGuards};
 pub(crate) use self::job::{
     AppendEvents, AppendOperation, BlockBody, CommitJob, CommitResult, EventsRequest, ReaderChange,
-    ReplyTo, StreamEvents, Transaction, WriteOperation,
+    ReplyTo, RetentionChange, StreamEvents, Transaction, WriteOperation,
 };

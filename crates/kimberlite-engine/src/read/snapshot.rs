@@ -14,8 +14,8 @@ use crate::caller::Caller;
 use crate::clock::format_utc;
 use crate::permissions;
 use crate::sql::{
-    AuditedStreams, EventTable, NameRange, PartialReads, PositionedTable, Snapshot,
-    StreamDirectory, TableRead,
+    AuditedStreams, EventTable, HoldRow, NameRange, PartialReads, PolicyRow, PositionedTable,
+    RetentionRows, Snapshot, StreamDirectory, TableRead,
 };
 use crate::state::{AppliedState, CachedPage, Stream};
 use crate::sync::{Mutex, lock};
@@ -171,6 +171,33 @@ impl Snapshot for TenantSnapshot {
             all.filter(|s| s.data_class == DataClass::Phi).map(|s| s.stream_id).collect();
         let directory = Arc::new(self.clone());
         Ok(Some(AuditedStreams { tenant_id: self.tenant_id, stream_ids, directory }))
+    }
+
+    fn retention(&self) -> Result<RetentionRows, Error> {
+        permissions::check_retention_tables(self.role)?;
+        let retention = self.applied.catalogue().live(self.tenant_id)?.retention.clone();
+        if self.as_of != AsOf::Now && self.position < retention.changed_at {
+            return Err(Error::invalid(format!(
+                "_holds and _policies cannot be queried before their last change, at position {}; \
+                 _audit has their history",
+                retention.changed_at
+            )));
+        }
+        let name_of = |stream_id| {
+            let catalogue = self.applied.catalogue();
+            catalogue.stream(stream_id).map(|s| s.identity.name.clone()).unwrap_or_default()
+        };
+        let holds = retention.holds.iter().map(|(name, hold)| HoldRow {
+            name: name.clone(),
+            stream: name_of(hold.stream_id),
+            hold: hold.clone(),
+        });
+        let policies = retention.policies.iter().map(|(scope, policy)| PolicyRow {
+            stream: name_of(scope.stream_id),
+            prefix: scope.prefix.clone(),
+            policy: *policy,
+        });
+        Ok(RetentionRows { holds: holds.collect(), policies: policies.collect() })
     }
 
     fn directory(&self) -> Result<Option<Arc<dyn StreamDirectory>>, Error> {

@@ -8,6 +8,7 @@ use kimberlite_log::{AttributeFilter, BlockLocation, Candidates};
 use kimberlite_wire::{DataClass, Error, StreamInfo};
 
 use super::partial_reads::PartialReads;
+use crate::state::{Hold, Policy};
 
 /// One consistent view of a tenant's streams, which never changes.
 pub trait Snapshot: Send + Sync {
@@ -32,6 +33,31 @@ pub trait Snapshot: Send + Sync {
     fn audited_streams(&self) -> Result<Option<AuditedStreams>, Error> {
         Ok(None)
     }
+
+    /// The rows of `_holds` and `_policies`, or PERMISSION_DENIED.
+    #[doc(hidden)]
+    fn retention(&self) -> Result<RetentionRows, Error> {
+        Ok(RetentionRows::default())
+    }
+}
+
+/// A tenant's holds and policies, with the names of their streams.
+#[derive(Default)]
+pub struct RetentionRows {
+    pub(crate) holds: Vec<HoldRow>,
+    pub(crate) policies: Vec<PolicyRow>,
+}
+
+pub(crate) struct HoldRow {
+    pub(crate) name: String,
+    pub(crate) stream: String,
+    pub(crate) hold: Hold,
+}
+
+pub(crate) struct PolicyRow {
+    pub(crate) stream: String,
+    pub(crate) prefix: String,
+    pub(crate) policy: Policy,
 }
 
 /// The streams of a tenant whose reads are audited.

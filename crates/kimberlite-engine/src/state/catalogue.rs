@@ -7,6 +7,7 @@ use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::named_reader::{NamedReader, ReaderRecord};
 use super::principals::Principals;
+use super::retention::Retention;
 use super::stream::{Stream, StreamIdentity};
 use super::stream_changes::StreamChanges;
 use super::stream_names::{self, AUDIT_STREAM};
@@ -45,6 +46,8 @@ pub(crate) struct Tenant {
     by_id: BTreeMap<u64, Arc<Stream>>,
     pub(crate) changes: Arc<StreamChanges>,
     pub(crate) readers: BTreeMap<String, NamedReader>,
+    /// Shared, so that readers need not hold the catalogue's lock.
+    pub(crate) retention: Arc<Retention>,
 }
 
 impl Tenant {
@@ -181,6 +184,7 @@ impl Catalogue {
             by_id: BTreeMap::new(),
             changes: Arc::default(),
             readers: BTreeMap::new(),
+            retention: Arc::default(),
         };
         self.tenants.insert(tenant_id, TenantState::Live(tenant));
     }
@@ -254,6 +258,15 @@ impl Catalogue {
             None => tenant.readers.remove(&name),
         };
         true
+    }
+
+    /// CORRUPTION if the tenant does not exist, because the sequencer logs no such change.
+    pub(super) fn retention_mut(&mut self, tenant_id: u64) -> Result<&mut Retention, Error> {
+        let Some(TenantState::Live(tenant)) = self.tenants.get_mut(&tenant_id) else {
+            let detail = format!("the log has a hold or policy of the unknown tenant {tenant_id}");
+            return Err(Error::new(ErrorCode::Corruption, detail));
+        };
+        Ok(Arc::make_mut(&mut tenant.retention))
     }
 
     /// The largest id may have been that of a deleted stream.

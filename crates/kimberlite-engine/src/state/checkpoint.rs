@@ -3,8 +3,8 @@
 //! A checkpoint holds a version, the members and terms of a cluster, the sequencer's epoch and
 //! ordinal, the times and block locations that the log's index does not cover, the catalogue with
 //! every stream's end and hash, the producers with the outcomes of their appends, and from version 2
-//! on the numbered principals and named readers. Audit windows are not part of it: they end when the
-//! database closes, and a crash loses only their totals.
+//! on the numbered principals and named readers. Version 3 adds tagged sections. Audit windows are
+//! not part of it: they end when the database closes, and a crash loses only their totals.
 //!
 //! Everything is ordered by id, so that the same log gives the same bytes.
 
@@ -20,6 +20,7 @@ use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::applied::AppliedState;
 use super::catalogue::{Catalogue, TenantState};
+use super::checkpoint_sections;
 use super::cluster_history::ClusterHistory;
 use super::machine::{EngineStateMachine, EntryToApply};
 use super::named_reader::ReaderRecord;
@@ -33,9 +34,11 @@ const VERSION: u16 = 1;
 /// For a log with attributes, principals or readers. A release without them then reads the log and
 /// refuses it; with the checkpoint it would open it, and later take those blocks for damage.
 const VERSION_WITH_ATTRIBUTES: u16 = 2;
+/// For a log with commands of format 2, for the same reason.
+const VERSION_WITH_SECTIONS: u16 = 3;
 
 struct DecodedCheckpoint {
-    has_attributes: bool,
+    version: u16,
     cluster: Option<ClusterHistory>,
     sequence: SequencerPosition,
     times: RecentTimes,
@@ -80,8 +83,11 @@ impl StateMachine for EngineStateMachine {
         let catalogue = self.applied.catalogue();
         let has_names =
             !catalogue.principals.names().is_empty() || catalogue.readers().next().is_some();
-        let version =
-            if self.has_attributes || has_names { VERSION_WITH_ATTRIBUTES } else { VERSION };
+        let version = match (self.has_format_2, self.has_attributes || has_names) {
+            (true, _) => VERSION_WITH_SECTIONS,
+            (false, true) => VERSION_WITH_ATTRIBUTES,
+            (false, false) => VERSION,
+        };
         version.put(&mut out);
         put_bytes(&self.cluster.as_ref().map(ClusterHistory::encode).unwrap_or_default(), &mut out);
         self.sequence.epoch.put(&mut out);
@@ -89,8 +95,11 @@ impl StateMachine for EngineStateMachine {
         encode_times_of_segments(&self.applied.times(), first_segment, &mut out);
         encode_catalogue(&catalogue, first_segment, &mut out);
         self.producers.encode(&mut out);
-        if has_names {
+        if has_names || self.has_format_2 {
             encode_names(&catalogue, &mut out);
+        }
+        if self.has_format_2 {
+            checkpoint_sections::encode(&catalogue, &mut out);
         }
         out
     }
@@ -102,8 +111,7 @@ impl StateMachine for EngineStateMachine {
 
 impl EngineStateMachine {
     fn replace(&mut self, decoded: DecodedCheckpoint) {
-        let DecodedCheckpoint { has_attributes, cluster, sequence, times, catalogue, producers } =
-            decoded;
+        let DecodedCheckpoint { version, cluster, sequence, times, catalogue, producers } = decoded;
         let applied: &AppliedState = &self.applied;
         {
             let mut by_segment = lock(&applied.streams_by_segment);
@@ -121,7 +129,8 @@ impl EngineStateMachine {
         self.producers = producers;
         self.sequence = sequence;
         self.cluster = cluster;
-        self.has_attributes = has_attributes;
+        self.has_attributes = version >= VERSION_WITH_ATTRIBUTES;
+        self.has_format_2 = version >= VERSION_WITH_SECTIONS;
     }
 }
 
@@ -145,11 +154,10 @@ fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
 
 fn decode(state: &[u8], is_member: bool) -> Result<DecodedCheckpoint, DecodeError> {
     let reader = &mut Reader::new(state);
-    let has_attributes = match u16::take(reader)? {
-        VERSION => false,
-        VERSION_WITH_ATTRIBUTES => true,
-        _ => return Err(DecodeError::new("is of another version")),
-    };
+    let version = u16::take(reader)?;
+    if !(VERSION..=VERSION_WITH_SECTIONS).contains(&version) {
+        return Err(DecodeError::new("is of another version"));
+    }
     let cluster = reader.take_bytes()?;
     if !is_member && !cluster.is_empty() {
         // Without it the log is read, and refused at the entry that names the members.
@@ -160,13 +168,16 @@ fn decode(state: &[u8], is_member: bool) -> Result<DecodedCheckpoint, DecodeErro
     let times = decode_times_of_segments(reader)?;
     let mut catalogue = decode_catalogue(reader)?;
     let producers = Producers::decode(reader)?;
-    if has_attributes && !reader.is_empty() {
+    if version >= VERSION_WITH_ATTRIBUTES && !reader.is_empty() {
         decode_names(reader, &mut catalogue)?;
+    }
+    if version >= VERSION_WITH_SECTIONS {
+        checkpoint_sections::decode(&mut catalogue, reader)?;
     }
     if !reader.is_empty() {
         return Err(DecodeError::new("goes on after its end"));
     }
-    Ok(DecodedCheckpoint { has_attributes, cluster, sequence, times, catalogue, producers })
+    Ok(DecodedCheckpoint { version, cluster, sequence, times, catalogue, producers })
 }
 
 fn encode_names(catalogue: &Catalogue, out: &mut Vec<u8>) {

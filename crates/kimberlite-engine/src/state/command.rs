@@ -8,17 +8,22 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::named_reader::ReaderRecord;
+use super::retention::{Hold, Policy, PolicyScope};
 
 const VERSION: u8 = 1;
-const LAST_NUMBER: u8 = 8;
+const LAST_NUMBER_OF_FORMAT_1: u8 = 8;
 
-/// A change of tenants, streams, producers, principals or named readers.
+/// A change of tenants, streams, producers, principals, named readers or holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Command {
     /// Creates a tenant with its audit stream.
     CreateTenant { tenant_id: u64, audit_stream_id: u64 },
     /// Deletes a tenant, whose number is never used again.
     DeleteTenant { tenant_id: u64 },
+    /// Replaces a retention policy.
+    SetPolicy { tenant_id: u64, scope: PolicyScope, policy: Policy },
+    /// Places a legal hold or, with `None`, releases it.
+    SetHold { tenant_id: u64, name: String, hold: Option<Hold> },
     /// Creates a stream.
     CreateStream { tenant_id: u64, stream_id: u64, name: String, data_class: DataClass },
     /// Lets a principal of a tenant append with this producer id.
@@ -44,6 +49,20 @@ impl Command {
             Command::DeleteTenant { tenant_id } => {
                 2u8.put(out_ref);
                 tenant_id.put(out_ref);
+            }
+            Command::SetPolicy { tenant_id, scope, policy } => {
+                13u8.put(out_ref);
+                tenant_id.put(out_ref);
+                scope.stream_id.put(out_ref);
+                scope.prefix.put(out_ref);
+                policy.keep_for_ms.put(out_ref);
+                policy.locked.put(out_ref);
+            }
+            Command::SetHold { tenant_id, name, hold } => {
+                if hold.is_some() { 11u8 } else { 12u8 }.put(out_ref);
+                tenant_id.put(out_ref);
+                name.put(out_ref);
+                hold.iter().for_each(|hold| hold.put(out_ref));
             }
             Command::CreateStream { tenant_id, stream_id, name, data_class } => {
                 3u8.put(out_ref);
@@ -82,18 +101,24 @@ impl Command {
         let reader = &mut Reader::new(body);
         let version = u8::take(reader).map_err(damaged)?;
         let number = u8::take(reader).map_err(damaged)?;
-        if version != VERSION || !(1..=LAST_NUMBER).contains(&number) {
+        let command = if version == VERSION { Command::take(number, reader) } else { Ok(None) };
+        command.map_err(damaged)?.ok_or_else(|| {
             let detail = format!(
-                "the log holds a command of version {version}, number {number}; \
-                 this program knows version {VERSION}, numbers 1 to {LAST_NUMBER}: use a newer one"
+                "the log holds a command of version {version}, number {number}, which this \
+                 program does not know: use a newer one"
             );
-            return Err(Error::new(ErrorCode::VersionMismatch, detail));
-        }
-        Command::take(number, reader).map_err(damaged)
+            Error::new(ErrorCode::VersionMismatch, detail)
+        })
     }
 
-    fn take(number: u8, reader: &mut Reader<'_>) -> Result<Command, DecodeError> {
-        Ok(match number {
+    /// Whether releases of format 1 reject this encoded command.
+    pub(super) fn is_format_2(body: &[u8]) -> bool {
+        body.get(1).is_some_and(|number| *number > LAST_NUMBER_OF_FORMAT_1)
+    }
+
+    /// `None` for an unknown number.
+    fn take(number: u8, reader: &mut Reader<'_>) -> Result<Option<Command>, DecodeError> {
+        Ok(Some(match number {
             1 => Command::CreateTenant {
                 tenant_id: u64::take(reader)?,
                 audit_stream_id: u64::take(reader)?,
@@ -113,12 +138,23 @@ impl Command {
             },
             5 => Command::ExpireProducers { producer_ids: Vec::take(reader)? },
             6 => Command::NumberPrincipal { principal: String::take(reader)? },
-            _ => Command::SetReader {
+            7 | 8 => Command::SetReader {
                 tenant_id: u64::take(reader)?,
                 name: String::take(reader)?,
                 record: (number == 7).then(|| ReaderRecord::take(reader)).transpose()?,
             },
-        })
+            11 | 12 => Command::SetHold {
+                tenant_id: u64::take(reader)?,
+                name: String::take(reader)?,
+                hold: (number == 11).then(|| Hold::take(reader)).transpose()?,
+            },
+            13 => Command::SetPolicy {
+                tenant_id: u64::take(reader)?,
+                scope: PolicyScope { stream_id: u64::take(reader)?, prefix: String::take(reader)? },
+                policy: Policy { keep_for_ms: u64::take(reader)?, locked: bool::take(reader)? },
+            },
+            _ => return Ok(None),
+        }))
     }
 }
 
@@ -171,7 +207,7 @@ mod tests {
     /// Commands of newer programs are refused with VERSION_MISMATCH.
     #[test]
     fn newer_commands_are_refused() {
-        for body in [[2, 1], [1, LAST_NUMBER + 1], [1, 0]] {
+        for body in [[2, 1], [1, u8::MAX], [1, 0]] {
             assert_eq!(Command::decode(&body).unwrap_err().code, ErrorCode::VersionMismatch);
         }
     }

@@ -45,6 +45,10 @@ pub(crate) struct EngineStateMachine {
     pub(crate) history_digest: u64,
     /// Whether any block has attributes.
     pub(super) has_attributes: bool,
+    /// Whether any command of format 2 was applied.
+    pub(crate) has_format_2: bool,
+    /// A member that does not support format 2. It restricts only the leader's decisions.
+    pub(crate) outdated_member: Option<String>,
     /// The streams with new blocks whose waiters were not woken yet.
     changed: Vec<Arc<Stream>>,
     /// The same for their tenants.
@@ -61,6 +65,8 @@ impl EngineStateMachine {
             streams_per_tenant: u64::MAX,
             history_digest: 0,
             has_attributes: false,
+            has_format_2: false,
+            outdated_member: None,
             changed: Vec::new(),
             changed_tenants: Vec::new(),
         }
@@ -179,6 +185,7 @@ impl EngineStateMachine {
 
     fn apply_command(&mut self, body: &[u8], index: u64, timestamp_ns: u64) -> Result<(), Error> {
         let command = Command::decode(body)?;
+        self.has_format_2 |= Command::is_format_2(body);
         let mut catalogue = self.applied.catalogue.write().unwrap_or_else(PoisonError::into_inner);
         match command {
             Command::CreateTenant { tenant_id, audit_stream_id } => {
@@ -202,6 +209,12 @@ impl EngineStateMachine {
             }
             Command::OpenProducer { producer_id, tenant_id, principal } => {
                 self.producers.open(producer_id, tenant_id, principal, timestamp_ns);
+            }
+            Command::SetPolicy { tenant_id, scope, policy } => {
+                catalogue.retention_mut(tenant_id)?.set_policy(scope, policy, index);
+            }
+            Command::SetHold { tenant_id, name, hold } => {
+                catalogue.retention_mut(tenant_id)?.set_hold(name, hold, index);
             }
             Command::ExpireProducers { producer_ids } => self.producers.expire(&producer_ids),
             Command::NumberPrincipal { principal } => catalogue.principals.add(&principal),

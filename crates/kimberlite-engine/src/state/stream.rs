@@ -155,6 +155,11 @@ impl Stream {
         self.blocks().last_index
     }
 
+    /// The commit time of its last block; 0 without blocks.
+    pub(crate) fn last_timestamp_ns(&self) -> u64 {
+        self.blocks().last_timestamp_ns
+    }
+
     /// Ends the stream, whose tenant was deleted.
     pub(super) fn mark_deleted(&self) {
         self.deleted.store(true, Ordering::SeqCst);

@@ -28,7 +28,7 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 22] = [
+const OPERATIONS: [(Operation, Role); 25] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
@@ -48,6 +48,9 @@ const OPERATIONS: [(Operation, Role); 22] = [
     (Operation::CommitReader, Role::Reader),
     (Operation::ListReaders, Role::Reader),
     (Operation::DeleteReader, Role::Reader),
+    (Operation::SetPolicy, Role::Admin),
+    (Operation::PlaceHold, Role::Admin),
+    (Operation::ReleaseHold, Role::Admin),
     (Operation::ListTenants, Role::Admin),
     (Operation::CreateTenant, Role::Admin),
     (Operation::DeleteTenant, Role::Admin),
@@ -130,6 +133,13 @@ fn request(operation: Operation, target: Target, (stream_id, name): (u64, String
             Request::StreamInfo(StreamInfoRequest { stream_id, ..Default::default() })
         }
         Operation::OpenProducer => Request::OpenProducer(OpenProducerRequest::default()),
+        Operation::SetPolicy => {
+            Request::SetPolicy(SetPolicyRequest { stream_id, ..Default::default() })
+        }
+        Operation::PlaceHold => {
+            Request::PlaceHold(PlaceHoldRequest { name, stream_id, ..Default::default() })
+        }
+        Operation::ReleaseHold => Request::ReleaseHold(ReleaseHoldRequest { name }),
         Operation::ListTenants => Request::ListTenants(ListTenantsRequest {}),
         Operation::CreateTenant => {
             Request::CreateTenant(CreateTenantRequest { tenant_id: other_tenant })
@@ -208,6 +218,9 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         DeleteTenant => PermissionDenied,
         _ if missing => TenantNotFound,
         _ if role < minimum_role => PermissionDenied,
+        // No role includes allow_removal.
+        SetPolicy | ReleaseHold => PermissionDenied,
+        PlaceHold if target != Target::Own => StreamNotFound,
         // Names that begin with an underscore are reserved.
         CreateStream if target == Target::Audit => InvalidArgument,
         // An admin may look up and verify the audit stream.
@@ -362,8 +375,8 @@ fn exactly_the_access_to_health_data_is_recorded() {
                     let code = outcome(&caller, request);
                     let (succeeded, is_refused) =
                         (code == ErrorCode::Ok, code == ErrorCode::PermissionDenied);
-                    if succeeded && operation == DeleteTenant {
-                        continue; // A deletion adds a record of its own.
+                    if succeeded && matches!(operation, DeleteTenant | PlaceHold) {
+                        continue; // These add a record of their own.
                     }
                     let added = auditor.audited().split_off(before);
                     let reads = matches!(

@@ -12,6 +12,7 @@ use crate::token::{Tenants, TokenHash};
 #[derive(Debug)]
 pub(crate) struct TokenRegistry {
     tokens: Vec<TokenConfig>,
+    removal_tokens: Vec<TokenConfig>,
 }
 
 /// What a token grants on a tenant.
@@ -25,6 +26,7 @@ pub(crate) struct TokenGrant {
     pub(crate) admin_of_all: bool,
     /// Whether it reads and writes events only on behalf of a person.
     requires_actor: bool,
+    allows_removal: bool,
     /// The hashes that the token matched, which identify it after a reload.
     hashes: Vec<TokenHash>,
 }
@@ -33,13 +35,18 @@ impl TokenGrant {
     /// Its holder as the engine knows it.
     pub(crate) fn caller(&self, engine: &Engine, tenant_id: u64) -> Arc<Caller> {
         let caller = engine.caller(&self.principal, tenant_id, self.role, self.admin_of_all);
-        Arc::new(caller.requiring_actor(self.requires_actor))
+        Arc::new(caller.requiring_actor(self.requires_actor).allowing_removal(self.allows_removal))
     }
 }
 
 impl TokenRegistry {
     pub(crate) fn new(tokens: Vec<TokenConfig>) -> TokenRegistry {
-        TokenRegistry { tokens }
+        TokenRegistry { tokens, removal_tokens: Vec::new() }
+    }
+
+    /// Sets which of its entries have `allow_removal`.
+    pub(crate) fn allowing_removal(self, entries: &[TokenConfig]) -> TokenRegistry {
+        TokenRegistry { removal_tokens: entries.to_vec(), ..self }
     }
 
     /// What `token` grants on the tenant; `None` if the token is unknown. Every entry is compared,
@@ -52,22 +59,23 @@ impl TokenRegistry {
                 found.push(entry);
             }
         }
-        TokenRegistry::combine(&found, tenant_id)
+        self.combine(&found, tenant_id)
     }
 
     /// Whether this registry still grants the same.
     pub(crate) fn still_grants(&self, grant: &TokenGrant, tenant_id: u64) -> bool {
         let found: Vec<&TokenConfig> =
             self.tokens.iter().filter(|entry| grant.hashes.contains(&entry.hash)).collect();
-        TokenRegistry::combine(&found, tenant_id).as_ref() == Some(grant)
+        self.combine(&found, tenant_id).as_ref() == Some(grant)
     }
 
-    fn combine(found: &[&TokenConfig], tenant_id: u64) -> Option<TokenGrant> {
+    fn combine(&self, found: &[&TokenConfig], tenant_id: u64) -> Option<TokenGrant> {
         let principal = found.first()?.name.clone();
         let here = found.iter().filter(|entry| entry.tenants.contains(tenant_id));
         Some(TokenGrant {
             principal,
             requires_actor: here.clone().any(|entry| entry.require_actor),
+            allows_removal: here.clone().any(|entry| self.removal_tokens.contains(entry)),
             role: here.map(|entry| entry.role).max_by_key(rank).unwrap_or(Role::None),
             admin_of_all: found
                 .iter()

@@ -21,7 +21,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser;
-use kimberlite_server::{Purpose, ServerConfig, TEMPLATE};
+use kimberlite_server::{Purpose, ServerSettings, TEMPLATE};
 use kimberlite_wire::{Error, ErrorCode};
 
 use args::{Args, Command};
@@ -56,8 +56,9 @@ fn finish(result: Result<(), Error>) -> ExitCode {
 
 /// Checks a configuration file and reports everything that is wrong with it.
 fn check(file: &Path) -> Result<(), Error> {
-    let level = |config: &mut ServerConfig| logging::check(&config.log).err().into_iter().collect();
-    let config = ServerConfig::assemble(Some(file), Purpose::Check, level)?;
+    let level =
+        |config: &mut ServerSettings| logging::check(&config.log).err().into_iter().collect();
+    let config = ServerSettings::assemble(Some(file), Purpose::Check, level)?;
     let notes: String = config.notes.iter().map(|note| format!("  - {note}\n")).collect();
     print(&format!("The configuration is valid.\n{notes}"))
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use kimberlite_server::{Purpose, Server, ServerConfig, Tenants, TokenConfig, new_token};
+use kimberlite_server::{Purpose, Server, ServerSettings, Tenants, TokenConfig, new_token};
 use kimberlite_wire::{Error, ErrorCode, Role};
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
@@ -51,7 +51,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         let development = development?;
         logging::start(&config.log)?;
         allow_more_files();
-        let server = Server::start(config.clone())?;
+        let server = Server::start_with(config.clone())?;
         if let Some(rate) = args.scrub_mib_per_second {
             server.engine().scrubber().set_rate(u64::from(rate) << 20);
         }
@@ -103,8 +103,8 @@ fn configuration(
     args: &Args,
     development: Result<&Option<DevelopmentToken>, &Error>,
     purpose: Purpose,
-) -> Result<ServerConfig, Error> {
-    ServerConfig::assemble(args.config.as_deref(), purpose, |config| {
+) -> Result<ServerSettings, Error> {
+    ServerSettings::assemble(args.config.as_deref(), purpose, |config| {
         args.apply(config);
         let mut wrong = Vec::new();
         match development {
@@ -132,7 +132,7 @@ fn development(args: &Args) -> Result<Option<DevelopmentToken>, Error> {
 }
 
 /// Prints where the server listens and how to connect.
-fn announce(server: &Server, config: &ServerConfig, development: Option<&DevelopmentToken>) {
+fn announce(server: &Server, config: &ServerSettings, development: Option<&DevelopmentToken>) {
     let addresses: Vec<String> = server.local_addrs().iter().map(ToString::to_string).collect();
     let addresses = addresses.join(" and ");
     info!(addresses, tls = config.tls.is_some(), memory = config.memory, "serving");
@@ -200,7 +200,7 @@ async fn serve(
     mut signals: Signals,
     server: Server,
     args: &Args,
-    config: &ServerConfig,
+    config: &ServerSettings,
     development: &Option<DevelopmentToken>,
 ) -> Result<(), Error> {
     let (mut upkeep, mut watch) = (interval(UPKEEP_INTERVAL), interval(FAILURE_CHECK_INTERVAL));
@@ -231,7 +231,7 @@ async fn serve(
 async fn shut_down(
     mut signals: Signals,
     server: Server,
-    config: &ServerConfig,
+    config: &ServerSettings,
 ) -> Result<(), Error> {
     report_stopping();
     let requested_at = Instant::now();
@@ -274,10 +274,7 @@ fn interval(period: Duration) -> Interval {
 fn reload(server: &Server, args: &Args, development: &Option<DevelopmentToken>) {
     let config = configuration(args, Ok(development), Purpose::Reload);
     let config = config.inspect_err(|_| server.note_failed_reload());
-    let reloaded = config.and_then(|config| {
-        server.reload(&config)?;
-        Ok(server.changes_left_out(&config))
-    });
+    let reloaded = config.and_then(|config| server.reload_with(&config));
     match reloaded {
         Ok(left_out) => {
             info!("reloaded tokens and certificates");

@@ -5,8 +5,8 @@ use std::io::{Read, Write};
 use std::path::Path;
 
 use kimberlite_log::os;
-use kimberlite_server::{ConfigText, ServerConfig, Tenants, TokenConfig, new_token, parse_role};
-use kimberlite_wire::{Error, limit};
+use kimberlite_server::{ConfigText, ServerSettings, Tenants, TokenConfig, new_token, parse_role};
+use kimberlite_wire::{Error, Role, limit};
 use serde::Serialize;
 
 use super::args::TokenArgs;
@@ -20,7 +20,13 @@ pub(crate) fn create(args: &TokenArgs) -> Result<(), Error> {
     let entry = TokenConfig::new(&args.name, role, tenants, &token)?;
     let entry = TokenConfig { require_actor: args.require_actor, ..entry };
     entry.check()?;
-    let lines = to_toml(&entry)?;
+    let mut lines = to_toml(&entry)?;
+    if args.allow_removal {
+        if role != Role::Admin {
+            return Err(Error::invalid("--allow-removal needs --role admin"));
+        }
+        lines += "allow_removal = true\n";
+    }
     let mut text = String::new();
     if !args.token_stdin {
         text += &format!("The token of {}, shown only once:\n\n{token}\n\n", args.name);
@@ -83,7 +89,7 @@ fn append(file: &Path, lines: &str, taken: impl Fn(&TokenConfig) -> bool) -> Res
         _ => ConfigText::read(file)?,
     };
     let invalid = |e: Error| Error::invalid(format!("{name}: {}", e.detail));
-    let config = ServerConfig::from_toml(&before.text).map_err(invalid)?;
+    let config = ServerSettings::from_toml(&before.text).map_err(invalid)?;
     if let Some(other) = config.tokens.iter().find(|other| taken(other)) {
         return Err(Error::invalid(format!(
             "{name} already has a token named {:?}, and the log and _audit could not tell \
@@ -98,7 +104,7 @@ fn append(file: &Path, lines: &str, taken: impl Fn(&TokenConfig) -> bool) -> Res
         _ => "\n\n",
     };
     let added = format!("{separator}{lines}");
-    ServerConfig::from_toml(&format!("{}{added}", before.text)).map_err(invalid)?;
+    ServerSettings::from_toml(&format!("{}{added}", before.text)).map_err(invalid)?;
     let mut options = OpenOptions::new();
     options.append(true).create(true);
     #[cfg(unix)]

@@ -2,17 +2,20 @@
 
 use toml::{Table, Value};
 
-use super::ServerConfig;
+use super::ServerSettings;
 
 /// The sections that a reload applies.
 const RELOADABLE: [&str; 3] = ["token", "tls", "tenants"];
 
-impl ServerConfig {
+impl ServerSettings {
     /// The options that differ from another configuration, each with its section, except for those
     /// that a reload applies.
-    pub(crate) fn differences(&self, other: &ServerConfig) -> Vec<String> {
+    pub(crate) fn differences(&self, other: &ServerSettings) -> Vec<String> {
         // Every configuration can be serialized.
-        let serialized = |config| Table::try_from(config).unwrap_or_default();
+        let serialized = |config: &ServerSettings| {
+            let base = Table::try_from(&config.base).unwrap_or_default();
+            base.into_iter().chain(config.sections()).collect()
+        };
         let (mut new, mut old): (Table, Table) = (serialized(self), serialized(other));
         for section in RELOADABLE {
             new.remove(section);
@@ -45,13 +48,14 @@ fn compare(new: &Table, old: &Table, section: &str, found: &mut Vec<String>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::ServerConfig;
 
     /// Changed options are listed with their sections; tokens, certificates and tenants are
     /// reloadable and left out.
     #[test]
     fn differences_are_named() {
-        let config = ServerConfig::development("one");
-        let mut other = ServerConfig::development("two");
+        let config = ServerSettings::from(ServerConfig::development("one"));
+        let mut other = ServerSettings::from(ServerConfig::development("two"));
         other.tenants = vec![1, 2];
         assert!(other.differences(&config).is_empty());
         other.limits.max_connections = 7;

@@ -13,6 +13,7 @@ mod invalid_entry;
 mod paths;
 mod preflight;
 mod problems;
+mod settings;
 mod text;
 pub(crate) mod tls;
 pub(crate) mod validity;
@@ -32,6 +33,7 @@ pub use cluster::ClusterConfig;
 pub use file::TEMPLATE;
 pub use preflight::Purpose;
 pub(crate) use problems::Problems;
+pub use settings::ServerSettings;
 pub use text::ConfigText;
 
 /// Where a server listens, where it keeps its data, who may do what, and every limit.

@@ -9,7 +9,7 @@ use kimberlite_log::os;
 use kimberlite_wire::Role;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{ServerConfig, TokenConfig, role_name};
+use crate::config::{ServerSettings, TokenConfig, role_name};
 use crate::token::{Tenants, TokenHash};
 
 /// Its name in the data directory. A folder with only hidden files still counts as empty.
@@ -32,6 +32,8 @@ struct KnownToken {
     role: Role,
     tenants: Tenants,
     require_actor: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    allow_removal: bool,
     fingerprint: String,
     /// `None` for a token of an earlier start.
     #[serde(skip)]
@@ -39,10 +41,18 @@ struct KnownToken {
 }
 
 impl KnownToken {
-    fn of(token: &TokenConfig) -> KnownToken {
+    fn of(token: &TokenConfig, allow_removal: bool) -> KnownToken {
         let TokenConfig { name, role, tenants, require_actor, hash } = token.clone();
         let fingerprint = hash.fingerprint();
-        KnownToken { name, role, tenants, require_actor, fingerprint, hash: Some(hash) }
+        KnownToken {
+            name,
+            role,
+            tenants,
+            require_actor,
+            allow_removal,
+            fingerprint,
+            hash: Some(hash),
+        }
     }
 
     fn has_same_secret(&self, other: &KnownToken) -> bool {
@@ -65,14 +75,18 @@ impl KnownToken {
 
 impl AccessRules {
     pub(super) fn new(
-        config: &ServerConfig,
+        config: &ServerSettings,
         log_id: [u8; 16],
         allows_deletions: bool,
     ) -> AccessRules {
         AccessRules {
             log_id: format!("{:032x}", u128::from_be_bytes(log_id)),
             forbids_deletions: !allows_deletions,
-            tokens: config.tokens.iter().map(KnownToken::of).collect(),
+            tokens: config
+                .tokens
+                .iter()
+                .map(|t| KnownToken::of(t, config.allows_removal(t)))
+                .collect(),
         }
     }
 
@@ -94,7 +108,18 @@ impl AccessRules {
         let added = new.into_iter().map(|token| AdminAct::TokenAdded(token.audited()));
         let deletions = (self.forbids_deletions != before.forbids_deletions)
             .then_some(AdminAct::DeletionsAllowed(!self.forbids_deletions));
-        removed.chain(changed).chain(added).chain(deletions).collect()
+        let removal = self.removal_changes(before, tenant_id);
+        removed.chain(changed).chain(added).chain(deletions).chain(removal).collect()
+    }
+
+    /// The tokens that lost or gained `allow_removal`.
+    fn removal_changes(&self, before: &AccessRules, tenant_id: u64) -> Vec<AdminAct> {
+        let (mut old, mut new) = (before.tokens_of(tenant_id), self.tokens_of(tenant_id));
+        old.retain(|token| token.allow_removal);
+        new.retain(|token| token.allow_removal);
+        take_pairs(&mut old, &mut new, |a, b| a.name == b.name && a.has_same_secret(b));
+        let revoked = old.iter().map(|token| AdminAct::RemovalRevoked(token.audited()));
+        revoked.chain(new.iter().map(|token| AdminAct::RemovalGranted(token.audited()))).collect()
     }
 
     fn tokens_of(&self, tenant_id: u64) -> Vec<&KnownToken> {

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use super::access_rules::AccessRules;
-use crate::config::ServerConfig;
+use crate::config::ServerSettings;
 use crate::state::SharedState;
 
 /// How long a single node's start or reload waits for its records.
@@ -49,7 +49,7 @@ impl ConfigAudit {
     /// records nothing.
     pub(crate) fn start(
         shared: &Arc<SharedState>,
-        config: &ServerConfig,
+        config: &ServerSettings,
         runtime: &Handle,
     ) -> ConfigAudit {
         let (applied, receiver) = unbounded_channel();
@@ -69,11 +69,11 @@ impl ConfigAudit {
     }
 
     /// Records a reload, and what it has changed.
-    pub(crate) fn reloaded(&self, config: &ServerConfig) {
+    pub(crate) fn reloaded(&self, config: &ServerSettings) {
         self.record(config, true);
     }
 
-    fn record(&self, config: &ServerConfig, is_reload: bool) {
+    fn record(&self, config: &ServerSettings, is_reload: bool) {
         let rules = AccessRules::new(config, self.shared.engine.log_id(), self.allows_deletions);
         let (waiting, attempted) = sync_channel(0);
         let is_taken =

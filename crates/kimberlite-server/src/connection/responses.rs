@@ -198,18 +198,12 @@ const fn timeout_detail(operation: Operation) -> &'static str {
         Operation::Append | Operation::AppendIf => {
             "the request's deadline passed on the server; the append may still take effect"
         }
-        Operation::Transact
-        | Operation::ClaimReader
-        | Operation::CommitReader
-        | Operation::DeleteReader
-        | Operation::CreateStream
-        | Operation::OpenProducer
-        | Operation::CreateTenant
-        | Operation::DeleteTenant
-        | Operation::ChangeCluster => {
-            "the request's deadline passed on the server; the change may still take effect"
+        _ if matches!(operation, Operation::Hello)
+            || matches!(operation.sent_twice(), kimberlite_wire::SentTwice::Read) =>
+        {
+            "the request's deadline passed on the server"
         }
-        _ => "the request's deadline passed on the server",
+        _ => "the request's deadline passed on the server; the change may still take effect",
     }
 }
 
@@ -223,7 +217,8 @@ mod tests {
         for operation in Operation::ALL {
             let name = operation.name();
             let starts = [
-                "append", "transact", "open_", "create_", "delete_", "change_", "claim_", "commit_",
+                "append", "transact", "open_", "create_", "delete_", "change_", "claim_",
+                "commit_", "set_", "place_", "release_", "sign_",
             ];
             let changes = starts.iter().any(|start| name.starts_with(start));
             let detail = timeout_detail(operation);

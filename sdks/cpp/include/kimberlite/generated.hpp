@@ -272,6 +272,10 @@ inline constexpr std::uint64_t producers_per_tenant = 65536;
 inline constexpr std::uint64_t list_streams = 4096;
 /// Elements of one list inside a message.
 inline constexpr std::uint64_t list_elements = 65536;
+/// Legal holds and retention policies per tenant, together.
+inline constexpr std::uint64_t retention_rules = 65536;
+/// The longest retention period: 200 years.
+inline constexpr std::uint64_t keep_for_days = 73050;
 /// Addresses per client.
 inline constexpr std::uint64_t addresses = 64;
 /// Concurrent requests per connection; more fail with OVERLOADED.

@@ -126,6 +126,12 @@ namespace Kimberlite.Client
         /// <summary>Elements of one list inside a message.</summary>
         public const int ListElements = 65536;
 
+        /// <summary>Legal holds and retention policies per tenant, together.</summary>
+        public const int RetentionRules = 65536;
+
+        /// <summary>The longest retention period: 200 years.</summary>
+        public const int KeepForDays = 73050;
+
         /// <summary>Addresses per client.</summary>
         public const int Addresses = 64;
 

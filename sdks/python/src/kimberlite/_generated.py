@@ -769,6 +769,12 @@ class Limit:
     LIST_ELEMENTS: Final = 65536
     """Elements of one list inside a message."""
 
+    RETENTION_RULES: Final = 65536
+    """Legal holds and retention policies per tenant, together."""
+
+    KEEP_FOR_DAYS: Final = 73050
+    """The longest retention period: 200 years."""
+
     ADDRESSES: Final = 64
     """Addresses per client."""
 

@@ -11,6 +11,7 @@ use rusqlite::ffi;
 use super::current_event::CurrentEvent;
 use super::value_sets::ValueSets;
 use crate::errors::overloaded;
+use crate::sql::RetentionRows;
 use crate::sql::json::PathColumn;
 use crate::sql::resources::MemoryAccount;
 use crate::sql::resources::temporary_space::{QuerySpace, TemporaryFile};
@@ -49,6 +50,7 @@ pub(crate) struct QueryState {
 struct CurrentQuery {
     snapshot: Option<Arc<dyn Snapshot>>,
     streams: Option<Result<Arc<Vec<StreamInfo>>, Error>>,
+    retention: Option<Arc<RetentionRows>>,
     files: Option<Arc<QuerySpace>>,
     deadline: Option<Instant>,
     timeout_ms: u64,
@@ -114,6 +116,15 @@ impl QueryState {
         let missing =
             || Error::new(ErrorCode::Internal, "a statement was compiled without a query");
         self.query().snapshot.clone().ok_or_else(missing)
+    }
+
+    /// The rows of `_holds` and `_policies`, which are read once per query.
+    pub(crate) fn retention(&self) -> Result<Arc<RetentionRows>, Error> {
+        if let Some(rows) = &self.query().retention {
+            return Ok(rows.clone());
+        }
+        let rows = Arc::new(self.snapshot()?.retention()?);
+        Ok(self.query().retention.insert(rows).clone())
     }
 
     /// A temporary file on the disk. `None` if the query has no space there or the file cannot be

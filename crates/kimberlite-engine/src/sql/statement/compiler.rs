@@ -18,10 +18,10 @@ use crate::sql::json::PathColumn;
 use crate::sql::running::QueryState;
 use crate::sql::tables::virtual_table::VirtualTable;
 use crate::sql::tables::{
-    ACCESS_TABLE, AccessTable, AllEventsTable, AuditTable, PATH_COLUMNS, StreamListTable,
-    StreamTable,
+    ACCESS_TABLE, AccessTable, AllEventsTable, AuditTable, PATH_COLUMNS, RetentionRow,
+    RetentionTable, StreamListTable, StreamTable,
 };
-use crate::sql::{ALL_EVENTS, STREAM_LIST};
+use crate::sql::{ALL_EVENTS, HoldRow, PolicyRow, STREAM_LIST};
 use crate::state::stream_names::is_audit;
 
 /// How many tables one statement may name.
@@ -88,6 +88,10 @@ impl<'a> Compiler<'a> {
         let (state, snapshot) = (Arc::clone(self.state), self.state.snapshot()?);
         if name.eq_ignore_ascii_case(STREAM_LIST) {
             self.add(name, StreamListTable::new(state));
+        } else if name.eq_ignore_ascii_case(HoldRow::TABLE) {
+            self.add(name, RetentionTable::<HoldRow>::new(state)?);
+        } else if name.eq_ignore_ascii_case(PolicyRow::TABLE) {
+            self.add(name, RetentionTable::<PolicyRow>::new(state)?);
         } else if name.eq_ignore_ascii_case(ACCESS_TABLE) {
             self.add(name, AccessTable::new(state)?);
         } else if name.eq_ignore_ascii_case(ALL_EVENTS) && snapshot.directory()?.is_some() {

@@ -16,7 +16,7 @@ const PATH_VALUE: u8 = 8;
 const PATH_EVENT: u8 = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Cell<'a> {
+pub(crate) enum Cell<'a> {
     Null,
     Integer(i64),
     /// Valid UTF-8.

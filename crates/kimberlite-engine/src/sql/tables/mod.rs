@@ -21,6 +21,7 @@ mod join_table;
 mod name_conditions;
 #[allow(unsafe_code)]
 mod operands;
+mod retention;
 mod scan_plan;
 mod stream;
 mod stream_list;
@@ -33,5 +34,6 @@ pub(super) use self::all_events::AllEventsTable;
 pub(super) use self::audit::AuditTable;
 pub(super) use self::bounds::{Comparison, KeyBounds, KeyColumn, KeyOperand};
 pub(super) use self::columns::PATH_COLUMNS;
+pub(super) use self::retention::{RetentionRow, RetentionTable};
 pub(super) use self::stream::StreamTable;
 pub(super) use self::stream_list::StreamListTable;

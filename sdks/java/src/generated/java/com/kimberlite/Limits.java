@@ -135,6 +135,16 @@ public final class Limits {
     public static final int LIST_ELEMENTS = 65536;
 
     /**
+     * Legal holds and retention policies per tenant, together.
+     */
+    public static final int RETENTION_RULES = 65536;
+
+    /**
+     * The longest retention period: 200 years.
+     */
+    public static final int KEEP_FOR_DAYS = 73050;
+
+    /**
      * Addresses per client.
      */
     public static final int ADDRESSES = 64;

@@ -1,0 +1,296 @@
+//! Validates and sequences changes to legal holds and retention policies.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use kimberlite_wire::attributes::check_name;
+use kimberlite_wire::{
+    Error, ErrorCode, Operation, PlaceHoldRequest, PlaceHoldResponse, ReleaseHoldResponse,
+    Response, SetPolicyRequest, SetPolicyResponse, limit,
+};
+use serde_json::json;
+
+use super::checks::check_caller;
+use super::sequencer::CommitGroup;
+use crate::audit::records::encode_record;
+use crate::caller::Caller;
+use crate::clock::format_utc;
+use crate::queue::{RetentionChange, WriteOperation};
+use crate::state::{AppliedState, Command, Hold, Policy, PolicyScope, Retention};
+
+/// Checks a request on the caller's thread.
+pub(crate) fn change_retention(
+    applied: &AppliedState,
+    caller: &Arc<Caller>,
+    change: RetentionChange,
+) -> Result<WriteOperation, Error> {
+    match &change {
+        RetentionChange::SetPolicy(request) => {
+            check_caller(applied, caller, Operation::SetPolicy)?;
+            caller.check_removal(Operation::SetPolicy)?;
+            check_policy(request)?;
+        }
+        RetentionChange::PlaceHold(request) => {
+            check_caller(applied, caller, Operation::PlaceHold)?;
+            check_name("name", &request.name)?;
+            if !request.subject.is_empty() {
+                check_name("subject", &request.subject)?;
+            }
+        }
+        RetentionChange::ReleaseHold(request) => {
+            check_caller(applied, caller, Operation::ReleaseHold)?;
+            caller.check_removal(Operation::ReleaseHold)?;
+            check_name("name", &request.name)?;
+        }
+    }
+    Ok(WriteOperation::Retention { caller: caller.clone(), change })
+}
+
+fn check_policy(request: &SetPolicyRequest) -> Result<(), Error> {
+    if !request.prefix.is_empty() {
+        check_name("prefix", &request.prefix)?;
+        if request.stream_id != 0 {
+            return Err(Error::invalid("the policy has both a stream and a prefix; give only one"));
+        }
+    }
+    let days = request.keep_for_ms.div_ceil(86_400_000);
+    if days > limit::KEEP_FOR_DAYS {
+        return Err(Error::limit("keep_for in days", days, limit::KEEP_FOR_DAYS));
+    }
+    if request.locked && request.keep_for_ms == 0 {
+        return Err(Error::invalid("locked is set, but keep_for is 0; give the period to lock"));
+    }
+    Ok(())
+}
+
+/// One tenant's rules as the current group has left them. The applied rules are not copied.
+#[derive(Debug)]
+pub(super) struct StagedRetention {
+    applied: Arc<Retention>,
+    holds: HashMap<String, Option<Hold>>,
+    policies: HashMap<PolicyScope, Policy>,
+    /// The number of holds and policies in force.
+    rules: u64,
+}
+
+impl StagedRetention {
+    fn new(applied: Arc<Retention>) -> StagedRetention {
+        let rules = (applied.holds.len() + applied.policies.len()) as u64;
+        StagedRetention { applied, holds: HashMap::new(), policies: HashMap::new(), rules }
+    }
+
+    fn hold(&self, name: &str) -> Option<&Hold> {
+        self.holds.get(name).map_or_else(|| self.applied.holds.get(name), Option::as_ref)
+    }
+
+    fn policy(&self, scope: &PolicyScope) -> Policy {
+        self.policies.get(scope).or(self.applied.policies.get(scope)).copied().unwrap_or_default()
+    }
+
+    fn check_room(&self) -> Result<(), Error> {
+        if self.rules < limit::RETENTION_RULES {
+            return Ok(());
+        }
+        let what = "the number of the tenant's holds and policies";
+        Err(Error::limit(what, self.rules + 1, limit::RETENTION_RULES))
+    }
+}
+
+impl CommitGroup<'_> {
+    pub(super) fn change_retention(
+        &mut self,
+        caller: &Caller,
+        change: &RetentionChange,
+    ) -> Result<Response, Error> {
+        self.check_tenant(caller.tenant_id())?;
+        Ok(match change {
+            RetentionChange::SetPolicy(request) => {
+                let streams = self.set_policy(caller, request)?;
+                let position = self.decided_position();
+                Response::SetPolicy(SetPolicyResponse { streams, position })
+            }
+            RetentionChange::PlaceHold(request) => {
+                let created = self.place_hold(caller, request)?;
+                let position = self.decided_position();
+                Response::PlaceHold(PlaceHoldResponse { created, position })
+            }
+            RetentionChange::ReleaseHold(request) => {
+                let released = self.release_hold(caller, &request.name)?;
+                let position = self.decided_position();
+                Response::ReleaseHold(ReleaseHoldResponse { released, position })
+            }
+        })
+    }
+
+    fn staged_retention(&mut self, tenant_id: u64) -> &mut StagedRetention {
+        let applied = self.catalogue.tenant(tenant_id).map(|tenant| &tenant.retention);
+        let new = || StagedRetention::new(applied.cloned().unwrap_or_default());
+        self.staged.retention.entry(tenant_id).or_insert_with(new)
+    }
+
+    /// A tenant's rules, including this group's changes, which also advance `changed_at`.
+    pub(super) fn retention(&mut self, tenant_id: u64) -> Arc<Retention> {
+        let position = self.decided_position();
+        let staged = self.staged_retention(tenant_id);
+        let mut merged = staged.applied.clone();
+        for (name, hold) in &staged.holds {
+            Arc::make_mut(&mut merged).set_hold(name.clone(), hold.clone(), position);
+        }
+        for (scope, policy) in &staged.policies {
+            Arc::make_mut(&mut merged).set_policy(scope.clone(), *policy, position);
+        }
+        merged
+    }
+
+    /// Returns the number of existing streams in the policy's scope.
+    fn set_policy(&mut self, caller: &Caller, request: &SetPolicyRequest) -> Result<u64, Error> {
+        let SetPolicyRequest { stream_id, keep_for_ms, locked, .. } = *request;
+        let (tenant_id, scope) = (caller.tenant_id(), PolicyScope::new(stream_id, &request.prefix));
+        let streams = self.count_streams(tenant_id, &scope)?;
+        let old = self.staged_retention(tenant_id).policy(&scope);
+        let new = Policy { keep_for_ms, locked };
+        if old.locked && (!locked || keep_for_ms < old.keep_for_ms) {
+            let detail = format!(
+                "the policy is locked with a keep_for of {}; it can only be replaced by a locked \
+                 policy with at least that period",
+                format_period(old.keep_for_ms)
+            );
+            return Err(Error::new(ErrorCode::Retained, detail));
+        }
+        if new == old {
+            return Ok(streams);
+        }
+        let (is_added, is_removed) = (old == Policy::default(), new == Policy::default());
+        if is_added {
+            self.staged_retention(tenant_id).check_room()?;
+        }
+        self.check_format_2()?;
+        if request.dry_run {
+            return Ok(streams);
+        }
+        let prefix = scope.prefix.clone();
+        let fields = json!({
+            "event": "policy_set",
+            "scope": { "stream_id": stream_id, "prefix": prefix },
+            "keep_for_ms": keep_for_ms,
+            "locked": locked,
+        });
+        let audit = encode_record(caller.origin(), fields)?;
+        self.audit(tenant_id, &audit)?;
+        self.push_command(&Command::SetPolicy { tenant_id, scope: scope.clone(), policy: new });
+        let staged = self.staged_retention(tenant_id);
+        staged.rules = staged.rules + u64::from(is_added) - u64::from(is_removed);
+        staged.policies.insert(scope, new);
+        Ok(streams)
+    }
+
+    fn count_streams(&self, tenant_id: u64, scope: &PolicyScope) -> Result<u64, Error> {
+        if scope.stream_id != 0 {
+            return self.catalogue.client_stream(tenant_id, scope.stream_id).map(|_| 1);
+        }
+        let Some(tenant) = self.catalogue.tenant(tenant_id) else { return Ok(0) };
+        let names = tenant.names_from(&scope.prefix);
+        Ok(names.take_while(|(name, _)| name.starts_with(&scope.prefix)).count() as u64)
+    }
+
+    /// Returns whether the hold is new.
+    fn place_hold(&mut self, caller: &Caller, request: &PlaceHoldRequest) -> Result<bool, Error> {
+        let PlaceHoldRequest { name, stream_id, subject } = request.clone();
+        if stream_id != 0 {
+            self.catalogue.client_stream(caller.tenant_id(), stream_id)?;
+        }
+        let staged = self.staged_retention(caller.tenant_id());
+        match staged.hold(&name) {
+            Some(old) if old.stream_id == stream_id && old.subject == subject => return Ok(false),
+            Some(_) => {
+                return Err(Error::invalid(format!(
+                    "the hold {name:?} exists with a different stream or subject; use another name"
+                )));
+            }
+            None => staged.check_room()?,
+        }
+        let (placed_by, placed_ns) = (caller.principal().to_string(), self.timestamp_ns());
+        self.log_hold(caller, name, Hold { stream_id, subject, placed_by, placed_ns }, true)?;
+        Ok(true)
+    }
+
+    /// Returns whether the hold existed.
+    fn release_hold(&mut self, caller: &Caller, name: &str) -> Result<bool, Error> {
+        let hold = self.staged_retention(caller.tenant_id()).hold(name).cloned();
+        let Some(hold) = hold else { return Ok(false) };
+        self.log_hold(caller, name.to_string(), hold, false)?;
+        Ok(true)
+    }
+
+    fn log_hold(
+        &mut self,
+        caller: &Caller,
+        name: String,
+        hold: Hold,
+        is_placed: bool,
+    ) -> Result<(), Error> {
+        self.check_format_2()?;
+        let tenant_id = caller.tenant_id();
+        let fields = json!({
+            "event": if is_placed { "hold_placed" } else { "hold_released" },
+            "hold": name,
+            "scope": { "stream_id": hold.stream_id, "subject": hold.subject },
+        });
+        // The record comes first, so that a crash cannot leave an unaudited change.
+        self.audit(tenant_id, &encode_record(caller.origin(), fields)?)?;
+        let hold = is_placed.then_some(hold);
+        self.push_command(&Command::SetHold { tenant_id, name: name.clone(), hold: hold.clone() });
+        let staged = self.staged_retention(tenant_id);
+        staged.rules = if is_placed { staged.rules + 1 } else { staged.rules - 1 };
+        staged.holds.insert(name, hold);
+        Ok(())
+    }
+
+    /// RETAINED if the tenant has a hold, or an event whose retention period has not ended.
+    pub(super) fn check_deletable(&mut self, tenant_id: u64) -> Result<(), Error> {
+        let retention = self.retention(tenant_id);
+        let reason = if let Some(name) = retention.holds.keys().next() {
+            format!("it has the legal hold {name:?}. Release all holds listed in _holds first")
+        } else if let Some((until_ns, stream_id)) = self.kept_longest(tenant_id, &retention)
+            && until_ns > self.timestamp_ns()
+        {
+            let until = format_utc(until_ns);
+            format!("a retention policy keeps events of stream {stream_id} until {until}")
+        } else {
+            return Ok(());
+        };
+        Err(Error::new(
+            ErrorCode::Retained,
+            format!("tenant {tenant_id} was not deleted: {reason}"),
+        ))
+    }
+
+    /// The end of the last retention period of any event, and that event's stream.
+    fn kept_longest(&self, tenant_id: u64, retention: &Retention) -> Option<(u64, u64)> {
+        if retention.policies.is_empty() {
+            return None;
+        }
+        let existing = self.catalogue.tenant(tenant_id).into_iter().flat_map(|t| t.names_from(""));
+        let existing = existing
+            .map(|(name, s)| (name, s.identity.stream_id, s.head().0, s.last_timestamp_ns()));
+        let created = self
+            .staged
+            .names
+            .iter()
+            .filter(|((tenant, name), _)| *tenant == tenant_id && !name.starts_with('_'));
+        let created = created.map(|((_, name), stream)| (name, stream.stream_id, 0, 0));
+        let ends = existing.chain(created).filter_map(|(name, stream_id, count, last_ns)| {
+            let newest_ns = match self.staged.streams.get(&stream_id) {
+                Some(staged) if staged.next_offset > count => self.timestamp_ns(),
+                _ => (count > 0).then_some(last_ns)?,
+            };
+            Some((newest_ns.saturating_add(retention.keep_for_ns(stream_id, name)), stream_id))
+        });
+        ends.max()
+    }
+}
+
+fn format_period(ms: u64) -> String {
+    const DAY_MS: u64 = 86_400_000;
+    if ms.is_multiple_of(DAY_MS) { format!("{} d", ms / DAY_MS) } else { format!("{ms} ms") }
+}

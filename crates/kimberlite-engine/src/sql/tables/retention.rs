@@ -1,0 +1,136 @@
+//! The tables `_holds` and `_policies`.
+
+use std::ffi::{CStr, c_int};
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use kimberlite_wire::Error;
+
+use super::cell::Cell;
+use super::operands::Operands;
+use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
+use crate::sql::running::QueryState;
+use crate::sql::snapshot::{HoldRow, PolicyRow, RetentionRows};
+
+/// A row of one of these tables.
+pub(crate) trait RetentionRow: Sized + 'static {
+    const TABLE: &'static str;
+    const SCHEMA: &'static CStr;
+
+    fn all(rows: &RetentionRows) -> &[Self];
+
+    fn cell(&self, column: c_int) -> Cell<'_>;
+}
+
+impl RetentionRow for HoldRow {
+    const TABLE: &'static str = "_holds";
+    const SCHEMA: &'static CStr = c"CREATE TABLE x(name TEXT, stream TEXT, subject TEXT, \
+        placed_by TEXT, placed INTEGER, placed_ns INTEGER HIDDEN)";
+
+    fn all(rows: &RetentionRows) -> &[HoldRow] {
+        &rows.holds
+    }
+
+    fn cell(&self, column: c_int) -> Cell<'_> {
+        match column {
+            0 => Cell::Text(self.name.as_bytes()),
+            1 => Cell::text_or_null(self.stream.as_bytes()),
+            2 => Cell::text_or_null(self.hold.subject.as_bytes()),
+            3 => Cell::Text(self.hold.placed_by.as_bytes()),
+            4 => Cell::unsigned(self.hold.placed_ns / 1_000_000_000),
+            5 => Cell::unsigned(self.hold.placed_ns),
+            _ => Cell::Null,
+        }
+    }
+}
+
+impl RetentionRow for PolicyRow {
+    const TABLE: &'static str = "_policies";
+    const SCHEMA: &'static CStr =
+        c"CREATE TABLE x(stream TEXT, prefix TEXT, keep_for_ms INTEGER, locked INTEGER)";
+
+    fn all(rows: &RetentionRows) -> &[PolicyRow] {
+        &rows.policies
+    }
+
+    fn cell(&self, column: c_int) -> Cell<'_> {
+        match column {
+            0 => Cell::text_or_null(self.stream.as_bytes()),
+            1 => Cell::text_or_null(self.prefix.as_bytes()),
+            2 => Cell::unsigned(self.policy.keep_for_ms),
+            3 => Cell::Integer(self.policy.locked.into()),
+            _ => Cell::Null,
+        }
+    }
+}
+
+/// The virtual table with rows of type `R`.
+pub(crate) struct RetentionTable<R> {
+    state: Arc<QueryState>,
+    row: PhantomData<R>,
+}
+
+impl<R> RetentionTable<R> {
+    pub(crate) fn new(state: Arc<QueryState>) -> Result<RetentionTable<R>, Error> {
+        state.retention()?;
+        Ok(RetentionTable { state, row: PhantomData })
+    }
+}
+
+impl<R: RetentionRow> VirtualTable for RetentionTable<R> {
+    type Cursor = RetentionCursor<R>;
+
+    fn schema() -> &'static CStr {
+        R::SCHEMA
+    }
+
+    fn state(&self) -> &QueryState {
+        &self.state
+    }
+
+    fn plan(&self, request: &mut PlanRequest<'_>) {
+        let rows = self.state.retention().map_or(0, |rows| R::all(&rows).len() as u64);
+        request.respond(0, rows, 20.0 + rows as f64, false);
+    }
+
+    fn open(&self) -> RetentionCursor<R> {
+        RetentionCursor { state: self.state.clone(), rows: Arc::default(), at: 0, row: PhantomData }
+    }
+}
+
+/// A full scan of a [`RetentionTable`].
+pub(crate) struct RetentionCursor<R> {
+    state: Arc<QueryState>,
+    rows: Arc<RetentionRows>,
+    at: usize,
+    row: PhantomData<R>,
+}
+
+impl<R: RetentionRow> TableCursor for RetentionCursor<R> {
+    fn state(&self) -> &QueryState {
+        &self.state
+    }
+
+    fn filter(&mut self, _: i32, _: &Operands<'_>, _: &dyn Fn() -> bool) -> Result<(), Error> {
+        // This also checks the role, because a cached statement may run for another caller.
+        (self.rows, self.at) = (self.state.retention()?, 0);
+        Ok(())
+    }
+
+    fn advance(&mut self) {
+        self.at += 1;
+    }
+
+    fn is_at_end(&self) -> bool {
+        self.at >= R::all(&self.rows).len()
+    }
+
+    fn id(&self) -> i64 {
+        self.at as i64
+    }
+
+    fn column(&mut self, column: c_int, output: ColumnOutput<'_>) -> Result<(), Error> {
+        let cell = R::all(&self.rows).get(self.at).map_or(Cell::Null, |row| row.cell(column));
+        cell.output(&self.state, output)
+    }
+}

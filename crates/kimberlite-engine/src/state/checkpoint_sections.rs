@@ -1,0 +1,62 @@
+//! The tagged sections at the end of a version 3 checkpoint. Each has a tag byte, a length and the
+//! state of one feature. Empty sections are omitted.
+
+use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
+
+use super::catalogue::Catalogue;
+
+struct Section {
+    tag: u8,
+    encode: fn(&Catalogue, &mut Vec<u8>),
+    decode: fn(&mut Catalogue, &mut Reader<'_>) -> Result<(), DecodeError>,
+}
+
+const SECTIONS: &[Section] =
+    &[Section { tag: 1, encode: encode_retention, decode: decode_retention }];
+
+pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    for section in SECTIONS {
+        let mut bytes = Vec::new();
+        (section.encode)(catalogue, &mut bytes);
+        if !bytes.is_empty() {
+            section.tag.put(out);
+            put_bytes(out, &bytes);
+        }
+    }
+}
+
+/// An unknown section is an error, because the state would be incomplete without it.
+pub(super) fn decode(
+    catalogue: &mut Catalogue,
+    reader: &mut Reader<'_>,
+) -> Result<(), DecodeError> {
+    while !reader.is_empty() {
+        let tag = u8::take(reader)?;
+        let section = SECTIONS.iter().find(|section| section.tag == tag);
+        let section = section.ok_or(DecodeError::new("has a section from a newer release"))?;
+        let content = &mut Reader::new(reader.take_bytes()?);
+        (section.decode)(catalogue, content)?;
+        if !content.is_empty() {
+            return Err(DecodeError::new("has a section with trailing bytes"));
+        }
+    }
+    Ok(())
+}
+
+fn encode_retention(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    for tenant_id in catalogue.tenant_ids() {
+        if let Some(tenant) = catalogue.tenant(tenant_id).filter(|t| t.retention.changed_at > 0) {
+            tenant_id.put(out);
+            tenant.retention.put(out);
+        }
+    }
+}
+
+fn decode_retention(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    while !reader.is_empty() {
+        let retention = catalogue.retention_mut(u64::take(reader)?);
+        *retention.map_err(|_| DecodeError::new("has holds or policies of an unknown tenant"))? =
+            Field::take(reader)?;
+    }
+    Ok(())
+}

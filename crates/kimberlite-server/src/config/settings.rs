@@ -1,0 +1,108 @@
+//! The complete configuration. Programs build [`ServerConfig`] and [`TokenConfig`] with struct
+//! literals, so those types cannot gain fields; new sections and token options belong here.
+
+use std::ops::{Deref, DerefMut};
+
+use kimberlite_wire::{Error, Role};
+use serde::{Deserialize, Serialize};
+use toml::Spanned;
+use toml::de::{DeTable, DeValue, Deserializer};
+
+use super::problems::Problems;
+use super::{ServerConfig, TokenConfig};
+
+/// Everything that a configuration file can contain. It dereferences to its [`ServerConfig`].
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ServerSettings {
+    /// The listeners, storage, limits and tokens.
+    #[serde(skip)]
+    pub base: ServerConfig,
+    /// Copies of the entries of `base.tokens` that have `allow_removal`.
+    #[serde(skip)]
+    pub removal_tokens: Vec<TokenConfig>,
+}
+
+/// The options of a `[[token]]` section that [`TokenConfig`] does not have.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct TokenOptions {
+    allow_removal: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct TokenSections {
+    token: Vec<TokenOptions>,
+}
+
+impl ServerSettings {
+    /// Each part is deserialized separately, because `serde(flatten)` would lose the line numbers
+    /// of errors and accept unknown keys.
+    pub(super) fn from_table(table: Spanned<DeTable<'_>>) -> Result<Self, toml::de::Error> {
+        let mut rest = table.clone();
+        for section in ServerSettings::default().sections().keys() {
+            rest.get_mut().remove(section.as_str());
+        }
+        if let Some(DeValue::Array(tokens)) = rest.get_mut().get_mut("token").map(Spanned::get_mut)
+        {
+            for token in tokens.iter_mut() {
+                if let DeValue::Table(token) = token.get_mut() {
+                    token.remove("allow_removal");
+                }
+            }
+        }
+        let base = ServerConfig::deserialize(Deserializer::from(rest))?;
+        let options = TokenSections::deserialize(Deserializer::from(table.clone()))?.token;
+        let flagged = base.tokens.iter().zip(options).filter(|(_, options)| options.allow_removal);
+        let mut settings = ServerSettings::deserialize(Deserializer::from(table))?;
+        settings.removal_tokens = flagged.map(|(token, _)| token.clone()).collect();
+        settings.base = base;
+        Ok(settings)
+    }
+
+    /// The sections that `base` does not have.
+    pub(super) fn sections(&self) -> toml::Table {
+        toml::Table::try_from(self).unwrap_or_default()
+    }
+
+    /// Checks the values. INVALID_ARGUMENT lists every problem.
+    pub fn check(&self) -> Result<(), Error> {
+        let mut problems = Problems::default();
+        self.find_problems(&mut problems);
+        problems.into_result()
+    }
+
+    pub(crate) fn find_problems(&self, problems: &mut Problems) {
+        self.base.find_problems(problems);
+        for token in self.removal_tokens.iter().filter(|token| token.role != Role::Admin) {
+            let name = &token.name;
+            problems.add(format!("token {name:?} has allow_removal, which needs the role admin"));
+        }
+    }
+
+    pub(crate) fn allows_removal(&self, token: &TokenConfig) -> bool {
+        self.removal_tokens.contains(token)
+    }
+}
+
+impl From<ServerConfig> for ServerSettings {
+    fn from(base: ServerConfig) -> ServerSettings {
+        ServerSettings { base, ..ServerSettings::default() }
+    }
+}
+
+impl Deref for ServerSettings {
+    type Target = ServerConfig;
+
+    fn deref(&self) -> &ServerConfig {
+        &self.base
+    }
+}
+
+impl DerefMut for ServerSettings {
+    fn deref_mut(&mut self) -> &mut ServerConfig {
+        &mut self.base
+    }
+}
