@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use kimberlite_log::EntryLocation;
+use kimberlite_log::{EntryLocation, StateMachine};
 use kimberlite_wire::constant::ANY_OFFSET;
-use kimberlite_wire::{DataClass, ErrorCode, EventBatch, Response, Role, limit};
+use kimberlite_wire::{DataClass, ErrorCode, EventBatch, PlaceHoldRequest, ReleaseHoldRequest, SetPolicyRequest, Response, Role, limit};
 
 use super::committer::apply_entries;
 use super::deduplication::OUTCOMES_FORGOTTEN;
 use super::sequencer::{CommitGroup, NextEntry};
 use crate::caller::Caller;
-use crate::queue::{AppendOperation, CommitResult, EventsRequest, WriteOperation};
+use crate::queue::{AppendOperation, CommitResult, EventsRequest, RetentionChange, WriteOperation};
 use crate::state::{AppliedState, EngineStateMachine, IDLE_EXPIRY, SETTLING_TIME};
 
 /// A state machine whose log stores every group at once.
@@ -229,4 +229,64 @@ fn passing_a_time_divides_a_group() {
         })
         .collect();
     assert_eq!(times, [timestamp_ns - 10, timestamp_ns + 1]);
+}
+
+fn retention(change: RetentionChange) -> WriteOperation {
+    WriteOperation::Retention { caller: caller(), change }
+}
+
+fn place_hold(name: impl ToString) -> WriteOperation {
+    let request = PlaceHoldRequest { name: name.to_string(), ..Default::default() };
+    retention(RetentionChange::PlaceHold(request))
+}
+
+fn release_hold(name: impl ToString) -> WriteOperation {
+    retention(RetentionChange::ReleaseHold(ReleaseHoldRequest { name: name.to_string() }))
+}
+
+fn lock_period(keep_for_ms: u64) -> WriteOperation {
+    let request = SetPolicyRequest { keep_for_ms, locked: true, ..Default::default() };
+    retention(RetentionChange::SetPolicy(request))
+}
+
+/// Holds, policies and events protect a tenant regardless of how they are split into groups.
+#[test]
+fn retention_applies_within_a_group() {
+    use ErrorCode::{Ok, Retained};
+    let delete = || WriteOperation::DeleteTenant { caller: caller(), tenant_id: 1 };
+    for split in 0..8 {
+        let mut log = TestLog::new();
+        let mut first = vec![create_stream(), place_hold("case"), delete(), release_hold("case")];
+        first.extend([lock_period(9), lock_period(8), append(0, 0), delete()]);
+        let second = first.split_off(split);
+        let found = [codes(&log.commit(first)), codes(&log.commit(second))].concat();
+        assert_eq!(found, [Ok, Ok, Retained, Ok, Ok, Retained, Ok, Retained], "{split}");
+    }
+}
+
+/// Nothing of format 2 is logged while a member is outdated. Afterwards, checkpoints say so.
+#[test]
+fn format_2_waits_for_every_member() {
+    let mut log = TestLog::new();
+    log.machine.outdated_member = Some("db3:5433".to_string());
+    let before = log.machine.encode(1);
+    let results = log.commit(vec![place_hold("case"), lock_period(9)]);
+    assert_eq!(codes(&results), [ErrorCode::VersionMismatch; 2]);
+    assert_eq!((log.machine.encode(1), before[0]), (before.clone(), 1));
+    log.machine.outdated_member = None;
+    log.commit(vec![place_hold("case"), lock_period(9)]);
+    let (after, mut restored) = (log.machine.encode(1), TestLog::new().machine);
+    restored.restore(&after).unwrap();
+    assert_eq!((restored.encode(1), after[0]), (after.clone(), 3));
+    assert!(restored.restore(&[&after[..], &[99], &[0; 8]].concat()).is_err());
+}
+
+/// Holds and policies share one limit, and a release makes room.
+#[test]
+fn retention_rules_are_limited() {
+    use ErrorCode::{LimitExceeded, Ok};
+    let mut log = TestLog::new();
+    log.commit((1..limit::RETENTION_RULES).map(place_hold).collect());
+    let more = vec![place_hold(0), place_hold("x"), lock_period(9), release_hold(1), lock_period(9)];
+    assert_eq!(codes(&log.commit(more)), [Ok, LimitExceeded, LimitExceeded, Ok, Ok]);
 }

@@ -29,6 +29,7 @@ mod read_only;
 mod released;
 mod reopen;
 mod repeated_queries;
+mod retention;
 mod sql_attributes;
 mod sql_comparisons;
 mod sql_date_functions;

@@ -3,9 +3,9 @@
 use std::net::TcpStream;
 use std::time::Duration;
 
-use kimberlite_server::{Server, ServerConfig, Tenants, TokenConfig, TokenHash};
+use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TokenConfig, TokenHash};
 use kimberlite_wire::rows::RowBatch;
-use kimberlite_wire::{DeleteTenantRequest, ErrorCode, QueryRequest, Request, Role, Value};
+use kimberlite_wire::{DeleteTenantRequest, ErrorCode, QueryRequest, ReleaseHoldRequest, Request, Role, Value};
 
 use crate::common::{RawClient, assert_error};
 
@@ -146,4 +146,30 @@ fn refusals_are_recorded() {
     }
     let wanted = [["access_refused delete_tenant ann"], ["access_refused hello ann"]];
     assert_eq!(trails.news(&server), wanted);
+}
+
+/// `allow_removal` applies to its own entry only. Its changes are audited and close connections.
+#[test]
+fn allow_removal_is_granted_per_entry() {
+    let entry = |tenant_id| toml::to_string(&token("dpo", Role::Admin, &[tenant_id])).unwrap();
+    let text = format!("[[token]]\n{}[[token]]\n{}allow_removal = true", entry(2), entry(1));
+    assert!(ServerConfig::from_toml(&text).unwrap_err().detail.contains("allow_removal"));
+    let readers = ServerSettings::from_toml(&text.replace("admin", "reader")).unwrap();
+    assert!(readers.check().unwrap_err().detail.contains("needs the role admin"));
+    let mut settings = ServerSettings::from_toml(&text).unwrap();
+    settings.base = config(&[&settings.tokens[0], &settings.tokens[1]]);
+    let (server, mut trails) = (Server::start_with(settings.clone()).unwrap(), Trails::default());
+    let granted = "removal_granted dpo Admin".to_string();
+    assert_eq!(trails.news(&server).map(|records| records.contains(&granted)), [true, false]);
+    let release = Request::ReleaseHold(ReleaseHoldRequest { name: "case".into() });
+    let mut raw = RawClient::open(server.local_addr(), 1, "dpo");
+    raw.call(&release).unwrap();
+    for name in ["dpo", TOKEN] {
+        let denied = RawClient::open(server.local_addr(), 2, name).call(&release);
+        assert_error(denied, ErrorCode::PermissionDenied, "--allow-removal");
+    }
+    settings.removal_tokens.clear();
+    server.reload_with(&settings).unwrap();
+    assert_eq!(raw.last_error().code, ErrorCode::AuthFailed);
+    assert_eq!(trails.news(&server)[0], ["config_reloaded", "removal_revoked dpo Admin"]);
 }

@@ -38,6 +38,8 @@ fn engine() {
         caller.acting_for(Arc::default())
     });
     table.finish(&[
+        ("Caller::allowing_removal", "takes both values"),
+        ("member::MemberCommitter::set_outdated_member", own),
         ("Caller::requiring_actor", "takes both values"),
         ("Caller::speaking", "compares every number"),
         ("member::ForwardedWrite::finish", own),

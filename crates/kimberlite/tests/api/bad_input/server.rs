@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use kimberlite_server::{
-    LogOutput, Purpose, Server, ServerConfig, Tenants, TokenConfig, TokenHash, parse_role,
+    LogOutput, Purpose, Server, ServerConfig, ServerSettings, Tenants, TokenConfig, TokenHash, parse_role,
 };
 use kimberlite_wire::{Error, ErrorCode, Role};
 
@@ -46,6 +46,15 @@ fn configuration(t: &mut Table) {
             config.query.timeout_ms = 0;
             vec![Error::invalid("a flag is wrong")]
         })
+    });
+    t.refused("ServerSettings::from_toml", "an unknown section", invalid, &["encrypt"], || {
+        ServerSettings::from_toml("[encrypt]")
+    });
+    t.refused("ServerSettings::from_file", "no file", invalid, &["/nowhere.toml"], || {
+        ServerSettings::from_file(Path::new("/nowhere.toml"))
+    });
+    t.refused("ServerSettings::assemble", "no token", invalid, &["token"], || {
+        ServerSettings::assemble(None, Purpose::Reload, |_| Vec::new())
     });
     t.refused("ServerConfig::from_file", "no file", invalid, &["/nowhere.toml"], || {
         ServerConfig::from_file(Path::new("/nowhere.toml"))
@@ -108,6 +117,12 @@ fn servers(t: &mut Table) {
         Server::start(ServerConfig::development("")).map(drop)
     });
     let running = Server::start(ServerConfig::development("secret")).expect("starts");
+    t.refused("Server::start_with", "no token", invalid, &["token"], || {
+        Server::start_with(ServerSettings::default())
+    });
+    t.refused("Server::reload_with", "no token", invalid, &["token"], || {
+        running.reload_with(&ServerSettings::default())
+    });
     t.refused("Server::reload", "no token", invalid, &["token"], || {
         let mut config = ServerConfig::development("secret");
         config.tokens.clear();

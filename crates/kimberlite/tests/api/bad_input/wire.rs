@@ -105,6 +105,12 @@ fn messages(table: &mut Table) {
         FollowResponse: [1; 7], "next_offset";
         ListReadersResponse: [1; 7], "readers";
         Place: [1; 7], "position";
+        PlaceHoldRequest: [1; 7], "name";
+        PlaceHoldResponse: [1; 7], "position";
+        ReleaseHoldRequest: [1; 7], "name";
+        ReleaseHoldResponse: [1; 7], "position";
+        SetPolicyRequest: [1; 7], "stream_id";
+        SetPolicyResponse: [1; 7], "streams";
         CheckReaderRequest: [1; 7], "name";
         ReadBackwardsRequest: [1; 7], "stream_id";
         ReadBackwardsResponse: [1; 7], "next_offset";
@@ -190,6 +196,7 @@ fn messages(table: &mut Table) {
         let body: &[u8] = match operation {
             // A truth value comes first.
             Operation::Verify | Operation::CreateTenant => &[1, 1],
+            Operation::PlaceHold | Operation::ReleaseHold => &[1, 1],
             // Its only field is one byte, which cannot be truncated.
             Operation::CheckReader => continue,
             _ => &[255],
