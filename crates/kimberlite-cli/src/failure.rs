@@ -164,6 +164,7 @@ fn code_of(code: ErrorCode) -> u8 {
         ErrorCode::OffsetMismatch
         | ErrorCode::EventIdConflict
         | ErrorCode::StreamExists
+        | ErrorCode::Retained
         | ErrorCode::ReaderTaken => exit::CONFLICT,
         ErrorCode::Corruption => exit::NOT_VERIFIED,
         _ => exit::FAILED,

@@ -1,6 +1,6 @@
 //! Formats and parses times: RFC 3339 and Unix seconds.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, SecondsFormat, TimeDelta, Utc};
 
@@ -91,17 +91,31 @@ pub(crate) fn parse_inclusive(text: &str) -> Result<u64, String> {
     parse_argument(text).map(|ns| ns.saturating_add(rest))
 }
 
+/// Parses `90s`, `15m`, `2h`, `7d` or `6y`. Years include every possible leap day.
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+    let seconds = || {
+        let (count, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+        let count: u64 = count.parse().ok()?;
+        match unit {
+            "s" => Some(count),
+            "m" => count.checked_mul(60),
+            "h" => count.checked_mul(3_600),
+            "d" => count.checked_mul(86_400),
+            "y" => count.checked_mul(1_461)?.div_ceil(4).checked_mul(86_400),
+            _ => None,
+        }
+    };
+    let nanos = seconds().and_then(|seconds| seconds.checked_mul(NS));
+    let invalid = || format!("{text:?} is not a duration; use 90s, 15m, 2h, 7d or 6y");
+    nanos.map(Duration::from_nanos).ok_or_else(invalid)
+}
+
 /// Parses the time of an option, or an age: `90s`, `15m`, `2h` or `7d`.
 pub(crate) fn parse_since(text: &str) -> Result<u64, String> {
-    let unit = match text.chars().last() {
-        Some('s') => 1,
-        Some('m') => 60,
-        Some('h') => 3_600,
-        Some('d') => 86_400,
-        _ => return parse_argument(text),
-    };
-    let count: Option<u64> = text[..text.len() - 1].parse().ok();
-    let ago = count.and_then(|count| count.checked_mul(unit)?.checked_mul(NS));
+    if !text.ends_with(['s', 'm', 'h', 'd']) {
+        return parse_argument(text);
+    }
+    let ago = parse_duration(text).ok().map(|ago| ago.as_secs() * NS);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_nanos());
     let ago =
         ago.ok_or_else(|| format!("{text:?} is not a time; use 2h or 2026-03-01T12:00:00Z"))?;

@@ -1,6 +1,7 @@
 //! Writes results to standard output or to a new file, which gets its name when it is complete.
 
 pub(crate) mod cloud_events;
+pub(crate) mod confirm;
 pub(crate) mod escape;
 pub(crate) mod events;
 mod id_set;
