@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use crate::attributes::{AttributeSection, MAX_SECTION_BYTES_OF_ONE, SectionError};
+use crate::attributes::{AttributeSection, ERASED_FIELD, ErasedEvents, MAX_SECTION_BYTES_OF_ONE, SectionError};
 pub use crate::contract::constant::{BLOCK_FLAG_ATTRIBUTES, BLOCK_HEADER_BYTES, BLOCK_VERSION};
 use crate::contract::{DataClass, ErrorCode, limit};
 use crate::error::Error;
@@ -401,6 +401,13 @@ impl<'a> BlockView<'a> {
     /// The events' attributes.
     pub const fn attributes(&self) -> AttributeSection<'a> {
         self.attributes
+    }
+
+    /// Its erased events, if it has any. The content hash then describes the original body, and
+    /// only the tenant's ledger can vouch for this one.
+    pub fn erased(&self) -> Option<ErasedEvents<'a>> {
+        let (_, field) = self.attributes.fields().find(|(number, _)| *number == ERASED_FIELD)?;
+        ErasedEvents::parse(field, self.header.first_offset, self.header.count)
     }
 
     /// The body as stored, without padding.

@@ -106,7 +106,7 @@ impl<'a> AttributeSection<'a> {
         self.bytes.is_empty()
     }
 
-    fn fields(&self) -> impl Iterator<Item = (u8, &'a [u8])> + use<'a> {
+    pub(crate) fn fields(&self) -> impl Iterator<Item = (u8, &'a [u8])> + use<'a> {
         let mut rest = self.bytes;
         std::iter::from_fn(move || {
             let ([number, length @ ..], after) = rest.split_first_chunk::<FIELD_HEADER_BYTES>()?;
