@@ -1,1 +1,31 @@
-//! Kimberlite's ledger records, signed checkpoints and proofs; no I/O.
+//! Ledger records, signed checkpoints and proofs. docs/reference/proofs.md describes the formats.
+//!
+//! Nothing here does I/O, reads a clock or uses randomness, so servers, clients and browsers run
+//! the same code. Verification failures are PROOF_INVALID; malformed keys are INVALID_ARGUMENT.
+#![forbid(unsafe_code)]
+
+mod checkpoint;
+mod event_proof;
+mod history;
+mod keys;
+mod note;
+mod policies;
+mod record;
+#[cfg(not(target_family = "wasm"))]
+mod signer;
+mod stream_history;
+mod text;
+mod tombstone;
+pub mod tree;
+pub mod witness;
+
+pub use checkpoint::{Checkpoint, VerifiedCheckpoint, origin, verify_checkpoint};
+pub use event_proof::{ChainLink, EventProof, MAX_PROOF_BYTES, ProvenEvent};
+pub use event_proof::{inspect_proof, verify_proof};
+pub use history::{EventRange, HistoryInput, HistoryReport, HistoryVerifier};
+pub use keys::PublicKey;
+pub use kimberlite_wire::sha256::Hash;
+pub use record::{Erase, ErasedRange, Head, LedgerRecord, Policy, Restore, SharedBlock};
+pub use record::reference_hash;
+#[cfg(not(target_family = "wasm"))]
+pub use signer::Signer;

@@ -1,0 +1,131 @@
+//! One stream during a history verification: its chain, and the erasures that it shows.
+
+use std::ops::Range;
+
+use kimberlite_wire::Error;
+use kimberlite_wire::block::{BlockView, content_hash};
+use kimberlite_wire::sha256::Hash;
+
+use crate::record::{Erase, Head};
+use crate::text::invalid;
+use crate::tombstone;
+
+pub(crate) struct StreamHistory {
+    /// The verified name; `None` if the caller may not read the stream.
+    pub(crate) name: Option<String>,
+    /// How far the chain has been followed.
+    pub(crate) reached: Head,
+    /// The offset after the last event that the signed checkpoint covers.
+    pub(crate) signed_offset: u64,
+    pub(crate) changed: Vec<ChangedBlock>,
+}
+
+/// A block whose body no longer matches its content hash, and which needs an erase record.
+pub(crate) struct ChangedBlock {
+    pub(crate) offsets: Range<u64>,
+    timestamp_ns: u64,
+    chain: Hash,
+    body_hash: Hash,
+    /// The erased events that no record has accounted for yet.
+    pub(crate) unrecorded: Vec<Range<u64>>,
+    pub(crate) survivors: Vec<Range<u64>>,
+    /// The index of the first record that contains the body's hash.
+    pub(crate) body_record: Option<u64>,
+}
+
+impl StreamHistory {
+    pub(crate) fn new(head: &Head, name: Option<String>) -> StreamHistory {
+        let reached = Head { next_offset: 0, timestamp_ns: 0, chain: head.genesis, ..*head };
+        StreamHistory { name, reached, signed_offset: 0, changed: Vec::new() }
+    }
+
+    pub(crate) fn invalid(&self, offset: u64, what: &str) -> Error {
+        let name = self.name.as_ref().map(|name| format!(" ({name:?})")).unwrap_or_default();
+        let stream_id = self.reached.stream_id;
+        invalid(format!("stream {stream_id}{name}, offset {offset}: {what}")).with_value(offset)
+    }
+
+    /// Follows the chain through the next block.
+    pub(crate) fn add_block(&mut self, tenant_id: u64, block: &BlockView<'_>) -> Result<(), Error> {
+        let (header, Head { stream_id, next_offset, .. }) = (&block.header, self.reached);
+        let altered = || self.invalid(next_offset, "the block was altered");
+        let place = (header.tenant_id, header.stream_id, header.first_offset);
+        let (timestamp_ns, chain) = (header.timestamp_ns, header.chain_after(&self.reached.chain));
+        if place != (tenant_id, stream_id, next_offset) || chain != header.chain {
+            return Err(altered());
+        }
+        let body_hash = content_hash(block.body());
+        if body_hash != header.content {
+            let unrecorded = tombstone::erased_ranges(block).ok_or_else(altered)?;
+            let offsets = next_offset..block.end_offset();
+            let survivors = subtract(std::slice::from_ref(&offsets), &unrecorded);
+            self.changed.push(ChangedBlock {
+                offsets,
+                timestamp_ns,
+                chain,
+                body_hash,
+                unrecorded,
+                survivors,
+                body_record: None,
+            });
+        }
+        self.reached = Head { next_offset: block.end_offset(), timestamp_ns, chain, ..self.reached };
+        Ok(())
+    }
+
+    /// Matches the record at `index` with the changed blocks. `is_retained` takes a commit time.
+    pub(crate) fn add_erasure(
+        &mut self,
+        index: u64,
+        erase: &Erase,
+        is_retained: impl Fn(u64) -> bool,
+    ) -> Result<(), Error> {
+        const FOREIGN: &str = "the erase record belongs to another history";
+        if erase.genesis != self.reached.genesis {
+            return Err(self.invalid(0, FOREIGN));
+        }
+        for range in &erase.ranges {
+            let offsets = range.first_offset..range.end_offset;
+            let first = self.changed.partition_point(|block| block.offsets.end <= offsets.start);
+            let end = self.changed.partition_point(|block| block.offsets.start < offsets.end);
+            for at in first..end {
+                let block = &mut self.changed[at];
+                let offset = offsets.start.max(block.offsets.start);
+                if offsets.end <= block.offsets.end && range.chain != block.chain {
+                    return Err(self.invalid(offset, FOREIGN));
+                }
+                let unrecorded = subtract(&block.unrecorded, std::slice::from_ref(&offsets));
+                if unrecorded != block.unrecorded && is_retained(block.timestamp_ns) {
+                    let what = "the event was erased, but by this computer's clock a locked policy \
+                                still retains it";
+                    return Err(self.invalid(offset, what));
+                }
+                block.unrecorded = unrecorded;
+            }
+        }
+        for shared in &erase.shared {
+            let at = self.changed.partition_point(|block| block.offsets.start < shared.first_offset);
+            if let Some(block) = self.changed.get_mut(at)
+                && (block.chain, block.body_hash) == (shared.chain, shared.body_hash)
+            {
+                block.body_record.get_or_insert(index);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The parts of `ranges` outside `holes`. Both are disjoint and ascending.
+fn subtract(ranges: &[Range<u64>], holes: &[Range<u64>]) -> Vec<Range<u64>> {
+    let mut rest = Vec::new();
+    let mut keep = |part: Range<u64>| rest.extend(Some(part).filter(|part| !part.is_empty()));
+    for range in ranges {
+        let mut start = range.start;
+        for hole in holes.iter().filter(|hole| hole.start < range.end && range.start < hole.end) {
+            keep(start..hole.start);
+            start = hole.end;
+        }
+        keep(start..range.end);
+    }
+    rest
+}
