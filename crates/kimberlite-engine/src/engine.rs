@@ -8,6 +8,7 @@ use bytes::Bytes;
 use kimberlite_log::{
     Database, Disk, FsDisk, LogOptions, LogReader, LogWriter, MemoryDisk, Scrubber, StateMachine,
 };
+use kimberlite_proof::Signer;
 use kimberlite_wire::{Error, ErrorCode, Operation, Origin, Request, Role, SentTwice};
 
 use crate::audit::{AdminAct, Attempt};
@@ -15,6 +16,7 @@ use crate::caller::{Caller, LOCAL_PRINCIPAL};
 use crate::clock::CommitClock;
 use crate::commit::{Committer, Decider, WritePath, change_retention, checks};
 use crate::conditional::{self, LookupQueue};
+use crate::ledger::{self, LedgerPath};
 use crate::may_block::may_block;
 use crate::options::{EngineOptions, Storage};
 use crate::panics::log_panic;
@@ -56,6 +58,7 @@ struct EngineInner {
     writes: Arc<WritePath>,
     lookups: Arc<LookupQueue>,
     reads: Arc<ReadPath>,
+    ledgers: Arc<LedgerPath>,
     log_reads: Arc<LogReads>,
     scrubber: Arc<Scrubber>,
     queries: Arc<QueryPath>,
@@ -122,6 +125,13 @@ impl Engine {
         let reads = Arc::new(ReadPath { applied, audit, loader: BlockLoader::new(log), pool });
         let queries = Arc::new(QueryPath::new(options, &reads, &writes, &clock));
         let lookups = Arc::new(LookupQueue::new(&reads, &writes));
+        let ledgers = Arc::new(LedgerPath {
+            reads: reads.clone(),
+            writes: writes.clone(),
+            log_id,
+            is_read_only: options.read_only,
+            keys: Mutex::default(),
+        });
         let tail_bytes = options.index_cache_bytes.saturating_mul(TAIL_CACHE_FACTOR);
         lock(&reads.applied.tails).max_bytes = usize::try_from(tail_bytes).unwrap_or(usize::MAX);
         let commit_thread = Mutex::new(None);
@@ -133,6 +143,7 @@ impl Engine {
             writes,
             lookups,
             reads,
+            ledgers,
             log_reads,
             scrubber,
             queries,
@@ -239,6 +250,18 @@ impl Engine {
         checks::check_tenant_id(tenant_id)?;
         let create = WriteOperation::CreateTenant { caller: None, tenant_id };
         block_on(self.inner.writes.submit(create, None, false)).map(drop)
+    }
+
+    /// Replaces the keys that sign checkpoints and proofs. Every key signs, and the name of the
+    /// first begins the origin. Without keys, those operations fail with KEY_UNAVAILABLE.
+    pub fn set_signing_keys(&self, keys: Vec<Signer>) {
+        *lock(&self.inner.ledgers.keys) = keys.into();
+    }
+
+    /// Records in every ledger that this database was restored from another log. Call it before
+    /// any other write; a repeat adds nothing. It blocks until the records are durable.
+    pub fn record_restore(&self, previous_log_id: [u8; 16]) -> Result<(), Error> {
+        block_on(self.inner.ledgers.record_restore(previous_log_id))
     }
 
     /// Whether the tenant exists.
@@ -368,7 +391,7 @@ impl Engine {
         may_block: bool,
     ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
         let EngineInner { writes, lookups, reads, queries, allows_deletions, .. } = &*self.inner;
-        let applied = &reads.applied;
+        let (applied, ledgers) = (&reads.applied, &self.inner.ledgers);
         let deadline = Deadline::after(timeout, &writes.queue);
         let write = |checked| match checked {
             Ok(operation) => lookups.submit(operation, deadline.at(), may_block),
@@ -425,6 +448,13 @@ impl Engine {
             Request::Verify(request) => {
                 Box::pin(read::verify(self.read_paths(), caller.clone(), request, deadline))
             }
+            Request::SignLedger(request) => {
+                Box::pin(ledger::sign(ledgers.clone(), caller.clone(), request, deadline))
+            }
+            Request::Prove(request) => {
+                Box::pin(ledger::prove(ledgers.clone(), caller.clone(), request, deadline))
+            }
+            Request::ReadLedger(read) => ready(ledger::read_ledger(self.read_paths(), caller, &read)),
             Request::Query(request) => {
                 Box::pin(query::run_query(queries.clone(), caller.clone(), request, deadline))
             }

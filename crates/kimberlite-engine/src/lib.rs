@@ -4,8 +4,9 @@
 //! them, writes them to the log in groups, applies them and responds once they are durable. Reads
 //! look at the applied state alone and take no part in that.
 //!
-//! Each folder uses only those after it: `query`, `conditional`, `read`, `pool`, `commit`, `audit`,
-//! `queue`, `sql`, `state`. `engine.rs` stands above them all, and [`member`] above that.
+//! Each folder uses only those after it: `query`, `conditional`, `ledger`, `read`, `pool`,
+//! `commit`, `audit`, `queue`, `sql`, `state`. `engine.rs` stands above them all, and [`member`]
+//! above that.
 #![deny(unsafe_code)]
 
 mod audit;
@@ -19,6 +20,7 @@ mod engine_schedules;
 mod errors;
 #[allow(unsafe_code)]
 mod heap;
+mod ledger;
 mod may_block;
 pub mod member;
 mod options;
@@ -48,6 +50,7 @@ pub use engine::{Engine, check_folder, database_for_indexer, make_folder};
 pub use heap::release_free_memory;
 #[cfg(unix)]
 pub use kimberlite_log::held_locks;
+pub use kimberlite_proof::Signer;
 pub use options::{EngineOptions, Storage};
 pub use read::damage::{Damage, DamagedPlace};
 pub use read::log_entries::BackupProgress;

@@ -28,6 +28,7 @@ pub(crate) fn check_actor(caller: &Caller, operation: Operation) -> Result<(), E
     use Operation::{ClaimReader, Follow, Query, Read, ReadFiltered, ReadLog, Subscribe};
     let concerns_events = operation.has_events()
         || matches!(operation, Read | ReadFiltered | Operation::ReadBackwards | Subscribe | Follow)
+        || operation == Operation::Prove
         || matches!(operation, Query | ReadLog | ClaimReader);
     if !concerns_events || !caller.requires_actor() || caller.actor().is_some() {
         return Ok(());
@@ -108,6 +109,7 @@ pub(crate) fn check_tables(
 /// Whether the operation can be about an audit stream.
 fn can_concern_audit(operation: Operation) -> bool {
     matches!(operation, Operation::Query | Operation::StreamInfo | Operation::Verify)
+        || matches!(operation, Operation::SignLedger | Operation::Prove | Operation::ReadLedger)
 }
 
 /// Whether the caller may create this tenant.
@@ -273,7 +275,7 @@ mod tests {
             let may = matches!(
                 operation,
                 Hello | Query | StreamInfo | Verify | ListStreams | ListReaders
-            );
+            ) || matches!(operation, Operation::SignLedger | Operation::Prove | Operation::ReadLedger);
             let expected = if may { ErrorCode::Ok } else { ErrorCode::PermissionDenied };
             assert_eq!(code(check(&catalogue, &auditor, operation)), expected, "{operation:?}");
         }

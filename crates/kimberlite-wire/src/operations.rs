@@ -9,6 +9,11 @@ impl Operation {
         matches!(self, Operation::Append | Operation::Transact | Operation::AppendIf)
     }
 
+    /// Whether its payload is a finite sequence of blocks, of which any prefix is useful.
+    pub const fn returns_blocks(self) -> bool {
+        matches!(self, Operation::Read | Operation::Prove | Operation::ReadLedger)
+    }
+
     /// Whether its response goes on until it is cancelled.
     pub const fn is_endless(self) -> bool {
         matches!(self, Operation::Subscribe | Operation::Follow)

@@ -41,6 +41,7 @@ impl Attempt {
             Request::Subscribe(request) => (request.stream_id, 0),
             Request::Follow(request) => (request.stream_id, 0),
             Request::Verify(request) => (request.stream_id, 0),
+            Request::Prove(request) => (request.stream_id, 0),
             Request::StreamInfo(request) => (request.stream_id, 0),
             Request::CreateTenant(request) => (0, request.tenant_id),
             Request::DeleteTenant(request) => (0, request.tenant_id),

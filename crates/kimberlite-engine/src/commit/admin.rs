@@ -89,7 +89,7 @@ impl CommitGroup<'_> {
         self.staged.streams.insert(stream_id, stream);
     }
 
-    fn next_stream_id(&mut self) -> u64 {
+    pub(super) fn next_stream_id(&mut self) -> u64 {
         self.staged.last_stream_id += 1;
         self.staged.last_stream_id
     }

@@ -74,7 +74,7 @@ impl CommitGroup<'_> {
     ) -> Result<u64, Error> {
         let tenant_id = request.caller.tenant_id();
         match self.stream(stream_id) {
-            Some(end) if end.tenant_id == tenant_id && !end.is_audit => Ok(end.next_offset),
+            Some(end) if end.tenant_id == tenant_id && !end.is_internal => Ok(end.next_offset),
             _ => Err(stream_not_found(tenant_id, stream_id)),
         }
     }

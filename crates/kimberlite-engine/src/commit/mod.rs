@@ -13,6 +13,7 @@ mod decider;
 mod deduplication;
 mod failures;
 pub(crate) mod forwarding;
+mod ledger;
 pub(crate) mod member;
 mod named_readers;
 mod retention;

@@ -157,6 +157,12 @@ impl<'a> CommitGroup<'a> {
             WriteOperation::Audit { tenant_id, events, .. } => {
                 self.audit(*tenant_id, events).map(|()| None)
             }
+            WriteOperation::LedgerHeads { tenant_id, heads } => {
+                self.add_heads(*tenant_id, heads).map(|()| None)
+            }
+            WriteOperation::LedgerRestore { tenant_id, previous_log_id } => {
+                self.add_restore(*tenant_id, *previous_log_id).map(|()| None)
+            }
             WriteOperation::PassTime { timestamp_ns } => {
                 self.check_space()?;
                 self.pass_time(*timestamp_ns);
@@ -178,7 +184,7 @@ impl<'a> CommitGroup<'a> {
                 let stream = self.catalogue.stream(stream_id)?;
                 let tenant_id = stream.identity.tenant_id;
                 let staged =
-                    StagedStream::new(tenant_id, stream_id, stream.is_audit(), stream.head());
+                    StagedStream::new(tenant_id, stream_id, stream.is_internal(), stream.head());
                 Some(vacant.insert(staged))
             }
         }

@@ -17,7 +17,7 @@ use crate::state::{AppendOutcome, ReaderRecord};
 pub(super) struct StagedStream {
     pub(super) tenant_id: u64,
     pub(super) stream_id: u64,
-    pub(super) is_audit: bool,
+    pub(super) is_internal: bool,
     pub(super) next_offset: u64,
     head: Hash,
     /// Who wrote the events that are added. A block has one writer.
@@ -35,13 +35,13 @@ impl StagedStream {
     pub(super) fn new(
         tenant_id: u64,
         stream_id: u64,
-        is_audit: bool,
+        is_internal: bool,
         (next_offset, head): (u64, Hash),
     ) -> StagedStream {
         StagedStream {
             tenant_id,
             stream_id,
-            is_audit,
+            is_internal,
             next_offset,
             head,
             writer: BlockWriter::Number(0),
@@ -188,6 +188,10 @@ pub(super) struct StagedChanges {
     pub(super) names: HashMap<(u64, String), StagedName>,
     /// By tenant: how many streams the group creates, without audit streams.
     pub(super) more_streams: HashMap<u64, u64>,
+    /// By tenant: the stream id of a ledger that the group creates.
+    pub(super) ledgers: HashMap<u64, u64>,
+    /// By stream: the next offset of the last head that the group adds.
+    pub(super) covered: HashMap<u64, u64>,
     pub(super) producers: HashMap<u64, StagedProducer>,
     pub(super) expired: HashSet<u64>,
     /// By tenant: how many more producers it has than before the group.

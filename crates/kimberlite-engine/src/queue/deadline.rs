@@ -40,7 +40,7 @@ impl Deadline {
     }
 
     /// TIMEOUT, with the name of what was waited for.
-    fn error(&self, what: &str) -> Error {
+    pub(crate) fn error(&self, what: &str) -> Error {
         let timeout_ms = self.timeout.map_or(0, |timeout| timeout.as_millis());
         Error::new(ErrorCode::Timeout, format!("{what} took longer than {timeout_ms} ms"))
     }

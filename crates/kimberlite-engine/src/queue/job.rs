@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Instant;
 
+use kimberlite_proof::Head;
 use kimberlite_wire::block::{BlockWriter, Hash};
 use kimberlite_wire::{
     AppendKey, ClaimReaderRequest, CommitReaderRequest, DataClass, Error, EventBatch,
@@ -66,6 +67,16 @@ pub(crate) enum WriteOperation {
         events: EventBatch,
         /// They leave the reserve of a full disk to the records that reads depend on.
         spares_reserve: bool,
+    },
+    /// Creates a tenant's ledger if necessary, and adds the heads that are still new.
+    LedgerHeads {
+        tenant_id: u64,
+        heads: Vec<Head>,
+    },
+    /// Adds a `restore` record to a tenant's ledger.
+    LedgerRestore {
+        tenant_id: u64,
+        previous_log_id: [u8; 16],
     },
     /// Makes every later entry have a later timestamp than this one.
     PassTime {
@@ -222,6 +233,8 @@ impl CommitJob {
     pub(crate) fn bytes(&self) -> usize {
         /// What a job takes besides its events.
         const OVERHEAD: usize = 512;
+        /// A head with its length and the longest subject.
+        const HEAD_BYTES: usize = 120;
         OVERHEAD
             + match &self.operation {
                 WriteOperation::Audit { events, .. } => events.payload().len(),
@@ -230,6 +243,7 @@ impl CommitJob {
                 WriteOperation::AppendIf(write, guards) => {
                     write.request.payload_len + guards.bytes()
                 }
+                WriteOperation::LedgerHeads { heads, .. } => heads.len() * HEAD_BYTES,
                 other => other.events_request().map_or(0, |request| request.payload_len),
             }
     }

@@ -55,6 +55,10 @@ pub(crate) fn stream_info(
                 permissions::check_audit(caller, Operation::StreamInfo)?;
                 catalogue.audit(tenant_id)?.clone()
             }
+            (0, name) if name.eq_ignore_ascii_case(stream_names::LEDGER_STREAM) => {
+                let ledger = catalogue.ledger(tenant_id);
+                ledger.ok_or_else(|| name_not_found(tenant_id, name))?.stream.clone()
+            }
             (0, name) => {
                 let found = catalogue.live(tenant_id)?.by_name(name).cloned();
                 let found = found.filter(|stream| stream.identity.created_at <= position);
@@ -68,8 +72,8 @@ pub(crate) fn stream_info(
     Ok(EngineResponse::new(Response::StreamInfo(StreamInfoResponse { stream, position })))
 }
 
-/// A stream whose description and chain the caller may see: one of the tenant's own or, for admins
-/// and auditors, its audit stream.
+/// A stream whose description and chain the caller may see: one of the tenant's own, its ledger
+/// or, for admins and auditors, its audit stream.
 pub(super) fn visible_stream(
     catalogue: &Catalogue,
     caller: &Caller,
@@ -80,6 +84,11 @@ pub(super) fn visible_stream(
     if audit.identity.stream_id == stream_id {
         permissions::check_audit(caller, operation)?;
         return Ok(audit.clone());
+    }
+    if let Some(ledger) = catalogue.ledger(caller.tenant_id())
+        && ledger.stream.identity.stream_id == stream_id
+    {
+        return Ok(ledger.stream.clone());
     }
     catalogue.live(caller.tenant_id())?;
     catalogue.client_stream(caller.tenant_id(), stream_id).cloned()

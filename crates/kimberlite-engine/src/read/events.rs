@@ -1,5 +1,6 @@
 //! The operation `read`: events of a stream by offset.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -21,14 +22,14 @@ use crate::state::{AppliedState, Stream};
 
 /// The offsets that one read returns.
 #[derive(Debug, PartialEq, Eq)]
-struct ReadRange {
+pub(crate) struct ReadRange {
     /// The stream's next offset.
-    next_offset: u64,
+    pub(crate) next_offset: u64,
     /// The offset of the first event in the blocks. Blocks are sent whole, so it may lie before the
     /// requested one.
     first_offset: u64,
     /// The offset after the last event in the blocks.
-    end_offset: u64,
+    pub(crate) end_offset: u64,
     /// The size of the blocks' data and attributes.
     block_bytes: u64,
 }
@@ -63,10 +64,20 @@ pub(crate) async fn read_events(
         ticket.add(range.first_offset, range.end_offset);
     }
     let body = Response::Read(ReadResponse { next_offset: range.next_offset, position });
-    let cursor = BlockCursor::new(stream, reads.loader.clone(), request.from_offset, &caller);
+    let payload = block_payload(&reads, stream, request.from_offset..range.end_offset, &caller);
+    Ok(EngineResponse::streaming(body, payload))
+}
+
+/// Sends the blocks that contain a range of offsets.
+pub(crate) fn block_payload(
+    reads: &ReadPath,
+    stream: Arc<Stream>,
+    offsets: Range<u64>,
+    caller: &Caller,
+) -> Box<dyn PayloadStream> {
+    let cursor = BlockCursor::new(stream, reads.loader.clone(), offsets.start, caller);
     let applied = reads.applied.clone();
-    let payload = ReadPayload { cursor, end: range.end_offset, applied, has_sent: false };
-    Ok(EngineResponse::streaming(body, Box::new(payload)))
+    Box::new(ReadPayload { cursor, end: offsets.end, applied, has_sent: false })
 }
 
 /// The events that the client passes to the application, and the blocks in which it gets them.
@@ -130,7 +141,7 @@ pub(super) fn read_bytes(max_bytes: u64) -> u64 {
 }
 
 /// Finds how far blocks must be read to hold as many events, or as many bytes, as are requested.
-fn read_range(
+pub(crate) fn read_range(
     stream: &Stream,
     loader: &BlockLoader,
     position: u64,

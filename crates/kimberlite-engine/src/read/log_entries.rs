@@ -46,7 +46,7 @@ impl LogReads {
     }
 
     /// CORRUPTION if the log ends at this position only because damage follows.
-    pub(super) fn check_end(&self, position: u64) -> Result<(), Error> {
+    pub(crate) fn check_end(&self, position: u64) -> Result<(), Error> {
         self.early_end.as_ref().map_or(Ok(()), |damage| Err(damage.as_early_end(position)))
     }
 
@@ -125,8 +125,7 @@ fn audited_tenants(
         let mut blocks = &entry.draft.blocks[..];
         while !blocks.is_empty() {
             let block = BlockHeader::decode(blocks)?;
-            let audit = catalogue.audit(block.tenant_id);
-            if !audit.is_ok_and(|audit| audit.identity.stream_id == block.stream_id) {
+            if !catalogue.stream(block.stream_id).is_some_and(|stream| stream.is_internal()) {
                 tenants.insert(block.tenant_id);
             }
             blocks = blocks.get(block.block_len()..).unwrap_or_default();

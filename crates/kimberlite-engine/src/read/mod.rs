@@ -22,7 +22,7 @@ mod verification;
 
 pub(crate) use self::catalogue::{list_streams, list_tenants, stream_info};
 pub(crate) use self::damage::Damage;
-pub(crate) use self::events::{read_events, stream_access};
+pub(crate) use self::events::{block_payload, read_events, read_range, stream_access};
 pub(crate) use self::filtered::{follow, read_backwards, read_filtered};
 pub(crate) use self::loader::BlockLoader;
 pub(crate) use self::log_entries::{BackupProgress, LogReads, read_log};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
+use super::ledger::Ledger;
 use super::named_reader::{NamedReader, ReaderRecord};
 use super::principals::Principals;
 use super::retention::Retention;
@@ -17,6 +18,8 @@ use super::stream_names::{self, AUDIT_STREAM};
 pub(crate) struct Catalogue {
     tenants: BTreeMap<u64, TenantState>,
     streams: HashMap<u64, Arc<Stream>>,
+    /// By tenant, including deleted tenants.
+    ledgers: BTreeMap<u64, Arc<Ledger>>,
     last_stream_id: u64,
     pub(crate) principals: Principals,
 }
@@ -106,6 +109,16 @@ impl Catalogue {
         }
     }
 
+    /// The ledger of an existing or deleted tenant, once it has been used.
+    pub(crate) fn ledger(&self, tenant_id: u64) -> Option<&Arc<Ledger>> {
+        self.ledgers.get(&tenant_id)
+    }
+
+    /// Every ledger, ordered by tenant.
+    pub(crate) fn ledgers(&self) -> impl Iterator<Item = &Arc<Ledger>> {
+        self.ledgers.values()
+    }
+
     /// The tenants that exist, in order.
     pub(crate) fn tenant_ids(&self) -> Vec<u64> {
         let live = self.tenants.iter().filter(|(_, t)| matches!(t, TenantState::Live(_)));
@@ -132,11 +145,11 @@ impl Catalogue {
         self.streams.get(&stream_id)
     }
 
-    /// A stream that the tenant's clients may use: one of its own, but not its audit stream.
+    /// A stream that the tenant's clients may use: one of its own, but not an internal one.
     /// STREAM_NOT_FOUND for any other.
     pub(crate) fn client_stream(&self, tenant_id: u64, id: u64) -> Result<&Arc<Stream>, Error> {
         match self.streams.get(&id) {
-            Some(stream) if stream.identity.tenant_id == tenant_id => {
+            Some(stream) if stream.identity.tenant_id == tenant_id && !stream.is_ledger() => {
                 if !stream.is_audit() {
                     return Ok(stream);
                 }
@@ -221,6 +234,11 @@ impl Catalogue {
     /// Adds an existing stream; `false` if its tenant does not exist.
     pub(crate) fn restore_stream(&mut self, stream: &Arc<Stream>) -> bool {
         let (tenant_id, stream_id) = (stream.identity.tenant_id, stream.identity.stream_id);
+        if stream.is_ledger() {
+            self.add_stream(stream_id, stream);
+            let earlier = self.ledgers.insert(tenant_id, Arc::new(Ledger::new(stream.clone())));
+            return earlier.is_none() && self.tenants.contains_key(&tenant_id);
+        }
         let Some(TenantState::Live(tenant)) = self.tenants.get_mut(&tenant_id) else {
             return false;
         };

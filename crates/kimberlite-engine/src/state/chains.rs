@@ -7,7 +7,7 @@ use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader, Hash, content_hash
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::command::Command;
-use super::stream_names::AUDIT_STREAM;
+use super::stream_names::{AUDIT_STREAM, LEDGER_STREAM};
 
 /// Checks that the blocks in a log's entries form each stream's hash chain, without an engine: for
 /// a restore. The work is split so that threads can share the expensive part.
@@ -16,6 +16,7 @@ pub struct ChainCheck {
     sequencer: SequencerPosition,
     /// By stream.
     heads: HashMap<u64, Hash>,
+    has_ledger: bool,
 }
 
 impl ChainCheck {
@@ -23,6 +24,11 @@ impl ChainCheck {
     /// of the work and needs no order. CORRUPTION if one does not match.
     pub fn check_contents(entry: &LogEntry) -> Result<(), Error> {
         each_block(entry, |header, body| content_hash(body) == header.content)
+    }
+
+    /// Whether the checked entries create a ledger.
+    pub fn has_ledger(&self) -> bool {
+        self.has_ledger
     }
 
     /// Checks that the headers in the log's next entry continue their chains. CORRUPTION if not.
@@ -38,6 +44,10 @@ impl ChainCheck {
                 }
                 Command::CreateStream { tenant_id, stream_id, name, data_class } => {
                     Some((stream_id, genesis(tenant_id, stream_id, &name, data_class)))
+                }
+                Command::CreateLedger { tenant_id, stream_id: id } => {
+                    self.has_ledger = true;
+                    Some((id, genesis(tenant_id, id, LEDGER_STREAM, DataClass::NonPhi)))
                 }
                 _ => None,
             });

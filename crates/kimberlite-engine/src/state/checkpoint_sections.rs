@@ -11,8 +11,10 @@ struct Section {
     decode: fn(&mut Catalogue, &mut Reader<'_>) -> Result<(), DecodeError>,
 }
 
-const SECTIONS: &[Section] =
-    &[Section { tag: 1, encode: encode_retention, decode: decode_retention }];
+const SECTIONS: &[Section] = &[
+    Section { tag: 1, encode: encode_retention, decode: decode_retention },
+    Section { tag: 2, encode: encode_ledgers, decode: decode_ledgers },
+];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
     for section in SECTIONS {
@@ -39,6 +41,20 @@ pub(super) fn decode(
         if !content.is_empty() {
             return Err(DecodeError::new("has a section with trailing bytes"));
         }
+    }
+    if catalogue.ledgers().any(|ledger| ledger.state().tree.size() != ledger.stream.head().0) {
+        return Err(DecodeError::new("has a ledger that does not match its tree"));
+    }
+    Ok(())
+}
+
+fn encode_ledgers(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    catalogue.ledgers().for_each(|ledger| ledger.state().put(out));
+}
+
+fn decode_ledgers(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    for ledger in catalogue.ledgers() {
+        *ledger.state() = Field::take(reader)?;
     }
     Ok(())
 }

@@ -26,6 +26,8 @@ pub(crate) enum Command {
     SetHold { tenant_id: u64, name: String, hold: Option<Hold> },
     /// Creates a stream.
     CreateStream { tenant_id: u64, stream_id: u64, name: String, data_class: DataClass },
+    /// Creates the ledger of an existing or deleted tenant.
+    CreateLedger { tenant_id: u64, stream_id: u64 },
     /// Lets a principal of a tenant append with this producer id.
     OpenProducer { producer_id: u64, tenant_id: u64, principal: String },
     /// Forgets these producers and the outcomes of their appends.
@@ -70,6 +72,11 @@ impl Command {
                 stream_id.put(out_ref);
                 name.put(out_ref);
                 data_class.number().put(out_ref);
+            }
+            Command::CreateLedger { tenant_id, stream_id } => {
+                9u8.put(out_ref);
+                tenant_id.put(out_ref);
+                stream_id.put(out_ref);
             }
             Command::OpenProducer { producer_id, tenant_id, principal } => {
                 4u8.put(out_ref);
@@ -143,6 +150,7 @@ impl Command {
                 name: String::take(reader)?,
                 record: (number == 7).then(|| ReaderRecord::take(reader)).transpose()?,
             },
+            9 => Command::CreateLedger { tenant_id: u64::take(reader)?, stream_id: u64::take(reader)? },
             11 | 12 => Command::SetHold {
                 tenant_id: u64::take(reader)?,
                 name: String::take(reader)?,
@@ -174,6 +182,7 @@ mod tests {
             },
             Command::OpenProducer { producer_id: 3, tenant_id: 7, principal: "ann".to_string() },
             Command::ExpireProducers { producer_ids: vec![1, 2, 9] },
+            Command::CreateLedger { tenant_id: 7, stream_id: 3 },
         ]
     }
 

@@ -4,14 +4,16 @@ use std::sync::{Arc, PoisonError};
 
 use kimberlite_log::{EntryKind, RequestRow, SequencerPosition};
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::applied::AppliedState;
 use super::cluster_history::ClusterHistory;
 use super::command::Command;
+use super::ledger::AppliedRecord;
 use super::producers::Producers;
 use super::stream::{Stream, StreamIdentity};
 use super::stream_changes::StreamChanges;
+use super::stream_names::LEDGER_STREAM;
 use crate::sync::lock;
 
 /// An entry from the log, at recovery or just committed.
@@ -148,7 +150,7 @@ impl EngineStateMachine {
         }
         let catalogue = self.applied.catalogue();
         let mut tails = lock(&self.applied.tails);
-        let mut at = 0;
+        let (mut at, mut records) = (0, Vec::new());
         while entry.blocks.len() - at >= BLOCK_HEADER_BYTES {
             let header = BlockHeader::decode(&entry.blocks[at..])?;
             self.has_attributes |= header.has_attributes();
@@ -166,8 +168,13 @@ impl EngineStateMachine {
             }
             tails.add_block(&header, &entry.blocks[at..]);
             self.history_digest ^= digest ^ stream.digest();
+            if stream.is_ledger()
+                && let Some(ledger) = catalogue.ledger(stream.identity.tenant_id)
+            {
+                records.extend(ledger.apply(&entry.blocks[at..], entry.index)?);
+            }
             if last_index != entry.index
-                && !stream.is_audit()
+                && !stream.is_internal()
                 && let Some(tenant) = catalogue.tenant(stream.identity.tenant_id)
             {
                 tenant.changes.note(stream, last_index, entry.index);
@@ -180,6 +187,14 @@ impl EngineStateMachine {
             }
             at = (at + header.block_len()).min(entry.blocks.len());
         }
+        drop((tails, catalogue));
+        records.into_iter().try_for_each(|record| self.apply_ledger_record(record))
+    }
+
+    /// Applies a policy or an erasure, before its entry becomes visible. No lock is held.
+    fn apply_ledger_record(&mut self, applied: AppliedRecord) -> Result<(), Error> {
+        let AppliedRecord { tenant_id, index, position, timestamp_ns, record } = applied;
+        tracing::trace!(tenant_id, index, position, timestamp_ns, ?record, "a ledger record");
         Ok(())
     }
 
@@ -203,6 +218,16 @@ impl EngineStateMachine {
                     tenant_id,
                     name,
                     data_class,
+                    created_ns: timestamp_ns,
+                    created_at: index,
+                })?;
+            }
+            Command::CreateLedger { tenant_id, stream_id } => {
+                catalogue.create_stream(StreamIdentity {
+                    stream_id,
+                    tenant_id,
+                    name: LEDGER_STREAM.to_string(),
+                    data_class: DataClass::NonPhi,
                     created_ns: timestamp_ns,
                     created_at: index,
                 })?;

@@ -13,6 +13,8 @@ mod checkpoint_sections;
 mod chunked_list;
 mod cluster_history;
 mod command;
+mod ledger;
+mod ledger_tree;
 mod machine;
 mod named_reader;
 mod principals;
@@ -35,6 +37,8 @@ pub(crate) use self::catalogue::{
 pub use self::cluster_history::ClusterHistory;
 pub(crate) use self::cluster_history::SINGLE_NODE_TERM;
 pub(crate) use self::command::Command;
+pub(crate) use self::ledger::{Ledger, RecordKey, decode_record};
+pub(crate) use self::ledger_tree::{TILE_LEAVES, TILE_LEVEL};
 pub(crate) use self::machine::{EngineStateMachine, EntryToApply};
 pub(crate) use self::named_reader::{FilterDigests, ReaderRecord};
 pub(crate) use self::producers::{AppendOutcome, Producers};

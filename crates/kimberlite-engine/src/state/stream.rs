@@ -3,11 +3,12 @@
 use std::sync::PoisonError;
 
 use kimberlite_log::BlockLocation;
+use kimberlite_proof::Head;
 use kimberlite_wire::block::{self, BlockHeader, Hash};
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::recent_blocks::RecentBlocks;
-use super::stream_names::AUDIT_STREAM;
+use super::stream_names::{AUDIT_STREAM, LEDGER_STREAM};
 use crate::sync::{AtomicBool, Ordering, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use crate::waiters::Waiters;
 
@@ -80,6 +81,16 @@ impl Stream {
         self.identity.name == AUDIT_STREAM
     }
 
+    /// Whether it is its tenant's ledger.
+    pub(crate) fn is_ledger(&self) -> bool {
+        self.identity.name == LEDGER_STREAM
+    }
+
+    /// Whether only the engine writes it.
+    pub(crate) fn is_internal(&self) -> bool {
+        self.is_audit() || self.is_ledger()
+    }
+
     /// Its end and recent blocks. The committer waits while this is held.
     pub(super) fn blocks(&self) -> RwLockReadGuard<'_, StreamBlocks> {
         // A writer that panicked has either added a block or not, so that the list is valid.
@@ -148,6 +159,13 @@ impl Stream {
     pub(crate) fn head(&self) -> (u64, Hash) {
         let blocks = self.blocks();
         (blocks.next_offset, blocks.head)
+    }
+
+    /// The ledger record that describes its current end.
+    pub(crate) fn newest_head(&self) -> Head {
+        let (stream_id, genesis) = (self.identity.stream_id, self.identity.genesis());
+        let StreamBlocks { next_offset, last_timestamp_ns, head, .. } = *self.blocks();
+        Head { stream_id, genesis, next_offset, timestamp_ns: last_timestamp_ns, chain: head }
     }
 
     /// The position of its last block; 0 without blocks.

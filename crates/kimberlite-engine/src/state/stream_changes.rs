@@ -2,6 +2,7 @@
 //! with something new.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use kimberlite_wire::EventFilter;
@@ -30,6 +31,13 @@ impl StreamChanges {
     /// The position of the tenant's last block; 0 without any.
     pub(crate) fn last_position(&self) -> u64 {
         lock(&self.streams).last_key_value().map_or(0, |((position, _), _)| *position)
+    }
+
+    /// At most `limit` streams after a cursor, which is a position and a stream id. Advances it.
+    pub(crate) fn page(&self, cursor: &mut (u64, u64), limit: usize) -> Vec<Arc<Stream>> {
+        let streams = lock(&self.streams);
+        let page = streams.range((Bound::Excluded(*cursor), Bound::Unbounded)).take(limit);
+        page.inspect(|(key, _)| *cursor = **key).map(|(_, stream)| stream.clone()).collect()
     }
 
     /// The streams that pass a filter and have a block at this position or a later one.

@@ -4,6 +4,8 @@ use kimberlite_wire::{Error, limit};
 
 /// The name of every tenant's audit stream. It is reserved: clients cannot create such a stream.
 pub(crate) const AUDIT_STREAM: &str = "_audit";
+/// The name of a tenant's ledger, which only the engine writes.
+pub(crate) const LEDGER_STREAM: &str = "_ledger";
 
 const RESERVED_PREFIXES: [&str; 3] = ["_", "sqlite_", "pragma_"];
 /// SQL has table-valued functions with these names, which would hide streams of the same name.

@@ -77,7 +77,7 @@ impl CallState {
         let key = call.request.append_key();
         let payload = CollectedPayload {
             max_bytes: max_response_bytes,
-            may_be_cut: matches!(call.request, Request::Read(_)),
+            may_be_cut: call.request.operation().returns_blocks(),
             ..CollectedPayload::default()
         };
         CallState {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::types::CallId;
 use super::util::IdMap;
 use crate::codec::Field;
-use crate::contract::constant::ATTRIBUTES_PROTOCOL_VERSION;
+use crate::contract::constant::{ATTRIBUTES_PROTOCOL_VERSION, LEDGER_PROTOCOL_VERSION};
 use crate::contract::{ErrorCode, FrameKind, Operation, limit};
 use crate::error::Error;
 use crate::events::PackedEvents;
@@ -159,9 +159,7 @@ impl Connection {
         payload: &Bytes,
         timeout_ms: u32,
     ) -> Result<u64, Error> {
-        if self.version < ATTRIBUTES_PROTOCOL_VERSION.into()
-            && let Some(what) = too_new_for_version_1(request, actor, payload)
-        {
+        if let Some(what) = too_new_for(self.version, request, actor, payload) {
             let detail =
                 format!("this server is too old for {what}; nothing was done: upgrade the server");
             return Err(Error::new(ErrorCode::VersionMismatch, detail));
@@ -311,13 +309,18 @@ impl Connection {
 }
 
 /// The part of a request that a server of version 1 would misread or not know.
-fn too_new_for_version_1(
+fn too_new_for(
+    version: u16,
     request: &Request,
     actor: Option<&Actor>,
     payload: &[u8],
 ) -> Option<&'static str> {
     let operation = request.operation();
     match request {
+        _ if operation.number() >= Operation::SignLedger.number() => {
+            (version < LEDGER_PROTOCOL_VERSION.into()).then(|| operation.name())
+        }
+        _ if version >= ATTRIBUTES_PROTOCOL_VERSION.into() => None,
         _ if actor.is_some() => Some("acting_for"),
         Request::Append(append)
             if !PackedEvents::split_body(payload, append.count).1.is_empty() =>

@@ -38,6 +38,9 @@ pub(super) fn check(request: &Request, response: &Response, is_repeat: bool) -> 
         (Request::ReadFiltered(request), Response::ReadFiltered(body)) => {
             check_end("read_filtered", request.from_offset, body.next_offset)
         }
+        (Request::ReadLedger(request), Response::ReadLedger(body)) => {
+            check_end("read_ledger", request.from_offset, body.next_offset)
+        }
         (Request::Verify(_), Response::Verify(body)) => check_verification(body),
         (Request::ListStreams(request), Response::ListStreams(body)) => check_list(request, body),
         (Request::StreamInfo(request), Response::StreamInfo(body)) => {
@@ -57,6 +60,7 @@ pub(super) fn check(request: &Request, response: &Response, is_repeat: bool) -> 
 pub(super) const fn has_payload(operation: Operation) -> bool {
     use Operation::{Follow, Query, Read, ReadBackwards, ReadFiltered, ReadLog, Subscribe};
     matches!(operation, Read | ReadFiltered | ReadBackwards | Subscribe | Follow | Query | ReadLog)
+        || matches!(operation, Operation::Prove | Operation::ReadLedger)
 }
 
 /// PROTOCOL.

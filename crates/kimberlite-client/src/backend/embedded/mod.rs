@@ -138,7 +138,7 @@ impl EmbeddedBackend {
         };
         let mut collected = CollectedPayload {
             max_bytes: self.max_response_bytes,
-            may_be_cut: matches!(body, Response::Read(_)),
+            may_be_cut: body.operation().returns_blocks(),
             ..CollectedPayload::default()
         };
         let mut cut = false;

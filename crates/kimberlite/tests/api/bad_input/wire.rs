@@ -146,6 +146,12 @@ fn messages(table: &mut Table) {
         ListTenantsResponse: [1, 0, 0, 0, 0, 0, 0, 0, 1], "tenant_ids";
         MemberStatus: [1; 9], "address";
         OpenProducerResponse: [1; 9], "position";
+        ProveRequest: [1; 9], "offset";
+        ProveResponse: [1; 7], "checkpoint";
+        ReadLedgerRequest: [1; 9], "max_bytes";
+        ReadLedgerResponse: [1; 9], "position";
+        SignLedgerRequest: [1; 9], "tree_size";
+        SignLedgerResponse: [1; 7], "checkpoint";
         QueryRequest: [1; 7], "sql";
         QueryResponse: [1; 7], "columns";
         ReadLogRequest: [1; 9], "max_bytes";

@@ -1,0 +1,89 @@
+//! The state that all ledger operations share.
+
+use std::sync::Arc;
+
+use kimberlite_proof::{Checkpoint, Signer, origin};
+use kimberlite_wire::block::Hash;
+use kimberlite_wire::{Error, ErrorCode};
+
+use crate::commit::WritePath;
+use crate::queue::WriteOperation;
+use crate::read::ReadPath;
+use crate::state::Ledger;
+use crate::sync::{Mutex, lock};
+
+#[derive(Debug)]
+pub(crate) struct LedgerPath {
+    pub(crate) reads: Arc<ReadPath>,
+    pub(crate) writes: Arc<WritePath>,
+    pub(crate) log_id: [u8; 16],
+    pub(crate) is_read_only: bool,
+    pub(crate) keys: Mutex<Arc<[Signer]>>,
+}
+
+/// Signs for one tenant, with the keys that were configured when the call began.
+pub(super) struct TenantSigner {
+    origin: String,
+    keys: Arc<[Signer]>,
+}
+
+impl TenantSigner {
+    pub(super) fn sign(self, size: u64, root: Hash) -> String {
+        Checkpoint { origin: self.origin, size, root }.sign(&self.keys)
+    }
+}
+
+impl LedgerPath {
+    pub(super) fn signer(&self, tenant_id: u64) -> Result<TenantSigner, Error> {
+        // A copy of a running database can contain entries that the original never commits.
+        if self.is_read_only {
+            let detail = "a read-only database does not sign checkpoints or proofs; \
+                          use the writable database";
+            return Err(Error::new(ErrorCode::PermissionDenied, detail));
+        }
+        let keys = lock(&self.keys).clone();
+        let Some(first) = keys.first() else {
+            let detail = "the database has no signing key; create one with `kimberlite key new \
+                          --signing NAME FILE`, and set signing.key_file on every server or \
+                          signing_key_file in the embedded address";
+            return Err(Error::new(ErrorCode::KeyUnavailable, detail));
+        };
+        Ok(TenantSigner { origin: origin(first.name(), &self.log_id, tenant_id), keys })
+    }
+
+    pub(super) fn ledger(&self, tenant_id: u64) -> Option<Arc<Ledger>> {
+        self.reads.applied.catalogue().ledger(tenant_id).cloned()
+    }
+
+    /// Validates a requested tree size; 0 selects all records that are visible to readers.
+    pub(super) fn tree_size(&self, ledger: &Ledger, requested: u64) -> Result<u64, Error> {
+        let size = ledger.stream.end_at(self.reads.loader.index(), self.reads.applied.position())?;
+        match requested {
+            0 => Ok(size),
+            _ if requested <= size => Ok(requested),
+            _ => Err(beyond_ledger(requested, size)),
+        }
+    }
+
+    pub(crate) async fn record_restore(&self, previous_log_id: [u8; 16]) -> Result<(), Error> {
+        self.reads.applied.check_open()?;
+        if [self.log_id, [0; 16]].contains(&previous_log_id) {
+            return Err(Error::invalid("previous_log_id must be the id of another log"));
+        }
+        let ledgers: Vec<Arc<Ledger>> = self.reads.applied.catalogue().ledgers().cloned().collect();
+        for ledger in ledgers.iter().filter(|l| l.state().restored_from != previous_log_id) {
+            let tenant_id = ledger.stream.identity.tenant_id;
+            let restore = WriteOperation::LedgerRestore { tenant_id, previous_log_id };
+            self.writes.run_on_commit_thread(restore, None).await??;
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn beyond_ledger(tree_size: u64, size: u64) -> Error {
+    let detail = format!(
+        "tree_size is {tree_size}, but the ledger has {size} records; the checkpoint belongs to \
+         another ledger, or this one was rolled back"
+    );
+    Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(size)
+}

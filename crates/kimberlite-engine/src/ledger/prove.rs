@@ -1,0 +1,189 @@
+//! The operation `prove`. It returns the parts of a proof, so that the block, which can be large,
+//! is sent under flow control.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use kimberlite_log::BlockLocation;
+use kimberlite_proof::{LedgerRecord, SharedBlock, tree};
+use kimberlite_wire::block::{BlockHeader, Hash, content_hash};
+use kimberlite_wire::{
+    DataClass, Error, ErrorCode, Operation, ProveRequest, ProveResponse, Response,
+};
+
+use super::heads::{BLOCKS_PER_HEAD, load_header, missing_block};
+use super::ledger_path::{LedgerPath, TenantSigner};
+use super::records::{covering_head, find_record};
+use super::tree::{TreeReader, altered};
+use crate::audit::Delivery;
+use crate::caller::Caller;
+use crate::permissions;
+use crate::queue::Deadline;
+use crate::read::{BlockLoader, block_payload, stream_access};
+use crate::response::{EngineResponse, OperationResult};
+use crate::state::{Catalogue, Ledger, RecordKey, Stream, parse_block};
+
+pub(crate) async fn prove(
+    path: Arc<LedgerPath>,
+    caller: Arc<Caller>,
+    request: ProveRequest,
+    mut deadline: Deadline,
+) -> OperationResult {
+    let (reads, ProveRequest { stream_id, offset, tree_size }) = (&path.reads, request);
+    reads.check(&caller, Operation::Prove)?;
+    let stream = readable_stream(&reads.applied.catalogue(), &caller, stream_id)?;
+    let signer = path.signer(caller.tenant_id())?;
+    let position = reads.applied.position();
+    let next_offset = stream.end_at(reads.loader.index(), position)?;
+    if offset >= next_offset {
+        let detail = format!("offset is {offset}, but stream {stream_id} has {next_offset} events");
+        return Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(next_offset));
+    }
+    let ledger = path.ledger(caller.tenant_id()).ok_or_else(|| not_covered(&stream, offset))?;
+    let (size, loader) = (path.tree_size(&ledger, tree_size)?, reads.loader.clone());
+    let prover = Prover { loader, ledger, stream: stream.clone(), offset, size, position };
+    let built = reads.on(&reads.pool, &caller, move |_| prover.build(signer));
+    let (offsets, body) = deadline.bound("the proof", built).await?;
+    if stream.identity.data_class == DataClass::Phi {
+        // Unlike a read, a proof passes its whole block to the application.
+        let delivery = Delivery::exactly(offsets.clone());
+        let access = stream_access(&stream, Operation::Prove.name(), delivery);
+        let ticket = reads.audit.access(&caller, &access);
+        let ticket = deadline.bound("the audit record of a proof", ticket).await?;
+        ticket.add(offsets.start, offsets.end);
+    }
+    let payload = block_payload(reads, stream, offsets, &caller);
+    Ok(EngineResponse::streaming(Response::Prove(body), payload))
+}
+
+fn readable_stream(catalogue: &Catalogue, caller: &Caller, id: u64) -> Result<Arc<Stream>, Error> {
+    let audit = catalogue.audit(caller.tenant_id())?;
+    if audit.identity.stream_id == id {
+        permissions::check_audit(caller, Operation::Prove)?;
+        return Ok(audit.clone());
+    }
+    permissions::check_streams(catalogue, caller.tenant_id(), caller.role())?;
+    catalogue.client_stream(caller.tenant_id(), id).cloned()
+}
+
+/// Builds the proof of one event.
+struct Prover {
+    loader: BlockLoader,
+    ledger: Arc<Ledger>,
+    stream: Arc<Stream>,
+    offset: u64,
+    /// The size of the tree that is signed.
+    size: u64,
+    position: u64,
+}
+
+/// The ledger record that vouches for a block, and the encoded headers that connect the two.
+struct Anchor {
+    index: u64,
+    record: LedgerRecord,
+    headers: Vec<u8>,
+}
+
+impl Prover {
+    /// Also returns the offsets of the event's block.
+    fn build(&self, signer: TenantSigner) -> Result<(Range<u64>, ProveResponse), Error> {
+        let Prover { loader, ledger, stream, .. } = self;
+        let block = self.block_at(self.offset)?;
+        let bytes = loader.load_checked(stream, &[block])?;
+        let view = parse_block(&bytes)?;
+        let previous = match block.first_offset.checked_sub(1) {
+            Some(before) => load_header(loader, stream, &self.block_at(before)?)?.chain,
+            None => stream.identity.genesis(),
+        };
+        if view.header.chain_after(&previous) != view.header.chain {
+            return Err(self.broken_chain());
+        }
+        // Records about a block are committed after it.
+        let first_index = ledger.stream.end_at(loader.index(), block.index)?;
+        let Anchor { index, record, headers } = match content_hash(view.body()) {
+            hash if hash == view.header.content => self.head(&view.header, first_index)?,
+            hash => self.erasure(&view.header, hash, first_index)?,
+        };
+        let (record, mut hashes) = (record.encode(), TreeReader::new(loader, ledger));
+        let mut subtree = |level, index| hashes.subtree(level, index);
+        if subtree(0, index)? != tree::leaf_hash(&record) {
+            return Err(altered(index));
+        }
+        let response = ProveResponse {
+            inclusion: tree::inclusion_proof(index, self.size, &mut subtree)?,
+            checkpoint: signer.sign(self.size, tree::root(self.size, subtree)?),
+            record,
+            record_index: index,
+            stream_name: stream.identity.name.clone(),
+            data_class: stream.identity.data_class.number(),
+            previous,
+            headers,
+            position: self.position,
+        };
+        Ok((block.first_offset..block.end_offset(), response))
+    }
+
+    fn block_at(&self, offset: u64) -> Result<BlockLocation, Error> {
+        let mut found = self.loader.find_blocks(&self.stream, &mut None, offset..offset + 1, 0)?;
+        found.pop().ok_or_else(|| missing_block(&self.stream, offset))
+    }
+
+    /// Anchors an unchanged block at the nearest head.
+    fn head(&self, block: &BlockHeader, first_index: u64) -> Result<Anchor, Error> {
+        let Prover { loader, ledger, stream, offset, size, .. } = self;
+        let found = covering_head(loader, ledger, (block.stream_id, *offset), first_index..*size)?;
+        let (index, head) = found.ok_or_else(|| not_covered(stream, *offset))?;
+        let mut following = Vec::new();
+        stream.walk(loader.index(), &mut None, block.end_offset(), head.next_offset, |next| {
+            following.push(*next);
+            following.len() < BLOCKS_PER_HEAD - 1
+        })?;
+        let (mut chain, mut headers) = (block.chain, Vec::new());
+        for next in &following {
+            let header = load_header(loader, stream, next)?;
+            chain = header.chain_after(&chain);
+            // The caller does not receive these blocks, and a checksum would reveal a short event.
+            headers.extend(BlockHeader { body_crc: 0, ..header }.encode());
+        }
+        if chain != head.chain {
+            return Err(self.broken_chain());
+        }
+        Ok(Anchor { index, record: LedgerRecord::Head(head), headers })
+    }
+
+    /// Anchors a block whose body no longer matches its hash at the erasure that rewrote it.
+    fn erasure(&self, block: &BlockHeader, body_hash: Hash, first: u64) -> Result<Anchor, Error> {
+        let Prover { loader, ledger, stream, offset, .. } = self;
+        let BlockHeader { stream_id, first_offset, chain, .. } = *block;
+        let (key, indexes) = (RecordKey::Erasures(stream_id), first..ledger.stream.head().0);
+        let found = find_record(loader, ledger, key, indexes, |index, record| {
+            let LedgerRecord::Erase(erase) = &record else { return None };
+            if erase.ranges.iter().any(|r| (r.first_offset..r.end_offset).contains(offset)) {
+                let detail = format!("offset {offset} of stream {stream_id} was erased");
+                return Some(Err(Error::new(ErrorCode::OffsetOutOfRange, detail)));
+            }
+            let vouches = erase.shared.contains(&SharedBlock { first_offset, chain, body_hash });
+            vouches.then(|| Ok(Anchor { index, record, headers: Vec::new() }))
+        });
+        let anchor = found?.ok_or_else(|| self.broken_chain())??;
+        if anchor.index < self.size { Ok(anchor) } else { Err(not_covered(stream, *offset)) }
+    }
+
+    fn broken_chain(&self) -> Error {
+        let detail = format!(
+            "the stored blocks of stream {} near offset {} do not match the ledger; \
+             run `kimberlite verify`",
+            self.stream.identity.stream_id, self.offset
+        );
+        Error::new(ErrorCode::Corruption, detail).with_value(self.offset)
+    }
+}
+
+fn not_covered(stream: &Stream, offset: u64) -> Error {
+    let detail = format!(
+        "offset {offset} of stream {} has not been signed yet; have an admin or \
+         auditor call signed_checkpoint (`kimberlite sign`), then retry",
+        stream.identity.stream_id
+    );
+    Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(stream.head().0)
+}
