@@ -50,7 +50,6 @@ pub use engine::{Engine, check_folder, database_for_indexer, make_folder};
 pub use heap::release_free_memory;
 #[cfg(unix)]
 pub use kimberlite_log::held_locks;
-pub use kimberlite_proof::Signer;
 pub use options::{EngineOptions, Storage};
 pub use read::damage::{Damage, DamagedPlace};
 pub use read::log_entries::BackupProgress;

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use kimberlite_engine::Clock;
+use kimberlite_proof::Checkpoint;
 use kimberlite_wire::{
     AppendRequest, AppendResponse, AtKind, CreateStreamRequest, CreateTenantRequest, DataClass,
     Error, ErrorCode, OpenProducerRequest, QueryRequest, ReadRequest, Request, Response, Value,
@@ -17,6 +18,7 @@ use crate::corruption;
 use crate::history::History;
 use crate::machine::{Server, machine_at};
 use crate::random::{index, number, one_in, within};
+use crate::signing;
 use crate::trace::{count, lock, now};
 
 pub const STREAMS: [(&str, DataClass); 3] =
@@ -37,6 +39,8 @@ pub struct ClientsState {
     /// By machine.
     pub servers: Vec<Option<Server>>,
     pub history: History,
+    /// The newest signed checkpoint.
+    pub checkpoint: Option<Checkpoint>,
     /// Clients begin nothing new.
     pub is_ending: bool,
     pub clocks_may_jump: bool,
@@ -44,7 +48,7 @@ pub struct ClientsState {
     pub disks_may_fill: bool,
 }
 
-async fn pause(longest_ms: u64) {
+pub async fn pause(longest_ms: u64) {
     tokio::time::sleep(Duration::from_millis(within(1..=longest_ms))).await;
 }
 
@@ -60,7 +64,7 @@ fn check_error(error: &Error) {
 }
 
 /// Reads of damaged entries fail until the member has repaired them.
-fn check_read_error(error: &Error) {
+pub fn check_read_error(error: &Error) {
     if error.code != ErrorCode::Corruption || !corruption::has_happened() {
         check_error(error);
     }
@@ -88,6 +92,7 @@ impl Clients {
         }
         self.stream_ids.get_or_init(|| stream_ids);
         let mut tasks = JoinSet::new();
+        tasks.spawn(signing::sign_until_the_end(self.clone()));
         for stream in [ORDERS, CHARTS] {
             tasks.spawn(self.clone().produce(stream));
             tasks.spawn(self.clone().keep_ledger());
@@ -107,7 +112,7 @@ impl Clients {
         self.stream_ids.get().expect("the streams exist")[stream]
     }
 
-    async fn any_server(&self) -> Server {
+    pub async fn any_server(&self) -> Server {
         loop {
             let servers = self.state().servers.clone();
             if let Some(server) = servers[index(servers.len())].clone() {
@@ -118,7 +123,7 @@ impl Clients {
     }
 
     /// Connects to any member, and mostly goes on to the leader that it names.
-    async fn connect(&self) -> Connection {
+    pub async fn connect(&self) -> Connection {
         pause(20).await;
         let asked = self.any_server().await;
         if one_in(4) {

@@ -57,9 +57,11 @@ impl Connection {
     /// Sends a request before it returns. CLOSED if the process ends or does not answer in time.
     pub fn send(&self, request: Request, payload: Bytes) -> impl Future<Output = Reply> + use<> {
         let (member, caller) = (self.server.member.clone(), self.caller.clone());
-        let relay = self.relay.clone().filter(|_| WriteRelay::takes(&request));
+        // `in_no_time` cannot wait for the threads of another member, so signing is not relayed.
+        let is_relayed = WriteRelay::takes(&request) && !matches!(request, Request::SignLedger(_));
+        let relay = self.relay.clone().filter(|_| is_relayed);
         let answered = self.server.runtime.spawn(async move {
-            let uses_threads = matches!(request, Request::Query(_) | Request::Verify(_));
+            let uses_threads = matches!(request, Request::Query(_) | Request::Verify(_) | Request::SignLedger(_) | Request::Prove(_));
             let reply = async {
                 // The engine would measure a timeout in real time.
                 let response = match relay {

@@ -186,6 +186,7 @@ impl Machine {
         runtime.spawn(async move {
             let member = Member::start(options, environment).await;
             if let Ok(member) = &member {
+                member.engine().set_signing_keys(crate::signing::keys());
                 let told = network.state().votes.last_term(member.id());
                 let term = member.view().status.term;
                 assert!(term >= told, "{member:?} has forgotten its vote of term {told}");

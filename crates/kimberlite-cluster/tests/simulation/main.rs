@@ -20,6 +20,7 @@ mod random;
 mod recovery_stories;
 mod repair_stories;
 mod run;
+mod signing;
 mod stall_stories;
 mod stories;
 mod trace;
@@ -33,9 +34,11 @@ use kimberlite_testbed::test_size;
 use processes::run_seeds;
 
 /// What the default seeds must reach, or they would pass for the wrong reason.
-const REACHED: [&str; 5] = [
+const REACHED: [&str; 7] = [
     "appends refused",
     "appends settled by a repeat",
+    "consistent checkpoints",
+    "proofs",
     "queries as of a time",
     "reads of health data",
     "votes granted",

@@ -16,6 +16,7 @@ use crate::operation_stories;
 use crate::recovery_stories;
 use crate::repair_stories;
 use crate::run::{SETTLING_MS, wait_for_append};
+use crate::signing;
 use crate::stall_stories;
 use crate::trace::now;
 use crate::world::World;
@@ -23,7 +24,7 @@ use crate::world::World;
 /// It gets the numbers of the leader and of the two followers.
 type Story = fn(&mut World, [usize; 3]);
 
-pub const ALL: [(&str, Story); 25] = [
+pub const ALL: [(&str, Story); 26] = [
     ("an unapplied copy is used", stall_stories::an_unapplied_copy_is_used),
     ("a copy in memory is used", stall_stories::a_copy_in_memory_is_used),
     ("a stall is explained", stall_stories::a_stall_is_explained),
@@ -52,6 +53,7 @@ pub const ALL: [(&str, Story); 25] = [
     ),
     ("a loss on a majority is reported", recovery_stories::a_loss_on_a_majority_is_reported),
     ("a rollback is detected", recovery_stories::a_rollback_is_detected),
+    ("signing survives a failover", signing::signing_survives_a_failover),
     ("all clocks jump", all_clocks_jump),
     ("a member that is ready takes the lead", a_member_that_is_ready_takes_the_lead),
     ("a change without a majority stays open", a_change_without_a_majority_stays_open),

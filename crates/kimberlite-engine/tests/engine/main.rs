@@ -19,6 +19,8 @@ mod follow_small_blocks;
 mod full_disk;
 mod gated_disk;
 mod later_fields;
+mod ledger;
+mod ledger_recovery;
 mod matrix;
 mod model;
 mod old_clients;

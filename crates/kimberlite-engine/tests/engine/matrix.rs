@@ -28,13 +28,16 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 25] = [
+const OPERATIONS: [(Operation, Role); 28] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
     (Operation::Subscribe, Role::Reader),
     (Operation::Query, Role::Reader),
     (Operation::Verify, Role::Reader),
+    (Operation::SignLedger, Role::Admin),
+    (Operation::Prove, Role::Reader),
+    (Operation::ReadLedger, Role::Reader),
     (Operation::ListStreams, Role::Reader),
     (Operation::StreamInfo, Role::Reader),
     (Operation::OpenProducer, Role::Writer),
@@ -88,6 +91,15 @@ fn test_database() -> TestDatabase {
     TestDatabase { engine, streams }
 }
 
+/// The same, with a signing key and a ledger if the operation uses them.
+fn database_for(operation: Operation) -> TestDatabase {
+    let database = test_database();
+    if matches!(operation, Operation::SignLedger | Operation::Prove | Operation::ReadLedger) {
+        root(&ledger::signing(database.engine.clone())).sign_with(0, 0).unwrap();
+    }
+    database
+}
+
 /// The id and the name of the target stream. Audit streams have the first ids.
 fn stream_of(database: &TestDatabase, target: Target, at: usize) -> (u64, String) {
     let (own, others) = database.streams[at];
@@ -128,6 +140,12 @@ fn request(operation: Operation, target: Target, (stream_id, name): (u64, String
             Request::Query(QueryRequest { sql, ..Default::default() })
         }
         Operation::Verify => Request::Verify(VerifyRequest { stream_id }),
+        Operation::SignLedger => Request::SignLedger(SignLedgerRequest::default()),
+        Operation::Prove => Request::Prove(ProveRequest { stream_id, ..Default::default() }),
+        Operation::ReadLedger => {
+            let audit = target == Target::Audit;
+            Request::ReadLedger(ReadLedgerRequest { audit, ..Default::default() })
+        }
         Operation::ListStreams => Request::ListStreams(ListStreamsRequest::default()),
         Operation::StreamInfo => {
             Request::StreamInfo(StreamInfoRequest { stream_id, ..Default::default() })
@@ -201,6 +219,10 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
     let role = match (role, operation, target) {
         (Role::Auditor, Query | Verify | StreamInfo, Target::Audit) => return Ok,
         (Role::Auditor, Verify | StreamInfo | ListStreams | ListReaders, _) => Role::Reader,
+        (Role::Admin | Role::Auditor, SignLedger | ReadLedger, _) if target != Target::Missing => {
+            return Ok;
+        }
+        (Role::Admin | Role::Auditor, Prove, Target::Audit) => return Ok,
         // Beyond that, an auditor may do nothing.
         (Role::Auditor, ..) => Role::None,
         _ => role,
@@ -230,6 +252,8 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         AppendIf | Transact | ReadFiltered | ReadBackwards | Follow if target != Target::Own => {
             StreamNotFound
         }
+        Prove | ReadLedger if target == Target::Audit => PermissionDenied,
+        Prove if target != Target::Own => StreamNotFound,
         // Nobody has claimed it.
         CommitReader => ReaderTaken,
         Query if target == Target::Others => QuerySyntax,
@@ -268,7 +292,7 @@ fn every_combination_has_the_expected_result() {
             for role in Role::ALL {
                 for (at, class) in CLASSES.into_iter().enumerate() {
                     // Each operation gets a new database, because some of them change it.
-                    let database = test_database();
+                    let database = database_for(operation);
                     let tenant_id = match target {
                         Target::Missing => 77,
                         Target::Deleted => 3,
@@ -367,7 +391,7 @@ fn exactly_the_access_to_health_data_is_recorded() {
         for target in [Target::Own, Target::Others, Target::Audit] {
             for role in Role::ALL {
                 for (at, class) in CLASSES.into_iter().enumerate() {
-                    let database = test_database();
+                    let database = database_for(operation);
                     let auditor = client(&database.engine, "auditor", 1, Role::Admin);
                     let before = auditor.audited().len();
                     let caller = client(&database.engine, "someone", 1, role);
@@ -382,7 +406,7 @@ fn exactly_the_access_to_health_data_is_recorded() {
                     let reads = matches!(
                         operation,
                         Read | ReadFiltered | ReadBackwards | Subscribe | Follow | Query | Verify
-                    );
+                    ) || operation == Prove;
                     let health = target == Target::Own && class == DataClass::Phi;
                     let wanted = usize::from((succeeded && reads && health) || is_refused);
                     let case = format!("{operation:?} {target:?} {role:?} {class:?}");

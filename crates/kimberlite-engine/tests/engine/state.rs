@@ -12,7 +12,7 @@ use proptest::prelude::*;
 
 use crate::support::*;
 
-fn on(disk: &FaultyDisk) -> EngineOptions {
+pub fn on(disk: &FaultyDisk) -> EngineOptions {
     let storage = Storage::Disk(Arc::new(disk.clone()));
     // A tiny cache, so that files are read again and again.
     EngineOptions { storage, segment_bytes: 1 << 16, index_cache_bytes: 8 << 10, ..small() }
@@ -22,7 +22,7 @@ fn is_derived(name: &str) -> bool {
     name.starts_with("state-") || name.starts_with("footer-")
 }
 
-fn names(disk: &FaultyDisk, prefix: &str) -> Vec<String> {
+pub fn names(disk: &FaultyDisk, prefix: &str) -> Vec<String> {
     let mut names = disk.list().expect("the disk works");
     names.retain(|name| name.starts_with(prefix));
     names.sort();
@@ -30,7 +30,7 @@ fn names(disk: &FaultyDisk, prefix: &str) -> Vec<String> {
 }
 
 /// A copy of the disk without checkpoints and footers.
-fn segments_only(disk: &FaultyDisk) -> FaultyDisk {
+pub fn segments_only(disk: &FaultyDisk) -> FaultyDisk {
     let segments_only = disk.duplicate();
     for name in names(&segments_only, "").iter().filter(|name| is_derived(name)) {
         segments_only.remove(name).expect("the file is there");

@@ -308,7 +308,7 @@ impl Connection {
     }
 }
 
-/// The part of a request that a server of version 1 would misread or not know.
+/// The part of a request that a server of this version would misread or not know.
 fn too_new_for(
     version: u16,
     request: &Request,

@@ -1,6 +1,8 @@
 //! Calls an engine from tests without async code.
 #![allow(dead_code, missing_docs)] // Examples and benchmarks use only a part of it.
 
+pub mod ledger;
+
 use std::fs::{self, File};
 use std::future::Future;
 use std::path::Path;

@@ -26,6 +26,10 @@ fn engine() {
     let caller = engine.caller("local", 1, Role::Admin, true);
     requests(&mut table, &engine, &caller);
     statements(&mut table, &engine, &caller);
+    let (invalid, words) = (ErrorCode::InvalidArgument, ["previous_log_id"]);
+    table.refused("Engine::record_restore", "its own log id", invalid, &words, || {
+        engine.record_restore(engine.log_id())
+    });
     membership(&mut table);
     engine.close();
     chains(&mut table);
@@ -54,6 +58,7 @@ fn engine() {
         ("member::MemberCommitter::take_forwarded", own),
         ("member::Replica::repair", "rejects what DamagedRange::repair does"),
         ("Engine::caller", "the backend has checked the caller; handle checks the request"),
+        ("Engine::set_signing_keys", "takes keys that were already parsed"),
         ("Engine::tenant_exists", "compares every number"),
         ("Engine::tenant_was_deleted", "compares every number"),
         ("sql::PreparedStatement::run", "runs what prepare has judged"),
