@@ -158,7 +158,10 @@ fn decode_key(line: &str) -> Result<Zeroizing<Vec<u8>>, String> {
     }
     let unpadded = line.trim_end_matches('=');
     let decoded = if line.len().is_multiple_of(2) && line.bytes().all(|b| b.is_ascii_hexdigit()) {
-        (0..line.len()).step_by(2).map(|at| u8::from_str_radix(&line[at..at + 2], 16).ok()).collect()
+        (0..line.len())
+            .step_by(2)
+            .map(|at| u8::from_str_radix(&line[at..at + 2], 16).ok())
+            .collect()
     } else {
         STANDARD_NO_PAD.decode(unpadded).or_else(|_| URL_SAFE_NO_PAD.decode(unpadded)).ok()
     };

@@ -68,7 +68,8 @@ pub fn decrypt_object(keys: &KeyRing, name: &str, object: &[u8]) -> Result<Vec<u
         let detail = format!("{name} was encrypted by a later release; upgrade Kimberlite");
         return Err(Error::new(ErrorCode::VersionMismatch, detail));
     }
-    let key = keys.file_key(Fingerprint(std::array::from_fn(|at| header[12 + at])), header, name)?;
+    let key =
+        keys.file_key(Fingerprint(std::array::from_fn(|at| header[12 + at])), header, name)?;
     let pages = object[HEADER_BYTES..].chunks(PAGE_BYTES + SEAL_BYTES);
     let (mut content, count) = (Vec::with_capacity(object.len()), pages.len());
     for (number, page) in pages.enumerate() {

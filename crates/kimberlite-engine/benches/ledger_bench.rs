@@ -77,8 +77,10 @@ fn main() {
     let count = std::env::args().skip(1).find(|argument| argument != "--bench");
     let count = count.map_or(1_000_000, |text| text.parse().expect("a number")).max(PROOFS);
     let directory = tempfile::tempdir().unwrap();
-    let options =
-        || EngineOptions { streams_per_tenant: u64::MAX, ..EngineOptions::folder(directory.path()) };
+    let options = || EngineOptions {
+        streams_per_tenant: u64::MAX,
+        ..EngineOptions::folder(directory.path())
+    };
     let admin = root(&signing(open(options())));
     let streams = create_streams(&admin, count);
     let long = Vec::from_iter((0..PROOFS).map(|number| streams[number * count / PROOFS]));

@@ -454,7 +454,9 @@ impl Engine {
             Request::Prove(request) => {
                 Box::pin(ledger::prove(ledgers.clone(), caller.clone(), request, deadline))
             }
-            Request::ReadLedger(read) => ready(ledger::read_ledger(self.read_paths(), caller, &read)),
+            Request::ReadLedger(read) => {
+                ready(ledger::read_ledger(self.read_paths(), caller, &read))
+            }
             Request::Query(request) => {
                 Box::pin(query::run_query(queries.clone(), caller.clone(), request, deadline))
             }

@@ -275,7 +275,10 @@ mod tests {
             let may = matches!(
                 operation,
                 Hello | Query | StreamInfo | Verify | ListStreams | ListReaders
-            ) || matches!(operation, Operation::SignLedger | Operation::Prove | Operation::ReadLedger);
+            ) || matches!(
+                operation,
+                Operation::SignLedger | Operation::Prove | Operation::ReadLedger
+            );
             let expected = if may { ErrorCode::Ok } else { ErrorCode::PermissionDenied };
             assert_eq!(code(check(&catalogue, &auditor, operation)), expected, "{operation:?}");
         }

@@ -36,7 +36,11 @@ fields!(ChainLink: timestamp_ns, count, content);
 
 impl From<&BlockHeader> for ChainLink {
     fn from(header: &BlockHeader) -> ChainLink {
-        ChainLink { timestamp_ns: header.timestamp_ns, count: header.count, content: header.content }
+        ChainLink {
+            timestamp_ns: header.timestamp_ns,
+            count: header.count,
+            content: header.content,
+        }
     }
 }
 

@@ -279,7 +279,8 @@ impl HistoryVerifier {
         }
         let Some(at) = self.stream_indexes.get(&erase.stream_id) else { return Ok(()) };
         let stream = &mut self.streams[*at];
-        let keep_for_ms = policies.keep_for_ms(erase.stream_id, stream.name.as_deref().unwrap_or(""));
+        let keep_for_ms =
+            policies.keep_for_ms(erase.stream_id, stream.name.as_deref().unwrap_or(""));
         stream.add_erasure(index, erase, |timestamp_ns| {
             now_ns.saturating_sub(timestamp_ns) / 1_000_000 < keep_for_ms
         })

@@ -32,7 +32,8 @@ pub(crate) fn split_key(text: &str) -> Option<(&str, &str, u8, Vec<u8>)> {
     let (id, encoded) = rest.split_once('+')?;
     let decoded = from_base64(encoded)?;
     let (kind, material) = decoded.split_first()?;
-    (is_key_name(name) && name.len() <= MAX_NAME_BYTES).then(|| (name, id, *kind, material.to_vec()))
+    (is_key_name(name) && name.len() <= MAX_NAME_BYTES)
+        .then(|| (name, id, *kind, material.to_vec()))
 }
 
 impl PublicKey {

@@ -52,7 +52,9 @@ impl<'a> Note<'a> {
         for signature in named.filter_map(|(_, bytes)| bytes.strip_prefix(&id)) {
             if !key.has_signed(self.text, signature) {
                 let key = key.label();
-                return Err(invalid(format!("the signature by {key} does not match the checkpoint")));
+                return Err(invalid(format!(
+                    "the signature by {key} does not match the checkpoint"
+                )));
             }
             found = Some(signature);
         }

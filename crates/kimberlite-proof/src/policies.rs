@@ -18,7 +18,9 @@ impl LockedPolicies {
     pub(crate) fn apply(&mut self, index: u64, policy: &Policy) -> Result<(), Error> {
         let scope = (policy.stream_id, policy.prefix.as_bytes().to_ascii_lowercase());
         if self.0.get(&scope).is_some_and(|ms| !policy.locked || policy.keep_for_ms < *ms) {
-            return Err(invalid(format!("ledger record {index} shortens or lifts a locked policy")));
+            return Err(invalid(format!(
+                "ledger record {index} shortens or lifts a locked policy"
+            )));
         }
         if policy.locked {
             self.0.insert(scope, policy.keep_for_ms);

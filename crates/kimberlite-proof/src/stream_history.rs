@@ -69,7 +69,8 @@ impl StreamHistory {
                 body_record: None,
             });
         }
-        self.reached = Head { next_offset: block.end_offset(), timestamp_ns, chain, ..self.reached };
+        self.reached =
+            Head { next_offset: block.end_offset(), timestamp_ns, chain, ..self.reached };
         Ok(())
     }
 
@@ -104,7 +105,8 @@ impl StreamHistory {
             }
         }
         for shared in &erase.shared {
-            let at = self.changed.partition_point(|block| block.offsets.start < shared.first_offset);
+            let at =
+                self.changed.partition_point(|block| block.offsets.start < shared.first_offset);
             if let Some(block) = self.changed.get_mut(at)
                 && (block.chain, block.body_hash) == (shared.chain, shared.body_hash)
             {

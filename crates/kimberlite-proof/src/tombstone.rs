@@ -20,7 +20,9 @@ pub(crate) fn erased_ranges(block: &BlockView<'_>) -> Option<Vec<Range<u64>>> {
     };
     let is_valid = all_are(&mut block.events(), "")
         && all_are(&mut section.column(Attribute::Type)?, ERASED_TYPE)
-        && section.columns().all(|(of, mut values)| of == Attribute::Type || all_are(&mut values, ""))
+        && section
+            .columns()
+            .all(|(of, mut values)| of == Attribute::Type || all_are(&mut values, ""))
         && (erased.count() < block.header.count || section.origin().is_none());
     is_valid.then(|| erased.ranges())
 }

@@ -45,7 +45,8 @@ impl Frontier {
     /// Appends a leaf hash.
     pub fn push(&mut self, leaf: Hash) {
         let kept = self.subtrees.len() - self.size.trailing_ones() as usize;
-        let merged = self.subtrees.drain(kept..).rfold(leaf, |right, left| node_hash(&left, &right));
+        let merged =
+            self.subtrees.drain(kept..).rfold(leaf, |right, left| node_hash(&left, &right));
         self.subtrees.push(merged);
         self.size += 1;
     }

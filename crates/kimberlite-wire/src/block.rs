@@ -3,7 +3,9 @@
 
 use std::fmt;
 
-use crate::attributes::{AttributeSection, ERASED_FIELD, ErasedEvents, MAX_SECTION_BYTES_OF_ONE, SectionError};
+use crate::attributes::{
+    AttributeSection, ERASED_FIELD, ErasedEvents, MAX_SECTION_BYTES_OF_ONE, SectionError,
+};
 pub use crate::contract::constant::{BLOCK_FLAG_ATTRIBUTES, BLOCK_HEADER_BYTES, BLOCK_VERSION};
 use crate::contract::{DataClass, ErrorCode, limit};
 use crate::error::Error;

@@ -2145,6 +2145,208 @@ impl AppendIfResponse {
     }
 }
 
+/// Adds the heads of changed streams to the tenant's ledger and signs it. Auditors may also call it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SignLedgerRequest {
+    /// The tree size of an earlier signed checkpoint; 0 for none.
+    pub since_size: u64,
+    /// If not 0, no heads are added and the first tree_size records are signed.
+    pub tree_size: u64,
+}
+
+impl SignLedgerRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.since_size.put(out);
+        self.tree_size.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<SignLedgerRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(SignLedgerRequest {
+            since_size: reader.field("since_size")?,
+            tree_size: reader.field("tree_size")?,
+        })
+    }
+}
+
+/// The answer to [`SignLedgerRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SignLedgerResponse {
+    /// A C2SP tlog-checkpoint with one signature for each signing key.
+    pub checkpoint: String,
+    /// The RFC 6962 consistency proof from since_size; empty if that is 0 or not below the new size.
+    pub consistency: Vec<[u8; 32]>,
+    /// If tree_size is 0, the checkpoint covers every event up to this position.
+    pub position: u64,
+}
+
+impl SignLedgerResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.checkpoint.put(out);
+        self.consistency.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<SignLedgerResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(SignLedgerResponse {
+            checkpoint: reader.required("checkpoint")?,
+            consistency: reader.required("consistency")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Returns the block that contains an event, and the hashes that link it to a signed checkpoint. Admins and auditors can also prove records of `_audit`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ProveRequest {
+    /// The stream.
+    pub stream_id: u64,
+    /// The event, which a head in the ledger must cover.
+    pub offset: u64,
+    /// The size of the checkpoint to prove against; 0 for the whole ledger.
+    pub tree_size: u64,
+}
+
+impl ProveRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.offset.put(out);
+        self.tree_size.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ProveRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ProveRequest {
+            stream_id: reader.field("stream_id")?,
+            offset: reader.field("offset")?,
+            tree_size: reader.field("tree_size")?,
+        })
+    }
+}
+
+/// The answer to [`ProveRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ProveResponse {
+    /// The signed checkpoint.
+    pub checkpoint: String,
+    /// The ledger record that covers the block.
+    pub record: Vec<u8>,
+    /// The record's index in the ledger.
+    pub record_index: u64,
+    /// The record's RFC 6962 inclusion proof.
+    pub inclusion: Vec<[u8; 32]>,
+    /// The stream's name.
+    pub stream_name: String,
+    /// The stream's DataClass.
+    pub data_class: u8,
+    /// The stream's chain hash before the block.
+    pub previous: [u8; 32],
+    /// The 128-byte headers of the following blocks, up to the head, with body_crc set to 0; at most 255.
+    pub headers: Vec<u8>,
+    /// The position that the response reflects.
+    pub position: u64,
+}
+
+impl ProveResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.checkpoint.put(out);
+        self.record.put(out);
+        self.record_index.put(out);
+        self.inclusion.put(out);
+        self.stream_name.put(out);
+        self.data_class.put(out);
+        self.previous.put(out);
+        self.headers.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ProveResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ProveResponse {
+            checkpoint: reader.required("checkpoint")?,
+            record: reader.required("record")?,
+            record_index: reader.required("record_index")?,
+            inclusion: reader.required("inclusion")?,
+            stream_name: reader.required("stream_name")?,
+            data_class: reader.required("data_class")?,
+            previous: reader.required("previous")?,
+            headers: reader.required("headers")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Reads the tenant's ledger as raw blocks, in which each event is one record. Auditors may also call it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ReadLedgerRequest {
+    /// The index of the first record to read; at most the number of records.
+    pub from_offset: u64,
+    /// The approximate maximum size; 0 for the limit.
+    pub max_bytes: u64,
+    /// Reads `_audit` instead, so that admins and auditors can check its heads.
+    pub audit: bool,
+}
+
+impl ReadLedgerRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.from_offset.put(out);
+        self.max_bytes.put(out);
+        self.audit.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ReadLedgerRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ReadLedgerRequest {
+            from_offset: reader.field("from_offset")?,
+            max_bytes: reader.field("max_bytes")?,
+            audit: reader.field("audit")?,
+        })
+    }
+}
+
+/// The answer to [`ReadLedgerRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ReadLedgerResponse {
+    /// The number of records; 0 if the tenant has no ledger.
+    pub next_offset: u64,
+    /// The position that the response reflects.
+    pub position: u64,
+}
+
+impl ReadLedgerResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.next_offset.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ReadLedgerResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ReadLedgerResponse {
+            next_offset: reader.required("next_offset")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
 /// Replaces the retention policy of a stream, a name prefix or the tenant. Needs `allow_removal`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SetPolicyRequest {
@@ -2372,6 +2574,12 @@ pub enum Request {
     CheckReader(CheckReaderRequest),
     /// An append or a transaction that is idempotent by event id, or has subject conditions.
     AppendIf(AppendIfRequest),
+    /// Adds the heads of changed streams to the tenant's ledger and signs it. Auditors may also call it.
+    SignLedger(SignLedgerRequest),
+    /// Returns the block that contains an event, and the hashes that link it to a signed checkpoint. Admins and auditors can also prove records of `_audit`.
+    Prove(ProveRequest),
+    /// Reads the tenant's ledger as raw blocks, in which each event is one record. Auditors may also call it.
+    ReadLedger(ReadLedgerRequest),
     /// Replaces the retention policy of a stream, a name prefix or the tenant. Needs `allow_removal`.
     SetPolicy(SetPolicyRequest),
     /// Places a legal hold on existing and future events.
@@ -2410,6 +2618,9 @@ impl Request {
             Request::ReadBackwards(_) => Operation::ReadBackwards,
             Request::CheckReader(_) => Operation::CheckReader,
             Request::AppendIf(_) => Operation::AppendIf,
+            Request::SignLedger(_) => Operation::SignLedger,
+            Request::Prove(_) => Operation::Prove,
+            Request::ReadLedger(_) => Operation::ReadLedger,
             Request::SetPolicy(_) => Operation::SetPolicy,
             Request::PlaceHold(_) => Operation::PlaceHold,
             Request::ReleaseHold(_) => Operation::ReleaseHold,
@@ -2445,6 +2656,9 @@ impl Request {
             Request::ReadBackwards(body) => body.encode(out),
             Request::CheckReader(body) => body.encode(out),
             Request::AppendIf(body) => body.encode(out),
+            Request::SignLedger(body) => body.encode(out),
+            Request::Prove(body) => body.encode(out),
+            Request::ReadLedger(body) => body.encode(out),
             Request::SetPolicy(body) => body.encode(out),
             Request::PlaceHold(body) => body.encode(out),
             Request::ReleaseHold(body) => body.encode(out),
@@ -2480,6 +2694,9 @@ impl Request {
             Operation::ReadBackwards => Request::ReadBackwards(ReadBackwardsRequest::decode(body)?),
             Operation::CheckReader => Request::CheckReader(CheckReaderRequest::decode(body)?),
             Operation::AppendIf => Request::AppendIf(AppendIfRequest::decode(body)?),
+            Operation::SignLedger => Request::SignLedger(SignLedgerRequest::decode(body)?),
+            Operation::Prove => Request::Prove(ProveRequest::decode(body)?),
+            Operation::ReadLedger => Request::ReadLedger(ReadLedgerRequest::decode(body)?),
             Operation::SetPolicy => Request::SetPolicy(SetPolicyRequest::decode(body)?),
             Operation::PlaceHold => Request::PlaceHold(PlaceHoldRequest::decode(body)?),
             Operation::ReleaseHold => Request::ReleaseHold(ReleaseHoldRequest::decode(body)?),
@@ -2542,6 +2759,12 @@ pub enum Response {
     CheckReader(CheckReaderResponse),
     /// An append or a transaction that is idempotent by event id, or has subject conditions.
     AppendIf(AppendIfResponse),
+    /// Adds the heads of changed streams to the tenant's ledger and signs it. Auditors may also call it.
+    SignLedger(SignLedgerResponse),
+    /// Returns the block that contains an event, and the hashes that link it to a signed checkpoint. Admins and auditors can also prove records of `_audit`.
+    Prove(ProveResponse),
+    /// Reads the tenant's ledger as raw blocks, in which each event is one record. Auditors may also call it.
+    ReadLedger(ReadLedgerResponse),
     /// Replaces the retention policy of a stream, a name prefix or the tenant. Needs `allow_removal`.
     SetPolicy(SetPolicyResponse),
     /// Places a legal hold on existing and future events.
@@ -2580,6 +2803,9 @@ impl Response {
             Response::ReadBackwards(_) => Operation::ReadBackwards,
             Response::CheckReader(_) => Operation::CheckReader,
             Response::AppendIf(_) => Operation::AppendIf,
+            Response::SignLedger(_) => Operation::SignLedger,
+            Response::Prove(_) => Operation::Prove,
+            Response::ReadLedger(_) => Operation::ReadLedger,
             Response::SetPolicy(_) => Operation::SetPolicy,
             Response::PlaceHold(_) => Operation::PlaceHold,
             Response::ReleaseHold(_) => Operation::ReleaseHold,
@@ -2615,6 +2841,9 @@ impl Response {
             Response::ReadBackwards(body) => body.encode(out),
             Response::CheckReader(body) => body.encode(out),
             Response::AppendIf(body) => body.encode(out),
+            Response::SignLedger(body) => body.encode(out),
+            Response::Prove(body) => body.encode(out),
+            Response::ReadLedger(body) => body.encode(out),
             Response::SetPolicy(body) => body.encode(out),
             Response::PlaceHold(body) => body.encode(out),
             Response::ReleaseHold(body) => body.encode(out),
@@ -2656,6 +2885,9 @@ impl Response {
             }
             Operation::CheckReader => Response::CheckReader(CheckReaderResponse::decode(body)?),
             Operation::AppendIf => Response::AppendIf(AppendIfResponse::decode(body)?),
+            Operation::SignLedger => Response::SignLedger(SignLedgerResponse::decode(body)?),
+            Operation::Prove => Response::Prove(ProveResponse::decode(body)?),
+            Operation::ReadLedger => Response::ReadLedger(ReadLedgerResponse::decode(body)?),
             Operation::SetPolicy => Response::SetPolicy(SetPolicyResponse::decode(body)?),
             Operation::PlaceHold => Response::PlaceHold(PlaceHoldResponse::decode(body)?),
             Operation::ReleaseHold => Response::ReleaseHold(ReleaseHoldResponse::decode(body)?),

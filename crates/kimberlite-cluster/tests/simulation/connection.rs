@@ -61,7 +61,10 @@ impl Connection {
         let is_relayed = WriteRelay::takes(&request) && !matches!(request, Request::SignLedger(_));
         let relay = self.relay.clone().filter(|_| is_relayed);
         let answered = self.server.runtime.spawn(async move {
-            let uses_threads = matches!(request, Request::Query(_) | Request::Verify(_) | Request::SignLedger(_) | Request::Prove(_));
+            let uses_threads = matches!(
+                request,
+                Request::Query(_) | Request::Verify(_) | Request::SignLedger(_) | Request::Prove(_)
+            );
             let reply = async {
                 // The engine would measure a timeout in real time.
                 let response = match relay {

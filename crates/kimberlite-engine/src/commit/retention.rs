@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use kimberlite_proof::LedgerRecord;
 use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::{
     Error, ErrorCode, Operation, PlaceHoldRequest, PlaceHoldResponse, ReleaseHoldResponse,
@@ -176,8 +177,10 @@ impl CommitGroup<'_> {
             "locked": locked,
         });
         let audit = encode_record(caller.origin(), fields)?;
+        let record =
+            kimberlite_proof::Policy { stream_id, prefix, keep_for_ms, locked, pack_blocks: false };
+        self.ledger(tenant_id, &[LedgerRecord::Policy(record)])?;
         self.audit(tenant_id, &audit)?;
-        self.push_command(&Command::SetPolicy { tenant_id, scope: scope.clone(), policy: new });
         let staged = self.staged_retention(tenant_id);
         staged.rules = staged.rules + u64::from(is_added) - u64::from(is_removed);
         staged.policies.insert(scope, new);

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use kimberlite_log::{EntryLocation, StateMachine};
 use kimberlite_wire::constant::ANY_OFFSET;
-use kimberlite_wire::{DataClass, ErrorCode, EventBatch, PlaceHoldRequest, ReleaseHoldRequest, SetPolicyRequest, Response, Role, limit};
+use kimberlite_wire::{
+    DataClass, ErrorCode, EventBatch, PlaceHoldRequest, ReleaseHoldRequest, Response, Role,
+    SetPolicyRequest, limit,
+};
 
 use super::committer::apply_entries;
 use super::deduplication::OUTCOMES_FORGOTTEN;
@@ -287,6 +290,7 @@ fn retention_rules_are_limited() {
     use ErrorCode::{LimitExceeded, Ok};
     let mut log = TestLog::new();
     log.commit((1..limit::RETENTION_RULES).map(place_hold).collect());
-    let more = vec![place_hold(0), place_hold("x"), lock_period(9), release_hold(1), lock_period(9)];
+    let more =
+        vec![place_hold(0), place_hold("x"), lock_period(9), release_hold(1), lock_period(9)];
     assert_eq!(codes(&log.commit(more)), [Ok, LimitExceeded, LimitExceeded, Ok, Ok]);
 }

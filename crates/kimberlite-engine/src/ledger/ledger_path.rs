@@ -57,7 +57,8 @@ impl LedgerPath {
 
     /// Validates a requested tree size; 0 selects all records that are visible to readers.
     pub(super) fn tree_size(&self, ledger: &Ledger, requested: u64) -> Result<u64, Error> {
-        let size = ledger.stream.end_at(self.reads.loader.index(), self.reads.applied.position())?;
+        let size =
+            ledger.stream.end_at(self.reads.loader.index(), self.reads.applied.position())?;
         match requested {
             0 => Ok(size),
             _ if requested <= size => Ok(requested),

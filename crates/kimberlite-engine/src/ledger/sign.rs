@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use kimberlite_proof::{Head, tree};
-use kimberlite_wire::{Error, ErrorCode, Operation, Response, SignLedgerRequest, SignLedgerResponse};
+use kimberlite_wire::{
+    Error, ErrorCode, Operation, Response, SignLedgerRequest, SignLedgerResponse,
+};
 
 use super::heads::HeadSearch;
 use super::ledger_path::{LedgerPath, beyond_ledger};
@@ -39,7 +41,8 @@ pub(crate) async fn sign(
         let mut hashes = TreeReader::new(&loader, &ledger);
         let mut subtree = |level, index| hashes.subtree(level, index);
         // A ledger that is too short is signed anyway: the checkpoint is evidence of the rollback.
-        let consistency = tree::consistency_proof(request.since_size.min(size), size, &mut subtree)?;
+        let consistency =
+            tree::consistency_proof(request.since_size.min(size), size, &mut subtree)?;
         let checkpoint = signer.sign(size, tree::root(size, subtree)?);
         Ok(SignLedgerResponse { checkpoint, consistency, position })
     });
@@ -78,9 +81,7 @@ async fn commit_heads(
 ) -> Result<(), Error> {
     let operation = WriteOperation::LedgerHeads { tenant_id, heads };
     match path.writes.run_on_commit_thread(operation, deadline.at()).await? {
-        Err(error) if error.code == ErrorCode::Timeout => {
-            Err(deadline.error(ACTIVITY))
-        }
+        Err(error) if error.code == ErrorCode::Timeout => Err(deadline.error(ACTIVITY)),
         result => result.map(drop),
     }
 }

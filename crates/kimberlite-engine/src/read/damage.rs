@@ -75,7 +75,7 @@ impl Damage {
     }
 
     /// Notes a block that could not be loaded, if that is damage. Returns the caller's error.
-    pub(super) fn note_unreadable(
+    pub(crate) fn note_unreadable(
         &self,
         block: &BlockLocation,
         stream_id: u64,

@@ -8,7 +8,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::named_reader::ReaderRecord;
-use super::retention::{Hold, Policy, PolicyScope};
+use super::retention::Hold;
 
 const VERSION: u8 = 1;
 const LAST_NUMBER_OF_FORMAT_1: u8 = 8;
@@ -20,8 +20,6 @@ pub(crate) enum Command {
     CreateTenant { tenant_id: u64, audit_stream_id: u64 },
     /// Deletes a tenant, whose number is never used again.
     DeleteTenant { tenant_id: u64 },
-    /// Replaces a retention policy.
-    SetPolicy { tenant_id: u64, scope: PolicyScope, policy: Policy },
     /// Places a legal hold or, with `None`, releases it.
     SetHold { tenant_id: u64, name: String, hold: Option<Hold> },
     /// Creates a stream.
@@ -51,14 +49,6 @@ impl Command {
             Command::DeleteTenant { tenant_id } => {
                 2u8.put(out_ref);
                 tenant_id.put(out_ref);
-            }
-            Command::SetPolicy { tenant_id, scope, policy } => {
-                13u8.put(out_ref);
-                tenant_id.put(out_ref);
-                scope.stream_id.put(out_ref);
-                scope.prefix.put(out_ref);
-                policy.keep_for_ms.put(out_ref);
-                policy.locked.put(out_ref);
             }
             Command::SetHold { tenant_id, name, hold } => {
                 if hold.is_some() { 11u8 } else { 12u8 }.put(out_ref);
@@ -150,16 +140,14 @@ impl Command {
                 name: String::take(reader)?,
                 record: (number == 7).then(|| ReaderRecord::take(reader)).transpose()?,
             },
-            9 => Command::CreateLedger { tenant_id: u64::take(reader)?, stream_id: u64::take(reader)? },
+            9 => Command::CreateLedger {
+                tenant_id: u64::take(reader)?,
+                stream_id: u64::take(reader)?,
+            },
             11 | 12 => Command::SetHold {
                 tenant_id: u64::take(reader)?,
                 name: String::take(reader)?,
                 hold: (number == 11).then(|| Hold::take(reader)).transpose()?,
-            },
-            13 => Command::SetPolicy {
-                tenant_id: u64::take(reader)?,
-                scope: PolicyScope { stream_id: u64::take(reader)?, prefix: String::take(reader)? },
-                policy: Policy { keep_for_ms: u64::take(reader)?, locked: bool::take(reader)? },
             },
             _ => return Ok(None),
         }))

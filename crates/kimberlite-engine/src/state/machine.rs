@@ -3,6 +3,7 @@
 use std::sync::{Arc, PoisonError};
 
 use kimberlite_log::{EntryKind, RequestRow, SequencerPosition};
+use kimberlite_proof::LedgerRecord;
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
@@ -11,6 +12,7 @@ use super::cluster_history::ClusterHistory;
 use super::command::Command;
 use super::ledger::AppliedRecord;
 use super::producers::Producers;
+use super::retention::{Policy, PolicyScope};
 use super::stream::{Stream, StreamIdentity};
 use super::stream_changes::StreamChanges;
 use super::stream_names::LEDGER_STREAM;
@@ -195,6 +197,13 @@ impl EngineStateMachine {
     fn apply_ledger_record(&mut self, applied: AppliedRecord) -> Result<(), Error> {
         let AppliedRecord { tenant_id, index, position, timestamp_ns, record } = applied;
         tracing::trace!(tenant_id, index, position, timestamp_ns, ?record, "a ledger record");
+        if let LedgerRecord::Policy(record) = record {
+            let scope = PolicyScope::new(record.stream_id, &record.prefix);
+            let policy = Policy { keep_for_ms: record.keep_for_ms, locked: record.locked };
+            let mut catalogue =
+                self.applied.catalogue.write().unwrap_or_else(PoisonError::into_inner);
+            catalogue.retention_mut(tenant_id)?.set_policy(scope, policy, position);
+        }
         Ok(())
     }
 
@@ -234,9 +243,6 @@ impl EngineStateMachine {
             }
             Command::OpenProducer { producer_id, tenant_id, principal } => {
                 self.producers.open(producer_id, tenant_id, principal, timestamp_ns);
-            }
-            Command::SetPolicy { tenant_id, scope, policy } => {
-                catalogue.retention_mut(tenant_id)?.set_policy(scope, policy, index);
             }
             Command::SetHold { tenant_id, name, hold } => {
                 catalogue.retention_mut(tenant_id)?.set_hold(name, hold, index);

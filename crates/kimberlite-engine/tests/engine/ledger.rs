@@ -101,7 +101,8 @@ fn concurrent_calls_share_one_history() {
         let offset = admin.append(stream, &[b"x"]).unwrap().first_offset;
         let request = Request::SignLedger(SignLedgerRequest::default());
         let timeout = Some(Duration::from_micros(round as u64 * 50));
-        if let Err(e) = block_on(admin.engine.handle(&admin.caller, request, Bytes::new(), timeout)) {
+        if let Err(e) = block_on(admin.engine.handle(&admin.caller, request, Bytes::new(), timeout))
+        {
             assert!(e.code == ErrorCode::Timeout && e.detail.contains("retry"), "{e}");
         }
         let checkpoint = admin.sign().unwrap();
@@ -127,7 +128,10 @@ fn errors_say_what_to_do() {
     admin.engine.set_signing_keys(signing_keys(&[1]));
     let rejects = |offset, words| {
         let error = admin.proven(stream, offset).unwrap_err();
-        assert!(error.code == ErrorCode::OffsetOutOfRange && error.detail.contains(words), "{error}");
+        assert!(
+            error.code == ErrorCode::OffsetOutOfRange && error.detail.contains(words),
+            "{error}"
+        );
     };
     rejects(0, "call signed_checkpoint");
     assert_eq!((admin.ledger(), admin.engine.position()), (vec![], position));

@@ -88,7 +88,8 @@ fn read_only_copies_never_sign() {
     let writable = admin(&disk);
     let stream = fill_streams(&writable, 1)[0];
     let signed = writable.sign().unwrap();
-    let copy = root(&signing(Engine::open(EngineOptions { read_only: true, ..on(&disk) }).unwrap()));
+    let copy =
+        root(&signing(Engine::open(EngineOptions { read_only: true, ..on(&disk) }).unwrap()));
     assert_prefixes(&copy, &[signed]);
     assert_eq!(code(copy.sign()), ErrorCode::PermissionDenied);
     assert_eq!(code(copy.proven(stream, 0)), ErrorCode::PermissionDenied);

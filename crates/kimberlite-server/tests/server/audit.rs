@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TokenConfig, TokenHash};
 use kimberlite_wire::rows::RowBatch;
-use kimberlite_wire::{DeleteTenantRequest, ErrorCode, QueryRequest, ReleaseHoldRequest, Request, Role, Value};
+use kimberlite_wire::{
+    DeleteTenantRequest, ErrorCode, QueryRequest, ReleaseHoldRequest, Request, Role, Value,
+};
 
 use crate::common::{RawClient, assert_error};
 

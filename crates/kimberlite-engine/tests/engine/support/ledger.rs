@@ -2,8 +2,8 @@
 
 use kimberlite_engine::Engine;
 use kimberlite_proof::{
-    ChainLink, Checkpoint, EventProof, LedgerRecord, ProvenEvent, Signer, origin, verify_checkpoint,
-    verify_proof,
+    ChainLink, Checkpoint, EventProof, LedgerRecord, ProvenEvent, Signer, origin,
+    verify_checkpoint, verify_proof,
 };
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
 use kimberlite_wire::*;

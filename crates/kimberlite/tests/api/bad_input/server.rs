@@ -4,7 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use kimberlite_server::{
-    LogOutput, Purpose, Server, ServerConfig, ServerSettings, Tenants, TokenConfig, TokenHash, parse_role,
+    LogOutput, Purpose, Server, ServerConfig, ServerSettings, Tenants, TokenConfig, TokenHash,
+    parse_role,
 };
 use kimberlite_wire::{Error, ErrorCode, Role};
 
