@@ -19,6 +19,7 @@ mod named_readers;
 mod retention;
 mod sequencer;
 mod staged;
+mod staged_retention;
 mod staged_values;
 #[cfg(test)]
 mod tests;

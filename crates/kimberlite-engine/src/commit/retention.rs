@@ -1,6 +1,5 @@
 //! Validates and sequences changes to legal holds and retention policies.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use kimberlite_proof::LedgerRecord;
@@ -13,6 +12,7 @@ use serde_json::json;
 
 use super::checks::check_caller;
 use super::sequencer::CommitGroup;
+use super::staged_retention::StagedRetention;
 use crate::audit::records::encode_record;
 use crate::caller::Caller;
 use crate::clock::format_utc;
@@ -62,39 +62,6 @@ fn check_policy(request: &SetPolicyRequest) -> Result<(), Error> {
         return Err(Error::invalid("locked is set, but keep_for is 0; give the period to lock"));
     }
     Ok(())
-}
-
-/// One tenant's rules as the current group has left them. The applied rules are not copied.
-#[derive(Debug)]
-pub(super) struct StagedRetention {
-    applied: Arc<Retention>,
-    holds: HashMap<String, Option<Hold>>,
-    policies: HashMap<PolicyScope, Policy>,
-    /// The number of holds and policies in force.
-    rules: u64,
-}
-
-impl StagedRetention {
-    fn new(applied: Arc<Retention>) -> StagedRetention {
-        let rules = (applied.holds.len() + applied.policies.len()) as u64;
-        StagedRetention { applied, holds: HashMap::new(), policies: HashMap::new(), rules }
-    }
-
-    fn hold(&self, name: &str) -> Option<&Hold> {
-        self.holds.get(name).map_or_else(|| self.applied.holds.get(name), Option::as_ref)
-    }
-
-    fn policy(&self, scope: &PolicyScope) -> Policy {
-        self.policies.get(scope).or(self.applied.policies.get(scope)).copied().unwrap_or_default()
-    }
-
-    fn check_room(&self) -> Result<(), Error> {
-        if self.rules < limit::RETENTION_RULES {
-            return Ok(());
-        }
-        let what = "the number of the tenant's holds and policies";
-        Err(Error::limit(what, self.rules + 1, limit::RETENTION_RULES))
-    }
 }
 
 impl CommitGroup<'_> {

@@ -7,7 +7,7 @@ use kimberlite_wire::block::{BlockDraft, BlockWriter, Hash, write_block_by};
 use kimberlite_wire::{DataClass, EventBatch};
 
 use super::bodies;
-use super::retention::StagedRetention;
+use super::staged_retention::StagedRetention;
 use super::staged_values::StagedValues;
 use crate::queue::BlockBody;
 use crate::state::{AppendOutcome, ReaderRecord};
