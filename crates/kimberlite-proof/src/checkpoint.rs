@@ -122,7 +122,10 @@ impl Checkpoint {
 
     /// Checks that the origin names this tenant.
     pub fn check_tenant(&self, tenant_id: u64) -> Result<(), Error> {
-        check_tenant(&self.origin, tenant_id)
+        if self.origin.ends_with(&format!("/{tenant_id}")) {
+            return Ok(());
+        }
+        Err(invalid(format!("the origin {:?} does not belong to tenant {tenant_id}", self.origin)))
     }
 
     /// Checks a consistency proof from this checkpoint to a later one, but not their origins.
@@ -152,11 +155,4 @@ impl Checkpoint {
             hex(log_id)
         ))
     }
-}
-
-pub(crate) fn check_tenant(origin: &str, tenant_id: u64) -> Result<(), Error> {
-    if origin.ends_with(&format!("/{tenant_id}")) {
-        return Ok(());
-    }
-    Err(invalid(format!("the origin {origin:?} does not belong to tenant {tenant_id}")))
 }

@@ -11,7 +11,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
 use kimberlite_wire::sha256::Hash;
 use kimberlite_wire::{Attributes, DataClass, Error};
 
-use crate::checkpoint::{Checkpoint, PROOF_FORMAT, check_tenant, verify_checkpoint};
+use crate::checkpoint::{Checkpoint, PROOF_FORMAT, VerifiedCheckpoint, verify_checkpoint};
 use crate::record::{LedgerRecord, SharedBlock, fields};
 use crate::text::{from_base64, hash_lines, invalid, normalize};
 use crate::text::{parse_decimal, parse_hash, to_base64};
@@ -120,23 +120,33 @@ impl fmt::Debug for ProvenEvent {
 pub fn verify_proof(proof: &str, public_key: &str, origin: &str) -> Result<ProvenEvent, Error> {
     let text = normalize("proof", proof, MAX_PROOF_BYTES)?;
     let file = ProofFile::parse(&text)?;
-    let checkpoint = verify_checkpoint(file.checkpoint, public_key, origin)?;
-    let (proof, block) = file.contents()?;
-    let leaf = tree::leaf_hash(proof.record);
-    if !tree::is_included(&leaf, file.index, checkpoint.size, &checkpoint.root, &file.path) {
-        return Err(invalid("the proof's ledger record is not in the signed checkpoint"));
-    }
-    check_tenant(&checkpoint.origin, block.header.tenant_id)?;
-    let rewritten = proof.check_block(&block)?;
-    let event = proof.event(&block, rewritten, checkpoint.size);
-    event.ok_or_else(|| invalid("the proof's block does not contain its offset"))
+    let VerifiedCheckpoint { origin, size, root, .. } =
+        verify_checkpoint(file.checkpoint, public_key, origin)?;
+    Ok(file.check(&Checkpoint { origin, size, root })?.0)
 }
 
-/// Returns a proof's signed checkpoint and the number of events in its block, both unverified.
-pub fn inspect_proof(proof: &str) -> Result<(String, u32), Error> {
+/// What the issuer of a proof needs to know about it. No signature was checked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ProofSummary {
+    /// The signed checkpoint with which the proof ends.
+    pub signed_checkpoint: String,
+    /// The event's stream.
+    pub stream_id: u64,
+    /// How many events can be read from the proof, including its own.
+    pub disclosed_events: u32,
+}
+
+/// Checks that a proof's hashes lead to its checkpoint, but not who signed that.
+pub fn inspect_proof(proof: &str) -> Result<ProofSummary, Error> {
     let text = normalize("proof", proof, MAX_PROOF_BYTES)?;
     let file = ProofFile::parse(&text)?;
-    Ok((file.checkpoint.to_string(), file.contents()?.1.header.count))
+    let (event, block) = file.check(&Checkpoint::parse_unverified(file.checkpoint)?)?;
+    Ok(ProofSummary {
+        signed_checkpoint: file.checkpoint.to_string(),
+        stream_id: event.stream_id,
+        disclosed_events: block.header.count - block.erased().map_or(0, |erased| erased.count()),
+    })
 }
 
 struct ProofFile<'a> {
@@ -167,6 +177,18 @@ impl<'a> ProofFile<'a> {
         let index = field("index ").and_then(parse_decimal).ok_or_else(|| damaged("index"))?;
         let path = lines.map(parse_hash).collect::<Option<_>>().ok_or_else(|| damaged("hash"))?;
         Ok(ProofFile { extra, index, path, checkpoint })
+    }
+
+    fn check(&self, checkpoint: &Checkpoint) -> Result<(ProvenEvent, BlockView<'_>), Error> {
+        let (proof, block) = self.contents()?;
+        let leaf = tree::leaf_hash(proof.record);
+        if !tree::is_included(&leaf, self.index, checkpoint.size, &checkpoint.root, &self.path) {
+            return Err(invalid("the proof's ledger record is not in the signed checkpoint"));
+        }
+        checkpoint.check_tenant(block.header.tenant_id)?;
+        let rewritten = proof.check_block(&block)?;
+        let event = proof.event(&block, rewritten, checkpoint.size);
+        Ok((event.ok_or_else(|| invalid("the proof's block does not contain its offset"))?, block))
     }
 
     fn contents(&self) -> Result<(EventProof<'_>, BlockView<'_>), Error> {

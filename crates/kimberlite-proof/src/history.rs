@@ -1,6 +1,6 @@
 //! Verifies a tenant's history against a signed checkpoint, without trusting the database.
 
-use std::collections::HashMap;
+use std::collections::{BinaryHeap, HashMap};
 use std::ops::Range;
 
 use kimberlite_wire::block::{BlockView, genesis};
@@ -41,7 +41,7 @@ pub struct HistoryReport {
     pub events: u64,
     /// The number of restores since the signed checkpoint.
     pub restores: u64,
-    /// All recorded erasures, in ledger order.
+    /// All recorded erasures, ordered by stream and offset.
     pub erased: Vec<EventRange>,
     /// Events that match the hash in a signed erase record, instead of their original hash.
     pub rewritten: Vec<EventRange>,
@@ -199,19 +199,22 @@ impl HistoryVerifier {
         let (origin, checkpoint_size) = (self.checkpoint.origin.clone(), self.checkpoint.size);
         let mut report = HistoryReport { origin, checkpoint_size, ..HistoryReport::default() };
         let mut policies = LockedPolicies::default();
+        // A heap sorts with much less WebAssembly code than a slice does.
+        let mut erased = BinaryHeap::new();
         for (index, change) in std::mem::take(&mut self.changes) {
             match change {
                 LedgerRecord::Policy(policy) => policies.apply(index, &policy)?,
                 LedgerRecord::Erase(erase) => {
                     self.check_erasure(index, &erase, &policies, now_ns)?;
-                    for range in &erase.ranges {
-                        let offsets = range.first_offset..range.end_offset;
-                        push_range(&mut report.erased, erase.stream_id, &offsets);
-                    }
+                    let ranges = erase.ranges.iter();
+                    erased.extend(ranges.map(|r| [erase.stream_id, r.first_offset, r.end_offset]));
                 }
                 LedgerRecord::Restore(_) => report.restores += u64::from(index >= checkpoint_size),
                 LedgerRecord::Head(_) => {}
             }
+        }
+        for [stream_id, first_offset, end_offset] in erased.into_sorted_vec() {
+            push_range(&mut report.erased, stream_id, &(first_offset..end_offset));
         }
         self.streams.iter().try_for_each(|stream| report.add_stream(stream))?;
         Ok(report)
@@ -314,13 +317,13 @@ impl HistoryReport {
     }
 }
 
-/// Appends a range, merging it with the last one if they are adjacent.
+/// Appends a stream's next range, merging it with the last one if they touch or overlap.
 fn push_range(list: &mut Vec<EventRange>, stream_id: u64, offsets: &Range<u64>) {
     let Range { start: first_offset, end: end_offset } = *offsets;
     match list.last_mut() {
         _ if offsets.is_empty() => {}
-        Some(last) if (last.stream_id, last.end_offset) == (stream_id, first_offset) => {
-            last.end_offset = end_offset;
+        Some(last) if last.stream_id == stream_id && first_offset <= last.end_offset => {
+            last.end_offset = last.end_offset.max(end_offset);
         }
         _ => list.push(EventRange { stream_id, first_offset, end_offset }),
     }

@@ -21,7 +21,7 @@ pub mod witness;
 
 pub use checkpoint::{Checkpoint, VerifiedCheckpoint, origin, verify_checkpoint};
 pub use event_proof::{ChainLink, EventProof, MAX_PROOF_BYTES, ProvenEvent};
-pub use event_proof::{inspect_proof, verify_proof};
+pub use event_proof::{ProofSummary, inspect_proof, verify_proof};
 pub use history::{EventRange, HistoryInput, HistoryReport, HistoryVerifier};
 pub use keys::PublicKey;
 pub use kimberlite_wire::sha256::Hash;

@@ -1,0 +1,167 @@
+//! Whole histories.
+
+use kimberlite_proof::{EventRange, HistoryVerifier, LedgerRecord, Policy, Restore};
+use kimberlite_wire::ErrorCode;
+
+use crate::model::*;
+
+fn range(first_offset: u64, end_offset: u64) -> Vec<EventRange> {
+    vec![EventRange { stream_id: STREAM, first_offset, end_offset }]
+}
+
+fn policy(stream_id: u64, prefix: &str, keep_for_ms: u64, locked: bool) -> LedgerRecord {
+    let prefix = prefix.to_string();
+    LedgerRecord::Policy(Policy { stream_id, prefix, keep_for_ms, locked, pack_blocks: false })
+}
+
+fn all_erased() -> Vec<u8> {
+    erased_body(&[tombstone(), tombstone()], 0b11)
+}
+
+/// Only signed events count, and an unreadable stream is not reported as verified.
+#[test]
+fn reports_what_is_signed() {
+    let signed = Model::new("Visits", "a b c d").sign();
+    let report = Model::visits().verify(&signed).unwrap();
+    assert_eq!((report.checkpoint_size, report.streams, report.events), (1, 1, 4));
+    let report = Model { name: "", ..Model::visits() }.verify(&signed).unwrap();
+    assert_eq!((report.events, report.unverifiable), (0, range(0, 4)));
+    rejected(HistoryVerifier::new(&signed, &key(1), LOG_ID, 2).map(drop), "tenant 2");
+    rejected(HistoryVerifier::new(&signed, &key(2), LOG_ID, 1).map(drop), "not signed");
+}
+
+/// An operator who recomputes hashes is detected at each level.
+#[test]
+fn rewrites_and_rollbacks() {
+    let (signed, rewritten) = (Model::visits().sign(), Model::new("Visits", "a b c d e x g h"));
+    let short = Model::new("Visits", "a b c d");
+    rejected(rewritten.verify(&signed), "history was rewritten");
+    rejected(short.verify(&signed), "history was rolled back");
+    let with_blocks = |blocks| Model { blocks, ..Model::visits() }.verify(&signed);
+    rejected(with_blocks(rewritten.blocks), "offset 8: the events before it were rewritten");
+    rejected(with_blocks(short.blocks), "offset 4: events are missing");
+    rejected(Model { name: "other", ..Model::visits() }.verify(&signed), "another name");
+    let mut model = Model::visits();
+    model.ledger.push(model.ledger[0].clone());
+    rejected(model.verify(&signed), "offset 4");
+    model.replace_body(1, &body(&[event("c"), event("x")]));
+    rejected(model.verify(&signed), "offset 2: the block was altered");
+}
+
+/// No byte of a signed record can change, and an unknown record is never skipped.
+#[test]
+fn altered_records() {
+    let mut model = Model::visits();
+    model.record(policy(0, "v", 5, true));
+    model.erase(0, 2, &all_erased());
+    let signed = model.sign();
+    for (index, record) in model.ledger.iter().enumerate() {
+        for at in 0..record.len() {
+            let mut altered = model.clone();
+            altered.ledger[index][at] ^= 1;
+            assert!(altered.verify(&signed).is_err(), "record {index}, byte {at}");
+            assert!(LedgerRecord::decode(&record[..at]).is_err());
+        }
+        assert!(LedgerRecord::decode(&[record, &[0][..]].concat()).is_err());
+    }
+    model.verify(&signed).unwrap();
+    model.ledger.push(vec![5]);
+    assert_eq!(model.verify(&signed).unwrap_err().code, ErrorCode::VersionMismatch);
+}
+
+/// Erasures are always listed, and survivors are unverifiable until their record is signed.
+#[test]
+fn erasures_are_listed() {
+    let mut model = Model::visits();
+    let before = model.sign();
+    model.erase(0, 2, &all_erased());
+    model.erase(2, 3, &erased_body(&[tombstone(), event("d")], 0b01));
+    let (old, new) = (model.verify(&before).unwrap(), model.verify(&model.sign()).unwrap());
+    assert_eq!((old.events, old.erased, new.events, new.erased), (4, range(0, 3), 4, range(0, 3)));
+    assert_eq!((old.unverifiable, old.rewritten), (range(3, 4), vec![]));
+    assert_eq!((new.unverifiable, new.rewritten), (vec![], range(3, 4)));
+
+    let signed = model.sign();
+    let forged = erased_body(&[tombstone(), event("x")], 0b01);
+    model.replace_body(1, &forged);
+    rejected(model.verify(&signed), "offset 3: the block was altered after an erasure");
+    model.erase(2, 3, &forged);
+    assert_eq!(model.verify(&signed).unwrap().unverifiable, range(3, 4));
+    model.replace_body(1, &all_erased());
+    rejected(model.verify(&signed), "offset 3: the event was erased without a record");
+    model.erase(3, 4, &all_erased());
+    let report = model.verify(&before).unwrap();
+    assert_eq!((report.erased, report.unverifiable), (range(0, 4), vec![]));
+}
+
+/// An erase record permits only tombstones, and never in `_audit`.
+#[test]
+fn false_erasures() {
+    let with_data = kimberlite_wire::NewEvent::new("x").event_type("kimberlite.erased");
+    for forged in [with_data, tombstone().event_type("visit"), tombstone().subject("patient/x")] {
+        let mut model = Model::visits();
+        model.erase(0, 2, &erased_body(&[tombstone(), forged], 0b11));
+        rejected(model.verify(&model.sign()), "the block was altered");
+    }
+    let mut audit = Model::new("_audit", "a b c d");
+    audit.erase(0, 2, &all_erased());
+    rejected(audit.verify(&audit.sign()), "_audit");
+}
+
+/// A locked policy can grow, but can be neither shortened nor unlocked.
+#[test]
+fn locks_hold() {
+    for (next, is_valid) in [
+        (policy(0, "vi", 11, true), true),
+        (policy(0, "vis", 1, false), true),
+        (policy(0, "VI", 9, true), false),
+        (policy(0, "vi", 10, false), false),
+    ] {
+        let mut model = Model::visits();
+        model.record(policy(0, "vi", 10, true));
+        let signed = model.sign();
+        model.record(next);
+        match is_valid {
+            true => assert_eq!(model.verify(&signed).unwrap().events, 8),
+            false => rejected(model.verify(&signed), "record 3 shortens or lifts"),
+        }
+    }
+}
+
+/// The verifier's clock decides whether an erasure was early. Later policies do not apply.
+#[test]
+fn early_erasures() {
+    for (locked, is_valid) in [
+        (policy(0, "", 1001, true), false),
+        (policy(0, "vISITS", u64::MAX, true), false),
+        (policy(STREAM, "", 1001, true), false),
+        (policy(STREAM, "", 1000, true), true),
+        (policy(6, "", 1001, true), true),
+        (policy(0, "visits-", 1001, true), true),
+    ] {
+        let mut model = Model::visits();
+        model.record(locked);
+        model.record(policy(0, "visit", 1, true));
+        let signed = model.sign();
+        model.erase(0, 2, &all_erased());
+        model.record(policy(0, "", u64::MAX, true));
+        match is_valid {
+            true => assert_eq!(model.verify(&signed).unwrap().erased, range(0, 2)),
+            false => rejected(model.verify(&signed), "a locked policy still retains it"),
+        }
+    }
+}
+
+/// Another log id needs a restore record that names the checkpoint's log and covers its size.
+#[test]
+fn restores() {
+    let signed = Model::visits().sign();
+    let restored = |previous_log_id, tree_size| {
+        let mut model = Model { log_id: [1; 16], ..Model::visits() };
+        model.record(LedgerRecord::Restore(Restore { previous_log_id, tree_size }));
+        model.verify(&signed)
+    };
+    assert_eq!(restored(LOG_ID, 2).unwrap().restores, 1);
+    rejected(restored(LOG_ID, 1), "earlier state");
+    rejected(restored([2; 16], 2), "another database");
+}
