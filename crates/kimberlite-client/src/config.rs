@@ -95,15 +95,25 @@ impl Config {
         Ok(match address::parse(&self.addresses)? {
             Target::Embedded(
                 EmbeddedAddress::Folder(folder) | EmbeddedAddress::ReadOnlyFolder(folder),
+                _,
             ) => Some(folder),
             _ => None,
+        })
+    }
+
+    /// The file that an embedded address names with `?key_file=`. INVALID_ARGUMENT for invalid
+    /// addresses.
+    pub fn key_file(&self) -> Result<Option<PathBuf>, Error> {
+        Ok(match address::parse(&self.addresses)? {
+            Target::Embedded(_, parameters) => parameters.key_file,
+            Target::Servers(_) => None,
         })
     }
 
     /// Whether the addresses name a folder with `?read_only=true`.
     pub fn is_read_only(&self) -> bool {
         let target = address::parse(&self.addresses);
-        matches!(target, Ok(Target::Embedded(EmbeddedAddress::ReadOnlyFolder(_))))
+        matches!(target, Ok(Target::Embedded(EmbeddedAddress::ReadOnlyFolder(_), _)))
     }
 
     /// INVALID_ARGUMENT or LIMIT_EXCEEDED for values that no database accepts.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use kimberlite_wire::Error;
 
+use super::parameters::{self, EmbeddedParameters, SUPPORTED};
 use super::text::{invalid, redacted, trimmed};
 
 /// A database in this process.
@@ -22,22 +23,21 @@ pub(crate) enum EmbeddedAddress {
     PrivateMemory,
 }
 
-/// Parses `embedded:<folder>[?read_only=true]`, `memory:` and `memory:<name>`; `None` for the
+/// Parses `embedded:<folder>`, `memory:` and `memory:<name>` with their parameters; `None` for the
 /// address of a server.
-pub(super) fn parse_embedded(text: &str) -> Result<Option<EmbeddedAddress>, Error> {
+pub(super) fn parse_embedded(
+    text: &str,
+) -> Result<Option<(EmbeddedAddress, EmbeddedParameters)>, Error> {
     let address = trimmed(text);
     if address == ":memory:" {
-        return Ok(Some(EmbeddedAddress::PrivateMemory));
+        return Ok(Some((EmbeddedAddress::PrivateMemory, EmbeddedParameters::default())));
     }
     if let Some(name) = after_scheme(address, "memory") {
-        return Ok(Some(match after_slashes(name) {
-            "" => EmbeddedAddress::PrivateMemory,
-            name => EmbeddedAddress::SharedMemory(name.to_string()),
-        }));
+        return parse_memory(text, after_slashes(name)).map(Some);
     }
     if let Some(written) = after_scheme(address, "embedded") {
         let literal = text.strip_prefix("embedded:").unwrap_or(written);
-        return with_parameter(text, literal, std::env::home_dir().as_deref()).map(Some);
+        return parse_folder(text, literal, std::env::home_dir().as_deref()).map(Some);
     }
     if is_path(address) {
         let path = redacted(address.strip_prefix("file://").unwrap_or(address));
@@ -65,22 +65,51 @@ fn is_path(address: &str) -> bool {
     address == "~" || drive || starts.iter().any(|start| address.starts_with(start))
 }
 
-/// The folder that the text after `embedded:` names, and whether it is read-only.
-fn with_parameter(
+/// Parses the text after `memory:`. By itself, `?read_only` is part of the name.
+fn parse_memory(address: &str, text: &str) -> Result<(EmbeddedAddress, EmbeddedParameters), Error> {
+    let split = match text.contains("key_file") || text.contains("allow_removal") {
+        true => parameters::split(text, std::env::home_dir().as_deref()),
+        false => Ok(None),
+    };
+    let split = split.map_err(|why| invalid(address, &why))?;
+    let (name, parameters) = split.unwrap_or((text, EmbeddedParameters::default()));
+    let database = match name {
+        "" => EmbeddedAddress::PrivateMemory,
+        name => EmbeddedAddress::SharedMemory(name.to_string()),
+    };
+    combine(address, database, parameters)
+}
+
+/// Parses the text after `embedded:`.
+fn parse_folder(
     address: &str,
     literal: &str,
     home: Option<&Path>,
-) -> Result<EmbeddedAddress, Error> {
-    let (folder, is_read_only) = match trimmed(literal).rsplit_once('?') {
-        _ if holds_database(Path::new(literal)) => (literal, false),
-        Some((folder, "read_only" | "read_only=true")) => (folder, true),
-        Some((folder, "read_only=false")) => (folder, false),
-        _ => (literal, false),
+) -> Result<(EmbeddedAddress, EmbeddedParameters), Error> {
+    let split = match holds_database(Path::new(literal)) {
+        true => None,
+        false => parameters::split(trimmed(literal), home).map_err(|why| invalid(address, &why))?,
     };
-    match (folder_of(address, folder, home)?, is_read_only) {
-        (parsed, false) => Ok(parsed),
-        (EmbeddedAddress::Folder(folder), true) => Ok(EmbeddedAddress::ReadOnlyFolder(folder)),
-        (_, true) => Err(invalid(address, "is read-only, but names no folder")),
+    let (folder, parameters) = split.unwrap_or((literal, EmbeddedParameters::default()));
+    combine(address, folder_of(address, folder, home)?, parameters)
+}
+
+/// Rejects parameters that need a directory if the database has none.
+fn combine(
+    address: &str,
+    database: EmbeddedAddress,
+    parameters: EmbeddedParameters,
+) -> Result<(EmbeddedAddress, EmbeddedParameters), Error> {
+    match database {
+        EmbeddedAddress::Folder(folder) if parameters.read_only => {
+            Ok((EmbeddedAddress::ReadOnlyFolder(folder), parameters))
+        }
+        EmbeddedAddress::Folder(_) => Ok((database, parameters)),
+        _ if parameters.read_only => Err(invalid(address, "is read-only, but names no folder")),
+        _ if parameters.key_file.is_some() => {
+            Err(invalid(address, "has key_file, but a database in memory has no files to encrypt"))
+        }
+        _ => Ok((database, parameters)),
     }
 }
 
@@ -137,10 +166,13 @@ fn misread(written: &str) -> Option<String> {
         let right = path.map_or(inner.clone(), |path| format!("embedded:{}", after_slashes(path)));
         return Some(format!("has another address after `embedded:`; write {right}"));
     }
-    let (_, parameters) = written.split_once('?')?;
-    let why = "has parameters, but takes only ?read_only=true; leave out the ? and what follows, \
-               and pass options by their names";
-    parameters.contains('=').then(|| why.to_string())
+    if written.split_once('?').is_some_and(|(_, parameters)| parameters.contains('=')) {
+        return Some(format!(
+            "has parameters, but takes only {SUPPORTED}; leave out the ? and what follows, and \
+             pass options by their names"
+        ));
+    }
+    written.contains("key_file=").then(|| "lacks the ? before its parameters".to_string())
 }
 
 /// Whether a shell would expand the first part of a path: a home folder or a variable.
@@ -165,7 +197,7 @@ mod tests {
 
     fn embedded(address: &str) -> EmbeddedAddress {
         let parsed = parse_embedded(address);
-        parsed.unwrap_or_else(|e| panic!("{e}")).unwrap_or_else(|| panic!("{address} is a server"))
+        parsed.unwrap_or_else(|e| panic!("{e}")).unwrap_or_else(|| panic!("{address} is a server")).0
     }
 
     fn folder(path: &str) -> EmbeddedAddress {
@@ -212,6 +244,20 @@ mod tests {
         for address in
             ["embedded:a?read_only=1", "embedded:?read_only", "embedded::memory:?read_only"]
         {
+            assert!(parse_embedded(address).is_err(), "{address}");
+        }
+    }
+
+    /// Memory takes the parameters that need no files, and a mistyped key setting is no path.
+    #[test]
+    fn address_parameters_must_suit_the_database() {
+        assert_eq!(embedded("embedded:a?key_file=k&allow_removal=true"), folder("a"));
+        assert_eq!(embedded("memory:?signing_key_file=k"), EmbeddedAddress::PrivateMemory);
+        for (text, name) in [("x?allow_removal", "x"), ("x?read_only=1", "x?read_only=1")] {
+            let expected = EmbeddedAddress::SharedMemory(name.to_string());
+            assert_eq!(embedded(&format!("memory:{text}")), expected);
+        }
+        for address in ["memory:?key_file=k", "embedded:a&key_file=k", "embedded:a?keyfile=k"] {
             assert!(parse_embedded(address).is_err(), "{address}");
         }
     }

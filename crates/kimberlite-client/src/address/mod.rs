@@ -3,6 +3,7 @@
 //! [`parse`] takes them all and names the one that is wrong. No error or log shows a password.
 
 mod embedded;
+mod parameters;
 mod text;
 
 use std::net::Ipv6Addr;
@@ -11,6 +12,7 @@ use kimberlite_wire::{DEFAULT_PORT, Error, limit};
 
 pub(crate) use self::embedded::EmbeddedAddress;
 use self::embedded::parse_embedded;
+pub(crate) use self::parameters::EmbeddedParameters;
 pub(crate) use self::text::redacted;
 use self::text::{invalid, trimmed};
 
@@ -20,7 +22,7 @@ pub(crate) enum Target {
     /// Members of one database, in the order of the configuration.
     Servers(Vec<ServerAddress>),
     /// A database in this process.
-    Embedded(EmbeddedAddress),
+    Embedded(EmbeddedAddress, EmbeddedParameters),
 }
 
 /// A server.
@@ -54,7 +56,9 @@ pub(crate) fn parse(addresses: &[String]) -> Result<Target, Error> {
     for address in addresses {
         match parse_embedded(address)? {
             None => parse_list(address, &mut servers)?,
-            Some(embedded) if addresses.len() == 1 => return Ok(Target::Embedded(embedded)),
+            Some((database, parameters)) if addresses.len() == 1 => {
+                return Ok(Target::Embedded(database, parameters));
+            }
             Some(_) => {
                 return Err(invalid(address, "is in this process; it must be the only address"));
             }

@@ -69,12 +69,12 @@ impl Backend {
                 BackendKind::Server(ServerBackend::connect(config, servers).await?)
             }
             #[cfg(feature = "embedded")]
-            Target::Embedded(address) => {
-                let closed = closed.clone();
-                BackendKind::Embedded(EmbeddedBackend::open(&config, address, closed).await?)
+            Target::Embedded(address, parameters) => {
+                let opened = EmbeddedBackend::open(&config, address, parameters, closed.clone());
+                BackendKind::Embedded(opened.await?)
             }
             #[cfg(not(feature = "embedded"))]
-            Target::Embedded(_) => {
+            Target::Embedded(..) => {
                 return Err(Error::invalid(format!(
                     "address {:?} names an embedded database, but this build has none; name a \
                      server",

@@ -19,7 +19,7 @@ use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role};
 use self::appends::AppendNumbers;
 use self::pending_calls::{CallDeadline, PendingCall, PendingCalls};
 use self::registry::Lease;
-use crate::address::EmbeddedAddress;
+use crate::address::{EmbeddedAddress, EmbeddedParameters};
 use crate::cancellation::{ClosedFlag, Stop, client_closed};
 use crate::config::Config;
 use crate::process;
@@ -52,6 +52,7 @@ impl EmbeddedBackend {
     pub(crate) async fn open(
         config: &Config,
         address: EmbeddedAddress,
+        parameters: EmbeddedParameters,
         closed: ClosedFlag,
     ) -> Result<Arc<EmbeddedBackend>, Error> {
         let timeout = Duration::from_millis(config.options.connect_timeout_ms);
@@ -59,7 +60,7 @@ impl EmbeddedBackend {
         let (tenant_id, max_response_bytes) = (config.tenant_id, config.options.max_response_bytes);
         let open_until = deadline.at;
         let opened = spawn_blocking("kimberlite-open", move || -> Result<_, Error> {
-            let lease = Lease::acquire(address, open_until)?;
+            let lease = Lease::acquire(address, parameters.key_file.as_deref(), open_until)?;
             let engine = lease.engine();
             engine.ensure_tenant(tenant_id).map_err(|e| as_missing_tenant(tenant_id, e))?;
             Ok(Arc::new(EmbeddedBackend {
@@ -287,7 +288,7 @@ mod tests {
             EmbeddedAddress::Folder(directory.path().join("db")),
             EmbeddedAddress::ReadOnlyFolder(directory.path().join("db")),
         ] {
-            let lease = Lease::acquire(address, Instant::now()).unwrap();
+            let lease = Lease::acquire(address, None, Instant::now()).unwrap();
             // Only the debug output shows the limit without waiting for it.
             let engine = format!("{:?}", lease.engine());
             assert!(engine.contains("QueryLimits { timeout_ms: 86400000,"), "{engine}");

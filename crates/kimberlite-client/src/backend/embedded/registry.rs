@@ -48,7 +48,14 @@ impl Lease {
 
     /// Opens the database, or shares it if it is open. Blocks; while another thread opens or closes
     /// the same database, it waits until `deadline`.
-    pub(super) fn acquire(address: EmbeddedAddress, deadline: Instant) -> Result<Lease, Error> {
+    pub(super) fn acquire(
+        address: EmbeddedAddress,
+        key_file: Option<&Path>,
+        deadline: Instant,
+    ) -> Result<Lease, Error> {
+        if key_file.is_some() {
+            return Err(Error::invalid("this build does not support key_file"));
+        }
         let (key, options) = match address {
             EmbeddedAddress::PrivateMemory => {
                 return Ok(Lease { engine: open_engine(EngineOptions::default())?, key: None });
