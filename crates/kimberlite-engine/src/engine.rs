@@ -258,6 +258,11 @@ impl Engine {
         *lock(&self.inner.ledgers.keys) = keys.into();
     }
 
+    /// The keys that verify its signatures.
+    pub fn public_keys(&self) -> Vec<String> {
+        lock(&self.inner.ledgers.keys).iter().map(|key| key.public_key().to_string()).collect()
+    }
+
     /// Records in every ledger that this database was restored from another log. Call it before
     /// any other write; a repeat adds nothing. It blocks until the records are durable.
     pub fn record_restore(&self, previous_log_id: [u8; 16]) -> Result<(), Error> {

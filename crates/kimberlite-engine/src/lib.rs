@@ -48,6 +48,7 @@ pub use caller::{Caller, LOCAL_PRINCIPAL};
 pub use clock::{Clock, SystemClock};
 pub use engine::{Engine, check_folder, database_for_indexer, make_folder};
 pub use heap::release_free_memory;
+pub use kimberlite_crypto::{KeyRing, KeySource};
 #[cfg(unix)]
 pub use kimberlite_log::held_locks;
 pub use options::{EngineOptions, Storage};

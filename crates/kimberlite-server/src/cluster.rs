@@ -75,7 +75,6 @@ impl Cluster {
             listed_members,
             tenants: watch::Sender::default(),
         };
-        cluster.configure(config);
         Ok((cluster, thread))
     }
 
@@ -93,7 +92,9 @@ impl Cluster {
         let deletions = if self.allows_deletions { "" } else { " no deletions" };
         let identify = |token: &TokenConfig| (describe(token), token.hash.fingerprint());
         let hashes: BTreeSet<_> = config.tokens.iter().map(identify).collect();
-        self.member.set_token_digest(digest(&format!("{hashes:?}")));
+        // The order of the signing keys does not matter to verifiers.
+        let keys = String::from_iter(BTreeSet::from_iter(self.member.engine().public_keys()));
+        self.member.set_token_digest(digest(&format!("{hashes:?}{keys}")));
         self.member.set_config_digest(digest(&format!("{tenants:?} {tokens:?}{deletions}")));
         self.tenants.send_replace(tenants);
     }

@@ -58,8 +58,8 @@ mod truncate;
 
 pub use config::{
     AdminConfig, AuditConfig, ClusterConfig, ConfigText, LimitsConfig, LogConfig, LogFormat,
-    Purpose, QueryConfig, ServerConfig, ServerSettings, StorageConfig, TEMPLATE, TlsConfig,
-    TokenConfig, parse_role,
+    Purpose, QueryConfig, ServerConfig, ServerSettings, SigningConfig, StorageConfig, TEMPLATE,
+    TlsConfig, TokenConfig, parse_role,
 };
 pub use log_output::{LogOutput, log_panics};
 pub use server::Server;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use kimberlite_cluster::MemberThread;
 use kimberlite_engine::{Engine, EngineOptions, Storage};
+use kimberlite_proof::Signer;
 use kimberlite_wire::{Error, ErrorCode};
 use tokio::task::JoinHandle;
 
@@ -65,6 +66,7 @@ impl Server {
         problems.into_result()?;
         // It is only missing if there was a problem.
         let credentials = credentials.map_or_else(|| Credentials::load(&config), Ok)?;
+        let signing_keys = config.signing.load(&config)?;
         let runtimes = IoRuntimes::start(&config)?;
         let entered = runtimes.first().enter();
         // Sockets are bound before the database is opened, so that a port in use is reported
@@ -82,6 +84,8 @@ impl Server {
                 (cluster.member.engine().clone(), Some(cluster), Some(thread))
             }
         };
+        set_signing_keys(&engine, signing_keys);
+        cluster.iter().for_each(|cluster| cluster.configure(&config));
         let shared = SharedState::new(&config, engine, cluster, credentials, runtimes.threads());
         runtimes.first().spawn(shared.clone().serve_cluster());
         runtimes.first().spawn(monitor_certificates(shared.clone()));
@@ -225,6 +229,8 @@ impl Server {
     /// restart.
     pub fn reload_with(&self, config: &ServerSettings) -> Result<Vec<String>, Error> {
         config.check().inspect_err(|_| self.shared.metrics.failed_reloads.add(1))?;
+        let signing_keys = config.signing.load(&self.started_with);
+        let signing_keys = signing_keys.inspect_err(|_| self.note_failed_reload())?;
         // The address stays as it was started, so the certificate must still name that.
         let address = self.started_with.cluster.address.clone();
         let links = ClusterConfig { address, ..config.cluster.clone() };
@@ -235,6 +241,7 @@ impl Server {
         if let (Some(thread), Some(tls)) = (&self.member_thread, tls) {
             thread.set_tls(tls);
         }
+        set_signing_keys(self.engine(), signing_keys);
         let mut created = Ok(());
         match &self.shared.cluster {
             Some(cluster) => cluster.configure(config),
@@ -324,6 +331,13 @@ fn open_alone(config: &ServerConfig) -> Result<Engine, Error> {
     ensure_tenants(&engine, config)?;
     engine.scrubber().start()?;
     Ok(engine)
+}
+
+fn set_signing_keys(engine: &Engine, keys: Vec<Signer>) {
+    for key in &keys {
+        tracing::info!(public_key = %key.public_key(), "checkpoints are signed");
+    }
+    engine.set_signing_keys(keys);
 }
 
 fn log_notes(config: &ServerConfig) {

@@ -197,7 +197,10 @@ mod tests {
 
     fn embedded(address: &str) -> EmbeddedAddress {
         let parsed = parse_embedded(address);
-        parsed.unwrap_or_else(|e| panic!("{e}")).unwrap_or_else(|| panic!("{address} is a server")).0
+        parsed
+            .unwrap_or_else(|e| panic!("{e}"))
+            .unwrap_or_else(|| panic!("{address} is a server"))
+            .0
     }
 
     fn folder(path: &str) -> EmbeddedAddress {

@@ -46,7 +46,8 @@ pub(super) fn split<'a>(
 }
 
 fn split_before(text: &str, separator: u8, follows: fn(&str) -> bool) -> Option<(&str, &str)> {
-    let at = (0..text.len()).find(|at| text.as_bytes()[*at] == separator && follows(&text[at + 1..]));
+    let at =
+        (0..text.len()).find(|at| text.as_bytes()[*at] == separator && follows(&text[at + 1..]));
     at.map(|at| (&text[..at], &text[at + 1..]))
 }
 
@@ -76,7 +77,9 @@ fn boolean(name: &str, rest: &str) -> Result<bool, String> {
 fn path(name: &str, rest: &str, home: Option<&Path>) -> Result<PathBuf, String> {
     let value = rest.strip_prefix('=').unwrap_or_default();
     if value.is_empty() || split_before(value, b'?', is_known).is_some() {
-        return Err(format!("has an invalid {name}; write {name}=FILE, and join parameters with &"));
+        return Err(format!(
+            "has an invalid {name}; write {name}=FILE, and join parameters with &"
+        ));
     }
     Ok(match (value.as_bytes(), home) {
         ([b'~', b'/' | b'\\', ..], Some(home)) => home.join(&value[2..]),

@@ -14,6 +14,7 @@ mod paths;
 mod preflight;
 mod problems;
 mod settings;
+mod signing;
 mod text;
 pub(crate) mod tls;
 pub(crate) mod validity;
@@ -34,6 +35,7 @@ pub use file::TEMPLATE;
 pub use preflight::Purpose;
 pub(crate) use problems::Problems;
 pub use settings::ServerSettings;
+pub use signing::SigningConfig;
 pub use text::ConfigText;
 
 /// Where a server listens, where it keeps its data, who may do what, and every limit.

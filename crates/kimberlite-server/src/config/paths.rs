@@ -3,11 +3,11 @@
 
 use std::path::{Path, PathBuf};
 
-use super::ServerConfig;
+use super::{ServerConfig, ServerSettings};
 
 /// Makes the paths absolute. A path that only exists in the working directory is taken from there,
 /// with a warning, because files of older installations rely on it.
-pub(super) fn resolve(config: &mut ServerConfig, file: &Path) {
+pub(super) fn resolve(config: &mut ServerSettings, file: &Path) {
     // A pipe has no folder.
     if !file.is_file() {
         return;
@@ -39,6 +39,18 @@ pub(super) fn resolve(config: &mut ServerConfig, file: &Path) {
     resolve_option("cluster.key_file", &mut config.cluster.key_file);
     resolve_option("cluster.ca_file", &mut config.cluster.ca_file);
     config.notes.extend(notes);
+    resolve_keys(&mut config.signing.key_file, &mut config.signing.key_command, &folder);
+}
+
+/// Keys never come from the working directory. A program without a directory is found in `PATH`.
+fn resolve_keys(file: &mut PathBuf, command: &mut [String], folder: &Path) {
+    let resolved = |path: &Path| expand_home(path).unwrap_or_else(|| folder.join(path));
+    if !file.as_os_str().is_empty() {
+        *file = resolved(file);
+    }
+    if let Some(program) = command.first_mut().filter(|p| p.contains(std::path::is_separator)) {
+        *program = resolved(Path::new(program)).to_string_lossy().into_owned();
+    }
 }
 
 fn resolve_path(option: &str, path: &mut PathBuf, folder: &Path) -> Option<String> {
@@ -79,9 +91,10 @@ mod tests {
         let file = folder.path().join("kimberlite.toml");
         std::fs::write(&file, "").unwrap();
         let resolved = |data_dir: &str| {
-            let mut config = ServerConfig { data_dir: data_dir.into(), ..ServerConfig::default() };
+            let mut config = ServerSettings::default();
+            config.data_dir = data_dir.into();
             resolve(&mut config, &file);
-            (config.data_dir, config.notes)
+            (config.base.data_dir, config.base.notes)
         };
         assert_eq!(resolved("data"), (folder.path().join("data"), vec![]));
         assert_eq!(resolved("/srv/data"), ("/srv/data".into(), vec![]));

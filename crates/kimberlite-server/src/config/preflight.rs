@@ -7,7 +7,7 @@ use kimberlite_engine::{Engine, EngineOptions};
 use kimberlite_wire::Error;
 
 use super::problems::Problems;
-use super::{ServerConfig, addresses, tls};
+use super::{ServerConfig, ServerSettings, addresses, tls};
 
 /// What a configuration is checked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub enum Purpose {
 }
 
 /// Reports addresses, certificates and folders that the configuration names but cannot be used.
-pub(super) fn check(config: &mut ServerConfig, purpose: Purpose, problems: &mut Problems) {
+pub(super) fn check(config: &mut ServerSettings, purpose: Purpose, problems: &mut Problems) {
     if purpose != Purpose::Reload {
         addresses::resolve(config, problems);
         addresses::resolve_admin(config, problems);
@@ -31,8 +31,12 @@ pub(super) fn check(config: &mut ServerConfig, purpose: Purpose, problems: &mut 
     // A running server logs these warnings instead.
     if purpose == Purpose::Check {
         let for_clients = tls.into_iter().flat_map(|tls| tls.validities);
-        let files = for_clients.chain(config.cluster.certificate_validities());
-        config.notes.extend(files.filter_map(|file| file.warning()));
+        let files = for_clients.chain(config.base.cluster.certificate_validities());
+        config.base.notes.extend(files.filter_map(|file| file.warning()));
+    }
+    // A start or reload reads the keys itself, so that their command runs only once.
+    if purpose == Purpose::Check && config.signing.source().is_ok() {
+        problems.note(config.signing.load(config));
     }
     if config.cluster.is_complete() {
         problems.note(config.cluster.load_tls());

@@ -9,7 +9,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer};
 
 use super::problems::Problems;
-use super::{ServerConfig, TokenConfig};
+use super::{ServerConfig, SigningConfig, TokenConfig};
 
 /// Everything that a configuration file can contain. It dereferences to its [`ServerConfig`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -19,6 +19,8 @@ pub struct ServerSettings {
     /// The listeners, storage, limits and tokens.
     #[serde(skip)]
     pub base: ServerConfig,
+    /// The keys that sign checkpoints and proofs.
+    pub signing: SigningConfig,
     /// Copies of the entries of `base.tokens` that have `allow_removal`.
     #[serde(skip)]
     pub removal_tokens: Vec<TokenConfig>,
@@ -80,6 +82,7 @@ impl ServerSettings {
             let name = &token.name;
             problems.add(format!("token {name:?} has allow_removal, which needs the role admin"));
         }
+        problems.note(self.signing.source());
     }
 
     pub(crate) fn allows_removal(&self, token: &TokenConfig) -> bool {

@@ -63,6 +63,7 @@ impl Wake for SlotWaker {
 }
 
 /// The state of a request.
+#[allow(clippy::large_enum_variant, reason = "slots are reused; a box would cost every read")]
 pub(super) enum RequestState {
     /// The engine has not responded yet.
     Waiting(ResponseFuture),

@@ -19,5 +19,6 @@ mod operations;
 mod process;
 mod read_only;
 mod scrub;
+mod signing;
 #[cfg(unix)]
 mod startup;

@@ -6,6 +6,7 @@
 mod appends;
 mod pending_calls;
 mod registry;
+mod signing;
 
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
@@ -60,12 +61,17 @@ impl EmbeddedBackend {
         let (tenant_id, max_response_bytes) = (config.tenant_id, config.options.max_response_bytes);
         let open_until = deadline.at;
         let opened = spawn_blocking("kimberlite-open", move || -> Result<_, Error> {
+            let signing_keys = signing::load_keys(&address, parameters.signing_key_file)?;
             let lease = Lease::acquire(address, parameters.key_file.as_deref(), open_until)?;
             let engine = lease.engine();
             engine.ensure_tenant(tenant_id).map_err(|e| as_missing_tenant(tenant_id, e))?;
+            if let Some(keys) = signing_keys {
+                engine.set_signing_keys(keys);
+            }
+            let caller = engine.caller(LOCAL_PRINCIPAL, tenant_id, Role::Admin, true);
             Ok(Arc::new(EmbeddedBackend {
                 log_id: engine.log_id(),
-                caller: engine.caller(LOCAL_PRINCIPAL, tenant_id, Role::Admin, true),
+                caller: Arc::new(caller.allowing_removal(parameters.allow_removal)),
                 max_response_bytes,
                 pending: Arc::new(PendingCalls::new(closed)),
                 numbers: AppendNumbers::default(),
