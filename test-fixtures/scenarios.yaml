@@ -1396,3 +1396,64 @@ scenarios:
       - append: {stream: s, events: [b], condition_subjects: [ann], condition_offsets: [0], expected_error: OFFSET_MISMATCH, expected_error_stream_id: $s}
       - cluster: {do: restart}
       - stream_info: {stream: s, expected_next_offset: 2}
+
+  - name: legal_holds
+    doc: A hold keeps its scope, can be repeated, and blocks deleting the tenant until it is released.
+    setup:
+      - create_stream: {name: s, data_class: PHI}
+      - append: {stream: s, events: [a], save_position: p}
+      - acting_for: {user: counsel, as: counsel}
+    steps:
+      - place_hold: {client: counsel, name: a, subject: "patient/é", timeout_ms: 60000, expected_created: true, expected_position_at_least: $p+1}
+      - place_hold: {name: a, subject: "patient/é", expected_created: false}
+      - place_hold: {name: b, stream: s, expected_created: true}
+      - place_hold: {name: c, expected_created: true}
+      - query: {sql: "SELECT name, stream, subject FROM _holds ORDER BY name", expected_values: [[a, null, "patient/é"], [b, s, null], [c, null, null]]}
+      - query: {sql: "SELECT text ->> 'hold' FROM _audit WHERE text LIKE ?", params: ["%counsel%"], expected_values: [[a]]}
+      - delete_tenant: {tenant: 1, expected_error: RETAINED}
+      - release_hold: {name: a, expected_released: true, expected_position_at_least: $p+1}
+      - release_hold: {name: a, expected_released: false}
+      - release_hold: {name: b}
+      - release_hold: {name: c}
+      - delete_tenant: {tenant: 1}
+      - close: {}
+      - place_hold: {name: d, expected_error: CLOSED}
+
+  - name: retention_policies
+    doc: A dry run changes nothing, and a locked period can only increase.
+    setup:
+      - create_stream: {name: trade-1, data_class: NonPHI}
+      - create_stream: {name: trade-2, data_class: NonPHI}
+      - create_stream: {name: s, data_class: NonPHI}
+    steps:
+      - set_policy: {keep_for_ms: 1000, locked: true, dry_run: true, expected_streams: 3}
+      - set_policy: {prefix: trade-, keep_for_ms: 189388800000, locked: true, expected_streams: 2, save_position: p}
+      - set_policy: {stream: s, keep_for_ms: 1, locked: false, expected_streams: 1, expected_position_at_least: $p+1}
+      - query: {sql: "SELECT stream, prefix, keep_for_ms, locked FROM _policies ORDER BY 3", expected_values: [[s, null, 1, 0], [null, trade-, 189388800000, 1]]}
+      - set_policy: {prefix: trade-, keep_for_ms: 1000, locked: true, expected_error: RETAINED, expected_error_retryable: false}
+      - set_policy: {stream: s, keep_for_ms: 0}
+      - query: {sql: "SELECT prefix FROM _policies", expected_values: [[trade-]]}
+
+  - name: empty_scopes
+    doc: An empty or zero scope never stands for the whole tenant.
+    steps:
+      - place_hold: {name: a, subject: "", expected_error: INVALID_ARGUMENT, expected_error_detail_contains: subject is empty}
+      - place_hold: {name: a, stream: 0, expected_error: INVALID_ARGUMENT, expected_error_detail_contains: stream is 0}
+      - place_hold: {name: a, stream: 4711, expected_error: STREAM_NOT_FOUND}
+      - place_hold: {name: "", expected_error: INVALID_ARGUMENT}
+      - release_hold: {name: "", expected_error: INVALID_ARGUMENT}
+      - set_policy: {prefix: "", keep_for_ms: 1, expected_error: INVALID_ARGUMENT, expected_error_detail_contains: prefix is empty}
+      - set_policy: {stream: 0, keep_for_ms: 1, expected_error: INVALID_ARGUMENT}
+      - query: {sql: "SELECT 1 FROM _holds UNION SELECT 1 FROM _policies", expected_rows: 0}
+
+  - name: retention_permissions
+    doc: Any admin may place a hold; releasing one or setting a policy needs allow_removal.
+    backends: [server]
+    setup:
+      - connect: {client: writer, token: writer}
+      - connect: {client: operator, token: operator}
+    steps:
+      - place_hold: {client: writer, name: a, expected_error: PERMISSION_DENIED}
+      - place_hold: {client: operator, name: a, expected_created: true}
+      - release_hold: {client: operator, name: a, expected_error: PERMISSION_DENIED, expected_error_detail_contains: allow_removal}
+      - set_policy: {client: operator, keep_for_ms: 1, expected_error: PERMISSION_DENIED}

@@ -316,6 +316,11 @@ struct ArrowArrayStream {
 #define KMB_COMPLETION_CLOSE 70
 
 /**
+ * kmb_submit_invoke; result: KmbRecord.
+ */
+#define KMB_COMPLETION_INVOKE 71
+
+/**
  * The expected offset of an unconditional append.
  */
 #define KMB_ANY_OFFSET UINT64_MAX
@@ -445,6 +450,33 @@ struct ArrowArrayStream {
 #define KMB_PAGE_EVENTS 10000
 
 /**
+ * The kind of a record's field that is an integer or a boolean.
+ */
+#define KMB_FIELD_NUMBER 0
+
+/**
+ * The kind of a record's field that is a string, bytes, a list or a nested record.
+ */
+#define KMB_FIELD_BYTES 1
+
+/**
+ * Replaces the retention policy of a stream, a name prefix or, if neither is given, the whole
+ * tenant.
+ */
+#define KMB_INVOKE_SET_POLICY 6
+
+/**
+ * Places a legal hold on a stream, a subject or, if neither is given, the whole tenant. Held
+ * events cannot be removed.
+ */
+#define KMB_INVOKE_PLACE_HOLD 7
+
+/**
+ * Releases a legal hold, if it exists.
+ */
+#define KMB_INVOKE_RELEASE_HOLD 8
+
+/**
  * Bytes in one event.
  */
 #define KMB_LIMIT_EVENT_BYTES 8388608
@@ -567,6 +599,11 @@ struct ArrowArrayStream {
  * Streams in one list_streams response.
  */
 #define KMB_LIMIT_LIST_STREAMS 4096
+
+/**
+ * Bytes of encoded arguments that the C ABI accepts for an administrative call.
+ */
+#define KMB_LIMIT_CALL_ARGUMENT_BYTES 67108864
 
 /**
  * Elements of one list inside a message.
@@ -1054,6 +1091,23 @@ typedef struct {
 } KmbPage;
 
 /**
+ * The encoded arguments or result of an administrative call.
+ *
+ * Ownership: freed once by kmb_record_free; data is valid until then. Threads: any thread may read
+ * it.
+ */
+typedef struct {
+  /**
+   * The encoded fields; never NULL.
+   */
+  const uint8_t *data;
+  /**
+   * Their size in bytes.
+   */
+  size_t data_len;
+} KmbRecord;
+
+/**
  * A named reader's description.
  */
 typedef struct {
@@ -1396,6 +1450,28 @@ typedef struct {
    */
   const KmbFilter *filter;
 } KmbReadOptions;
+
+/**
+ * A named value in a record. It borrows its name and data.
+ */
+typedef struct {
+  /**
+   * The NUL-terminated name; empty for an element of a list.
+   */
+  const char *name;
+  /**
+   * A string (not NUL-terminated), bytes, a list or a nested record; NULL for a number.
+   */
+  const char *data;
+  /**
+   * The size of data in bytes.
+   */
+  size_t data_len;
+  /**
+   * The value of an integer or boolean, if data is NULL.
+   */
+  uint64_t number;
+} KmbField;
 
 /**
  * Requires that a stream has no event with a subject at or after an offset.
@@ -2241,6 +2317,30 @@ KmbError kmb_genesis_hash(uint64_t tenant_id,
                           KmbDetail **detail_out);
 
 /**
+ * Runs an administrative call. docs/reference/calls.md lists their arguments and results.
+ *
+ * number: a `KMB_INVOKE_*` constant. arguments: arguments_len bytes from kmb_record_new.
+ * record_out: receives the result; the caller reads it with kmb_record_get and frees it with
+ * kmb_record_free.
+ */
+KmbError kmb_invoke(KmbClient *client,
+                    uint32_t number,
+                    const uint8_t *arguments,
+                    size_t arguments_len,
+                    const KmbCallOptions *call,
+                    KmbRecord **record_out,
+                    KmbDetail **detail_out);
+
+/**
+ * Like kmb_invoke, for the calls that need no client. It does no I/O.
+ */
+KmbError kmb_invoke_offline(uint32_t number,
+                            const uint8_t *arguments,
+                            size_t arguments_len,
+                            KmbRecord **record_out,
+                            KmbDetail **detail_out);
+
+/**
  * The detail of the last call on this thread to a function without a `detail_out`; NULL if it
  * succeeded. These functions are kmb_client_connect, kmb_client_create_stream, kmb_client_append,
  * kmb_client_read, kmb_client_query, kmb_client_query_at, kmb_client_query_at_timestamp,
@@ -2831,6 +2931,37 @@ KmbError kmb_reader_open(KmbClient *client,
                          KmbDetail **detail_out);
 
 /**
+ * Frees a record once; NULL is harmless.
+ */
+void kmb_record_free(KmbRecord *record);
+
+/**
+ * Finds the first field with a name in a record or list. INVALID_ARGUMENT if there is none.
+ *
+ * data: data_len bytes of a KmbRecord, or of a field that is a list or a nested record. name:
+ * NUL-terminated; empty for an element of a list. field_out: receives the field, which points into
+ * name and data. used_out: may be NULL; receives the number of bytes up to the end of the field,
+ * where a list's next element starts.
+ */
+KmbError kmb_record_get(const void *data,
+                        size_t data_len,
+                        const char *name,
+                        KmbField *field_out,
+                        size_t *used_out,
+                        KmbDetail **detail_out);
+
+/**
+ * Encodes fields as the arguments of an administrative call, or as a list within them.
+ *
+ * fields: count fields. record_out: receives a copy of them; the caller frees it with
+ * kmb_record_free.
+ */
+KmbError kmb_record_new(const KmbField *fields,
+                        size_t count,
+                        KmbRecord **record_out,
+                        KmbDetail **detail_out);
+
+/**
  * Closes every client within timeout_ms, and every queue, reader, cursor, subscription and options
  * builder; removes the log callback; and frees the memory that the library keeps for reuse.
  * Results stay valid until they are freed. The library can be used again afterwards. TIMEOUT if a
@@ -3085,6 +3216,19 @@ KmbError kmb_submit_follow(KmbClient *client,
                            KmbQueue *queue,
                            const KmbPlace *from,
                            const KmbFilter *filter,
+                           const KmbCallOptions *call,
+                           uint64_t tag,
+                           uint64_t *operation_out,
+                           KmbDetail **detail_out);
+
+/**
+ * Submits kmb_invoke. The completion's result: a KmbRecord, to be freed.
+ */
+KmbError kmb_submit_invoke(KmbClient *client,
+                           KmbQueue *queue,
+                           uint32_t number,
+                           const uint8_t *arguments,
+                           size_t arguments_len,
                            const KmbCallOptions *call,
                            uint64_t tag,
                            uint64_t *operation_out,

@@ -290,6 +290,8 @@ const (
 	LimitProducersPerTenant = 65536
 	// Streams in one list_streams response.
 	LimitListStreams = 4096
+	// Bytes of encoded arguments that the C ABI accepts for an administrative call.
+	LimitCallArgumentBytes = 67108864
 	// Elements of one list inside a message.
 	LimitListElements = 65536
 	// Legal holds and retention policies per tenant, together.

@@ -131,6 +131,8 @@
         <version>2.29</version>
         <configuration>
           <style>aosp</style>
+          <!-- ScenarioAdmin is generated. -->
+          <filesNamePattern>(?!ScenarioAdmin).*\.java</filesNamePattern>
           <additionalSourceDirectories>
             <directory>../../examples/java</directory>
             <directory>../../benches</directory>

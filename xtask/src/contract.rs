@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::calls::{Call, CallResult};
 use crate::files;
 
 /// The whole contract.
@@ -26,6 +27,10 @@ pub struct Contract {
     pub limits: Vec<Limit>,
     #[serde(rename = "option")]
     pub options: Vec<ClientOption>,
+    #[serde(default, rename = "call")]
+    pub calls: Vec<Call>,
+    #[serde(default, rename = "result")]
+    pub results: Vec<CallResult>,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -210,6 +215,7 @@ impl Contract {
             unique(&format!("number in {}", e.name), e.values.iter().map(|v| v.number))?;
         }
         self.check_c()?;
+        self.check_calls()?;
         for error in &self.errors {
             if !["scenario", "c", "fault", "cluster"].contains(&error.proof.as_str()) {
                 return Err(format!("error {}: unknown proof {:?}", error.name, error.proof));
@@ -232,6 +238,23 @@ impl Contract {
                 self.check_type(&field.kind)
                     .map_err(|e| format!("{}.{}: {e}", s.name, field.name))?;
             }
+        }
+        Ok(())
+    }
+
+    fn check_calls(&self) -> Result<(), String> {
+        unique("call number", self.calls.iter().map(|c| c.number))?;
+        unique("call name", self.calls.iter().map(|c| &c.name))?;
+        unique("result", self.results.iter().map(|r| &r.name))?;
+        let operations = Vec::from_iter(self.operations.iter().map(|o| o.name.as_str()));
+        for call in &self.calls {
+            let names = call.arguments.iter().chain(&call.options).map(|field| &field.key);
+            unique("argument", names)
+                .and_then(|()| call.check(&self.results, &operations))
+                .map_err(|e| format!("call {}: {e}", call.name))?;
+        }
+        for (index, result) in self.results.iter().enumerate() {
+            result.check(&self.results[..index]).map_err(|e| format!("{}: {e}", result.name))?;
         }
         Ok(())
     }

@@ -5,6 +5,7 @@
 #![allow(missing_docs)]
 
 pub mod bench;
+pub mod calls;
 pub mod cluster;
 pub mod compatibility;
 pub mod contract;

@@ -162,11 +162,13 @@ fn setup(folder: &Path, certificate: Certificate) -> Setup {
         role: "admin",
         tenants: Some(vec![1]),
         require_actor: false,
+        allow_removal: false,
     };
     Setup {
         tokens: vec![token],
         tenants: vec![1],
         data_dir: Some(folder.join("server-data")),
         certificate: Some(certificate),
+        settings: Default::default(),
     }
 }

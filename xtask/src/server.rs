@@ -16,6 +16,7 @@ pub struct Token {
     /// None for every tenant.
     pub tenants: Option<Vec<u64>>,
     pub require_actor: bool,
+    pub allow_removal: bool,
 }
 
 /// Certificate and key of a server, as PEM files.
@@ -45,6 +46,8 @@ pub struct Setup {
     /// None keeps the database in memory.
     pub data_dir: Option<PathBuf>,
     pub certificate: Option<Certificate>,
+    /// Further sections of the configuration.
+    pub settings: Vec<(&'static str, serde_json::Value)>,
 }
 
 impl Setup {
@@ -55,9 +58,12 @@ impl Setup {
             let Token { name, text, role, .. } = token;
             let mut entry =
                 json!({ "name": name, "role": role, "tenants": tenants, "hash": hash(text) });
-            // Servers of the released commit do not know the option.
+            // Servers of the released commit do not know these options.
             if token.require_actor {
                 entry["require_actor"] = json!(true);
+            }
+            if token.allow_removal {
+                entry["allow_removal"] = json!(true);
             }
             entry
         });
@@ -68,6 +74,9 @@ impl Setup {
             "limits": { "auth_failures_burst": 1_000_000, "auth_failures_per_minute": 1_000_000 },
             "token": tokens.collect::<Vec<_>>(),
         });
+        for (section, values) in &self.settings {
+            configuration[section] = values.clone();
+        }
         match &self.data_dir {
             Some(folder) => configuration["data_dir"] = json!(folder),
             None => configuration["memory"] = json!(true),

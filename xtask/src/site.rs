@@ -151,7 +151,14 @@ fn start_server(root: &Path) -> Result<Server, String> {
         role: "admin",
         tenants: None,
         require_actor: false,
+        allow_removal: false,
     };
-    let setup = Setup { tokens: vec![token], tenants: vec![1], data_dir: None, certificate: None };
+    let setup = Setup {
+        tokens: vec![token],
+        tenants: vec![1],
+        data_dir: None,
+        certificate: None,
+        settings: Default::default(),
+    };
     Server::start(&program, &target(root).join("site-work/server"), &setup)
 }

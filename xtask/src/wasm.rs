@@ -179,8 +179,15 @@ fn start_server(root: &Path) -> Result<Server, String> {
         role: "admin",
         tenants: None,
         require_actor: false,
+        allow_removal: false,
     };
-    let setup = Setup { tokens: vec![token], tenants: vec![1], data_dir: None, certificate: None };
+    let setup = Setup {
+        tokens: vec![token],
+        tenants: vec![1],
+        data_dir: None,
+        certificate: None,
+        settings: Default::default(),
+    };
     Server::start(&build_server(root)?, &target(root).join("wasm/servers"), &setup)
 }
 

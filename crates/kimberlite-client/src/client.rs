@@ -38,7 +38,7 @@ use crate::wait::background::now_ms;
 /// closes the client in the background; [`Client::close`] waits for that and returns its error.
 #[derive(Clone)]
 pub struct Client {
-    backend: Arc<Backend>,
+    pub(crate) backend: Arc<Backend>,
     leases: Arc<Leases>,
 }
 
@@ -647,7 +647,11 @@ impl Client {
     }
 
     /// Sends a request whose response has no payload.
-    async fn request(&self, request: Request, options: &CallOptions) -> Result<Response, Error> {
+    pub(crate) async fn request(
+        &self,
+        request: Request,
+        options: &CallOptions,
+    ) -> Result<Response, Error> {
         Ok(self.backend.call(request, Bytes::new(), options, None).await?.body)
     }
 }

@@ -8,6 +8,7 @@
 //! The crate `kimberlite` adds conveniences for Rust, and `kimberlite-ffi` the C ABI.
 
 mod address;
+mod admin;
 mod append_options;
 mod backend;
 #[cfg(not(target_family = "wasm"))]
@@ -24,6 +25,8 @@ mod log_subscriber;
 pub mod process;
 mod query;
 mod read;
+#[doc(hidden)]
+pub mod record;
 #[cfg(not(target_family = "wasm"))]
 pub mod runtime;
 #[cfg(all(test, shuttle))]
@@ -35,6 +38,9 @@ mod transaction;
 mod types;
 mod wait;
 
+#[doc(hidden)]
+pub use admin::dispatch::{invoke, invoke_offline};
+pub use admin::*;
 pub use append_options::AppendOptions;
 pub use cancellation::Stop;
 pub use client::Client;

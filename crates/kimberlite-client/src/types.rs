@@ -6,7 +6,7 @@ use bytes::Bytes;
 use kimberlite_wire::{Error, Response};
 
 /// The id of a stream within its tenant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct StreamId(pub u64);
 
 impl From<u64> for StreamId {

@@ -276,6 +276,9 @@ pub const KMB_COMPLETION_SUBSCRIPTION_READY: u32 = 69;
 /// kmb_submit_close.
 pub const KMB_COMPLETION_CLOSE: u32 = 70;
 
+/// kmb_submit_invoke; result: KmbRecord.
+pub const KMB_COMPLETION_INVOKE: u32 = 71;
+
 /// The expected offset of an unconditional append.
 pub const KMB_ANY_OFFSET: u64 = u64::MAX;
 
@@ -363,6 +366,23 @@ pub const KMB_READ_EVENTS: u64 = 1000;
 /// The default number of events per page in SDK iterators.
 pub const KMB_PAGE_EVENTS: u64 = 10000;
 
+/// The kind of a record's field that is an integer or a boolean.
+pub const KMB_FIELD_NUMBER: u8 = 0;
+
+/// The kind of a record's field that is a string, bytes, a list or a nested record.
+pub const KMB_FIELD_BYTES: u8 = 1;
+
+/// Replaces the retention policy of a stream, a name prefix or, if neither is given, the whole
+/// tenant.
+pub const KMB_INVOKE_SET_POLICY: u32 = 6;
+
+/// Places a legal hold on a stream, a subject or, if neither is given, the whole tenant. Held
+/// events cannot be removed.
+pub const KMB_INVOKE_PLACE_HOLD: u32 = 7;
+
+/// Releases a legal hold, if it exists.
+pub const KMB_INVOKE_RELEASE_HOLD: u32 = 8;
+
 /// Bytes in one event.
 pub const KMB_LIMIT_EVENT_BYTES: u64 = 8388608;
 
@@ -438,6 +458,9 @@ pub const KMB_LIMIT_PRODUCERS_PER_TENANT: u64 = 65536;
 
 /// Streams in one list_streams response.
 pub const KMB_LIMIT_LIST_STREAMS: u64 = 4096;
+
+/// Bytes of encoded arguments that the C ABI accepts for an administrative call.
+pub const KMB_LIMIT_CALL_ARGUMENT_BYTES: u64 = 67108864;
 
 /// Elements of one list inside a message.
 pub const KMB_LIMIT_LIST_ELEMENTS: u64 = 65536;

@@ -13,7 +13,8 @@
 //! 4. `results`, `objects`: what operations give, and what they work on.
 //! 5. `cancellation`, `queue`: how submitted operations are cancelled, and where they complete.
 //! 6. `calls`: how an operation runs, blocking or submitted.
-//! 7. `client`, `streams`, `reads`, `query`, `arrow`, `cloud_events`, `forced_panic`: the operations.
+//! 7. `client`, `streams`, `reads`, `query`, `arrow`, `cloud_events`, `admin`, `forced_panic`: the
+//!    operations.
 //! 8. `shutdown`: closes everything.
 // An export's documentation says for each pointer what it must be; a section `Safety` would repeat
 // it.
@@ -21,6 +22,7 @@
 // A C function takes its arguments one by one: not every language can pass structs by value.
 #![allow(clippy::too_many_arguments)]
 
+mod admin;
 mod arrow;
 mod boundary;
 mod calls;
@@ -47,6 +49,7 @@ mod shutdown;
 mod streams;
 mod sync;
 
+pub use admin::*;
 pub use arrow::*;
 pub use calls::KmbCallOptions;
 pub use cancellation::kmb_cancel;

@@ -181,9 +181,10 @@ const COMMON: [&str; 2] = ["client", "timeout_ms"];
 impl<'a> Arguments<'a> {
     /// Fails on unknown operations and arguments. Keys of expectations and of values to save are
     /// checked against the result later.
-    pub fn check(&self, operation: &str) -> Result<()> {
+    pub fn check(&self, operation: &str, calls: &[(&str, &[&str])]) -> Result<()> {
         let (_, known) = OPERATIONS
             .iter()
+            .chain(calls)
             .find(|(name, _)| *name == operation)
             .ok_or_else(|| format!("unknown operation {operation}"))?;
         let keys =

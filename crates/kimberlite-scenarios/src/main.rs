@@ -2,6 +2,7 @@
 //!
 //! The file's format and the duties of a runner are described in test-fixtures/README.md.
 
+mod admin;
 mod arguments;
 mod events;
 mod runner;

@@ -11,6 +11,7 @@ use kimberlite_client::{
 };
 use serde_json::{Map, Value as Json, json};
 
+use crate::admin;
 use crate::arguments::{Arguments, Failure, Result, data_class, new_events};
 use crate::events::Events;
 use crate::values::{cell, hex, integer, parameter};
@@ -63,7 +64,7 @@ impl ScenarioState {
     }
 
     fn operate(&mut self, operation: &str, a: &Arguments<'_>) -> Result<Json> {
-        a.check(operation)?;
+        a.check(operation, admin::CALLS)?;
         match operation {
             "connect" => self.connect(a),
             "close" => self.close_one(a),
@@ -141,7 +142,7 @@ impl ScenarioState {
                 self.client(a)?.delete_reader(a.text("name", ""), &a.options()?)?;
                 Ok(json!({}))
             }
-            other => Err(format!("unknown operation {other}").into()),
+            other => admin::run(other, a, self.client(a)?, |key| self.stream_of(a, a.0.get(key))),
         }
     }
 

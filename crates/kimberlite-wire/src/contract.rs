@@ -65,6 +65,10 @@ pub mod constant {
     pub const READ_EVENTS: u64 = 1000;
     /// The default number of events per page in SDK iterators.
     pub const PAGE_EVENTS: u64 = 10000;
+    /// The kind of a record's field that is an integer or a boolean.
+    pub const FIELD_NUMBER: u8 = 0;
+    /// The kind of a record's field that is a string, bytes, a list or a nested record.
+    pub const FIELD_BYTES: u8 = 1;
     /// The size of a frame header in bytes.
     pub const FRAME_HEADER_BYTES: usize = 32;
     /// The END frame flag: marks the last frame of a response, or the reply to a ping.
@@ -147,6 +151,8 @@ pub mod limit {
     pub const PRODUCERS_PER_TENANT: u64 = 65536;
     /// Streams in one list_streams response.
     pub const LIST_STREAMS: u64 = 4096;
+    /// Bytes of encoded arguments that the C ABI accepts for an administrative call.
+    pub const CALL_ARGUMENT_BYTES: u64 = 67108864;
     /// Elements of one list inside a message.
     pub const LIST_ELEMENTS: u64 = 65536;
     /// Legal holds and retention policies per tenant, together.
@@ -705,11 +711,13 @@ pub enum CompletionKind {
     SubscriptionReady = 69,
     /// kmb_submit_close.
     Close = 70,
+    /// kmb_submit_invoke; result: KmbRecord.
+    Invoke = 71,
 }
 
 impl CompletionKind {
     /// Every value, by number.
-    pub const ALL: [CompletionKind; 24] = [
+    pub const ALL: [CompletionKind; 25] = [
         CompletionKind::Connect,
         CompletionKind::CreateStream,
         CompletionKind::Append,
@@ -734,6 +742,7 @@ impl CompletionKind {
         CompletionKind::SubscriptionNext,
         CompletionKind::SubscriptionReady,
         CompletionKind::Close,
+        CompletionKind::Invoke,
     ];
 
     /// The value with this number, if there is one.
@@ -763,6 +772,7 @@ impl CompletionKind {
             68 => Some(CompletionKind::SubscriptionNext),
             69 => Some(CompletionKind::SubscriptionReady),
             70 => Some(CompletionKind::Close),
+            71 => Some(CompletionKind::Invoke),
             _ => None,
         }
     }
@@ -799,6 +809,7 @@ impl CompletionKind {
             CompletionKind::SubscriptionNext => "SubscriptionNext",
             CompletionKind::SubscriptionReady => "SubscriptionReady",
             CompletionKind::Close => "Close",
+            CompletionKind::Invoke => "Invoke",
         }
     }
 }

@@ -18,7 +18,7 @@ use crate::types::{Appended, Offset};
 #[derive(Clone, Debug)]
 pub struct Client {
     core: kimberlite_client::Client,
-    options: CallOptions,
+    pub(crate) options: CallOptions,
 }
 
 impl From<kimberlite_client::Client> for Client {

@@ -37,6 +37,7 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+mod admin;
 pub mod blocking;
 mod client;
 mod params;
@@ -44,6 +45,7 @@ mod params;
 pub mod testing;
 mod types;
 
+pub use admin::*;
 pub use client::Client;
 pub use kimberlite_client::constant::FROM_NOW;
 pub use kimberlite_client::{

@@ -7,6 +7,7 @@
 //! long as its length says, unless the length is one that the ABI promises to refuse.
 #![allow(clippy::undocumented_unsafe_blocks)] // Every call here is one that a C program may make.
 
+mod admin;
 mod arguments;
 mod arrow;
 mod asking;
@@ -131,7 +132,8 @@ impl World {
             9 | 10 => self.commit(second, input),
             11 => self.list_readers(second, input),
             12 => self.delete_reader(second, input),
-            13 | 14 => self.cloud_events(second, input),
+            13 => self.cloud_events(second, input),
+            14 => self.invoke(second, input),
             _ => self.acting_for(input),
         }
     }

@@ -24,6 +24,19 @@ class OptionsTest : public testing::Test {
   AsyncClient async = AsyncClient::of(client);
 };
 
+// Both clients have the administrative calls, and reject an empty scope or a negative duration.
+TEST_F(OptionsTest, AdministrativeCallsRunOnBothClients) {
+  kimberlite::PlaceHoldOptions hold;
+  hold.subject = "";
+  EXPECT_THROW(async.place_hold("case", hold).get(), kimberlite::InvalidArgumentError);
+  hold.subject = "patient/9";
+  EXPECT_TRUE(async.place_hold("case", hold).get().created);
+  EXPECT_FALSE(client.place_hold("case", hold).created);
+  kimberlite::SetPolicyOptions policy;
+  policy.keep_for = -1h;
+  EXPECT_THROW(client.set_policy(policy), kimberlite::InvalidArgumentError);
+}
+
 // Released initializers are still constant expressions, and braced lists keep their meaning.
 TEST_F(OptionsTest, ReleasedInitializersCompile) {
   constexpr kimberlite::AppendOptions empty{0, 1min};

@@ -15,6 +15,7 @@
 
 #include <kimberlite/kimberlite.hpp>
 
+#include "scenario_admin.hpp"
 #include "scenario_values.hpp"
 
 namespace {
@@ -31,6 +32,8 @@ struct Counts {
 class Arguments {
  public:
   explicit Arguments(const Json &all) : all_(all) {}
+
+  const Json &all() const { return all_; }
 
   bool has(const char *key) const { return all_.contains(key); }
 
@@ -185,6 +188,10 @@ class World {
     }
     Client &client = found(clients_, a.text("client", "main"), "client");
     const kimberlite::CallOptions options{a.timeout()};
+    if (scenario::admin_calls.count(operation) != 0) {
+      return scenario::run_admin(operation, a.all(), client, a.timeout(),
+                                 [this](const Json &value) { return stream_of(value); });
+    }
     if (operation == "close") return client.close(), Json::object();
     if (operation == "create_stream") return create_stream(client, a);
     if (operation == "append" || operation == "append_with_key") return append(client, a);
@@ -586,8 +593,9 @@ bool is_expectation(const std::string &key) {
 }
 
 void check_keys(const std::string &operation, const Json &keys) {
-  const auto known = operations.find(operation);
-  if (known == operations.end()) throw Mistake("there is no operation " + operation);
+  const auto &table = operations.count(operation) != 0 ? operations : scenario::admin_calls;
+  const auto known = table.find(operation);
+  if (known == table.end()) throw Mistake("there is no operation " + operation);
   for (const auto &[key, value] : keys.items()) {
     const std::vector<std::string> &own = known->second;
     const bool is_own = std::find(own.begin(), own.end(), key) != own.end();

@@ -225,7 +225,8 @@ namespace Kimberlite.Client.Tests
                 .GetMethods(BindingFlags.Public | BindingFlags.Static | BindingFlags.Instance
                     | BindingFlags.DeclaredOnly)
                 .Where(method => !method.IsSpecialName)
-                .Select(method => method.Name);
+                .Select(method => method.Name)
+                .Except(Scenarios.ScenarioOperations.AdminMethods);
             Check.Same(
                 functions.Distinct().OrderBy(name => name),
                 Rows.Select(row => row.Name).Concat(Harmless).Distinct().OrderBy(name => name));

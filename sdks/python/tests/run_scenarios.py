@@ -16,13 +16,14 @@ from collections import Counter
 from typing import Any, Callable
 
 from kimberlite import AsyncClient, Client, KimberliteError
+from scenario_admin import AdminOperations
 from scenario_following import FollowingOperations
 from scenario_values import Json, Named, ScenarioError, number, only, plain, same
 
 _ARGUMENT_NAMED_LIKE_AN_EXPECTATION = ("append", "append_with_key")
 
 
-class Runner(FollowingOperations):
+class Runner(FollowingOperations, AdminOperations):
     """Executes the steps of one scenario."""
 
     def __init__(self, client_class: Any, counts: Counter[str]) -> None:

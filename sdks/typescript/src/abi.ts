@@ -123,6 +123,12 @@ export const READ_EVENTS = 1000;
 /** The default number of events per page in SDK iterators. */
 export const PAGE_EVENTS = 10000;
 
+/** The kind of a record's field that is an integer or a boolean. */
+export const FIELD_NUMBER = 0;
+
+/** The kind of a record's field that is a string, bytes, a list or a nested record. */
+export const FIELD_BYTES = 1;
+
 /** What the consumer does after polling a subscription. */
 export const DeliveryAction = {
   /** Wait with the ticket, then poll again. */
@@ -218,6 +224,8 @@ export const CompletionKind = {
   SubscriptionReady: 69,
   /** kmb_submit_close. */
   Close: 70,
+  /** kmb_submit_invoke; result: KmbRecord. */
+  Invoke: 71,
 } as const;
 
 /** The operation that a C ABI completion reports. */

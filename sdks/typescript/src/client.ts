@@ -1,4 +1,5 @@
 import './dispose.js';
+import { AdminMethods } from './admin.js';
 import { listOf, pack } from './append.js';
 import {
   dataClassOf,
@@ -12,7 +13,6 @@ import {
 } from './arguments.js';
 import { AtKind, CLOSE_TIMEOUT_MS, NO_OFFSET, OPTION_NAMES, READ_EVENTS } from './abi.js';
 import { Caller, ClientHandle, type Start } from './caller.js';
-import { CompatibilityMethods } from './compatibility.js';
 import { Cursor } from './cursor.js';
 import type { FollowedEvent, StreamEvent } from './events.js';
 import {
@@ -34,6 +34,7 @@ import type { Buffer } from './platform.js';
 import { type Answer, counted, queue, run } from './queue.js';
 import { type QueryResult, resultOf } from './rows.js';
 import { eventsOf, pagesOf, readOf } from './reads.js';
+import type { Invocation, RecordReader } from './records.js';
 import { NamedReader, Subscription, openFeed } from './subscriptions.js';
 import { packTransaction, transactedOf, writeOptionsOf } from './transactions.js';
 import type {
@@ -168,7 +169,7 @@ function momentOf(moment: Moment): [number, U64] {
  * idle client does not, except with `@kimberlite/wasm`. {@link Client.disconnect} closes the
  * client, and so does the end of an `await using`.
  */
-export class Client extends CompatibilityMethods implements AsyncDisposable {
+export class Client extends AdminMethods implements AsyncDisposable {
   /** The tenant whose data this client accesses. */
   readonly tenantId: number | bigint;
   readonly #caller: Caller;
@@ -215,6 +216,11 @@ export class Client extends CompatibilityMethods implements AsyncDisposable {
     const purpose = text(options.purpose ?? '', 'purpose');
     const caller = this.#caller.actingFor(text(user, 'user'), purpose);
     return new Client(caller, this.tenantId, this.#connected);
+  }
+
+  /** @internal */
+  protected invoke(call: Invocation, options: CallOptions): Promise<RecordReader> {
+    return call.run(this.#caller, options);
   }
 
   #run<T>(

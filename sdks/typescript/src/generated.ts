@@ -791,6 +791,8 @@ export const Limit = {
   PRODUCERS_PER_TENANT: 65536,
   /** Streams in one list_streams response. */
   LIST_STREAMS: 4096,
+  /** Bytes of encoded arguments that the C ABI accepts for an administrative call. */
+  CALL_ARGUMENT_BYTES: 67108864,
   /** Elements of one list inside a message. */
   LIST_ELEMENTS: 65536,
   /** Legal holds and retention policies per tenant, together. */

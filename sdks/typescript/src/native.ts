@@ -194,6 +194,7 @@ export interface NativeQueue {
   createTenant(client: U64, id: U64, timeoutMs: U64, tag: number): Started;
   deleteTenant(client: U64, id: U64, timeoutMs: U64, tag: number): Started;
   listTenants(client: U64, timeoutMs: U64, tag: number): Started;
+  invoke(client: U64, call: number, record: Uint8Array, timeoutMs: U64, tag: number): Started;
   query(
     client: U64,
     cursor: boolean,
@@ -237,6 +238,7 @@ export interface Addon {
   abiVersion(): number;
   /** Releases a buffer's memory; all its views become empty. */
   detach(memory: ArrayBuffer): void;
+  invokeOffline(call: number, record: Uint8Array): Buffer | Failure;
   fromCloudEvents(json: Uint8Array): PackedPage | Failure;
   toCloudEvent(
     data: Uint8Array,

@@ -53,6 +53,7 @@ import type {
   Started,
   U64,
 } from './native.js';
+import type { Bytes } from './platform.js';
 
 /** The maximum number of completions delivered at once, and the number of words in each record. */
 const BATCH = 64;
@@ -63,12 +64,13 @@ type Decode = (answer: Answer) => unknown;
 
 const nothing = (): undefined => undefined;
 const numbersOf: Decode = ({ payload }) => payload.numbers();
+const recordOf = ({ payload }: Answer): Bytes => payload.whole();
 const handleOf = ({ record }: Answer): number => Number(record[2]);
 
 /** The module, loaded by `loadModule` or else by the first client. */
 let compiled: Promise<WebAssembly.Module> | undefined;
 
-/** Converts CloudEvents, once a module is loaded. */
+/** Runs the functions that need no client, once a module is loaded. */
 let converter: Converter | undefined;
 
 function load(source?: ModuleSource): Promise<WebAssembly.Module> {
@@ -414,6 +416,11 @@ class Queue implements NativeQueue {
     return this.#call(CompletionKind.ListTenants, tag, [client, timeoutMs, 0, 0], [], numbersOf);
   }
 
+  invoke(client: U64, call: number, record: Uint8Array, timeoutMs: U64, tag: number): Started {
+    const numbers = [client, timeoutMs, 0, 0, call];
+    return this.#call(CompletionKind.Invoke, tag, numbers, [record], recordOf);
+  }
+
   query(
     client: U64,
     cursor: boolean,
@@ -522,7 +529,7 @@ function convert<T>(
 ): T | Failure {
   if (converter === undefined) {
     throw new Error(
-      'CloudEvents are converted by the WebAssembly module, which is not loaded yet; ' +
+      'this function needs the WebAssembly module, which is not loaded yet; ' +
         'connect a client or await loadModule() first',
     );
   }
@@ -543,6 +550,7 @@ export const addon: Addon = {
       structuredClone(memory, { transfer: [memory] });
     }
   },
+  invokeOffline: (call, record) => convert('invoke_offline', [call], [record], recordOf),
   fromCloudEvents: (json) => convert('from_cloud_events', [], [json], packedPageOf),
   toCloudEvent(data, lengths, attributes, offset, source) {
     const pieces = [bytesOf(lengths), data, source];

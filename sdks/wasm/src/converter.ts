@@ -26,7 +26,7 @@ export class Converter {
     try {
       answer = module.ask(name, message);
     } catch (error) {
-      throw new PanicError(`the module has failed to convert CloudEvents: ${String(error)}`);
+      throw new PanicError(`the module has failed in ${name}: ${String(error)}`);
     }
     this.#module = module.memoryBytes <= KEPT_BYTES ? module : undefined;
     return answer;

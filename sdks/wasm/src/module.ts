@@ -18,6 +18,7 @@ interface Exports {
   poll(address: number, bytes: number): number;
   from_cloud_events(address: number, bytes: number): number;
   to_cloud_event(address: number, bytes: number): number;
+  invoke_offline(address: number, bytes: number): number;
   next_done(): number;
   cancel(tag: number): void;
   let_go(handle: number): void;
@@ -33,7 +34,7 @@ interface Exports {
 export type ModuleSource = WebAssembly.Module | BufferSource | Response | URL;
 
 /** The module's functions that need no client. @internal */
-export type Conversion = 'from_cloud_events' | 'to_cloud_event';
+export type Conversion = 'from_cloud_events' | 'to_cloud_event' | 'invoke_offline';
 
 /** The module's functions that answer at once. @internal */
 export type Immediate = Conversion | 'reader' | 'acting_for' | 'place' | 'poll';

@@ -121,8 +121,14 @@ impl Abi {
     /// Whether an SDK needs a function that waits in its own runtime: it submits what would wait
     /// inside the library, and needs neither Arrow's streams nor what only C programs call.
     pub fn is_for_runtimes(&self, function: &Function) -> bool {
-        const FOR_C: [&str; 4] =
-            ["kmb_last_error_detail", "kmb_read_into", "kmb_read_result_free", "kmb_shutdown"];
+        const FOR_C: [&str; 6] = [
+            "kmb_last_error_detail",
+            "kmb_read_into",
+            "kmb_read_result_free",
+            "kmb_record_get",
+            "kmb_record_new",
+            "kmb_shutdown",
+        ];
         let name = function.name.as_str();
         let submitting = name.replacen("kmb_", "kmb_submit_", 1);
         let is_for_all = ["kmb_client_close", "kmb_client_acting_for"].contains(&name);

@@ -23,6 +23,21 @@ pub fn facts(contract: &Contract, abi: &Abi) -> BTreeMap<String, String> {
     for s in &contract.structs {
         fields(&mut fact, &s.name, &s.fields);
     }
+    for c in &contract.calls {
+        let arguments = c.arguments.iter().map(|f| format!("{} {}", f.name, f.kind));
+        // The first option adds a parameter in Rust and Go, so it changes the signature.
+        let options = (!c.options.is_empty()).then(|| "options".to_string());
+        let parameters = Vec::from_iter(arguments.chain(options)).join(", ");
+        let kind = if c.offline { "offline " } else { "" };
+        fact(format!("call {}", c.number), format!("{kind}{}({parameters}) {}", c.name, c.returns));
+    }
+    let options = contract.calls.iter().map(|c| (format!("{}.options", c.name), &c.options));
+    let results = contract.results.iter().map(|r| (format!("{}.result", r.name), &r.fields));
+    for (name, fields) in options.chain(results) {
+        for (i, f) in fields.iter().enumerate() {
+            fact(format!("field {name} {}", i + 1), format!("{} {}", f.name, f.kind));
+        }
+    }
     for e in &contract.enums {
         for v in &e.values {
             fact(format!("enum {} {}", e.name, v.number), v.name.clone());

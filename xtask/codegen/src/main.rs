@@ -2,9 +2,10 @@
 //! language, fills the generated parts of the documentation, and with `--check` proves that every
 //! file is up to date and that nothing that was released has changed.
 //!
-//! Each generated file has a template in xtask/templates and a row in [`FILES`].
+//! Each generated file has a template in xtask/templates and a row in [`FILES`] or in [`calls`].
 
 mod c_abi;
+mod calls;
 mod frozen;
 mod header;
 mod proofs;
@@ -75,7 +76,7 @@ const FILES: &[(&str, &str, &[&str])] = &[
     ("rust", "crates/kimberlite-wire/src", &["contract.rs", "messages.rs", "options.rs"]),
     ("c", "crates/kimberlite-ffi", &["src/generated.rs", "tests/c/layouts.h"]),
     ("python", "sdks/python/src/kimberlite", &["_generated.py", "errors.py"]),
-    ("python", "sdks/python/src/kimberlite", &["_abi.py", "_native.pyi"]),
+    ("python", "sdks/python/src/kimberlite", &["__init__.py", "_abi.py", "_native.pyi"]),
     ("go", "sdks/go", &["generated.go", "internal/native/abi.go"]),
     ("typescript", "sdks/typescript/src", &["abi.ts", "addons.ts", "generated.ts"]),
     ("cpp", "sdks/cpp/include/kimberlite", &["generated.hpp", "exceptions.hpp"]),
@@ -108,6 +109,7 @@ fn outputs(root: &Path, sources: &Sources) -> Result<Vec<(String, String)>, Stri
         let text = templates.render("java/Exception.java", context! { e, class })?;
         outputs.push((format!("{JAVA}/{class}.java"), text));
     }
+    outputs.extend(calls::outputs(contract, &templates, JAVA)?);
     for page in regions::pages(root) {
         let name = page.strip_prefix(root).unwrap_or(&page).display().to_string();
         let old = std::fs::read_to_string(&page).map_err(|e| format!("{name}: {e}"))?;

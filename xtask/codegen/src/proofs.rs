@@ -33,6 +33,15 @@ pub fn check(root: &Path, contract: &Contract) -> Result<(), String> {
         c_files.filter_map(|path| std::fs::read_to_string(path).ok()).collect();
     let rust_tests = rust_tests(root);
     let mut missing = Vec::new();
+    for call in &contract.calls {
+        let mut steps = scenarios.iter().flat_map(|scenario| &scenario.steps);
+        let succeeds = |step: &file::Step| step.keys.iter().all(|(key, _)| key != "expected_error");
+        if steps.any(|step| step.shape.name == call.name && succeeds(step)) {
+            shown.extend(call.operations.iter().cloned());
+        } else {
+            missing.push(format!("call {}: it succeeds in no scenario", call.name));
+        }
+    }
     for operation in contract.operations.iter().filter(|o| !shown.contains(&o.name)) {
         let (name, call) = (&operation.name, format!(".{}(", operation.name));
         if !operation.for_operators {

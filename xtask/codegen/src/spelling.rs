@@ -53,8 +53,12 @@ pub fn comment(text: &str, mark: &str) -> String {
 
 /// A documentation comment of C#.
 pub fn xml_doc(text: &str, indent: usize) -> String {
-    let text = marked_up(text, |code| format!("<c>{}</c>", escaped(code)));
+    let text = xml_text(text);
     comment(&format!("<summary>{text}</summary>"), &format!("{:indent$}///", ""))
+}
+
+pub fn xml_text(text: &str) -> String {
+    marked_up(text, |code| format!("<c>{}</c>", escaped(code)))
 }
 
 /// A documentation comment of a member of a Java class.

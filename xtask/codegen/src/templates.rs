@@ -27,10 +27,21 @@ impl Templates {
         jinja.set_trim_blocks(true);
         jinja.set_lstrip_blocks(true);
         jinja.set_keep_trailing_newline(true);
-        let Contract { protocol, operations, structs, enums, errors, constants, limits, options } =
-            contract;
+        let Contract {
+            protocol,
+            operations,
+            structs,
+            enums,
+            errors,
+            constants,
+            limits,
+            options,
+            ..
+        } = contract;
         let globals = context! {
             protocol, operations, structs, enums, errors, constants, limits, options,
+            calls => contract.calls,
+            results => contract.results,
             failures => Vec::from_iter(contract.failures()),
             abi_constants => Vec::from_iter(constants.iter().filter(|c| c.part == Part::Abi)),
             data_class => enums.iter().find(|e| e.name == "DataClass"),
@@ -102,6 +113,8 @@ fn add_filters(jinja: &mut Environment<'_>) {
     jinja.add_filter("summary", summary);
     jinja.add_filter("literal", literal);
     jinja.add_filter("without_ms", |name: &str| name.trim_end_matches("_ms").to_string());
+    jinja.add_filter("without_ns", |name: &str| name.trim_end_matches("_ns").to_string());
+    jinja.add_filter("xml_text", spelling::xml_text);
     jinja.add_filter("singular", |name: &str| name.trim_end_matches('s').to_string());
     jinja.add_filter("one_line", |text: &str| text.replace('\n', " "));
     jinja.add_filter("cell", |text: &str| text.replace('|', "\\|").replace('\n', " "));

@@ -155,7 +155,13 @@ impl Renderer<'_> {
     fn addresses(&self) -> Result<Vec<String>, String> {
         match self.entry.backend {
             Backend::Embedded => {
-                Ok(vec![format!("memory:{}_{}", self.entry.scenario.name, self.entry.index)])
+                let Entry { scenario, index, .. } = self.entry;
+                let mut address = format!("memory:{}_{index}", scenario.name);
+                // All other scenarios keep testing the default settings.
+                if scenario.steps.iter().any(|step| step.shape.is_administrative()) {
+                    address += "?allow_removal=true";
+                }
+                Ok(vec![address])
             }
             Backend::Server => Ok(vec![self.server.ok_or("a server is needed")?.address.clone()]),
             Backend::Cluster => Ok(self.cluster()?.addresses()),
@@ -186,7 +192,8 @@ impl Renderer<'_> {
             }
             Kind::Number | Kind::Bool | Kind::DataClass | Kind::Stream => plain(value),
             Kind::Data => data(value),
-            Kind::Value => sql_value(value),
+            Kind::Record if value.is_sequence() => self.list(kind, value),
+            Kind::Value | Kind::Record => sql_value(value),
             Kind::Options => match value {
                 Yaml::Mapping(options) => options
                     .iter()

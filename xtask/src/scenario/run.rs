@@ -131,16 +131,18 @@ fn setup(tenants: Vec<u64>, data_dir: Option<PathBuf>) -> Setup {
         role,
         tenants,
         require_actor: false,
+        allow_removal: false,
     };
     let tokens = vec![
-        token("admin", "admin", None),
+        Token { allow_removal: true, ..token("admin", "admin", None) },
+        token("operator", "admin", None),
         token("writer", "writer", Some(tenants.clone())),
         token("reader", "reader", Some(tenants.clone())),
         Token { require_actor: true, ..token("service", "writer", Some(tenants.clone())) },
         token("auditor", "auditor", Some(tenants.clone())),
         token("stranger", "writer", Some(vec![STRANGERS_TENANT])),
     ];
-    Setup { tokens, tenants, data_dir, certificate: None }
+    Setup { tokens, tenants, data_dir, certificate: None, settings: Default::default() }
 }
 
 /// The mutants that a runner did not fail.

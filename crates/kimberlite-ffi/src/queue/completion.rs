@@ -10,8 +10,8 @@ use crate::generated::KMB_OK;
 use crate::numbers::KmbError;
 use crate::objects::{client, cursor, subscription};
 use crate::results::{
-    OwnedBlocks, OwnedPage, OwnedReaderList, OwnedStreamList, OwnedTenantList, OwnedTransacted,
-    OwnedVerification, query_result,
+    OwnedBlocks, OwnedPage, OwnedReaderList, OwnedRecord, OwnedStreamList, OwnedTenantList,
+    OwnedTransacted, OwnedVerification, query_result,
 };
 
 /// The end of an operation.
@@ -128,6 +128,7 @@ unsafe fn release(completion: &mut KmbCompletion) {
             Some(CompletionKind::ListTenants) => OwnedTenantList::free(result.cast()),
             Some(CompletionKind::Transact) => OwnedTransacted::free(result.cast()),
             Some(CompletionKind::ListReaders) => OwnedReaderList::free(result.cast()),
+            Some(CompletionKind::Invoke) => OwnedRecord::free(result.cast()),
             Some(CompletionKind::ReadBlocks) => OwnedBlocks::free(result.cast()),
             Some(
                 CompletionKind::CreateStream

@@ -56,6 +56,7 @@ static const struct {
     {"named readers", test_named_readers},
     {"reader owners", test_reader_owners},
     {"acting", test_acting},
+    {"administrative calls", test_admin},
     {"wrong handles", test_wrong_handles},
     /* It leaves named readers behind, so it comes after those that count them. */
     {"abandoned", test_abandoned},
@@ -127,6 +128,7 @@ int main(int argc, char **argv) {
   run_plain("library", test_library);
   run_plain("options", test_options);
   run_plain("cloud events", test_cloud_events);
+  run_plain("records", test_records);
 
   Backend memory = {"memory", "memory:abi-test", 1, ""};
   run_backend(&memory);

@@ -73,7 +73,7 @@ sources="$here/main.c $here/harness.c $here/library.c $here/connect.c $here/null
   $here/attributes.c $here/cloud_events.c $here/sql.c $here/arrow.c $here/live.c $here/queue.c
   $here/process.c $here/ways.c $here/append_options.c $here/consumers.c
   $here/transactions.c $here/filters.c $here/named_readers.c
-  $here/acting.c $here/misuse.c"
+  $here/acting.c $here/admin.c $here/misuse.c"
 
 # compile NAME COMPILER ARGUMENTS…: links a program with the library, unless an earlier mode did.
 compile() {
@@ -174,6 +174,7 @@ guides() {
   prints read_models '^account-2 0 deposited$' '^balances: 70 and 50$'
   prints consumers OFFSET_MISMATCH "2 events"
   prints cluster connected
+  prints legal_hold '^placed the hold$'
 }
 
 # prints GUIDE PATTERN…: the example succeeds, and its output matches each pattern.

@@ -5,6 +5,7 @@
  *   scenarios FILE.json
  */
 #include "kimberlite-ffi.h"
+#include "scenario_admin.h"
 #include "scenario_events.h"
 #include "scenario_following.h"
 #include "scenario_reading.h"
@@ -456,6 +457,7 @@ static const struct {
     {"create_tenant", op_create_tenant, " tenant "},
     {"delete_tenant", op_delete_tenant, " tenant "},
     {"list_tenants", op_list_tenants, " "},
+    ADMIN_OPERATIONS,
 };
 
 /* --- Steps ------------------------------------------------------------------------------------- */

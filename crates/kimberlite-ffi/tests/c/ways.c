@@ -172,3 +172,11 @@ void take_events(KmbSubscription *subscription, Origin *origins, size_t count) {
     count -= taken;
   }
 }
+
+KmbError invoke(Way way, uint32_t number, const uint8_t *data, size_t len, KmbRecord **out,
+                KmbDetail **detail) {
+  if (!way.is_submitted) return kmb_invoke(way.client, number, data, len, way.call, out, detail);
+  return awaited(
+      way, KMB_COMPLETION_INVOKE, out, detail,
+      kmb_submit_invoke(way.client, way.queue, number, data, len, way.call, TAG, NULL, detail));
+}

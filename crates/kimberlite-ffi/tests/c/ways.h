@@ -35,6 +35,8 @@ typedef struct {
 
 /* Each waits for the outcome, and gives it as the blocking form does. */
 KmbError transact(Way way, Transaction t, KmbTransacted **out, KmbDetail **detail);
+KmbError invoke(Way way, uint32_t number, const uint8_t *data, size_t len, KmbRecord **out,
+                KmbDetail **detail);
 KmbError read_filtered(Way way, uint64_t stream_id, uint64_t from, const KmbFilter *filter,
                        uint64_t max_events, KmbPage **out, KmbDetail **detail);
 KmbError subscribe_filtered(Way way, uint64_t stream_id, uint64_t from, const KmbFilter *filter,

@@ -22,7 +22,7 @@ inline namespace KIMBERLITE_MODE {
 /// It has the calls of `Client`, except for connecting and closing, which the client does, and
 /// `events`, which sends no request. Arguments are copied before a call
 /// returns. Appends from one thread to one stream happen in the order of the calls.
-class AsyncClient : public internal::LegacyCalls<AsyncClient> {
+class AsyncClient : public internal::LegacyCalls<AsyncClient>, public AdminCalls<AsyncClient> {
   /// Returns a function that submits a packed request. It comes first because its type is deduced.
   template <typename T, typename Submit>
   auto sender(Submit submit, typename internal::Pending<T>::Decode decode) {
@@ -344,6 +344,8 @@ class AsyncClient : public internal::LegacyCalls<AsyncClient> {
   }
 
  private:
+  friend class AdminCalls<AsyncClient>;
+
   AsyncClient(KmbClient *client, internal::ClosedFlag closed, internal::SharedClient acting,
               std::shared_ptr<internal::Queue> queue,
               std::shared_ptr<const internal::QueueOwner> owner) noexcept
@@ -368,6 +370,20 @@ class AsyncClient : public internal::LegacyCalls<AsyncClient> {
     const KmbCallOptions call = internal::call_options(options.timeout);
     return start<T>(std::move(decode),
                     [&](KmbQueue *queue, auto... end) { return submit(queue, &call, end...); });
+  }
+
+  template <typename T>
+  Call<T> invoke(std::uint32_t number, const internal::RecordWriter &arguments, Timeout timeout,
+                 T (*decode)(internal::RecordReader)) {
+    return request<T>(
+        {timeout},
+        [decode](KmbCompletion &completion) {
+          return internal::take_record(internal::taken<KmbRecord>(completion), decode);
+        },
+        [&](KmbQueue *queue, auto... end) {
+          return kmb_submit_invoke(client_, queue, number, arguments.data(), arguments.size(),
+                                   end...);
+        });
   }
 
   template <typename Items>

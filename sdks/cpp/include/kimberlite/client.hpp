@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "admin.hpp"
 #include "bytes.hpp"
 #include "call_options.hpp"
 #include "client_handle.hpp"
@@ -129,7 +130,8 @@ class AsyncClient;
 /// `Client` throws errors, and `TryClient` returns a Result from each call. In a program without
 /// exceptions, both return results.
 template <typename Failures>
-class BasicClient : public internal::LegacyCalls<BasicClient<Failures>> {
+class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
+                    public AdminCalls<BasicClient<Failures>> {
  public:
   /// What a call returns: its value, or a Result.
   template <typename T>
@@ -388,6 +390,7 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>> {
 
  private:
   friend class AsyncClient;
+  friend class AdminCalls<BasicClient>;
 
   explicit BasicClient(internal::SharedClient handle) noexcept : handle_(std::move(handle)) {}
 
@@ -439,6 +442,17 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>> {
     const KmbError error = function(get(), sql.data(), sql.size(), values->data(), values->size(),
                                     at.kind(), at.value(), &call, &raw, &detail);
     return finish(error, detail, [&] { return T(raw, more...); });
+  }
+
+  template <typename T>
+  Returned<T> invoke(std::uint32_t number, const internal::RecordWriter &arguments, Timeout timeout,
+                     T (*decode)(internal::RecordReader)) {
+    const KmbCallOptions call = internal::call_options(timeout);
+    KmbRecord *record = nullptr;
+    KmbDetail *detail = nullptr;
+    const KmbError error =
+        kmb_invoke(get(), number, arguments.data(), arguments.size(), &call, &record, &detail);
+    return finish(error, detail, [&] { return internal::take_record(record, decode); });
   }
 
   template <typename Verify>

@@ -270,6 +270,8 @@ inline constexpr std::uint64_t remembered_outcomes = 262144;
 inline constexpr std::uint64_t producers_per_tenant = 65536;
 /// Streams in one list_streams response.
 inline constexpr std::uint64_t list_streams = 4096;
+/// Bytes of encoded arguments that the C ABI accepts for an administrative call.
+inline constexpr std::uint64_t call_argument_bytes = 67108864;
 /// Elements of one list inside a message.
 inline constexpr std::uint64_t list_elements = 65536;
 /// Legal holds and retention policies per tenant, together.

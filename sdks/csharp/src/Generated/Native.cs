@@ -109,6 +109,13 @@ namespace Kimberlite.Client
         /// <summary>The default number of events per page in SDK iterators.</summary>
         internal const ulong PageEvents = 10000;
 
+        /// <summary>The kind of a record's field that is an integer or a boolean.</summary>
+        internal const uint FieldNumber = 0;
+
+        /// <summary>The kind of a record's field that is a string, bytes, a list or a nested
+        /// record.</summary>
+        internal const uint FieldBytes = 1;
+
         /// <summary>The client, cursor or subscription is closed.</summary>
         internal const uint ErrClosed = 20;
 
@@ -282,6 +289,9 @@ namespace Kimberlite.Client
 
         /// <summary>kmb_submit_close.</summary>
         internal const uint CompletionClose = 70;
+
+        /// <summary>kmb_submit_invoke; result: KmbRecord.</summary>
+        internal const uint CompletionInvoke = 71;
     }
 
     /// <summary>Options of an append or a transaction. Zeros select the defaults, as does a NULL
@@ -451,6 +461,19 @@ namespace Kimberlite.Client
         internal ulong Offset;
         internal byte* Data;
         internal UIntPtr DataLen;
+    }
+
+    /// <summary>A named value in a record. It borrows its name and data.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbField
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 32;
+
+        internal byte* Name;
+        internal byte* Data;
+        internal UIntPtr DataLen;
+        internal ulong Number;
     }
 
     /// <summary>Which events are wanted: those that pass all four tests. Functions copy it before
@@ -643,6 +666,17 @@ namespace Kimberlite.Client
 
         internal KmbReaderInfo* Readers;
         internal UIntPtr Count;
+    }
+
+    /// <summary>The encoded arguments or result of an administrative call.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbRecord
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 16;
+
+        internal byte* Data;
+        internal UIntPtr DataLen;
     }
 
     /// <summary>A stream's description.</summary>
@@ -882,6 +916,15 @@ namespace Kimberlite.Client
             UIntPtr @nameLen,
             byte @dataClass,
             byte* @hashOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Like kmb_invoke, for the calls that need no client. It does no I/O.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_invoke_offline(
+            uint @number,
+            byte* @arguments,
+            UIntPtr @argumentsLen,
+            KmbRecord** @recordOut,
             KmbDetail** @detailOut);
 
         /// <summary>Sets the function that gets the library's log lines, on a thread named
@@ -1183,6 +1226,11 @@ namespace Kimberlite.Client
             IntPtr* @readerOut,
             KmbDetail** @detailOut);
 
+        /// <summary>Frees a record once; NULL is harmless.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern void kmb_record_free(
+            KmbRecord* @record);
+
         /// <summary>Frees a list of streams once; NULL is harmless.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern void kmb_stream_list_free(
@@ -1359,6 +1407,20 @@ namespace Kimberlite.Client
             IntPtr @queue,
             KmbPlace* @from,
             KmbFilter* @filter,
+            KmbCallOptions* @call,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Submits kmb_invoke. The completion's result: a KmbRecord, to be
+        /// freed.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_invoke(
+            IntPtr @client,
+            IntPtr @queue,
+            uint @number,
+            byte* @arguments,
+            UIntPtr @argumentsLen,
             KmbCallOptions* @call,
             ulong @tag,
             ulong* @operationOut,

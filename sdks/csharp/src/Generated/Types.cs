@@ -123,6 +123,10 @@ namespace Kimberlite.Client
         /// <summary>Streams in one list_streams response.</summary>
         public const int ListStreams = 4096;
 
+        /// <summary>Bytes of encoded arguments that the C ABI accepts for an administrative
+        /// call.</summary>
+        public const int CallArgumentBytes = 67108864;
+
         /// <summary>Elements of one list inside a message.</summary>
         public const int ListElements = 65536;
 

@@ -61,7 +61,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 "create_tenant" => CreateTenantAsync(arguments),
                 "delete_tenant" => DeleteTenantAsync(arguments),
                 "list_tenants" => ListTenantsAsync(arguments),
-                _ => throw new ScenarioException($"unknown operation {operation}"),
+                _ => AdminAsync(operation, arguments),
             };
 
         private static T Named<T>(Dictionary<string, T> all, string name, string what)

@@ -146,6 +146,8 @@ namespace Kimberlite.Client.Tests.Scenarios
 
         internal void Put(string key, JsonElement value) => left.Add(key, value);
 
+        internal bool Has(string key) => left.ContainsKey(key);
+
         /// <summary>Fails if an argument was not taken; call it before the client.</summary>
         internal void Done()
         {

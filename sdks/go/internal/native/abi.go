@@ -67,6 +67,10 @@ const (
 	ReadEvents = 0x3e8
 	// The default number of events per page in SDK iterators.
 	PageEvents = 0x2710
+	// The kind of a record's field that is an integer or a boolean.
+	FieldNumber = 0x0
+	// The kind of a record's field that is a string, bytes, a list or a nested record.
+	FieldBytes = 0x1
 	// The client, cursor or subscription is closed.
 	ErrClosed = 20
 )
@@ -199,6 +203,8 @@ const (
 	CompletionSubscriptionReady = 69
 	// kmb_submit_close.
 	CompletionClose = 70
+	// kmb_submit_invoke; result: KmbRecord.
+	CompletionInvoke = 71
 )
 
 // AppendOptions is KmbAppendOptions: Options of an append or a transaction. Zeros select the defaults, as does a NULL pointer to the struct. Functions copy it, and all that it points to, before they return.
@@ -382,6 +388,12 @@ type ReaderList struct {
 	Count   uintptr
 }
 
+// Record is KmbRecord: The encoded arguments or result of an administrative call.
+type Record struct {
+	Data    uintptr
+	DataLen uintptr
+}
+
 // StreamInfo is KmbStreamInfo: A stream's description.
 type StreamInfo struct {
 	StreamID        uint64
@@ -471,6 +483,7 @@ const (
 	inErrorRemedy
 	inFromCloudEvents
 	inGenesisHash
+	inInvokeOffline
 	inLogSetCallback
 	inOptionsAddAddress
 	inOptionsFree
@@ -505,6 +518,7 @@ const (
 	inReaderNew
 	inReaderNewFiltered
 	inReaderOpen
+	inRecordFree
 	inStreamListFree
 	inSubmitAppend
 	inSubmitAppendEvents
@@ -519,6 +533,7 @@ const (
 	inSubmitDeleteReader
 	inSubmitDeleteTenant
 	inSubmitFollow
+	inSubmitInvoke
 	inSubmitListReaders
 	inSubmitListStreams
 	inSubmitListTenants
@@ -575,6 +590,7 @@ var symbols = [...]string{
 	"kmb_error_remedy",
 	"kmb_from_cloud_events",
 	"kmb_genesis_hash",
+	"kmb_invoke_offline",
 	"kmb_log_set_callback",
 	"kmb_options_add_address",
 	"kmb_options_free",
@@ -609,6 +625,7 @@ var symbols = [...]string{
 	"kmb_reader_new",
 	"kmb_reader_new_filtered",
 	"kmb_reader_open",
+	"kmb_record_free",
 	"kmb_stream_list_free",
 	"kmb_submit_append",
 	"kmb_submit_append_events",
@@ -623,6 +640,7 @@ var symbols = [...]string{
 	"kmb_submit_delete_reader",
 	"kmb_submit_delete_tenant",
 	"kmb_submit_follow",
+	"kmb_submit_invoke",
 	"kmb_submit_list_readers",
 	"kmb_submit_list_streams",
 	"kmb_submit_list_tenants",
@@ -754,6 +772,12 @@ func FromCloudEvents(json *byte, jsonLen uintptr, pageOut *uintptr, detailOut *u
 // GenesisHash is kmb_genesis_hash: Computes the hash with which a stream's chain begins: the head of the empty stream.
 func GenesisHash(tenantID uint64, streamID uint64, name *byte, nameLen uintptr, dataClass uint8, hashOut *byte, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inGenesisHash], uintptr(tenantID), uintptr(streamID), uintptr(unsafe.Pointer(name)), nameLen, uintptr(dataClass), uintptr(unsafe.Pointer(hashOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// InvokeOffline is kmb_invoke_offline: Like kmb_invoke, for the calls that need no client. It does no I/O.
+func InvokeOffline(number uint32, arguments *byte, argumentsLen uintptr, recordOut *uintptr, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inInvokeOffline], uintptr(number), uintptr(unsafe.Pointer(arguments)), argumentsLen, uintptr(unsafe.Pointer(recordOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
@@ -957,6 +981,11 @@ func ReaderOpen(client uintptr, streamID uint64, options *ReadOptions, call *Cal
 	return uint32(r)
 }
 
+// RecordFree is kmb_record_free: Frees a record once; NULL is harmless.
+func RecordFree(record uintptr) {
+	purego.SyscallN(addresses[inRecordFree], record)
+}
+
 // StreamListFree is kmb_stream_list_free: Frees a list of streams once; NULL is harmless.
 func StreamListFree(list uintptr) {
 	purego.SyscallN(addresses[inStreamListFree], list)
@@ -1037,6 +1066,12 @@ func SubmitDeleteTenant(client uintptr, queue uintptr, tenantID uint64, call *Ca
 // SubmitFollow is kmb_submit_follow: Submits kmb_follow. The completion's result: the KmbSubscription.
 func SubmitFollow(client uintptr, queue uintptr, from *Place, filter *Filter, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitFollow], client, queue, uintptr(unsafe.Pointer(from)), uintptr(unsafe.Pointer(filter)), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// SubmitInvoke is kmb_submit_invoke: Submits kmb_invoke. The completion's result: a KmbRecord, to be freed.
+func SubmitInvoke(client uintptr, queue uintptr, number uint32, arguments *byte, argumentsLen uintptr, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitInvoke], client, queue, uintptr(number), uintptr(unsafe.Pointer(arguments)), argumentsLen, uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 

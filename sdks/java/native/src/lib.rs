@@ -16,6 +16,7 @@
 // A native method takes what it needs one by one.
 #![allow(clippy::too_many_arguments)]
 
+mod admin;
 mod calls;
 mod detail;
 mod environment;

@@ -64,6 +64,10 @@ READ_EVENTS: Final = 1000
 """The default number of events per read in the SDKs."""
 PAGE_EVENTS: Final = 10000
 """The default number of events per page in SDK iterators."""
+FIELD_NUMBER: Final = 0
+"""The kind of a record's field that is an integer or a boolean."""
+FIELD_BYTES: Final = 1
+"""The kind of a record's field that is a string, bytes, a list or a nested record."""
 APPEND_OPTIONS: Final = Struct("=IIQQQQQII")
 """KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved."""
 APPENDED: Final = Struct("=QQQII")
@@ -86,6 +90,8 @@ DETAIL: Final = Struct("=IIIIQQQQQ")
 """KmbDetail: code, flags, retry_after_ms, reserved, value, key_producer_id, key_sequence, message, message_len."""
 EVENT: Final = Struct("=QQQ")
 """KmbEvent: offset, data, data_len."""
+FIELD: Final = Struct("=QQQQ")
+"""KmbField: name, data, data_len, number."""
 FILTER: Final = Struct("=QQQIIII")
 """KmbFilter: text, text_len, lens, prefix_len, type_count, subject_count, data_classes."""
 ORIGINS: Final = Struct("=QQQQQQQQQ")
@@ -116,6 +122,8 @@ READER_INFO: Final = Struct("=QQQQQQQQQII")
 """KmbReaderInfo: name, name_len, principal, principal_len, position, stream_id, offset, lag_events, lag_ms, is_active, reserved."""
 READER_LIST: Final = Struct("=QQ")
 """KmbReaderList: readers, count."""
+RECORD: Final = Struct("=QQ")
+"""KmbRecord: data, data_len."""
 STREAM_INFO: Final = Struct("=QQQQQQQB7x32s")
 """KmbStreamInfo: stream_id, next_offset, created_ns, last_timestamp_ns, data_bytes, name, name_len, data_class, head."""
 STREAM_LIST: Final = Struct("=QQ")
@@ -270,6 +278,12 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         c_uint32,
         (c_uint64, c_uint64, c_void_p, c_size_t, c_uint8, c_void_p, c_void_p),
     ),
+    (
+        "kmb_invoke",
+        c_uint32,
+        (c_void_p, c_uint32, c_void_p, c_size_t, c_void_p, c_void_p, c_void_p),
+    ),
+    ("kmb_invoke_offline", c_uint32, (c_uint32, c_void_p, c_size_t, c_void_p, c_void_p)),
     ("kmb_last_error_detail", c_void_p, ()),
     ("kmb_list_readers", c_uint32, (c_void_p, c_void_p, c_void_p, c_void_p)),
     ("kmb_list_streams", c_uint32, (c_void_p, c_void_p, c_void_p, c_void_p)),
@@ -393,6 +407,9 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ),
     ("kmb_reader_next", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_reader_open", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p, c_void_p, c_void_p)),
+    ("kmb_record_free", None, (c_void_p,)),
+    ("kmb_record_get", c_uint32, (c_void_p, c_size_t, c_void_p, c_void_p, c_void_p, c_void_p)),
+    ("kmb_record_new", c_uint32, (c_void_p, c_size_t, c_void_p, c_void_p)),
     ("kmb_shutdown", c_uint32, (c_uint64, c_void_p)),
     (
         "kmb_stream_append",
@@ -525,6 +542,11 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         "kmb_submit_follow",
         c_uint32,
         (c_void_p, c_void_p, c_void_p, c_void_p, c_void_p, c_uint64, c_void_p, c_void_p),
+    ),
+    (
+        "kmb_submit_invoke",
+        c_uint32,
+        (c_void_p, c_void_p, c_uint32, c_void_p, c_size_t, c_void_p, c_uint64, c_void_p, c_void_p),
     ),
     (
         "kmb_submit_list_readers",

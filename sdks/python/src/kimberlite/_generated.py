@@ -244,6 +244,9 @@ class CompletionKind:
     CLOSE = 70
     """kmb_submit_close."""
 
+    INVOKE = 71
+    """kmb_submit_invoke; result: KmbRecord."""
+
 
 class NullPointerError(KimberliteError):
     """A required pointer is null.
@@ -765,6 +768,9 @@ class Limit:
 
     LIST_STREAMS: Final = 4096
     """Streams in one list_streams response."""
+
+    CALL_ARGUMENT_BYTES: Final = 67108864
+    """Bytes of encoded arguments that the C ABI accepts for an administrative call."""
 
     LIST_ELEMENTS: Final = 65536
     """Elements of one list inside a message."""

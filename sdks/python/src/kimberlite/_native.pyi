@@ -339,6 +339,26 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_invoke(
+        self,
+        client: Any,
+        number: int,
+        arguments: Any,
+        arguments_len: int,
+        call: Any,
+        record_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_invoke_offline(
+        self,
+        number: int,
+        arguments: Any,
+        arguments_len: int,
+        record_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_last_error_detail(
         self,
     ) -> Any: ...
@@ -784,6 +804,29 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_record_free(
+        self,
+        record: Any,
+        /,
+    ) -> None: ...
+    def kmb_record_get(
+        self,
+        data: Any,
+        data_len: int,
+        name: Any,
+        field_out: Any,
+        used_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_record_new(
+        self,
+        fields: Any,
+        count: int,
+        record_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_shutdown(
         self,
         timeout_ms: int,
@@ -1009,6 +1052,19 @@ class Functions:
         queue: Any,
         from_: Any,
         filter: Any,
+        call: Any,
+        tag: int,
+        operation_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
+    def kmb_submit_invoke(
+        self,
+        client: Any,
+        queue: Any,
+        number: int,
+        arguments: Any,
+        arguments_len: int,
         call: Any,
         tag: int,
         operation_out: Any,

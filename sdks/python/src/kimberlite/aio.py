@@ -15,6 +15,7 @@ from kimberlite import _reads as reads
 from kimberlite._abi import CLOSE_TIMEOUT_MS, PAGE_EVENTS, READ_EVENTS
 from kimberlite._appends import Appends, SubjectCondition, Unchanged
 from kimberlite._arrow import AsyncEventTable
+from kimberlite._async_admin_methods import AsyncAdminMethods
 from kimberlite._async_compatibility import AsyncDeprecatedMethods
 from kimberlite._async_cursors import AsyncBatches, AsyncCursor
 from kimberlite._async_runtime import AsyncClientBase, iterate
@@ -59,7 +60,7 @@ SubscriptionT = TypeVar("SubscriptionT", bound=AsyncSubscription)
 _first_offset: Callable[[Any], Offset] = itemgetter(0)
 
 
-class AsyncClient(AsyncClientBase, AsyncDeprecatedMethods):
+class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
     """A connection to a database, on a server or embedded in this process.
 
     Use it as a context manager, or call ``close``::

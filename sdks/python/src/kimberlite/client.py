@@ -17,6 +17,7 @@ from kimberlite import _reads as reads
 from kimberlite._abi import CLOSE_TIMEOUT_MS, PAGE_EVENTS, READ_EVENTS
 from kimberlite._appends import Appends, SubjectCondition, Unchanged
 from kimberlite._arrow import EventTable
+from kimberlite._admin_methods import AdminMethods
 from kimberlite._compatibility import DeprecatedMethods
 from kimberlite._cursors import Batches, Cursor
 from kimberlite._runtime import ClientBase, iterate
@@ -61,7 +62,7 @@ SubscriptionT = TypeVar("SubscriptionT", bound=Subscription)
 _first_offset: Callable[[Any], Offset] = itemgetter(0)
 
 
-class Client(ClientBase, DeprecatedMethods):
+class Client(ClientBase, AdminMethods, DeprecatedMethods):
     """A connection to a database, on a server or embedded in this process.
 
     Use it as a context manager, or call ``close``::

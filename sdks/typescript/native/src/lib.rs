@@ -14,6 +14,7 @@ mod calls;
 mod cloud_events;
 mod failure;
 mod filters;
+mod invoke;
 mod js_thread;
 mod log;
 mod numbers;

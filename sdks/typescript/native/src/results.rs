@@ -6,13 +6,13 @@ use std::ptr::null_mut;
 
 use kimberlite_ffi::{
     KMB_COMPLETION_APPEND, KMB_COMPLETION_CONNECT, KMB_COMPLETION_CREATE_STREAM,
-    KMB_COMPLETION_CREATE_TENANT, KMB_COMPLETION_CURSOR_NEXT, KMB_COMPLETION_LIST_READERS,
-    KMB_COMPLETION_LIST_STREAMS, KMB_COMPLETION_LIST_TENANTS, KMB_COMPLETION_OPEN_PRODUCER,
-    KMB_COMPLETION_QUERY, KMB_COMPLETION_QUERY_CURSOR, KMB_COMPLETION_READ_PAGE,
-    KMB_COMPLETION_READER_NEXT, KMB_COMPLETION_STREAM_INFO, KMB_COMPLETION_SUBSCRIBE,
-    KMB_COMPLETION_TRANSACT, KMB_COMPLETION_VERIFY, KMB_ERR_LIMIT_EXCEEDED, KmbCompletion,
-    KmbPlace, KmbReaderInfo, KmbReaderList, KmbStreamInfo, KmbStreamList, KmbTenantList,
-    KmbTransacted, KmbVerification,
+    KMB_COMPLETION_CREATE_TENANT, KMB_COMPLETION_CURSOR_NEXT, KMB_COMPLETION_INVOKE,
+    KMB_COMPLETION_LIST_READERS, KMB_COMPLETION_LIST_STREAMS, KMB_COMPLETION_LIST_TENANTS,
+    KMB_COMPLETION_OPEN_PRODUCER, KMB_COMPLETION_QUERY, KMB_COMPLETION_QUERY_CURSOR,
+    KMB_COMPLETION_READ_PAGE, KMB_COMPLETION_READER_NEXT, KMB_COMPLETION_STREAM_INFO,
+    KMB_COMPLETION_SUBSCRIBE, KMB_COMPLETION_TRANSACT, KMB_COMPLETION_VERIFY,
+    KMB_ERR_LIMIT_EXCEEDED, KmbCompletion, KmbPlace, KmbReaderInfo, KmbReaderList, KmbRecord,
+    KmbStreamInfo, KmbStreamList, KmbTenantList, KmbTransacted, KmbVerification,
 };
 use napi::bindgen_prelude::ToNapiValue;
 use napi::{Result, check_status, sys};
@@ -132,6 +132,9 @@ pub unsafe fn success(
                     let list: &KmbReaderList = &*given.cast();
                     array(env, list.readers, list.count, reader)
                 }
+                KMB_COMPLETION_INVOKE => {
+                    Bytes::to_napi_value(env, record_bytes(&*given.cast())).map(Some)
+                }
                 KMB_COMPLETION_TRANSACT => {
                     let done: &KmbTransacted = &*given.cast();
                     numbers[..2].copy_from_slice(&[done.position, done.timestamp_ns]);
@@ -155,6 +158,15 @@ unsafe fn verification(
     numbers[..4].copy_from_slice(&header);
     // SAFETY: the caller's promise.
     unsafe { Bytes::to_napi_value(env, Bytes(found.head.to_vec())) }.map(Some)
+}
+
+/// Copies the result of an administrative call.
+///
+/// # Safety
+/// The record must be from the library.
+pub unsafe fn record_bytes(record: &KmbRecord) -> Bytes {
+    // SAFETY: the caller's promise.
+    Bytes(unsafe { std::slice::from_raw_parts(record.data, record.data_len) }.to_vec())
 }
 
 /// Converts the items of a list to an array.

@@ -23,6 +23,7 @@ import {
   fromCloudEvents,
   toCloudEvent,
 } from '@kimberlite/client';
+import { ADMIN_CALLS } from './admin.mjs';
 import {
   type Json,
   type JsonObject,
@@ -164,7 +165,7 @@ function stateOf({ state }: Subscription): Json {
   return Object.entries(SubscriptionState).find(([, value]) => value === state)?.[0] ?? null;
 }
 
-interface Operation {
+export interface Operation {
   readonly required?: readonly string[];
   readonly optional?: readonly string[];
   readonly run: (this: Operations, given: Arguments) => Promise<JsonObject>;
@@ -260,6 +261,7 @@ const RANGE = ['from_offset', 'backwards', 'before_offset'];
 const FOLLOW = [...FILTER, 'subscription', 'prefix', 'data_classes', 'from_position', 'from_now'];
 
 const OPERATIONS: Readonly<Record<string, Operation>> = {
+  ...ADMIN_CALLS,
   connect: {
     required: ['client', 'addresses', 'tenant', 'token', 'options'],
     async run(given) {

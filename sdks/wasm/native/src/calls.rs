@@ -132,6 +132,10 @@ async fn of_client(operation: CompletionKind, a: &mut Arguments) -> CallResult {
         CompletionKind::ListTenants => {
             Ok(CallResponse::of(&[], write(&client.list_tenants(&options).await?, &[])))
         }
+        CompletionKind::Invoke => {
+            let (number, arguments) = (a.number() as u32, a.bytes());
+            Ok(of_record(&kimberlite_client::invoke(&client, number, &arguments, &options).await?))
+        }
         _ => Err(unknown(operation.number())),
     }
 }
@@ -184,6 +188,15 @@ async fn append(operation: CompletionKind, mut a: Arguments, stop: Arc<Stop>) ->
     checks.expected_offset = Some(a.number()).filter(|offset| *offset != ANY_OFFSET);
     let done = client.append_with(&stop, stream, batch(&mut a)?, &checks, &options).await?;
     Ok(CallResponse::of(&[done.first_offset, done.position, done.timestamp_ns], Vec::new()))
+}
+
+/// Runs an administrative call that needs no client.
+pub fn invoke_offline(a: &mut Arguments) -> CallResult {
+    Ok(of_record(&kimberlite_client::invoke_offline(a.number() as u32, &a.bytes())?))
+}
+
+fn of_record(record: &[u8]) -> CallResponse {
+    CallResponse::of(&[], write(&[], &[record]))
 }
 
 /// Creates a reader, without a request to the database.

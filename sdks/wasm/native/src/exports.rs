@@ -130,6 +130,17 @@ pub unsafe extern "C" fn to_cloud_event(address: *mut u8, bytes: usize) -> *cons
     put_response(0, cloud_events::format(&mut Arguments::read(Bytes::from(message))))
 }
 
+/// Runs an offline administrative call and returns its result at once. It needs no `start_up`.
+///
+/// # Safety
+/// The message must be in memory from `allocate`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn invoke_offline(address: *mut u8, bytes: usize) -> *const ResponseRecord {
+    // SAFETY: the caller's promise.
+    let message = unsafe { take_message(address, bytes) };
+    put_response(0, calls::invoke_offline(&mut Arguments::read(Bytes::from(message))))
+}
+
 /// The next call that has ended; null if there is none. It is valid until the next call of a
 /// function.
 #[unsafe(no_mangle)]

@@ -30,9 +30,16 @@ pub fn run(root: &Path, room: &Room, packages: &Packages) -> Result<Vec<&'static
         role: "admin",
         tenants: None,
         require_actor: false,
+        allow_removal: false,
     };
     let data_dir = Some("server-data".into());
-    let setup = Setup { tokens: vec![token], tenants: vec![1], data_dir, certificate: None };
+    let setup = Setup {
+        tokens: vec![token],
+        tenants: vec![1],
+        data_dir,
+        certificate: None,
+        settings: Default::default(),
+    };
     let program = room.command(bin.join(target.program("kimberlite-server")))?;
     let server = Server::start_in(program, folder, &setup)?;
 

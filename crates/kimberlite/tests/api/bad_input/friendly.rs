@@ -34,6 +34,7 @@ fn friendly() {
     table.refused("blocking::Client::with_options", "no time", invalid, &words, || {
         blocking.with_options(no_time).list_streams()
     });
+    super::admin::of_friendly(&mut table);
     super::following::of_friendly(&mut table, (&client, &blocking), stream);
     table.finish(&[("Offset", "takes every number; the call checks it")]);
 }

@@ -157,6 +157,16 @@ final class Abi {
     static final long PAGE_EVENTS = 10000L;
 
     /**
+     * The kind of a record's field that is an integer or a boolean.
+     */
+    static final int FIELD_NUMBER = 0;
+
+    /**
+     * The kind of a record's field that is a string, bytes, a list or a nested record.
+     */
+    static final int FIELD_BYTES = 1;
+
+    /**
      * Protected health information: every read and query is audited.
      */
     static final int DATA_CLASS_PHI = 0;
@@ -427,4 +437,9 @@ final class Abi {
      * kmb_submit_close.
      */
     static final int COMPLETION_CLOSE = 70;
+
+    /**
+     * kmb_submit_invoke; result: KmbRecord.
+     */
+    static final int COMPLETION_INVOKE = 71;
 }

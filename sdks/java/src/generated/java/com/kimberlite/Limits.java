@@ -130,6 +130,11 @@ public final class Limits {
     public static final int LIST_STREAMS = 4096;
 
     /**
+     * Bytes of encoded arguments that the C ABI accepts for an administrative call.
+     */
+    public static final int CALL_ARGUMENT_BYTES = 67108864;
+
+    /**
      * Elements of one list inside a message.
      */
     public static final int LIST_ELEMENTS = 65536;

@@ -23,14 +23,15 @@ import java.util.concurrent.Flow;
  * After {@code cancel} or {@code completeOnTimeout}, only an {@linkplain
  * AppendOptions#withIdempotent idempotent} write or one with its own key is safe to repeat.
  */
-public final class AsyncKimberliteClient extends LegacyAsyncClient {
+public final class AsyncKimberliteClient extends AsyncAdminMethods {
     private final Operations operations;
 
     AsyncKimberliteClient(Operations operations) {
         this.operations = operations;
     }
 
-    private <T> CompletableFuture<T> start(Operation<T> operation) {
+    @Override
+    <T> CompletableFuture<T> start(Operation<T> operation) {
         return Call.start(operation, executor());
     }
 

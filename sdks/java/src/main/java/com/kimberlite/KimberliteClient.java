@@ -32,7 +32,7 @@ import java.util.stream.Stream;
  * The exception is an append to an embedded database, which only waits for the disk and always
  * finishes.
  */
-public final class KimberliteClient extends LegacyClient implements AutoCloseable {
+public final class KimberliteClient extends AdminMethods implements AutoCloseable {
     private final Operations operations;
 
     KimberliteClient(Connection connection, CallOptions call) {
@@ -43,6 +43,7 @@ public final class KimberliteClient extends LegacyClient implements AutoCloseabl
         this.operations = operations;
     }
 
+    @Override
     Operations operations() {
         return operations;
     }

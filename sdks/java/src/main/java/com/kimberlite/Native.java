@@ -236,6 +236,25 @@ final class Native {
     static native long listTenants(
             long client, long queue, long tag, long timeoutMs, long minPosition, int flags);
 
+    // Administrative calls.
+
+    static native long invoke(
+            long client,
+            long queue,
+            long tag,
+            long timeoutMs,
+            long minPosition,
+            int flags,
+            int number,
+            byte[] arguments);
+
+    /** Returns a result for recordFree. */
+    static native long invokeOffline(int number, byte[] arguments);
+
+    static native byte[] recordBytes(long result);
+
+    static native void recordFree(long result);
+
     // Named readers.
 
     static native long namedReaderCommit(

@@ -28,6 +28,10 @@ final class ScenarioArguments {
         left.put(key, value);
     }
 
+    boolean has(String key) {
+        return left.containsKey(key);
+    }
+
     /** Fails if an argument was not taken; call it before the client. */
     void done() {
         if (!left.isEmpty()) {

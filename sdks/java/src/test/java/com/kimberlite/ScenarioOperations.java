@@ -79,12 +79,12 @@ final class ScenarioOperations implements AutoCloseable {
             case "list_streams" -> listStreams(arguments);
             case "stream_info" -> streamInfo(arguments);
             case "create_tenant", "delete_tenant", "list_tenants" -> tenants(operation, arguments);
-            default -> throw new ScenarioException("unknown operation " + operation);
+            default -> ScenarioAdmin.run(operation, this, arguments);
         };
     }
 
     /** Runs a call with the blocking client or the asynchronous one. */
-    private <T> T of(
+    <T> T of(
             KimberliteClient client,
             Function<KimberliteClient, T> call,
             Function<AsyncKimberliteClient, CompletableFuture<T>> start) {
@@ -110,7 +110,7 @@ final class ScenarioOperations implements AutoCloseable {
         return one;
     }
 
-    private KimberliteClient client(ScenarioArguments arguments) {
+    KimberliteClient client(ScenarioArguments arguments) {
         KimberliteClient client = named(clients, arguments.text("client", "main"), "client");
         Object timeout = arguments.take("timeout_ms", null);
         if (timeout == null) {
@@ -121,7 +121,7 @@ final class ScenarioOperations implements AutoCloseable {
     }
 
     /** Returns a stream's id, given its name in this scenario or its number. */
-    private StreamId stream(Object value) {
+    StreamId stream(Object value) {
         return value instanceof String name
                 ? named(streams, name, "stream")
                 : new StreamId(ScenarioArguments.number(value, "stream"));

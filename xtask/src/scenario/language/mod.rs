@@ -2,6 +2,8 @@
 //!
 //! The table drives validation and rendering; test-fixtures/README.md explains it.
 
+mod calls;
+
 use Kind::*;
 
 /// The value of a key.
@@ -24,6 +26,8 @@ pub enum Kind {
     Data,
     /// One SQL value.
     Value,
+    /// A nested result of an administrative call, as the list of its fields.
+    Record,
     /// Several of a kind.
     List(&'static Kind),
 }
@@ -102,7 +106,7 @@ pub const SHOWN_BY_ARGUMENT: &[(&str, &str, &str)] = &[
     ("reader", "prefix", "check_reader"),
 ];
 
-/// Every operation.
+/// Every operation except the administrative calls.
 pub const OPERATIONS: &[Shape] = &[
     Shape {
         name: "connect",
@@ -425,7 +429,11 @@ pub enum Role {
 impl Shape {
     /// The operation of this name.
     pub fn find(name: &str) -> Option<&'static Shape> {
-        OPERATIONS.iter().find(|shape| shape.name == name)
+        OPERATIONS.iter().chain(calls::CALLS).find(|shape| shape.name == name)
+    }
+
+    pub fn is_administrative(&self) -> bool {
+        calls::CALLS.iter().any(|call| call.name == self.name)
     }
 
     /// What this key means in a step of this operation.

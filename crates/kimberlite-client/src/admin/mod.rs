@@ -1,0 +1,10 @@
+//! Administrative calls. `types`, `methods` and `dispatch` are generated from spec/api.toml:
+//! `methods` validates arguments and calls the implementations, and `dispatch` serves other SDKs.
+
+pub(crate) mod dispatch;
+mod methods;
+mod retention;
+mod types;
+mod values;
+
+pub use types::*;

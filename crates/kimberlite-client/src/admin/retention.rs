@@ -1,0 +1,66 @@
+//! Retention policies and legal holds.
+
+use kimberlite_wire::{
+    Error, PlaceHoldRequest, ReleaseHoldRequest, Request, Response, SetPolicyRequest,
+};
+
+use super::types::{
+    PlaceHoldOptions, PlaceHoldResult, ReleaseHoldResult, SetPolicyOptions, SetPolicyResult,
+};
+use super::values::milliseconds;
+use crate::client::Client;
+use crate::config::CallOptions;
+use crate::types::unexpected_response;
+
+pub(super) async fn set_policy(
+    client: &Client,
+    options: &SetPolicyOptions,
+    call: &CallOptions,
+) -> Result<SetPolicyResult, Error> {
+    let request = SetPolicyRequest {
+        stream_id: options.stream.map_or(0, u64::from),
+        prefix: options.prefix.clone().unwrap_or_default(),
+        keep_for_ms: milliseconds("keep_for_ms", options.keep_for.unwrap_or_default())?,
+        locked: options.locked,
+        dry_run: options.dry_run,
+    };
+    match client.request(Request::SetPolicy(request), call).await? {
+        Response::SetPolicy(body) => {
+            Ok(SetPolicyResult { streams: body.streams, position: body.position })
+        }
+        other => Err(unexpected_response(&other)),
+    }
+}
+
+pub(super) async fn place_hold(
+    client: &Client,
+    name: &str,
+    options: &PlaceHoldOptions,
+    call: &CallOptions,
+) -> Result<PlaceHoldResult, Error> {
+    let request = PlaceHoldRequest {
+        name: name.to_string(),
+        stream_id: options.stream.map_or(0, u64::from),
+        subject: options.subject.clone().unwrap_or_default(),
+    };
+    match client.request(Request::PlaceHold(request), call).await? {
+        Response::PlaceHold(body) => {
+            Ok(PlaceHoldResult { created: body.created, position: body.position })
+        }
+        other => Err(unexpected_response(&other)),
+    }
+}
+
+pub(super) async fn release_hold(
+    client: &Client,
+    name: &str,
+    call: &CallOptions,
+) -> Result<ReleaseHoldResult, Error> {
+    let request = ReleaseHoldRequest { name: name.to_string() };
+    match client.request(Request::ReleaseHold(request), call).await? {
+        Response::ReleaseHold(body) => {
+            Ok(ReleaseHoldResult { released: body.released, position: body.position })
+        }
+        other => Err(unexpected_response(&other)),
+    }
+}

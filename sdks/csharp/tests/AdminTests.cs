@@ -1,0 +1,38 @@
+using System;
+using System.Threading;
+using System.Threading.Tasks;
+
+namespace Kimberlite.Client.Tests
+{
+    /// <summary>The options of administrative calls. The shared scenarios test what the calls
+    /// do.</summary>
+    public sealed class AdminTests
+    {
+        /// <summary>Null and negative values are rejected, a cancelled call changes nothing, and a
+        /// short duration does not become 0.</summary>
+        [Test]
+        public async Task NoValueTurnsIntoAnOmittedOne()
+        {
+            await using KimberliteClient client =
+                await KimberliteClient.ConnectAsync("memory:?allow_removal=true");
+            foreach (Func<SetPolicyOptions> mistake in new Func<SetPolicyOptions>[]
+            {
+                () => null!,
+                () => new SetPolicyOptions { Prefix = null! },
+                () => new SetPolicyOptions { Stream = new StreamId(-1) },
+                () => new SetPolicyOptions { KeepFor = TimeSpan.FromTicks(-1) },
+            })
+            {
+                await Check.ThrowsAsync<InvalidArgumentException>(
+                    async () => await client.SetPolicyAsync(mistake()));
+            }
+            var locked = new SetPolicyOptions { KeepFor = TimeSpan.FromDays(1), Locked = true };
+            await Check.ThrowsAsync<TaskCanceledException>(
+                () => client.SetPolicyAsync(locked, new CancellationToken(true)));
+            locked.KeepFor = TimeSpan.FromTicks(1);
+            await client.SetPolicyAsync(locked);
+            await Check.ThrowsAsync<RetainedException>(
+                () => client.SetPolicyAsync(new SetPolicyOptions()));
+        }
+    }
+}

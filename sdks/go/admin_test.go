@@ -1,0 +1,34 @@
+package kimberlite_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/kimberlitedb/kimberlite-go"
+)
+
+// A duration below a millisecond does not become 0, and a cancelled call sets no policy.
+func TestPoliciesTakeDurationsAndContexts(t *testing.T) {
+	client := must(kimberlite.Connect(kimberlite.Config{
+		Addresses: []string{"memory:?allow_removal=true"}, TenantID: 1,
+	}))
+	defer client.Close()
+	cancelled, cancel := context.WithCancel(background)
+	cancel()
+	for _, step := range []struct {
+		ctx     context.Context
+		options kimberlite.SetPolicyOptions
+		want    error
+	}{
+		{background, kimberlite.SetPolicyOptions{KeepFor: -1}, kimberlite.ErrInvalidArgument},
+		{cancelled, kimberlite.SetPolicyOptions{KeepFor: time.Hour, Locked: true}, context.Canceled},
+		{background, kimberlite.SetPolicyOptions{KeepFor: 1, Locked: true}, nil},
+		{background, kimberlite.SetPolicyOptions{}, kimberlite.ErrRetained},
+	} {
+		if _, err := client.SetPolicy(step.ctx, step.options); !errors.Is(err, step.want) {
+			t.Errorf("%+v: got %v, want %v", step.options, err, step.want)
+		}
+	}
+}

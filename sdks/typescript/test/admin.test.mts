@@ -1,0 +1,30 @@
+/** The options of administrative calls. The shared scenarios test what the calls do. */
+
+import assert from 'node:assert/strict';
+import './addon.mjs';
+import { CancelledError, Client } from '@kimberlite/client';
+import { test } from '../test/harness.mjs';
+
+test('a mistaken option or an aborted signal changes nothing', async () => {
+  const client = await Client.connect({ addresses: ['memory:?allow_removal=true'], tenantId: 1 });
+  const mistakes: object[] = [
+    { streamId: 2 },
+    { stream: undefined },
+    { stream: -1 },
+    { prefix: null },
+    { dryRun: null },
+    { dry_run: true },
+    { keepForMs: NaN },
+    { timeoutMs: 0 },
+  ];
+  for (const mistake of mistakes) {
+    const name = new RegExp(Object.keys(mistake).join());
+    await assert.rejects(client.setPolicy({ keepForMs: 1, ...mistake }), name);
+  }
+  await assert.rejects(client.placeHold('case', 'patient/9' as never), TypeError);
+  const signal = AbortSignal.abort();
+  await assert.rejects(client.setPolicy({ keepForMs: 1, signal }), CancelledError);
+  const rules = await client.query('SELECT 1 FROM _policies UNION SELECT 1 FROM _holds');
+  assert.deepEqual([...rules], []);
+  await client.disconnect();
+});

@@ -1,0 +1,113 @@
+//! The administrative calls of the contract, and their result types.
+
+use serde::{Deserialize, Serialize};
+
+const ARGUMENT_TYPES: [&str; 7] =
+    ["bool", "u64", "offset", "stream", "string", "duration", "list<offset>"];
+const FIELD_TYPES: [&str; 8] =
+    ["bool", "u64", "offset", "position", "stream", "string", "bytes", "time"];
+
+/// A `[[call]]` table.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Call {
+    pub name: String,
+    pub number: u32,
+    /// The module of `kimberlite_client::admin` that implements it.
+    pub module: String,
+    #[serde(default)]
+    pub offline: bool,
+    /// The wire operations that it sends.
+    #[serde(default)]
+    pub operations: Vec<String>,
+    pub doc: String,
+    #[serde(default)]
+    pub arguments: Vec<CallField>,
+    #[serde(default)]
+    pub options: Vec<CallField>,
+    pub returns: String,
+}
+
+/// A `[[result]]` table.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct CallResult {
+    pub name: String,
+    pub doc: String,
+    pub fields: Vec<CallField>,
+}
+
+/// An argument, an option or a field of a result.
+#[derive(Deserialize, Serialize)]
+#[serde(from = "FieldTable")]
+pub struct CallField {
+    pub name: String,
+    #[serde(rename = "type")]
+    pub kind: String,
+    pub doc: String,
+    /// Whether omitting this option widens the call.
+    pub scope: bool,
+    /// The name in encoded records, where a duration is a number of milliseconds.
+    pub key: String,
+    /// The name in a scenario's expectations, where `expected_offset` is taken.
+    pub expectation: String,
+    /// The element type of a list, otherwise the type itself.
+    pub item: String,
+    pub is_list: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct FieldTable {
+    name: String,
+    #[serde(rename = "type")]
+    kind: String,
+    doc: String,
+    #[serde(default)]
+    scope: bool,
+}
+
+impl From<FieldTable> for CallField {
+    fn from(FieldTable { name, kind, doc, scope }: FieldTable) -> CallField {
+        let element = kind.strip_prefix("list<").and_then(|rest| rest.strip_suffix('>'));
+        let (item, is_list) = (element.unwrap_or(&kind).to_string(), element.is_some());
+        let key = if kind == "duration" { format!("{name}_ms") } else { name.clone() };
+        let expectation = if name == "offset" { "event_offset".into() } else { name.clone() };
+        CallField { name, kind, doc, scope, key, expectation, item, is_list }
+    }
+}
+
+impl Call {
+    /// Rejects what the templates cannot generate.
+    pub fn check(&self, results: &[CallResult], operations: &[&str]) -> Result<(), String> {
+        let mut fields = self.arguments.iter().chain(&self.options);
+        if let Some(field) = fields.find(|field| !ARGUMENT_TYPES.contains(&field.kind.as_str())) {
+            return Err(format!("{} must have one of the types {ARGUMENT_TYPES:?}", field.name));
+        }
+        if let Some(name) = self.operations.iter().find(|o| !operations.contains(&o.as_str())) {
+            return Err(format!("unknown operation {name:?}"));
+        }
+        if self.returns != "string" && !results.iter().any(|result| result.name == self.returns) {
+            return Err(format!("unknown result {:?}", self.returns));
+        }
+        if self.offline && !(self.options.is_empty() && self.operations.is_empty()) {
+            return Err("an offline call has neither options nor operations".into());
+        }
+        Ok(())
+    }
+}
+
+impl CallResult {
+    /// Rejects what the templates cannot generate. C++ needs a type's definition before its use.
+    pub fn check(&self, earlier: &[CallResult]) -> Result<(), String> {
+        for CallField { name, item, is_list, .. } in &self.fields {
+            if !FIELD_TYPES.contains(&item.as_str()) && !earlier.iter().any(|r| r.name == *item) {
+                return Err(format!("{name} must be an earlier result or one of {FIELD_TYPES:?}"));
+            }
+            if item == "time" && (*is_list || !name.ends_with("_ns")) {
+                return Err(format!("{name} must be a single time whose name ends with _ns"));
+            }
+        }
+        Ok(())
+    }
+}
