@@ -2,6 +2,7 @@
 //! tenants and tokens filled in, so that a runner knows nothing about backends.
 
 use std::collections::HashMap;
+use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value as Json, json};
 use serde_yaml_ng::{Mapping, Value as Yaml};
@@ -9,7 +10,7 @@ use serde_yaml_ng::{Mapping, Value as Yaml};
 use super::file::{Backend, Scenario, Step};
 use super::language::{Kind, Role};
 use crate::cluster::{Action, TestCluster};
-use crate::files::hex;
+use crate::files::{self, hex};
 
 /// Tenants that one rendered scenario may use; its own are multiples of this apart.
 pub const TENANTS_EACH: u64 = 100;
@@ -19,6 +20,13 @@ const SAFE_INTEGER: i128 = 1 << 53;
 
 /// How long a runner waits for a step `cluster`, which waits for the members.
 const ACTION_TIMEOUT_MS: u64 = 120_000;
+
+/// The fixture with which the databases of scenarios sign.
+pub const SIGNING_KEY: &str = "proofs/sign.key";
+
+pub fn fixture(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("test-fixtures").join(name)
+}
 
 /// The tenants that the rendered scenario at this index finds on a server.
 pub fn tenants_of(index: u64) -> [u64; 2] {
@@ -142,9 +150,7 @@ impl Renderer<'_> {
             }
         }
         if let Some(name) = keys["addresses"][0].as_str().and_then(|a| a.strip_prefix("later:")) {
-            let fixtures =
-                std::path::Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("test-fixtures");
-            let folder = fixtures.join("later").join(name);
+            let folder = fixture("later").join(name);
             keys["addresses"][0] = format!("embedded:{}?read_only=true", folder.display()).into();
             // The folder's own, not one of the scenario's.
             keys["tenant"] = 1.into();
@@ -159,7 +165,8 @@ impl Renderer<'_> {
                 let mut address = format!("memory:{}_{index}", scenario.name);
                 // All other scenarios keep testing the default settings.
                 if scenario.steps.iter().any(|step| step.shape.is_administrative()) {
-                    address += "?allow_removal=true";
+                    let key = fixture(SIGNING_KEY);
+                    address += &format!("?allow_removal=true&signing_key_file={}", key.display());
                 }
                 Ok(vec![address])
             }
@@ -257,7 +264,26 @@ fn text(value: &Yaml) -> Result<String, String> {
     if let Some((repeat, times)) = repeated(value)? {
         return Ok(repeat.repeat(times));
     }
+    if let Some(map) = value.as_mapping().filter(|map| map.contains_key("file")) {
+        return fixture_text(map);
+    }
     value.as_str().map(str::to_string).ok_or_else(|| "it must be a text".into())
+}
+
+/// The text of a fixture, or one `line` of it, with the character at index `alter` changed.
+fn fixture_text(map: &Mapping) -> Result<String, String> {
+    only(map, &["file", "line", "alter"])?;
+    let mut text = files::read(&fixture(map["file"].as_str().ok_or("file needs a path")?))?;
+    if let Some(line) = map.get("line") {
+        let found = line.as_u64().and_then(|n| text.lines().nth(n.checked_sub(1)? as usize));
+        text = found.ok_or("the file has no such line")?.to_string();
+    }
+    if let Some(index) = map.get("alter") {
+        let found = index.as_u64().and_then(|n| text.char_indices().nth(n as usize));
+        let (at, old) = found.ok_or("alter must be the index of a character")?;
+        text.replace_range(at..at + old.len_utf8(), if old == 'A' { "B" } else { "A" });
+    }
+    Ok(text)
 }
 
 fn repeated(value: &Yaml) -> Result<Option<(&str, usize)>, String> {

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
 use super::Plan;
-use super::render::ServerPlace;
+use super::render::{SIGNING_KEY, ServerPlace, fixture};
 use super::report::{self, Report};
 use super::runners::Sdk;
 use crate::cluster::TestCluster;
@@ -142,7 +142,8 @@ fn setup(tenants: Vec<u64>, data_dir: Option<PathBuf>) -> Setup {
         token("auditor", "auditor", Some(tenants.clone())),
         token("stranger", "writer", Some(vec![STRANGERS_TENANT])),
     ];
-    Setup { tokens, tenants, data_dir, certificate: None, settings: Default::default() }
+    let settings = vec![("signing", json!({ "key_file": fixture(SIGNING_KEY) }))];
+    Setup { tokens, tenants, data_dir, certificate: None, settings }
 }
 
 /// The mutants that a runner did not fail.
