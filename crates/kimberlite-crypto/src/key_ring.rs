@@ -93,6 +93,11 @@ impl KeyRing {
         self.keys[0].0
     }
 
+    /// A list of only the key that encrypts.
+    pub fn current_only(&self) -> KeyRing {
+        KeyRing { keys: self.keys[..1].into(), allows_plaintext: false }
+    }
+
     /// All keys, in the order of the list.
     pub fn fingerprints(&self) -> impl Iterator<Item = Fingerprint> + '_ {
         self.keys.iter().map(|(fingerprint, _)| *fingerprint)

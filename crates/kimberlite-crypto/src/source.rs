@@ -82,8 +82,8 @@ impl fmt::Display for KeySource {
                 let path = path.to_string_lossy();
                 // A key is easily given in place of its file's name.
                 let is_key = path.contains("PRIVATE+KEY+")
-                    || (path.len() == 44 && path.ends_with('='))
-                    || (path.len() == 64 && path.bytes().all(|b| b.is_ascii_hexdigit()));
+                    || (path.len() >= 44 && path.ends_with('='))
+                    || path.bytes().rev().take_while(u8::is_ascii_hexdigit).count() >= 64;
                 match is_key {
                     true => f.write_str("the key file, whose name looks like a key itself"),
                     false => write!(f, "the key file {path}"),

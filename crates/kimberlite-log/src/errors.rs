@@ -41,8 +41,11 @@ pub(crate) fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
 }
 
-/// STORAGE: what was tried and what the system said.
+/// STORAGE: what was tried and what the system said. The error of an encrypted disk keeps its code.
 pub(crate) fn storage(what: impl Display, error: &io::Error) -> Error {
+    if let Some(Error { code, detail, .. }) = error.get_ref().and_then(|e| e.downcast_ref()) {
+        return Error::new(*code, format!("cannot {what}: {detail}"));
+    }
     Error::new(ErrorCode::Storage, format!("cannot {what}: {error}"))
 }
 

@@ -15,7 +15,8 @@
 //! - [`RestoredLog`] and [`LogRepair`] write a whole log or single segments from a copy.
 //! - [`Scrubber`] finds latent damage in an open log, and [`DamagedRange`] repairs it in place.
 //! - [`Disk`] is what a log needs of a disk: [`FsDisk`], [`MemoryDisk`] and, with the feature
-//!   `test-disk`, a simulated disk that tears writes and fails.
+//!   `test-disk`, a simulated disk that tears writes and fails. [`EncryptedDisk`] wraps any of
+//!   them.
 //!
 //! # Guarantees
 //!
@@ -39,6 +40,7 @@
 //! - `integrity`: how far a member's log reached, and whether it may have lost entries.
 //! - `.scrub`: the scrub's progress and the known damage.
 //! - `set-aside-<repair>-<name>`: what a repair has taken out of the log.
+//! - `conversion.unfinished`: the copy of a file that is being converted to the current key.
 //! - `state-<index>`: the checkpoint at an entry.
 //! - `footer-<level>-<number>`: the index of a segment, or of sixteen footers of the level below.
 //!
@@ -48,6 +50,7 @@
 mod committed;
 mod damage;
 mod disk;
+mod encryption;
 mod entries;
 mod errors;
 mod format;
@@ -81,6 +84,10 @@ pub use disk::file_system::FsDisk;
 pub use disk::lock_registry::held_locks;
 pub use disk::memory::MemoryDisk;
 pub use disk::{Disk, DiskFile, DiskLock, Preallocation};
+pub use encryption::converter::PendingConversion;
+pub use encryption::disk::{EncryptedDisk, open_directory};
+pub use encryption::status::{KeyStatus, KeyUsage};
+pub use encryption::temporary::EncryptedTemporaryFile;
 pub use entries::Entries;
 pub use format::block_location::{
     BlockLocation, decode_block_locations, decode_timestamps, encode_block_locations,
@@ -98,6 +105,7 @@ pub use index::state_machine::{Database, StateMachine};
 pub use index::window_list::WindowMatches;
 pub use index::{BlockPage, LogIndex};
 pub use integrity::{LogIntegrity, PossibleLoss};
+pub use kimberlite_crypto::KeyRing;
 pub use member::log::{FolderKind, MemberLog};
 pub use member::placement::LogEnd;
 pub use options::LogOptions;
@@ -113,6 +121,7 @@ pub use space::available::LogSpace;
 pub use writer::LogWriter;
 
 use disk::open_files::OpenFiles;
+use encryption::probe::{check_all_decrypted, check_decrypted};
 use format::file_names;
 
 /// Opens the log in a folder, or creates one. Visits every committed entry in order, from the
@@ -146,6 +155,7 @@ pub fn open_database(
 pub fn check_folder(disk: &dyn Disk, options: &LogOptions) -> Result<(), Error> {
     let (folder, listed) = (disk.description(), disk.list());
     recovery::folder::check(&folder, options, &listed)?;
+    check_decrypted(disk)?;
     let is_used = |name: &&String| file_names::is_data(name) || *name == file_names::LOCK;
     for name in listed.unwrap_or_default().iter().filter(is_used) {
         disk.open(name).map_err(|e| {
@@ -165,6 +175,7 @@ pub fn check_folder(disk: &dyn Disk, options: &LogOptions) -> Result<(), Error> 
 pub fn salvage(disk: Arc<dyn Disk>, options: SalvageOptions) -> Result<SalvageReport, Error> {
     // First, because locking would create the folder.
     recovery::folder::list_existing(&*disk)?;
+    check_all_decrypted(&*disk)?;
     let _lock = disk.lock().map_err(|e| errors::lock_failed(&disk.description(), &e))?;
     let listed = recovery::folder::list_existing(&*disk)?;
     let is_member = recovery::folder::has_vote(&listed);
@@ -181,6 +192,7 @@ fn open_with(
     options.validate()?;
     let (folder, before) = (disk.description(), disk.list());
     recovery::folder::check(&folder, &options, &before)?;
+    check_decrypted(&*disk)?;
     let lock = disk.lock().map_err(|e| errors::lock_failed(&folder, &e))?;
     // An error means that there was no folder yet.
     let before = before.unwrap_or_default();

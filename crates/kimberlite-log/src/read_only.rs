@@ -7,6 +7,7 @@ use kimberlite_wire::Error;
 use crate::disk::Disk;
 use crate::disk::open_files::OpenFiles;
 use crate::disk::read_only::{NoLock, ReadOnlyDisk};
+use crate::encryption::probe::check_decrypted;
 use crate::index::state_machine::{NoState, StateMachine};
 use crate::member::vote_file;
 use crate::options::LogOptions;
@@ -39,6 +40,7 @@ fn open(
     options.validate()?;
     let files = Arc::new(OpenFiles::new(Arc::new(ReadOnlyDisk(disk))));
     let listed = recovery::folder::list_existing(files.disk())?;
+    check_decrypted(files.disk())?;
     let is_member = recovery::folder::has_vote(&listed);
     let member = is_member.then(|| vote_file::read_if_intact(files.disk())).transpose()?;
     let (recovered, early_end) =

@@ -23,6 +23,8 @@ pub(crate) const UNCACHED_BYTES: u64 = 2 << 20;
 const UNCACHED_READ_BYTES: usize = 128 << 10;
 /// The unit in which a disk fails to read.
 const PAGE_BYTES: u64 = 4096;
+/// The content of such a page in an encrypted file.
+const ENCRYPTED_PAGE_BYTES: u64 = 3840;
 
 /// How a window treats the page cache and read errors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -157,7 +159,9 @@ impl FileWindow {
         };
         let (mut at, mut is_any_readable) = (position, false);
         while at < end {
-            let next = (at + 1).next_multiple_of(PAGE_BYTES).min(end);
+            // An encrypted page holds fewer bytes, so either kind of boundary ends a read.
+            let boundary = |page_bytes| (at + 1).next_multiple_of(page_bytes);
+            let next = boundary(PAGE_BYTES).min(boundary(ENCRYPTED_PAGE_BYTES)).min(end);
             let page = &mut buffer[(at - position) as usize..(next - position) as usize];
             match self.file.read_at(at, page) {
                 Ok(read) if read == page.len() => is_any_readable = true,

@@ -545,6 +545,10 @@ impl DiskFile for FaultyFile {
         if fault.is_some() {
             count = state.random(count + 1);
         }
+        // An overwrite of whole sectors stops between two of them.
+        if (position | bytes.len() as u64).is_multiple_of(SECTOR as u64) && position + count < len {
+            count -= count % SECTOR as u64;
+        }
         state.file(self.file)?.write(position as usize, &bytes[..count as usize]);
         match (fault, full) {
             (None | Some(DiskFault::Full), true) => Err(io::ErrorKind::StorageFull.into()),

@@ -38,16 +38,20 @@ fn register(locked: &File) -> RegisteredLock {
 }
 
 #[derive(Debug)]
-struct FsFile {
+pub(crate) struct FsFile {
     /// Set while the file is locked. Declared first, because another file may get the descriptor's
     /// number as soon as this file is closed.
     registered: Mutex<Option<RegisteredLock>>,
-    file: File,
+    pub file: File,
 }
 
 impl FsFile {
+    pub(crate) fn new(file: File) -> FsFile {
+        FsFile { registered: Mutex::default(), file }
+    }
+
     fn shared(file: File) -> Arc<dyn DiskFile> {
-        Arc::new(FsFile { registered: Mutex::default(), file })
+        Arc::new(FsFile::new(file))
     }
 }
 
@@ -177,6 +181,10 @@ impl Disk for FsDisk {
 
     fn preallocation(&self) -> Preallocation {
         Preallocation::Background
+    }
+
+    fn as_any(&self) -> Option<&dyn std::any::Any> {
+        Some(self)
     }
 }
 

@@ -75,6 +75,12 @@ pub trait Disk: Send + Sync + Debug {
     fn is_read_only(&self) -> bool {
         false
     }
+
+    /// Lets this crate recognize its own disks. Other disks keep the default.
+    #[doc(hidden)]
+    fn as_any(&self) -> Option<&dyn std::any::Any> {
+        None
+    }
 }
 
 /// How segments are filled with zeroes before they are written to.
@@ -104,6 +110,12 @@ pub trait DiskFile: Send + Sync + Debug {
     /// Reads from a position until the buffer is full or the file ends; returns the number of
     /// bytes.
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize>;
+
+    /// Whether a range has damage that no interrupted write can explain. Only a file that
+    /// authenticates each sector can tell.
+    fn is_damaged(&self, _range: Range<u64>) -> io::Result<bool> {
+        Ok(false)
+    }
 
     /// Writes all of `bytes` at a position; the file grows as needed.
     fn write_at(&self, position: u64, bytes: &[u8]) -> io::Result<()>;

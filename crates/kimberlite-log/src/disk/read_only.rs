@@ -68,6 +68,10 @@ impl DiskFile for ReadOnlyFile {
         self.0.read_at(position, buffer)
     }
 
+    fn is_damaged(&self, range: std::ops::Range<u64>) -> io::Result<bool> {
+        self.0.is_damaged(range)
+    }
+
     fn write_at(&self, _position: u64, _bytes: &[u8]) -> io::Result<()> {
         refused()
     }

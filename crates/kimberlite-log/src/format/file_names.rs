@@ -10,6 +10,12 @@ pub(crate) const RESERVE: &str = "reserve";
 pub(crate) const VOTE: &str = "vote";
 /// A member's record of lost entries and divergence.
 pub(crate) const INTEGRITY: &str = "integrity";
+/// The copy of a file that is being converted to the current key.
+pub(crate) const CONVERSION: &str = "conversion.unfinished";
+/// The prefix of files that a repair has taken out of the log.
+pub(crate) const SET_ASIDE: &str = "set-aside-";
+/// The prefix of segments that an offline repair is writing.
+pub(crate) const REPAIRED: &str = "repaired-";
 /// The suffix of a file that is still being written.
 const UNFINISHED: &str = ".unfinished";
 
@@ -54,6 +60,9 @@ pub(crate) fn unfinished(name: &str) -> String {
 
 /// Whether this is the name of a checkpoint, footer or vote that was never finished.
 pub(crate) fn is_unfinished(name: &str) -> bool {
+    if name == CONVERSION {
+        return true;
+    }
     name.strip_suffix(UNFINISHED).is_some_and(|name| {
         name == INTEGRITY
             || name == VOTE
@@ -67,6 +76,20 @@ pub(crate) fn is_data(name: &str) -> bool {
     segment_number(name).is_some()
         || checkpoint_index(name).is_some()
         || footer_number(name).is_some()
+}
+
+/// Whether only the process that writes this file ever reads it.
+pub(crate) fn is_temporary(name: &str) -> bool {
+    name.ends_with(UNFINISHED)
+}
+
+/// Whether a file can contain user data, and is therefore encrypted if there is a key.
+pub(crate) fn is_encrypted(name: &str) -> bool {
+    let set_aside = name.strip_prefix(SET_ASIDE).and_then(|rest| rest.split_once('-'));
+    let original = set_aside.map(|(_, original)| original).or(name.strip_suffix(UNFINISHED));
+    is_data(original.unwrap_or(name))
+        || [SPARE, RESERVE, CONVERSION].contains(&name)
+        || (name.starts_with(REPAIRED) && is_temporary(name))
 }
 
 /// Whether a new database may be created beside a file of this name: one that belongs to the log,

@@ -7,6 +7,7 @@ pub(crate) mod attribute_list;
 pub(crate) mod block_location;
 pub(crate) mod bytes;
 pub(crate) mod checkpoint;
+pub(crate) mod encryption_header;
 pub(crate) mod entry;
 pub(crate) mod file_names;
 pub(crate) mod footer;

@@ -9,6 +9,7 @@ use super::cut::cut_after;
 use super::vote_file::{self, VoteFile};
 use crate::disk::Disk;
 use crate::disk::open_files::OpenFiles;
+use crate::encryption::probe::{check_all_decrypted, check_decrypted};
 use crate::errors::{WriteError, lock_failed, storage};
 use crate::format::entry::{EntryDraft, EntryKind, EntryLocation};
 use crate::format::file_names;
@@ -45,7 +46,7 @@ impl FolderKind {
     pub fn of(disk: &dyn Disk, options: &LogOptions) -> Result<FolderKind, Error> {
         let listed = disk.list().unwrap_or_default();
         if listed.iter().any(|name| name == file_names::VOTE) {
-            return Ok(FolderKind::Member);
+            return check_decrypted(disk).map(|()| FolderKind::Member);
         }
         crate::check_folder(disk, options)?;
         Ok(if has_data(&listed) { FolderKind::Database } else { FolderKind::Empty })
@@ -109,6 +110,7 @@ impl MemberLog {
     ) -> Result<(MemberLog, LogReader), Error> {
         options.validate()?;
         recovery::folder::check_member(&*disk)?;
+        check_decrypted(&*disk)?;
         let lock = disk.lock().map_err(|e| lock_failed(&disk.description(), &e))?;
         let vote_file = VoteFile::open(&*disk)?;
         if IntegrityFile::open(&*disk, vote_file.record.vote.term)?.state.is_diverged {
@@ -140,6 +142,7 @@ impl MemberLog {
     /// found such damage. STORAGE if the directory is open or not a member's.
     pub fn truncate_at_damage(disk: Arc<dyn Disk>) -> Result<bool, Error> {
         recovery::folder::check_member(&*disk)?;
+        check_all_decrypted(&*disk)?;
         let _lock = disk.lock().map_err(|e| lock_failed(&disk.description(), &e))?;
         let listed = disk.list().map_err(|e| storage("list the data directory", &e))?;
         recovery::salvage::run_for_member(&disk, &listed, &vote_file::read(&*disk)?)

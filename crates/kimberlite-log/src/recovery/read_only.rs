@@ -97,7 +97,10 @@ impl Recovery<'_> {
             let (identity, mut cursor) = (log.identity, log.cursor);
             let mut scanner =
                 SegmentScanner { identity, cursor: &mut cursor, visit: &mut |_, _| Ok(()) };
-            return Ok(scanner.scan(last.number, &last.file, last.end.end)?.end > last.end.end);
+            // After a change of keys, the writer continues in a copy of the file.
+            let file = self.files.disk().open(&file_names::segment(last.number));
+            let file = file.unwrap_or_else(|_| last.file.clone());
+            return Ok(scanner.scan(last.number, &file, last.end.end)?.end > last.end.end);
         }
         let next = last.number + 1;
         if !self.numbers.contains(&next) {

@@ -16,7 +16,7 @@ use crate::disk::read_only::ReadOnlyDisk;
 use crate::disk::{Disk, DiskFile};
 use crate::entries::Entries;
 use crate::errors::{lock_failed, storage};
-use crate::format::file_names;
+use crate::format::file_names::{self, SET_ASIDE};
 use crate::format::footer::{FooterId, MAX_LEVEL};
 use crate::format::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::format::segment_summary::LogCursor;
@@ -27,8 +27,6 @@ use crate::options::LogOptions;
 use crate::scan::SegmentScanner;
 use crate::space::fill::{is_blank, zero_fill};
 
-/// Begins the names of files that were set aside; the number of the repair follows.
-const SET_ASIDE: &str = "set-aside-";
 /// The size of a segment that stands in for a missing one; the next ones grow as usual.
 const BLANK_SEGMENT_BYTES: u64 = 4096;
 /// How much of a file is copied at a time.

@@ -3,6 +3,8 @@
 //! The sectors of an unsynced group may reach the disk in any order. Bad bytes are therefore damage
 //! only if something proves that they were durable once: a later frame of the segment that says so,
 //! its seal, or a later segment. Anything else is a write that never finished, and is cut off.
+//! An encrypted sector that fails authentication is damage too: sectors do not tear, and this one
+//! may have held several groups together with their proof.
 //!
 //! Cutting means zeroing, durably, so that no later group can end where a frame of the torn one
 //! begins. The unproven bytes that are kept are written again: after a failed sync, the system may
@@ -18,7 +20,7 @@ use super::{LastSegment, Recovery};
 use crate::damage::SegmentDamage;
 use crate::disk::DiskFile;
 use crate::errors::{lock_failed, storage};
-use crate::format::segment::{FRAME_MAGIC, LogIdentity};
+use crate::format::segment::{FRAME_BYTES, FRAME_MAGIC, LogIdentity};
 use crate::integrity::IntegrityFile;
 use crate::scan::{FileWindow, is_zero};
 use crate::space::repairs::{Repair, Repairs, SegmentRange};
@@ -133,6 +135,8 @@ struct Survey {
     claim: Option<(u64, u64)>,
     /// From the first byte that is not zero to the last.
     used: Option<Range<u64>>,
+    /// Whether something follows the valid part directly, and the file knows it to be damaged.
+    is_damaged: bool,
 }
 
 /// Searches everything from `position` to the end of the file.
@@ -158,12 +162,19 @@ fn survey(
         }
         at += count;
     }
+    if let Some(used) = survey.used.clone().filter(|used| used.start < position + FRAME_BYTES) {
+        let failed = |e| storage(format_args!("read segment {segment}"), &e);
+        survey.is_damaged = file.is_damaged(used).map_err(failed)?;
+    }
     Ok(survey)
 }
 
 impl Survey {
     /// The damage at the position where the survey began, if a frame proves that it was durable.
     fn damage(&self, segment: u64, position: u64, why: Option<&str>) -> Option<SegmentDamage> {
+        if self.is_damaged {
+            return Some(SegmentDamage::new(segment, position, "an encrypted sector is damaged"));
+        }
         let (durable_upto, at) = self.claim.filter(|(upto, _)| *upto > position)?;
         let why = why.unwrap_or("a group is missing");
         let why =

@@ -8,6 +8,7 @@ use kimberlite_wire::{Error, ErrorCode};
 use super::remains::Remains;
 use super::segment_file::{Framing, SegmentFile};
 use crate::disk::{Disk, DiskFile, DiskLock};
+use crate::encryption::probe::check_all_decrypted;
 use crate::errors::{lock_failed, storage};
 use crate::format::checkpoint::CheckpointHeader;
 use crate::format::file_names;
@@ -76,6 +77,7 @@ impl LogRepair {
             let detail = format!("there is no database in {folder}; check the path, or restore it");
             return Err(Error::new(ErrorCode::Storage, detail));
         }
+        check_all_decrypted(&*disk)?;
         let lock = disk.lock().map_err(|e| lock_failed(&folder, &e))?;
         let listed = list(&*disk)?;
         let numbers = listed.iter().filter_map(|name| file_names::segment_number(name));
@@ -427,7 +429,7 @@ impl Drop for LogRepair {
 }
 
 fn temporary_name(segment: u64) -> String {
-    format!("repaired-{segment}.unfinished")
+    file_names::unfinished(&format!("{}{segment}", file_names::REPAIRED))
 }
 
 fn list(disk: &dyn Disk) -> Result<Vec<String>, Error> {

@@ -9,6 +9,7 @@ use kimberlite_wire::{Error, ErrorCode};
 use super::early_index::EarlyIndex;
 use super::segment_file::{Framing, SegmentFile};
 use crate::disk::{Disk, DiskFile, DiskLock};
+use crate::encryption::probe::check_all_decrypted;
 use crate::errors::{lock_failed, storage};
 use crate::format::entry::{EntryDraft, EntryKind};
 use crate::format::file_names;
@@ -69,6 +70,7 @@ impl RestoredLog {
     ) -> Result<RestoredLog, Error> {
         let folder = disk.description();
         let failed = |e| storage(format_args!("resume the restore in {folder}"), &e);
+        check_all_decrypted(&*disk)?;
         let lock = disk.lock().map_err(|e| lock_failed(&folder, &e))?;
         let identity = open_segment(&*disk, 1).map_err(failed)?.1.identity;
         let (complete, active) = scan_prefix(&*disk, identity, visit)?;

@@ -21,8 +21,9 @@ use crate::format::segment::{FRAME_BYTES, SEGMENT_HEADER_BYTES, Seal};
 use crate::index::segment_index::{CommittedExtent, SegmentIndex};
 use crate::scan::FileWindow;
 
-/// How much is written per sync, because a commit may have to wait for it.
-const WRITE_BYTES: u64 = 1 << 20;
+/// How much is written per sync, because a commit may have to wait for it. It is a multiple of a
+/// page's content both without encryption (4,096 bytes) and with it (3,840).
+const WRITE_BYTES: u64 = 960 << 10;
 
 /// Finds the block of a stream id that holds an offset; `None` if the database has no such block.
 pub type LocateBlock<'a> = &'a dyn Fn(u64, u64) -> Result<Option<BlockLocation>, Error>;

@@ -12,13 +12,14 @@ use kimberlite_log::{
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::common::counting::Counting;
+use crate::common::encrypted::{ENCRYPTS, also_encrypted, as_configured, content};
 use crate::common::{EntryContent, append, bare, rounds};
 
 const OPTIONS: LogOptions =
     LogOptions { segment_bytes: 4096, reserve_bytes: 0, ..LogOptions::DEFAULT };
 
 fn shared(disk: &FaultyDisk) -> Arc<dyn Disk> {
-    Arc::new(disk.clone())
+    as_configured(Arc::new(disk.clone()))
 }
 
 fn open(disk: Arc<dyn Disk>) -> Result<(LogWriter, LogReader), Error> {
@@ -51,8 +52,8 @@ fn written() -> FaultyDisk {
 }
 
 fn files(disk: &FaultyDisk) -> BTreeMap<String, Vec<u8>> {
-    let names = disk.list().unwrap().into_iter();
-    names.map(|name| (name.clone(), disk.content(&name).unwrap())).collect()
+    let (names, disk) = (disk.list().unwrap().into_iter(), shared(disk));
+    names.map(|name| (name.clone(), content(&*disk, &name))).collect()
 }
 
 fn remove_all(disk: &FaultyDisk, prefix: &str) {
@@ -98,7 +99,7 @@ fn reading_changes_nothing() {
 fn a_folder_is_read_while_it_is_written() {
     let folder = tempfile::tempdir().unwrap();
     let disk = Arc::new(FsDisk::new(folder.path()));
-    let mut writer = open(disk.clone()).unwrap().0;
+    let mut writer = open(as_configured(disk.clone())).unwrap().0;
     let (acknowledged, done) = (AtomicU64::new(0), AtomicBool::new(false));
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -110,7 +111,7 @@ fn a_folder_is_read_while_it_is_written() {
         });
         while !done.load(Ordering::Acquire) {
             let before = acknowledged.load(Ordering::Acquire);
-            let log = ReadOnlyLog::open(disk.clone()).unwrap();
+            let log = ReadOnlyLog::open(as_configured(disk.clone())).unwrap();
             assert!(log.last_index >= before, "{} of {before}", log.last_index);
             assert_eq!(log.reader.damage(), []);
             check_entries(&log.reader, log.last_index, "beside a writer");
@@ -242,7 +243,7 @@ impl Copier {
         self.let_writer_work();
         let file = self.source.open(name).ok()?;
         let mut bytes = vec![0; file.len().unwrap() as usize];
-        let piece = 256 << self.below(5);
+        let piece = (if ENCRYPTS.get() { 512 } else { 256 }) << self.below(5);
         for (at, part) in (0..).step_by(piece).zip(bytes.chunks_mut(piece)) {
             file.read_at(at, part).unwrap();
             self.let_writer_work();
@@ -253,14 +254,14 @@ impl Copier {
     /// Copies the files of one list in any order, and sometimes also files that came later.
     fn copy(&mut self) -> FaultyDisk {
         let copy = FaultyDisk::new(0);
-        let mut names: Vec<String> = files(&self.source).into_keys().collect();
+        let mut names: Vec<String> = self.source.list().unwrap();
         let segments = names.iter().filter(|name| name.starts_with("segment-")).count() as u64;
         let mut later = self.below(2) * self.below(8);
         while !names.is_empty() {
             let name = names.swap_remove(self.below(names.len() as u64) as usize);
             self.read(&name).inspect(|bytes| copy.set_content(&name, bytes));
             let new = |name: &String| !names.contains(name) && copy.content(name).is_none();
-            let new: Vec<String> = files(&self.source).into_keys().filter(new).collect();
+            let new: Vec<String> = self.source.list().unwrap().into_iter().filter(new).collect();
             if later > 0 && !new.is_empty() {
                 names.push(new[self.below(new.len() as u64) as usize].clone());
                 later -= 1;
@@ -282,10 +283,11 @@ fn salvage_copy(copy: &FaultyDisk, at_first_damage: bool, about: &str) {
     assert!(files(copy) == before, "{about}: a dry run");
     let report = salvage(shared(copy), SalvageOptions { dry_run: false, ..options }).expect(about);
     assert!(report == planned && report.ended_at.is_some(), "{about}");
+    let after = files(copy);
     for (name, bytes) in before {
         let set_aside = report.set_aside.iter().find(|file| file.name == name);
         let kept_as = set_aside.map_or(&name, |file| &file.kept_as);
-        assert!(copy.content(kept_as) == Some(bytes), "{about}: {name}");
+        assert!(after[kept_as] == bytes, "{about}: {name}");
     }
 }
 
@@ -360,3 +362,10 @@ fn an_interrupted_repair_is_finished_by_the_next() {
         assert_eq!(open(shared(&disk)).unwrap().0.next_index(), expected.last_index + 1, "{step}");
     }
 }
+
+also_encrypted!(
+    a_folder_is_read_while_it_is_written,
+    a_member_is_read_and_keeps_its_log,
+    a_lost_segment_takes_only_what_it_held,
+    copies_of_a_running_log_open,
+);

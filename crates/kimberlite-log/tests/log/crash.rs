@@ -5,6 +5,7 @@ use std::sync::Arc;
 use kimberlite_log::{DiskFault, EntryDraft, EntryKind, FaultyDisk, LogOptions, UnsyncedWrites};
 use kimberlite_wire::{Error, ErrorCode};
 
+use crate::common::encrypted::also_encrypted;
 use crate::common::{
     EntryContent, Opened, append, bare, check_recovered, command, open_log, rounds,
 };
@@ -299,3 +300,13 @@ fn the_rest_of_a_torn_group_never_comes_back() {
     let expected: Vec<EntryContent> = first.iter().map(EntryContent::from).collect();
     check_recovered(&log, &expected, &[], "after the torn group");
 }
+
+also_encrypted!(
+    a_crash_at_every_operation_loses_nothing_acknowledged,
+    a_crash_in_the_recovery_loses_nothing_acknowledged,
+    a_failure_at_every_operation_is_final_until_reopened,
+    a_failed_log_takes_nothing_more,
+    every_subset_of_an_unsynced_groups_sectors_recovers,
+    parts_of_large_unsynced_groups_recover,
+    the_rest_of_a_torn_group_never_comes_back,
+);

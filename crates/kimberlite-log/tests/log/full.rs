@@ -6,6 +6,7 @@ use std::sync::Arc;
 use kimberlite_log::{DiskFault, EntryDraft, FaultyDisk, LogOptions, UnsyncedWrites};
 use kimberlite_wire::ErrorCode;
 
+use crate::common::encrypted::also_encrypted;
 use crate::common::{EntryContent, Opened, append, check_recovered, command, open_log};
 
 const OPTIONS: LogOptions = LogOptions {
@@ -240,3 +241,5 @@ fn a_log_is_created_once_there_is_space() {
     let mut log = open_log(Arc::new(disk), OPTIONS).expect("enough space");
     log.writer.commit(&[append(1, 100)]).expect("enough space");
 }
+
+also_encrypted!(a_full_disk_that_copies_is_not_final, a_disk_may_be_full_at_any_operation,);

@@ -3,9 +3,11 @@
 mod backlog;
 mod checkpoints;
 mod common;
+mod conversion;
 mod copies;
 mod crash;
 mod damage;
+mod encryption;
 mod full;
 mod lies;
 mod log;

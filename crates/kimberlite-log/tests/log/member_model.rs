@@ -13,6 +13,7 @@ use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
 use crate::common::counting::Counting;
+use crate::common::encrypted::{also_encrypted, as_configured};
 use crate::common::{append, command, open_log, rounds};
 
 const OPTIONS: LogOptions =
@@ -85,7 +86,8 @@ impl Member {
             if self.disk.crashed() {
                 self.disk = self.disk.power_cycle(UnsyncedWrites::Random);
             }
-            let (disk, mut machine) = (Arc::new(self.disk.clone()), Counting::default());
+            let disk = as_configured(Arc::new(self.disk.clone()));
+            let mut machine = Counting::default();
             match MemberLog::open(disk, OPTIONS, &mut machine, Arc::<Counting>::default()) {
                 Ok(_) if self.disk.crashed() => {}
                 Ok((log, reader)) => {
@@ -248,3 +250,5 @@ proptest! {
         member.run(&[Step::PowerCycle]);
     }
 }
+
+also_encrypted!(a_cut_may_fail_anywhere, a_members_log_is_a_list,);

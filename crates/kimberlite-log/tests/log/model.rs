@@ -8,6 +8,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
+use crate::common::encrypted::also_encrypted;
 use crate::common::{
     EntryContent, Opened, append, bare, check_recovered, command, open_log, rounds,
 };
@@ -211,3 +212,5 @@ proptest! {
         live(disk, segment_bytes, reserve_bytes, &steps);
     }
 }
+
+also_encrypted!(a_log_is_a_list,);

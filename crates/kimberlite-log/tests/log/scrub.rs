@@ -16,6 +16,7 @@ use kimberlite_wire::block::BlockHeader;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::common::counting::Counting;
+use crate::common::encrypted::{ENCRYPTS, also_encrypted, as_configured, content, stored_at};
 use crate::common::{append, append_event, command, open_log};
 
 const OPTIONS: LogOptions =
@@ -55,7 +56,8 @@ impl Member {
     }
 
     fn open(disk: FaultyDisk, original: Vec<(LogEntry, EntryLocation)>) -> Member {
-        let (shared, database) = (Arc::new(disk.clone()), Arc::<Counting>::default());
+        let (shared, database) =
+            (as_configured(Arc::new(disk.clone())), Arc::<Counting>::default());
         let (log, reader) =
             MemberLog::open(shared, OPTIONS, &mut Counting::default(), database).unwrap();
         let scrubber = Scrubber::from(&reader);
@@ -149,8 +151,11 @@ fn damage_anywhere_is_found_and_repaired() {
     let original = Member::new();
     for segment in 1..=3 {
         let intact = original.disk.content(&segment_file(segment)).unwrap();
-        let end = intact.iter().rposition(|byte| *byte != 0).unwrap();
+        let used =
+            content(&*as_configured(Arc::new(original.disk.clone())), &segment_file(segment));
+        let end = used.iter().rposition(|byte| *byte != 0).unwrap();
         for at in (0..end).step_by(test_size(37, 1)) {
+            let at = if ENCRYPTS.get() { stored_at(at) } else { at };
             let member = original.restarted();
             for (kind, damage) in kinds {
                 let about = format!("{kind} at byte {at} of segment {segment}");
@@ -300,7 +305,9 @@ struct BadSector<T> {
     is_evicted: Arc<AtomicBool>,
 }
 
-const BAD_PAGE: Range<u64> = 4096..8192;
+fn bad_page() -> Range<u64> {
+    if ENCRYPTS.get() { 12288..16384 } else { 4096..8192 }
+}
 
 impl Disk for BadSector<FaultyDisk> {
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
@@ -335,7 +342,8 @@ impl Disk for BadSector<FaultyDisk> {
 
 impl DiskFile for BadSector<Arc<dyn DiskFile>> {
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
-        let overlaps = position < BAD_PAGE.end && position + buffer.len() as u64 > BAD_PAGE.start;
+        let overlaps =
+            position < bad_page().end && position + buffer.len() as u64 > bad_page().start;
         if overlaps && self.is_bad.load(Ordering::SeqCst) && self.is_evicted.load(Ordering::SeqCst)
         {
             return Err(io::Error::other("bad sector"));
@@ -344,13 +352,14 @@ impl DiskFile for BadSector<Arc<dyn DiskFile>> {
     }
 
     fn write_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
-        let covers = position <= BAD_PAGE.start && position + bytes.len() as u64 >= BAD_PAGE.end;
+        let covers =
+            position <= bad_page().start && position + bytes.len() as u64 >= bad_page().end;
         self.is_bad.fetch_and(!covers, Ordering::SeqCst);
         self.inner.write_at(position, bytes)
     }
 
     fn drop_cache(&self, range: Range<u64>) -> io::Result<()> {
-        self.is_evicted.fetch_or(range.contains(&BAD_PAGE.start), Ordering::SeqCst);
+        self.is_evicted.fetch_or(range.contains(&bad_page().start), Ordering::SeqCst);
         Ok(())
     }
 
@@ -385,3 +394,9 @@ fn an_unreadable_sector_is_found_and_rewritten() {
     assert!(scrubber.check(1).unwrap().is_empty());
     assert_eq!(read(1..5), copies);
 }
+
+also_encrypted!(
+    damage_anywhere_is_found_and_repaired,
+    a_missing_segment_is_rebuilt_despite_power_failures,
+    an_unreadable_sector_is_found_and_rewritten,
+);

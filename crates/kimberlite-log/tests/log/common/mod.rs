@@ -1,6 +1,7 @@
 //! Drafts to write, and what recovery has visited, for all tests of the log.
 
 pub mod counting;
+pub mod encrypted;
 
 use std::sync::Arc;
 
@@ -43,7 +44,7 @@ pub struct Opened {
 
 pub fn open_log(disk: Arc<dyn Disk>, options: LogOptions) -> Result<Opened, Error> {
     let mut entries = Vec::new();
-    let (writer, reader) = open(disk, options, &mut |view, location| {
+    let (writer, reader) = open(encrypted::as_configured(disk), options, &mut |view, location| {
         let header = view.header();
         assert_eq!(header.index, location.index);
         assert_eq!(header.entry_len, location.entry_len);

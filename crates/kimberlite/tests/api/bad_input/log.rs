@@ -45,6 +45,7 @@ fn log() {
     commits(&mut table, &mut writer);
     reads(&mut table, &reader);
     lists(&mut table);
+    encryption(&mut table);
     paths(&mut table);
     copies(&mut table, &reader);
     index(&mut table, &reader);
@@ -68,6 +69,9 @@ fn log() {
             && !sequence.admit(EntryKind::Time, last, last, last)
     });
     table.finish(&[
+        ("EncryptedDisk::of", "takes every disk"),
+        ("EncryptedDisk::set_rate", "takes every number"),
+        ("EncryptedTemporaryFile::new", "takes every open file"),
         ("FaultyDisk::content", simulated),
         ("FaultyDisk::fail_at", simulated),
         ("FaultyDisk::fail_reads", simulated),
@@ -332,6 +336,34 @@ fn attribute_search(t: &mut Table, reader: &LogReader) {
             found.blocks.is_empty() && found.rest.is_empty()
         });
     }
+}
+
+fn encryption(t: &mut Table) {
+    use kimberlite_log::{
+        EncryptedDisk, EncryptedTemporaryFile, KeyRing, KeyStatus, open_directory,
+    };
+    let [right, wrong] = [1, 2].map(|key| KeyRing::parse(&format!("{key:064}")).unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let disk = open_directory(directory.path(), Some(&right)).unwrap();
+    open(disk.clone(), LogOptions::DEFAULT, &mut |_, _| Ok(())).unwrap();
+    let (code, words) = (ErrorCode::KeyUnavailable, [&right.current().to_string()[..]]);
+    t.refused("open_directory", "no key", code, &words, || open_directory(directory.path(), None));
+    t.refused("EncryptedDisk::new", "a wrong key", code, &words, || {
+        EncryptedDisk::new(Arc::new(FsDisk::new(directory.path())), wrong.clone())
+    });
+    let disk = EncryptedDisk::of(&*disk).unwrap();
+    t.refused("EncryptedDisk::check_keys", "a wrong key", code, &words, || disk.check_keys(&wrong));
+    t.refused("EncryptedDisk::set_keys", "a wrong key", code, &words, || disk.set_keys(wrong));
+    t.refused("KeyStatus::read", "no log", ErrorCode::Storage, &["no database"], || {
+        KeyStatus::read(&MemoryDisk::new())
+    });
+    let mut file = EncryptedTemporaryFile::new(tempfile::tempfile().unwrap()).unwrap();
+    let (far, input) = (u64::MAX - 1, "the largest position");
+    t.holds("EncryptedTemporaryFile::write_at", input, || file.write_at(far, &[1; 9]).is_err());
+    t.holds("EncryptedTemporaryFile::set_len", input, || file.set_len(far).is_err());
+    t.holds("EncryptedTemporaryFile::read_at", input, || {
+        file.read_at(far, &mut [0; 9]).unwrap_or(0) == 0
+    });
 }
 
 fn paths(table: &mut Table) {

@@ -1,0 +1,274 @@
+//! Converts every file that does not use the current key. It stores no progress: the files' headers
+//! say what remains.
+
+use std::io;
+use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Mutex};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use kimberlite_crypto::KeyRing;
+use kimberlite_wire::{Error, ErrorCode};
+
+use super::directory::Directory;
+use super::file::{FileFormat, lock};
+use super::file_copy::FileCopy;
+use super::probe::Layout;
+use super::status::{Inventory, StoredFile};
+use crate::errors::storage;
+use crate::format::file_names::{self, CONVERSION};
+
+pub(super) const DEFAULT_BYTES_PER_SECOND: u64 = 50_000_000;
+const RETRY_PAUSE: Duration = Duration::from_secs(30);
+
+/// The size of the files that remain to be converted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PendingConversion {
+    /// Files that are not encrypted.
+    pub plaintext_bytes: u64,
+    /// Files that are encrypted with another key than the first.
+    pub old_key_bytes: u64,
+}
+
+impl PendingConversion {
+    fn counter(&mut self, file: &StoredFile) -> &mut u64 {
+        match file.layout {
+            Layout::Plaintext => &mut self.plaintext_bytes,
+            Layout::Encrypted(_) | Layout::Headerless => &mut self.old_key_bytes,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Converter {
+    pub directory: Arc<Directory>,
+    pub bytes_per_second: AtomicU64,
+    pub pending: Mutex<PendingConversion>,
+    /// Held during a step, and while the keys change.
+    pass: Mutex<Pass>,
+    /// Dropping the sender stops the thread.
+    thread: Mutex<Option<(mpsc::Sender<()>, JoinHandle<()>)>>,
+}
+
+/// One attempt to convert each file.
+#[derive(Debug, Default)]
+struct Pass {
+    /// Taken from the end, where the newest segments are.
+    queue: Vec<StoredFile>,
+    /// The conversion of the last file in the queue.
+    copy: Option<FileCopy>,
+    failure: Option<Error>,
+    /// Whether the inventory found nothing to do.
+    is_complete: bool,
+}
+
+impl Converter {
+    /// Fails unless the keys permit reading every file.
+    pub(super) fn new(directory: Arc<Directory>) -> Result<Converter, Error> {
+        let inventory = directory.inventory()?;
+        let (keys, place) = (directory.context.keys(), directory.context.inner.description());
+        // Nothing reads the unfinished files of an earlier process.
+        for file in inventory.files.iter().filter(|file| !file_names::is_temporary(&file.name)) {
+            FileFormat::unlock(file.layout, &keys, &format!("{} in {place}", file.name))?;
+        }
+        let (pending, pass, thread) = Default::default();
+        let bytes_per_second = AtomicU64::new(DEFAULT_BYTES_PER_SECOND);
+        let converter = Converter { directory, bytes_per_second, pending, pass, thread };
+        *lock(&converter.pass) = converter.plan(inventory);
+        Ok(converter)
+    }
+
+    /// Fails unless `new` can replace the present keys. New files only get the first key, so the
+    /// result stays valid until the keys change.
+    pub(super) fn check_keys(&self, new: &KeyRing) -> Result<(), Error> {
+        let old = self.directory.context.keys();
+        let is_kept = |key| new.fingerprints().any(|listed| listed == key);
+        if !is_kept(old.current()) {
+            let detail = format!(
+                "the new key list lacks key {}, which is in use; list it after the new key until \
+                 the conversion is complete",
+                old.current()
+            );
+            return Err(Error::new(ErrorCode::KeyUnavailable, detail));
+        }
+        if old.fingerprints().all(is_kept) && new.allows_plaintext() >= old.allows_plaintext() {
+            return Ok(());
+        }
+        let inventory = self.directory.inventory()?;
+        for file in inventory.files.iter().filter(|file| is_convertible(file, &old)) {
+            FileFormat::unlock(file.layout, new, &file.name)?;
+        }
+        inventory.completeness
+    }
+
+    pub(super) fn set_keys(&self, keys: KeyRing) -> Result<(), Error> {
+        let mut pass = lock(&self.pass);
+        self.check_keys(&keys)?;
+        *pass = Pass::default();
+        *lock(&self.directory.context.keys) = keys;
+        // If this fails, the next step tries again.
+        if let Ok(inventory) = self.directory.inventory() {
+            *pass = self.plan(inventory);
+        }
+        Ok(())
+    }
+
+    fn plan(&self, inventory: Inventory) -> Pass {
+        let (keys, mut queue) = (self.directory.context.keys(), inventory.files);
+        queue.retain(|file| is_convertible(file, &keys));
+        let mut pending = PendingConversion::default();
+        queue.iter().for_each(|file| *pending.counter(file) += file.bytes);
+        let mut shown = lock(&self.pending);
+        // Unreadable files must not make the conversion look complete.
+        if inventory.completeness.is_ok() || !queue.is_empty() {
+            *shown = pending;
+        }
+        let is_complete = queue.is_empty() && inventory.completeness.is_ok();
+        Pass { queue, copy: None, failure: inventory.completeness.err(), is_complete }
+    }
+
+    /// Returns the bytes copied, or `None` if nothing remains. A file that fails is skipped, and
+    /// its error is returned at the end of the pass.
+    pub(super) fn step(&self) -> Result<Option<u64>, Error> {
+        let pass = &mut *lock(&self.pass);
+        if !self.directory.context.is_locked() {
+            return Err(Error::invalid("a conversion needs the lock of the data directory"));
+        }
+        if pass.queue.is_empty() && !pass.is_complete {
+            let failure = pass.failure.take();
+            // A key may be destroyed only when no crash can bring back a file that needs it.
+            let synced = self.directory.context.inner.sync_names();
+            synced.map_err(|e| storage("sync the data directory", &e))?;
+            *pass = self.plan(self.directory.inventory()?);
+            if let Some(error) = failure.filter(|_| !pass.is_complete) {
+                pass.failure = None;
+                return Err(error);
+            }
+        }
+        Ok((!pass.is_complete).then(|| self.advance(pass)))
+    }
+
+    fn advance(&self, pass: &mut Pass) -> u64 {
+        let Some(file) = pass.queue.last() else { return 0 };
+        let copy =
+            pass.copy.take().map_or_else(|| FileCopy::begin(&self.directory, &file.name), Ok);
+        match copy.and_then(FileCopy::step) {
+            Ok(ControlFlow::Continue((copy, bytes))) => {
+                pass.copy = Some(copy);
+                return bytes;
+            }
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                pass.failure = Some(storage(format_args!("convert {}", file.name), &error));
+            }
+            // Only an inventory proves that nothing remains, because files can be renamed.
+            _ => match lock(&self.pending).counter(file) {
+                pending if *pending > file.bytes => *pending -= file.bytes,
+                _ => {}
+            },
+        }
+        pass.queue.pop();
+        0
+    }
+
+    /// Converts the segments that the log is writing, so that new events get the current key.
+    pub(super) fn convert_active_segments(&self) {
+        let pass = &mut *lock(&self.pass);
+        let is_active = |file: &StoredFile| {
+            let open = lock(&self.directory.names).get(&file.name);
+            open.is_some_and(|open| lock(&open.writes).locked_by.is_some())
+        };
+        pass.copy = None;
+        pass.queue.sort_by_cached_key(is_active);
+        while self.directory.context.is_locked() && pass.queue.last().is_some_and(is_active) {
+            self.advance(pass);
+        }
+    }
+
+    /// Starts or restarts the thread `kimberlite-convert`, which exits when nothing remains.
+    pub(super) fn start(self: &Arc<Converter>) {
+        let mut running = lock(&self.thread);
+        join(running.take());
+        if lock(&self.pass).is_complete || !self.directory.context.is_locked() {
+            return;
+        }
+        let (converter, (stop, stopped)) = (self.clone(), mpsc::channel());
+        let thread = thread::Builder::new().name("kimberlite-convert".to_owned());
+        match thread.spawn(move || converter.run(&stopped)) {
+            Ok(thread) => *running = Some((stop, thread)),
+            Err(error) => {
+                tracing::error!(%error, "cannot start converting files to the current key")
+            }
+        }
+    }
+
+    /// Ends all work before the directory is unlocked.
+    pub(super) fn stop(&self) {
+        let mut running = lock(&self.thread);
+        join(running.take());
+        let mut pass = lock(&self.pass);
+        pass.copy = None;
+        self.directory.context.is_locked.store(false, Ordering::SeqCst);
+    }
+
+    fn run(&self, stopped: &mpsc::Receiver<()>) {
+        let key = || self.directory.context.keys().current();
+        let PendingConversion { plaintext_bytes, old_key_bytes } = *lock(&self.pending);
+        tracing::info!(key = %key(), plaintext_bytes, old_key_bytes, "converting files");
+        let mut pause = Duration::ZERO;
+        while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+            let started = Instant::now();
+            pause = match self.step() {
+                Ok(None) => return tracing::info!(key = %key(), "all files use the current key"),
+                Ok(Some(bytes)) => pause_after(
+                    bytes,
+                    started.elapsed(),
+                    self.bytes_per_second.load(Ordering::Relaxed),
+                ),
+                Err(error) => {
+                    tracing::warn!(%error, "the conversion is incomplete and will be retried");
+                    RETRY_PAUSE
+                }
+            };
+        }
+    }
+}
+
+/// Limits the rate, and leaves a slow or busy disk at least half of its time.
+fn pause_after(bytes: u64, elapsed: Duration, bytes_per_second: u64) -> Duration {
+    let allowed = Duration::from_secs_f64(bytes as f64 / bytes_per_second.max(1) as f64);
+    allowed.saturating_sub(elapsed).max(elapsed.min(RETRY_PAUSE))
+}
+
+/// Whether a file is readable with these keys, but does not use the first.
+fn is_convertible(file: &StoredFile, keys: &KeyRing) -> bool {
+    match file.layout {
+        _ if file.name == CONVERSION => false,
+        Layout::Plaintext => keys.allows_plaintext(),
+        Layout::Encrypted(header) => keys.fingerprints().skip(1).any(|key| key == header.key()),
+        Layout::Headerless => false,
+    }
+}
+
+fn join(running: Option<(mpsc::Sender<()>, JoinHandle<()>)>) {
+    if let Some((stop, thread)) = running {
+        drop(stop);
+        if thread.join().is_err() {
+            tracing::error!("the conversion thread has panicked");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A fast disk is limited by the rate, and a slow one by its share of the time.
+    #[test]
+    fn conversion_is_throttled() {
+        let pause_ms = |ms| pause_after(500, Duration::from_millis(ms), 1000).as_millis();
+        assert_eq!([0, 100, 900].map(pause_ms), [500, 400, 900]);
+    }
+}

@@ -1,0 +1,169 @@
+//! Converts one file to the current key while it is in use: copies it, verifies the copy, and
+//! renames the copy over the original. Chunks that change meanwhile are copied again.
+
+use std::io;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use super::directory::Directory;
+use super::file::{CHUNK_BYTES, FileFormat, FileHandle, FileView, SharedFile, WriteState, lock};
+use super::probe::Probe;
+use super::sectors::{OnDamage, ReadOutcome, stored_range};
+use crate::disk::DiskFile;
+use crate::format::file_names::CONVERSION;
+
+/// The most chunks that are copied while writes wait.
+const FINAL_CHUNKS: usize = 2;
+
+#[derive(Debug)]
+pub(super) struct FileCopy {
+    source: FileHandle,
+    target: FileView,
+    /// The chunks of the first pass that remain. None of them makes writes wait.
+    first_pass: std::ops::Range<u64>,
+    stored_bytes: u64,
+    claim: Claim,
+}
+
+/// Deletes the unfinished copy and stops tracking changes when it is dropped.
+#[derive(Debug)]
+struct Claim {
+    directory: Arc<Directory>,
+    shared: Arc<SharedFile>,
+    name: String,
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        lock(&self.shared.writes).uncopied = None;
+        // If this fails, the next conversion or start removes the copy.
+        let _ = self.directory.cancel_conversion(&mut lock(&self.directory.names), &self.name);
+    }
+}
+
+impl FileCopy {
+    pub(super) fn begin(directory: &Arc<Directory>, name: &str) -> io::Result<FileCopy> {
+        let mut names = lock(&directory.names);
+        let source = directory.open(&mut names, name, false)?;
+        let file = directory.context.inner.create(CONVERSION)?;
+        names.converting = Some(name.to_owned());
+        drop(names);
+        let shared = source.shared.clone();
+        lock(&shared.writes).uncopied = Some(Default::default());
+        let claim = Claim { directory: directory.clone(), shared, name: name.to_owned() };
+        let target =
+            FileView { file, format: FileFormat::for_new_file(&directory.context.keys())? };
+        let len = source.len()?;
+        let (first_pass, stored_bytes) = (0..len.div_ceil(CHUNK_BYTES), stored_range(0..len).end);
+        let copy = FileCopy { source, target, first_pass, stored_bytes, claim };
+        copy.check_space()?;
+        copy.target.store_header(0..2)?;
+        Ok(copy)
+    }
+
+    /// Copies one chunk and returns its size, or ends the conversion. If the name was changed
+    /// meanwhile, it ends without effect.
+    pub(super) fn step(mut self) -> io::Result<ControlFlow<(), (FileCopy, u64)>> {
+        if lock(&self.claim.directory.names).converting.is_none() {
+            return Ok(ControlFlow::Break(()));
+        }
+        let Some(chunk) = self.take_chunk() else { return self.finish().map(ControlFlow::Break) };
+        self.check_space()?;
+        let bytes = self.copy(chunk, |position, buffer| self.source.read(position, buffer))?;
+        Ok(ControlFlow::Continue((self, bytes)))
+    }
+
+    fn take_chunk(&mut self) -> Option<u64> {
+        let mut writes = lock(&self.source.shared.writes);
+        let uncopied = writes.uncopied.as_mut()?;
+        let changed = uncopied.first().copied().filter(|_| uncopied.len() > FINAL_CHUNKS);
+        let chunk = self.first_pass.next().or(changed)?;
+        uncopied.remove(&chunk);
+        Some(chunk)
+    }
+
+    /// Leaves the log at least as much space as the copy takes.
+    fn check_space(&self) -> io::Result<()> {
+        let needed = (2 * self.stored_bytes).saturating_sub(self.target.file.len()?);
+        match self.claim.directory.context.inner.free_bytes() {
+            Some(free) if free < needed => {
+                let why = format!("it needs {needed} bytes of free space, but the disk has {free}");
+                Err(io::Error::new(io::ErrorKind::StorageFull, why))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Invalid sectors stay invalid, so that damage is neither hidden nor an obstacle to rotation.
+    fn copy(
+        &self,
+        chunk: u64,
+        read: impl Fn(u64, &mut [u8]) -> io::Result<ReadOutcome>,
+    ) -> io::Result<u64> {
+        let start = chunk * CHUNK_BYTES;
+        let mut content =
+            vec![0; self.source.len()?.saturating_sub(start).min(CHUNK_BYTES) as usize];
+        let range = start..start + content.len() as u64;
+        let mut original = read(start, &mut content)?;
+        // The damage may be only in the page cache.
+        if !original.invalid.is_empty() && self.source.drop_cache(range.clone()).is_ok() {
+            original = read(start, &mut content)?;
+        }
+        content.truncate(original.count);
+        self.target.sectors().write(start, &[&content], OnDamage::Clear)?;
+        for part in &original.invalid {
+            self.target.sectors().invalidate(start + part.start as u64)?;
+        }
+        self.target.file.sync_data()?;
+        // Where this is unsupported, the cached bytes are still worth comparing.
+        let _ = self.target.drop_cache(range);
+        let mut stored = vec![0; content.len()];
+        if self.target.read(start, &mut stored)? != original || stored != content {
+            return Err(io::Error::other(
+                "the copy differs from the original when it is read back",
+            ));
+        }
+        Ok(content.len() as u64)
+    }
+
+    fn finish(self) -> io::Result<()> {
+        let (directory, shared) = (self.claim.directory.clone(), self.claim.shared.clone());
+        let mut names = lock(&directory.names);
+        let mut writes = lock(&shared.writes);
+        // An operator may also have removed or replaced the file.
+        let named = directory.context.inner.open_for_reading(&self.claim.name)?;
+        let layout = directory.probe(Some(&shared), &*named)?.layout;
+        drop(named);
+        if names.converting.is_none() || layout != shared.layout() {
+            return Ok(());
+        }
+        for chunk in writes.uncopied.take().unwrap_or_default() {
+            self.copy(chunk, |position, buffer| self.source.view().read(position, buffer))?;
+        }
+        if Probe::read(&*self.target.file)?.is_intact != [true; 2] {
+            return Err(io::Error::other("the copy's header is damaged when it is read back"));
+        }
+        if writes.locked_by.is_some() {
+            self.target.file.lock()?;
+        }
+        // Some file systems on Windows cannot replace an open file.
+        self.source.close();
+        self.rename(&mut writes)?;
+        (names.converting, writes.is_header_durable) = (None, true);
+        let replaced = shared.switch_to(&self.target);
+        drop((writes, names));
+        replaced.into_iter().for_each(|file| file.unlock());
+        shared.sync_name()
+    }
+
+    /// A rename that reports an error may have happened. Writes to the original would then be lost.
+    fn rename(&self, writes: &mut WriteState) -> io::Result<()> {
+        let (disk, name) = (&self.claim.directory.context.inner, &self.claim.name);
+        self.claim.shared.is_name_unsynced.store(true, Ordering::SeqCst);
+        let Err(error) = disk.rename(CONVERSION, name) else { return Ok(()) };
+        let found = disk.open_for_reading(name).and_then(|file| Probe::read(&*file));
+        writes.is_detached |= found.is_err();
+        if found?.layout == self.target.format.layout { Ok(()) } else { Err(error) }
+    }
+}
