@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_log::{
-    Database, Disk, FsDisk, LogOptions, LogReader, LogWriter, MemoryDisk, Scrubber, StateMachine,
+    Database, Disk, EncryptedDisk, FsDisk, LogOptions, LogReader, LogWriter, MemoryDisk, Scrubber,
+    StateMachine,
 };
 use kimberlite_proof::Signer;
 use kimberlite_wire::{Error, ErrorCode, Operation, Origin, Request, Role, SentTwice};
@@ -54,6 +55,7 @@ struct EngineInner {
     log_id: [u8; 16],
     is_new: bool,
     is_read_only: bool,
+    encrypted_disk: Option<EncryptedDisk>,
     allows_deletions: bool,
     writes: Arc<WritePath>,
     lookups: Arc<LookupQueue>,
@@ -118,6 +120,10 @@ impl Engine {
         let (applied, audit) = (decider.machine.applied.clone(), decider.audit.clone());
         let (stats, clock) = (decider.stats.clone(), decider.clock.clone());
         let has_disk = !matches!(options.storage, Storage::Memory);
+        let encrypted_disk = options.encrypted_disk().cloned();
+        if let Some(disk) = encrypted_disk.as_ref().filter(|_| !options.read_only) {
+            disk.start_conversion();
+        }
         let writes = Arc::new(WritePath::new(decider, has_disk));
         let pool = QueryPool::new(options.query_threads, options.query_slow_threads);
         let scrubber = Arc::new(Scrubber::from(&log));
@@ -139,6 +145,7 @@ impl Engine {
             log_id,
             is_new,
             is_read_only: options.read_only,
+            encrypted_disk,
             allows_deletions: options.allow_delete_tenant,
             writes,
             lookups,
@@ -181,6 +188,16 @@ impl Engine {
     /// closes.
     pub fn scrubber(&self) -> &Arc<Scrubber> {
         &self.inner.scrubber
+    }
+
+    /// Whether the database was opened with keys. Some files may still await conversion.
+    pub fn is_encrypted(&self) -> bool {
+        self.inner.encrypted_disk.is_some()
+    }
+
+    /// The disk of an encrypted database, which rotates keys and reports the progress.
+    pub fn encrypted_disk(&self) -> Option<&EncryptedDisk> {
+        self.inner.encrypted_disk.as_ref()
     }
 
     /// The known damage that has not been repaired.

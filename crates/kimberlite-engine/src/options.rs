@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use kimberlite_log::Disk;
+use kimberlite_crypto::KeyRing;
+use kimberlite_log::{Disk, EncryptedDisk, FsDisk};
+use kimberlite_wire::Error;
 
 use crate::clock::{Clock, SystemClock};
 
@@ -14,7 +16,7 @@ pub enum Storage {
     Folder(PathBuf),
     /// In this process's memory, until the engine closes.
     Memory,
-    /// On a disk that the caller implements, so that tests can make it fail.
+    /// On an encrypted disk, or one that the caller implements so that tests can make it fail.
     Disk(Arc<dyn Disk>),
 }
 
@@ -100,5 +102,28 @@ impl EngineOptions {
     /// The defaults, with the log in a folder.
     pub fn folder(path: impl Into<PathBuf>) -> EngineOptions {
         EngineOptions { storage: Storage::Folder(path.into()), ..EngineOptions::default() }
+    }
+
+    /// Encrypts the storage if there are keys. Reads the header of every file, and fails with
+    /// KEY_UNAVAILABLE if the keys do not match. INVALID_ARGUMENT for a database in memory.
+    pub fn with_keys(self, keys: Option<&KeyRing>) -> Result<EngineOptions, Error> {
+        let Some(keys) = keys else { return Ok(self) };
+        let inner: Arc<dyn Disk> = match &self.storage {
+            Storage::Folder(path) => Arc::new(FsDisk::new(path)),
+            Storage::Disk(disk) => disk.clone(),
+            Storage::Memory => {
+                return Err(Error::invalid("a database in memory has no files to encrypt"));
+            }
+        };
+        let storage = Storage::Disk(Arc::new(EncryptedDisk::new(inner, keys.clone())?));
+        Ok(EngineOptions { storage, ..self })
+    }
+
+    /// The storage, if it is encrypted.
+    pub fn encrypted_disk(&self) -> Option<&EncryptedDisk> {
+        match &self.storage {
+            Storage::Disk(disk) => EncryptedDisk::of(&**disk),
+            Storage::Folder(_) | Storage::Memory => None,
+        }
     }
 }

@@ -45,6 +45,7 @@ mod config;
 mod config_audit;
 mod connection;
 mod handshake;
+mod key_reload;
 mod log_output;
 mod metrics;
 mod net;
@@ -57,9 +58,9 @@ mod token;
 mod truncate;
 
 pub use config::{
-    AdminConfig, AuditConfig, ClusterConfig, ConfigText, LimitsConfig, LogConfig, LogFormat,
-    Purpose, QueryConfig, ServerConfig, ServerSettings, SigningConfig, StorageConfig, TEMPLATE,
-    TlsConfig, TokenConfig, parse_role,
+    AdminConfig, AuditConfig, ClusterConfig, ConfigText, EncryptionConfig, LimitsConfig, LogConfig,
+    LogFormat, Purpose, QueryConfig, ServerConfig, ServerSettings, SigningConfig, StorageConfig,
+    TEMPLATE, TlsConfig, TokenConfig, parse_role,
 };
 pub use log_output::{LogOutput, log_panics};
 pub use server::Server;

@@ -19,6 +19,7 @@ use crate::certificate_monitor::monitor_certificates;
 use crate::cluster::Cluster;
 use crate::config::{ClusterConfig, Problems, ServerConfig, ServerSettings, addresses};
 use crate::config_audit::ConfigAudit;
+use crate::key_reload::KeyReload;
 use crate::net::listen;
 use crate::net::threads::IoRuntimes;
 use crate::state::{Credentials, ServerStage, SharedState};
@@ -74,13 +75,13 @@ impl Server {
         let sockets = listen::bind(&endpoints)?;
         let admin_sockets = listen::bind(&admin_endpoints)?;
         log_notes(&config);
+        let options = options_with_keys(&config)?;
         let (engine, cluster, member_thread) = match config.cluster.load_tls()? {
-            None => (open_alone(&config)?, None, None),
+            None => (open_alone(&config, options)?, None, None),
             Some(tls) => {
                 let clients =
                     sockets[0].local_addr().map_err(|e| Error::invalid(format!("listen: {e}")))?;
-                let (cluster, thread) =
-                    Cluster::start(&config, engine_options(&config), tls, clients)?;
+                let (cluster, thread) = Cluster::start(&config, options, tls, clients)?;
                 (cluster.member.engine().clone(), Some(cluster), Some(thread))
             }
         };
@@ -218,7 +219,7 @@ impl Server {
         self.shared.metrics.failed_reloads.add(1);
     }
 
-    /// Applies the tokens, certificates and new tenants of another configuration, and nothing else.
+    /// Applies only the tokens, certificates, keys and new tenants of another configuration.
     /// Connections whose token was removed or grants something else now are closed. If it fails,
     /// everything stays as it was. INVALID_ARGUMENT names what is wrong.
     pub fn reload(&self, config: &ServerConfig) -> Result<(), Error> {
@@ -236,6 +237,8 @@ impl Server {
         let links = ClusterConfig { address, ..config.cluster.clone() };
         let tls = if self.member_thread.is_some() { links.load_tls() } else { Ok(None) };
         let tls = tls.inspect_err(|_| self.shared.metrics.failed_reloads.add(1))?;
+        let keys = KeyReload::prepare(self.engine(), &self.started_with, &config.encryption);
+        let keys = keys.inspect_err(|_| self.shared.metrics.failed_reloads.add(1))?;
         self.shared.reload(config)?;
         log_notes(config);
         if let (Some(thread), Some(tls)) = (&self.member_thread, tls) {
@@ -249,6 +252,7 @@ impl Server {
         }
         // The tokens are in force even if a tenant could not be created.
         self.config_audit.reloaded(config);
+        keys.map_or(Ok(()), KeyReload::apply)?;
         created.map(|()| config.differences(&self.started_with))
     }
 
@@ -316,8 +320,8 @@ fn closed_cleanly(engine: &Engine) -> Result<(), Error> {
 }
 
 /// Opens the database of a single node, with the configured tenants.
-fn open_alone(config: &ServerConfig) -> Result<Engine, Error> {
-    let engine = Engine::open(engine_options(config)).map_err(|error| {
+fn open_alone(config: &ServerConfig, options: EngineOptions) -> Result<Engine, Error> {
+    let engine = Engine::open(options).map_err(|error| {
         let place = config.data_dir.display();
         let detail =
             if config.memory { error.detail } else { format!("{place}: {}", error.detail) };
@@ -350,6 +354,14 @@ fn log_notes(config: &ServerConfig) {
     for note in &config.notes {
         tracing::warn!("{note}");
     }
+}
+
+fn options_with_keys(config: &ServerSettings) -> Result<EngineOptions, Error> {
+    let options = engine_options(config).with_keys(config.encryption.load(config)?.as_ref())?;
+    if let Some(disk) = options.encrypted_disk() {
+        disk.set_rate(config.encryption.bytes_per_second);
+    }
+    Ok(options)
 }
 
 fn engine_options(config: &ServerConfig) -> EngineOptions {

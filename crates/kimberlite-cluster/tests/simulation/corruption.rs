@@ -1,11 +1,11 @@
 //! Storage faults that destroy entries which a member has acknowledged.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kimberlite_log::{Disk, ReadOnlyLog, UnsyncedWrites, segment_file};
 use tracing::info;
 
+use crate::encryption::{self, decrypting, stored_at};
 use crate::machine::Machine;
 use crate::random::{one_in, within};
 use crate::trace::count;
@@ -46,16 +46,24 @@ pub fn corrupt(machine: &mut Machine, kind: Corruption, depth: u64) {
         machine.disk.faulty = machine.disk.faulty.power_cycle(UnsyncedWrites::Keep);
     }
     let disk = &machine.disk.faulty;
-    let Ok(log) = ReadOnlyLog::open(Arc::new(disk.duplicate())) else { return };
+    let Ok(log) = ReadOnlyLog::open(decrypting(disk.duplicate())) else { return };
     let entries =
         log.reader.entries(log.last_index.saturating_sub(depth).max(1)..log.last_index + 1);
     // The founder does not start without the entries of term 1, which it had as a single node.
     let Some((_, entry)) = entries.into_iter().flatten().flatten().find(|(e, _)| e.term > 1) else {
         return;
     };
+    // An encrypted sector is lost as a whole, with up to five earlier entries.
+    let earlier = || log.reader.entries(entry.index.saturating_sub(5).max(1)..entry.index);
+    if encryption::is_enabled()
+        && earlier().into_iter().flatten().flatten().any(|(e, _)| e.term == 1)
+    {
+        return;
+    }
     let name = segment_file(entry.segment);
     let mut bytes = disk.content(&name).unwrap();
     let (start, end) = (entry.position - FRAME_BYTES, entry.position + u64::from(entry.entry_len));
+    let [first, start, end] = [64, start, end].map(|position| stored_at(&bytes, position));
     let at = if one_in(2) { start } else { within(start..=end - 1) } as usize;
     info!("{kind:?} in entry {} of m{}, at byte {at} of {name}", entry.index, machine.number);
     count(&format!("storage faults: {kind:?}"));
@@ -63,7 +71,7 @@ pub fn corrupt(machine: &mut Machine, kind: Corruption, depth: u64) {
     HAS_HAPPENED.store(true, Ordering::Relaxed);
     match kind {
         BitFlip => bytes[at] ^= 1 << within(0..=7),
-        LostSegment if entry.segment > 1 && start == 64 => {
+        LostSegment if entry.segment > 1 && start == first => {
             return disk.remove(&name).and_then(|()| disk.sync_names()).unwrap();
         }
         TruncatedTail | LostSegment => bytes.truncate(at),

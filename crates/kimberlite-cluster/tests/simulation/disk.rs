@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use kimberlite_engine::{EngineOptions, Storage, member};
 use kimberlite_log::{Disk, DiskFault, DiskFile, DiskLock, FaultyDisk, FolderKind, UnsyncedWrites};
 
+use crate::encryption::decrypting;
 use crate::trace::{count, lock};
 
 /// The least that an engine allows.
@@ -92,7 +93,7 @@ impl SimulatedDisk {
         let copy = self.faulty.duplicate().power_cycle(UnsyncedWrites::Random);
         copy.set_capacity(None);
         let copy = SimulatedDisk { is_copy: true, ..SimulatedDisk::new(copy, 0) };
-        let storage = Storage::Disk(Arc::new(copy));
+        let storage = Storage::Disk(decrypting(copy));
         let options = EngineOptions { storage, segment_bytes: SEGMENT_BYTES, ..Default::default() };
         if member::folder_kind(&options) == Ok(FolderKind::Member)
             && let Err(error) = member::open(&options)

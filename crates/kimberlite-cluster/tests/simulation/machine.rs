@@ -16,6 +16,7 @@ use tokio::time::sleep;
 use tracing::info;
 
 use crate::disk::{SEGMENT_BYTES, SimulatedDisk};
+use crate::encryption;
 use crate::network::{Network, Socket};
 use crate::random::{number, one_in, pick, within};
 use crate::trace::{self, count, now};
@@ -79,6 +80,8 @@ pub struct Machine {
     pub is_full: bool,
     /// If set, failures are collected here instead of failing the run, and the machine stays down.
     pub failures: Option<Vec<Error>>,
+    /// The key that encrypts, once the machine has one.
+    key: Option<u64>,
     cluster_size: usize,
     network: Network,
     process: Option<Process>,
@@ -113,6 +116,7 @@ impl Machine {
             pause: None,
             is_full: false,
             failures: None,
+            key: None,
             cluster_size,
             network,
             process: None,
@@ -157,6 +161,7 @@ impl Machine {
             None if now() >= self.starts_at => self.start(),
             Some(process) if self.pause.is_none() => {
                 run_a_step(&process.runtime);
+                self.convert();
                 self.supervise();
             }
             _ => {}
@@ -167,8 +172,12 @@ impl Machine {
     fn start(&mut self) {
         info!("the process starts");
         self.disk.state().was_faulty = self.is_full;
+        if encryption::is_enabled() && !one_in(4) {
+            self.key = Some(within(1..=3));
+        }
+        let keys = self.key.map(encryption::keys);
         let options = MemberOptions {
-            engine: self.engine_options(),
+            engine: self.engine_options().with_keys(keys.as_ref()).unwrap(),
             address: address(self.number),
             client_address: format!("m{}:2", self.number),
             members: (0..self.cluster_size).map(address).collect(),
@@ -194,6 +203,17 @@ impl Machine {
             result.get_or_init(|| member.map(Arc::new));
         });
         self.process = Some(Process { runtime, started, stopped: None });
+    }
+
+    /// Does the work of the conversion thread, and sometimes that of an operator who rotates keys.
+    fn convert(&self) {
+        let Some(disk) = self.member().and_then(|m| m.engine().encrypted_disk()) else { return };
+        if one_in(1000) {
+            disk.set_keys(encryption::keys(within(1..=3))).unwrap();
+        }
+        if one_in(20) && matches!(disk.convert_step(), Ok(Some(_))) {
+            count("conversion steps");
+        }
     }
 
     /// Ends a process that has stopped or failed, as a service manager would.

@@ -4,12 +4,13 @@
 //! `KIMBERLITE_SEED` is the first seed and `KIMBERLITE_ROUNDS` the number of seeds.
 //! `KIMBERLITE_TRACE=info` prints what happens, and `KIMBERLITE_KEEP_GOING=1` lists all seeds that
 //! fail. `KIMBERLITE_REPLAYS` is the number of seeds that run twice to be compared.
-//! `KIMBERLITE_CORRUPT=1` adds storage faults to every seed.
+//! `KIMBERLITE_CORRUPT=1` adds storage faults to every seed, and `KIMBERLITE_ENCRYPT=1` encryption.
 
 mod clients;
 mod connection;
 mod corruption;
 mod disk;
+mod encryption;
 mod faults;
 mod history;
 mod machine;
@@ -95,9 +96,18 @@ fn replay(seed: u64) -> String {
         }
         false => format!("cargo xtask prove simulation --first {seed} --seeds 1"),
     };
-    let corrupt =
-        if variable("KIMBERLITE_CORRUPT").is_some() { "KIMBERLITE_CORRUPT=1 " } else { "" };
-    format!("{corrupt}KIMBERLITE_TRACE=info {command}")
+    let modes = ["KIMBERLITE_CORRUPT", "KIMBERLITE_ENCRYPT"]
+        .map(|name| variable(name).map_or(String::new(), |_| format!("{name}=1 ")));
+    format!("{}KIMBERLITE_TRACE=info {command}", modes.concat())
+}
+
+/// The same holds while members enable encryption and rotate their keys independently.
+#[test]
+fn clusters_survive_faults_with_encryption() {
+    let runs = run_seeds(encryption::ENCRYPTED, 1..1 + test_size(1, 12)).map(|(seed, result)| {
+        result.unwrap_or_else(|printed| panic!("{printed}\nKIMBERLITE_ENCRYPT=1 {}", replay(seed)))
+    });
+    assert!(runs.collect::<String>().contains("conversion steps"));
 }
 
 /// Situations that random faults reach too seldom.

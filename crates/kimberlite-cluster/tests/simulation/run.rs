@@ -1,7 +1,5 @@
 //! One run: a cluster forms, suffers, heals and is examined.
 
-use std::sync::Arc;
-
 use futures_util::FutureExt;
 use kimberlite_engine::Engine;
 use kimberlite_log::{LogEntry, ReadOnlyLog};
@@ -12,6 +10,7 @@ use tracing::info;
 
 use crate::clients::STREAMS;
 use crate::connection::{Connection, TENANT, only_cell};
+use crate::encryption::decrypting;
 use crate::faults::{Fault, Faults, add_removed};
 use crate::machine::{ELECTION_MS, Machine, true_time_ns};
 use crate::random::{index, one_in};
@@ -207,7 +206,7 @@ fn check_logs(world: &mut World) {
     let mut longest: Vec<LogEntry> = Vec::new();
     for (machine, applied) in world.machines.iter_mut().zip(applied) {
         machine.cut_power();
-        let log = ReadOnlyLog::open(Arc::new(machine.disk.faulty.clone())).unwrap();
+        let log = ReadOnlyLog::open(decrypting(machine.disk.faulty.clone())).unwrap();
         assert!(log.last_index >= applied, "m{} has lost applied entries", machine.number);
         for (at, read) in log.reader.entries(1..log.last_index + 1).unwrap().enumerate() {
             let (entry, _) = read.unwrap();

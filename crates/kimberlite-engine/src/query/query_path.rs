@@ -68,10 +68,10 @@ impl QueryPath {
 
 /// Where queries sort what does not fit into their memory: in the database's folder, if it has one.
 fn temporary_space(options: &EngineOptions) -> Option<Arc<TemporarySpace>> {
+    let limit_bytes = options.query_temporary_bytes;
     match &options.storage {
-        Storage::Folder(folder) if options.query_temporary_bytes > 0 && !options.read_only => {
-            Some(TemporarySpace::new(folder, options.query_temporary_bytes))
-        }
-        _ => None,
+        _ if limit_bytes == 0 || options.read_only => None,
+        Storage::Folder(folder) => Some(TemporarySpace::new(folder, limit_bytes)),
+        _ => Some(TemporarySpace::encrypted(options.encrypted_disk()?.path()?.into(), limit_bytes)),
     }
 }

@@ -7,6 +7,7 @@ mod fixture;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use kimberlite_engine::{Engine, EngineOptions, KeyRing};
 use kimberlite_wire::*;
 
 use self::fixture::{describe, open_released};
@@ -55,6 +56,28 @@ fn released_folders_open_completely() {
                 assert_eq!(acts, expected.map(|event| format!("{event:?}")));
                 assert_eq!(code(auditor.list(0, 0)), ErrorCode::TenantNotFound);
             }
+        }
+    }
+}
+
+/// Every released directory converts while it is open, and then needs only the key.
+#[test]
+fn released_directories_accept_encryption() {
+    for version in versions() {
+        for state in ["closed", "running"] {
+            let directory = tempfile::tempdir().unwrap();
+            unpack(&version.join(state), directory.path());
+            let open = |extra_line: &str| {
+                let keys = KeyRing::parse(&format!("{:064}\n{extra_line}", 1)).unwrap();
+                let options = EngineOptions::folder(directory.path()).with_keys(Some(&keys));
+                Engine::open(options.unwrap()).unwrap()
+            };
+            let engine = open("plaintext");
+            let is_complete = || engine.encrypted_disk().unwrap().pending().plaintext_bytes == 0;
+            kimberlite_testbed::wait_until("the conversion", is_complete);
+            engine.close();
+            let expected = fs::read_to_string(version.join(format!("{state}.txt"))).unwrap();
+            assert_eq!(describe(&open("")), expected, "{version:?} {state}");
         }
     }
 }

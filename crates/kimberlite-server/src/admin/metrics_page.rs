@@ -28,6 +28,7 @@ pub(super) fn render(
     requests(&mut page, shared);
     memory(&mut page, shared);
     log(&mut page, shared);
+    encryption(&mut page, shared);
     reader_metrics::render(&mut page, readers);
     if let Some(cluster) = &shared.cluster {
         cluster_metrics::render(&mut page, cluster);
@@ -85,6 +86,17 @@ fn connections(page: &mut MetricsPage, shared: &SharedState) {
     );
     page.value(&[("outcome", "ok")], metrics.reloads.get());
     page.value(&[("outcome", "failed")], metrics.failed_reloads.get());
+}
+
+fn encryption(page: &mut MetricsPage, shared: &SharedState) {
+    let pending = shared.engine.encrypted_disk().map(|disk| disk.pending());
+    let help = "Whether the server has encryption keys.";
+    page.gauge("kimberlite_encryption_enabled", help, u8::from(pending.is_some()));
+    let help = "Size of the files that await conversion to the first key, by their present state.";
+    page.metric("kimberlite_encryption_pending_bytes", MetricKind::Gauge, help);
+    let pending = pending.unwrap_or_default();
+    page.value(&[("state", "plaintext")], pending.plaintext_bytes);
+    page.value(&[("state", "old_key")], pending.old_key_bytes);
 }
 
 fn requests(page: &mut MetricsPage, shared: &SharedState) {

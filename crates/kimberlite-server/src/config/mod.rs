@@ -8,6 +8,7 @@ mod check;
 mod cluster;
 mod data_dir;
 mod differences;
+mod encryption;
 mod file;
 mod invalid_entry;
 mod paths;
@@ -31,6 +32,7 @@ use serde::{Deserialize, Serialize};
 use crate::token::{Tenants, TokenHash};
 
 pub use cluster::ClusterConfig;
+pub use encryption::EncryptionConfig;
 pub use file::TEMPLATE;
 pub use preflight::Purpose;
 pub(crate) use problems::Problems;

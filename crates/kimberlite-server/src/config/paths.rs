@@ -39,6 +39,7 @@ pub(super) fn resolve(config: &mut ServerSettings, file: &Path) {
     resolve_option("cluster.key_file", &mut config.cluster.key_file);
     resolve_option("cluster.ca_file", &mut config.cluster.ca_file);
     config.notes.extend(notes);
+    resolve_keys(&mut config.encryption.key_file, &mut config.encryption.key_command, &folder);
     resolve_keys(&mut config.signing.key_file, &mut config.signing.key_command, &folder);
 }
 
@@ -91,8 +92,8 @@ mod tests {
         let file = folder.path().join("kimberlite.toml");
         std::fs::write(&file, "").unwrap();
         let resolved = |data_dir: &str| {
-            let mut config = ServerSettings::default();
-            config.data_dir = data_dir.into();
+            let base = ServerConfig { data_dir: data_dir.into(), ..ServerConfig::default() };
+            let mut config = ServerSettings::from(base);
             resolve(&mut config, &file);
             (config.base.data_dir, config.base.notes)
         };

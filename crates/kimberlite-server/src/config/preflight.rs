@@ -3,7 +3,9 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
+use kimberlite_crypto::KeyRing;
 use kimberlite_engine::{Engine, EngineOptions};
+use kimberlite_log::{LogOptions, open_directory};
 use kimberlite_wire::Error;
 
 use super::problems::Problems;
@@ -42,16 +44,21 @@ pub(super) fn check(config: &mut ServerSettings, purpose: Purpose, problems: &mu
         problems.note(config.cluster.load_tls());
     }
     // At startup the server opens the database itself, which finds more.
-    if purpose == Purpose::Check && !config.memory && !config.data_dir.as_os_str().is_empty() {
-        check_data_dir(config, problems);
+    if purpose == Purpose::Check
+        && !config.memory
+        && !config.data_dir.as_os_str().is_empty()
+        && config.encryption.source().is_ok()
+        && let Some(keys) = problems.note(config.encryption.load(config))
+    {
+        check_data_dir(config, keys.as_ref(), problems);
     }
 }
 
-fn check_data_dir(config: &ServerConfig, problems: &mut Problems) {
+fn check_data_dir(config: &ServerConfig, keys: Option<&KeyRing>, problems: &mut Problems) {
     let mut folder = std::path::absolute(&config.data_dir).unwrap_or(config.data_dir.clone());
     if config.read_only {
         let options = EngineOptions { read_only: true, ..EngineOptions::folder(folder) };
-        if let Err(error) = Engine::open(options) {
+        if let Err(error) = options.with_keys(keys).and_then(Engine::open) {
             problems.add(format!("data_dir: {}", error.detail));
         }
         return;
@@ -62,7 +69,7 @@ fn check_data_dir(config: &ServerConfig, problems: &mut Problems) {
             Ok(found) if !found.is_dir() => "it is not a folder".to_string(),
             Ok(_) => match kimberlite_log::os::check_writable(&folder) {
                 Ok(()) if folder != named => return,
-                Ok(()) => match check_folder(config, &folder) {
+                Ok(()) => match check_folder(config, &folder, keys) {
                     Ok(()) => return,
                     Err(error) => error.detail,
                 },
@@ -81,12 +88,13 @@ fn check_data_dir(config: &ServerConfig, problems: &mut Problems) {
     }
 }
 
-fn check_folder(config: &ServerConfig, folder: &Path) -> Result<(), Error> {
+fn check_folder(config: &ServerConfig, folder: &Path, keys: Option<&KeyRing>) -> Result<(), Error> {
     if !config.cluster.is_on() {
-        return kimberlite_engine::check_folder(folder, config.create);
+        let options = LogOptions { create: config.create, ..LogOptions::DEFAULT };
+        return kimberlite_log::check_folder(&*open_directory(folder, keys)?, &options);
     }
     let options = EngineOptions { create: config.create, ..EngineOptions::folder(folder) };
-    kimberlite_cluster::check_folder(&options, &config.cluster.address)
+    kimberlite_cluster::check_folder(&options.with_keys(keys)?, &config.cluster.address)
 }
 
 #[cfg(test)]
@@ -104,7 +112,7 @@ mod tests {
             let data_dir = data_dir.to_path_buf();
             let config = ServerConfig { data_dir, create, ..ServerConfig::default() };
             let mut problems = Problems::default();
-            check_data_dir(&config, &mut problems);
+            check_data_dir(&config, None, &mut problems);
             problems.into_result().err().map(|error| error.detail)
         };
         let missing = folder.path().join("a/b");

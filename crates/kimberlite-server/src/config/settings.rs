@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer};
 
+use super::encryption::EncryptionConfig;
 use super::problems::Problems;
 use super::{ServerConfig, SigningConfig, TokenConfig};
 
@@ -24,6 +25,8 @@ pub struct ServerSettings {
     /// Copies of the entries of `base.tokens` that have `allow_removal`.
     #[serde(skip)]
     pub removal_tokens: Vec<TokenConfig>,
+    /// Encryption of the data directory.
+    pub encryption: EncryptionConfig,
 }
 
 /// The options of a `[[token]]` section that [`TokenConfig`] does not have.
@@ -78,6 +81,7 @@ impl ServerSettings {
 
     pub(crate) fn find_problems(&self, problems: &mut Problems) {
         self.base.find_problems(problems);
+        self.encryption.find_problems(&self.base, problems);
         for token in self.removal_tokens.iter().filter(|token| token.role != Role::Admin) {
             let name = &token.name;
             problems.add(format!("token {name:?} has allow_removal, which needs the role admin"));

@@ -4,6 +4,7 @@
 //! It has the limits, deadlines and retries of a client of a server.
 
 mod appends;
+mod key_file;
 mod pending_calls;
 mod registry;
 mod signing;

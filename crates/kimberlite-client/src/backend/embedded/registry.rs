@@ -10,6 +10,7 @@ use kimberlite_engine::{Engine, EngineOptions, make_folder};
 use kimberlite_wire::constant::MAX_TIMEOUT_MS;
 use kimberlite_wire::{Error, ErrorCode};
 
+use super::key_file::{KeyFile, check_agreement};
 use crate::address::EmbeddedAddress;
 use crate::sync::lock;
 
@@ -23,6 +24,7 @@ enum DatabaseKey {
 enum DatabaseStatus {
     Open {
         engine: Engine,
+        key_file: Option<PathBuf>,
         clients: usize,
     },
     /// A thread is opening or closing it.
@@ -53,9 +55,13 @@ impl Lease {
         key_file: Option<&Path>,
         deadline: Instant,
     ) -> Result<Lease, Error> {
-        if key_file.is_some() {
-            return Err(Error::invalid("this build does not support key_file"));
-        }
+        let key_file = match &address {
+            EmbeddedAddress::Folder(folder) | EmbeddedAddress::ReadOnlyFolder(folder) => {
+                key_file.map(|file| KeyFile::load(file, folder)).transpose()?
+            }
+            EmbeddedAddress::PrivateMemory | EmbeddedAddress::SharedMemory(_) => None,
+        };
+        let keys = key_file.as_ref().map(|file| &file.keys);
         let (key, options) = match address {
             EmbeddedAddress::PrivateMemory => {
                 return Ok(Lease { engine: open_engine(EngineOptions::default())?, key: None });
@@ -64,7 +70,7 @@ impl Lease {
             EmbeddedAddress::ReadOnlyFolder(folder) => {
                 let folder = std::path::absolute(&folder).unwrap_or(folder);
                 let options = EngineOptions { read_only: true, ..EngineOptions::folder(folder) };
-                return Ok(Lease { engine: open_engine(options)?, key: None });
+                return Ok(Lease { engine: open_engine(options.with_keys(keys)?)?, key: None });
             }
             EmbeddedAddress::SharedMemory(name) => {
                 (DatabaseKey::Memory(name), EngineOptions::default())
@@ -74,12 +80,13 @@ impl Lease {
                 (DatabaseKey::Folder(folder.clone()), EngineOptions::folder(folder))
             }
         };
-        if let Some(lease) = share(&key, deadline)? {
+        if let Some((lease, opened_with)) = share(&key, deadline)? {
+            check_agreement(&lease.engine, opened_with.as_deref(), key_file)?;
             return Ok(lease);
         }
         let mut busy = BusyDatabase { key: &key, opened: None };
-        let engine = open_engine(options)?;
-        busy.opened = Some(engine.clone());
+        let engine = open_engine(options.with_keys(keys)?)?;
+        busy.opened = Some((engine.clone(), key_file.map(|file| file.path)));
         drop(busy);
         Ok(Lease { engine, key: Some(key) })
     }
@@ -112,9 +119,9 @@ fn open_engine(options: EngineOptions) -> Result<Engine, Error> {
     Engine::open(EngineOptions { query_timeout_ms: MAX_TIMEOUT_MS, ..options })
 }
 
-/// Shares an open database. `None` if it is not open: it is marked as busy then, and the caller
-/// must open it.
-fn share(key: &DatabaseKey, deadline: Instant) -> Result<Option<Lease>, Error> {
+/// Shares an open database, and returns its key file. `None` if it is not open: it is marked as
+/// busy then, and the caller must open it.
+fn share(key: &DatabaseKey, deadline: Instant) -> Result<Option<(Lease, Option<PathBuf>)>, Error> {
     let mut databases = lock(&DATABASES);
     loop {
         match databases.get_mut(key) {
@@ -122,9 +129,10 @@ fn share(key: &DatabaseKey, deadline: Instant) -> Result<Option<Lease>, Error> {
                 databases.insert(key.clone(), DatabaseStatus::Busy);
                 return Ok(None);
             }
-            Some(DatabaseStatus::Open { engine, clients }) => {
+            Some(DatabaseStatus::Open { engine, key_file, clients }) => {
                 *clients += 1;
-                return Ok(Some(Lease { engine: engine.clone(), key: Some(key.clone()) }));
+                let lease = Lease { engine: engine.clone(), key: Some(key.clone()) };
+                return Ok(Some((lease, key_file.clone())));
             }
             Some(DatabaseStatus::Busy) => {
                 let left = deadline.saturating_duration_since(Instant::now());
@@ -143,15 +151,16 @@ fn share(key: &DatabaseKey, deadline: Instant) -> Result<Option<Lease>, Error> {
 /// leaves it busy: the database is open afterwards if `opened` is set, else closed.
 struct BusyDatabase<'a> {
     key: &'a DatabaseKey,
-    opened: Option<Engine>,
+    opened: Option<(Engine, Option<PathBuf>)>,
 }
 
 impl Drop for BusyDatabase<'_> {
     fn drop(&mut self) {
         let mut databases = lock(&DATABASES);
         let before = match self.opened.take() {
-            Some(engine) => {
-                databases.insert(self.key.clone(), DatabaseStatus::Open { engine, clients: 1 })
+            Some((engine, key_file)) => {
+                let open = DatabaseStatus::Open { engine, key_file, clients: 1 };
+                databases.insert(self.key.clone(), open)
             }
             None => databases.remove(self.key),
         };

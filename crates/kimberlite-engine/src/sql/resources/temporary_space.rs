@@ -12,6 +12,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use kimberlite_log::EncryptedTemporaryFile;
 use kimberlite_log::os::disk_space;
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -37,17 +38,25 @@ pub struct TemporarySpace {
     limit_bytes: u64,
     /// How much of the disk stays free for the log.
     reserved_bytes: u64,
+    is_encrypted: bool,
     used: AtomicU64,
 }
 
 impl TemporarySpace {
     /// Space in this folder, with a limit for each query.
     pub fn new(folder: impl Into<PathBuf>, limit_bytes: u64) -> Arc<TemporarySpace> {
-        TemporarySpace::with_reserve(folder.into(), limit_bytes, RESERVED_BYTES)
+        Arc::new(TemporarySpace::with_reserve(folder.into(), limit_bytes, RESERVED_BYTES))
     }
 
-    fn with_reserve(folder: PathBuf, limit_bytes: u64, reserved_bytes: u64) -> Arc<TemporarySpace> {
-        Arc::new(TemporarySpace { folder, limit_bytes, reserved_bytes, used: AtomicU64::new(0) })
+    /// The same for an encrypted database.
+    pub(crate) fn encrypted(folder: PathBuf, limit_bytes: u64) -> Arc<TemporarySpace> {
+        let space = TemporarySpace::with_reserve(folder, limit_bytes, RESERVED_BYTES);
+        Arc::new(TemporarySpace { is_encrypted: true, ..space })
+    }
+
+    fn with_reserve(folder: PathBuf, limit_bytes: u64, reserved_bytes: u64) -> TemporarySpace {
+        let used = AtomicU64::new(0);
+        TemporarySpace { folder, limit_bytes, reserved_bytes, is_encrypted: false, used }
     }
 
     /// How many bytes the files of all queries use.
@@ -106,6 +115,10 @@ impl QuerySpace {
     pub(crate) fn open(self: &Arc<QuerySpace>) -> io::Result<TemporaryFile> {
         self.space.check_disk(STEP_BYTES).map_err(io::Error::other)?;
         let file = tempfile::tempfile_in(&self.space.folder)?;
+        let file = match self.space.is_encrypted {
+            true => StoredFile::Encrypted(EncryptedTemporaryFile::new(file)?),
+            false => StoredFile::Plaintext(file),
+        };
         Ok(TemporaryFile { file, share: Arc::clone(self), end: 0, taken: 0 })
     }
 
@@ -127,10 +140,16 @@ impl QuerySpace {
     }
 }
 
+#[derive(Debug)]
+enum StoredFile {
+    Plaintext(File),
+    Encrypted(EncryptedTemporaryFile),
+}
+
 /// A temporary file. Dropping it frees its space.
 #[derive(Debug)]
 pub(crate) struct TemporaryFile {
-    file: File,
+    file: StoredFile,
     share: Arc<QuerySpace>,
     end: u64,
     taken: u64,
@@ -144,9 +163,15 @@ impl TemporaryFile {
 
     /// Reads at a position until the buffer is full or the file ends; returns how much was read.
     pub(crate) fn read_at(&self, position: u64, buffer: &mut [u8]) -> Result<usize, Error> {
+        let file = match &self.file {
+            StoredFile::Plaintext(file) => file,
+            StoredFile::Encrypted(file) => {
+                return file.read_at(position, buffer).map_err(|error| failed("read", &error));
+            }
+        };
         let mut filled = 0;
         while filled < buffer.len() {
-            match read_some(&self.file, &mut buffer[filled..], position + filled as u64) {
+            match read_some(file, &mut buffer[filled..], position + filled as u64) {
                 Ok(0) => break,
                 Ok(count) => filled += count,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -164,14 +189,22 @@ impl TemporaryFile {
             self.share.take(step)?;
             self.taken += step;
         }
-        write_all(&self.file, bytes, position).map_err(|error| failed("written", &error))?;
+        let written = match &mut self.file {
+            StoredFile::Plaintext(file) => write_all(file, bytes, position),
+            StoredFile::Encrypted(file) => file.write_at(position, bytes),
+        };
+        written.map_err(|error| failed("written", &error))?;
         self.end = self.end.max(end);
         Ok(())
     }
 
     /// Shortens the file to this many bytes.
     pub(crate) fn truncate(&mut self, bytes: u64) -> Result<(), Error> {
-        self.file.set_len(bytes).map_err(|error| failed("shortened", &error))?;
+        let truncated = match &mut self.file {
+            StoredFile::Plaintext(file) => file.set_len(bytes),
+            StoredFile::Encrypted(file) => file.set_len(bytes),
+        };
+        truncated.map_err(|error| failed("shortened", &error))?;
         self.end = bytes;
         Ok(())
     }
@@ -250,6 +283,6 @@ mod tests {
         drop((file, other));
         assert_eq!((space.used(), names()), (0, 0));
         let full = TemporarySpace::with_reserve(folder.path().into(), 3 << 20, u64::MAX);
-        assert!(QuerySpace::new(&full).open().is_err());
+        assert!(QuerySpace::new(&Arc::new(full)).open().is_err());
     }
 }

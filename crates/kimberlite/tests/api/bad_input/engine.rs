@@ -41,6 +41,16 @@ fn engine() {
     table.refused("Caller::acting_for", "nobody", ErrorCode::InvalidArgument, &["user"], || {
         caller.acting_for(Arc::default())
     });
+    table.refused(
+        "EngineOptions::with_keys",
+        "memory",
+        ErrorCode::InvalidArgument,
+        &["memory"],
+        || {
+            let keys = kimberlite_engine::KeyRing::parse(&"1".repeat(64))?;
+            EngineOptions::default().with_keys(Some(&keys))
+        },
+    );
     table.finish(&[
         ("Caller::allowing_removal", "takes both values"),
         ("member::MemberCommitter::set_outdated_member", own),
