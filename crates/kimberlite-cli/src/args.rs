@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    append, audit, backup, bench, cluster, dev, export, follow, import, pages, query, read,
+    append, audit, backup, bench, cluster, dev, export, follow, import, key, pages, query, read,
     readers, repair, restore, streams, tail, transact, verify,
 };
 
@@ -28,7 +28,7 @@ const EXIT_CODES: &str = "Exit codes:
     1  failure
     2  invalid arguments, SQL or input
     3  not found
-    4  authentication failed or permission denied
+    4  authentication failed, permission denied, or a missing or wrong key
     5  unavailable or timed out; try again
     6  conflict with existing data
     7  verification failed: data is damaged
@@ -55,6 +55,7 @@ pub(crate) enum Command {
     Backup(backup::Args),
     Restore(restore::Args),
     Repair(repair::Args),
+    Key(key::Args),
     Bench(bench::Args),
     Completions(pages::Completions),
     Man(pages::Man),

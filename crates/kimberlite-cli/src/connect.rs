@@ -1,12 +1,12 @@
 //! Connection options, and how every command connects to its database.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use kimberlite::{Client, Config, StreamInfo};
-use kimberlite_log::{FsDisk, ReadOnlyLog};
+use kimberlite_crypto::{KeyRing, KeySource};
+use kimberlite_log::{ReadOnlyLog, open_directory};
 
 use crate::failure::{CliResult, Failure, exit};
 use crate::signals::Signals;
@@ -221,7 +221,8 @@ async fn connect(config: Config, mode: DatabaseMode) -> CliResult<Client> {
 /// A read-only folder shows only what precedes its damage, which must not pass for all of it.
 fn check_end(config: &Config) -> CliResult<()> {
     let Some(folder) = config.folder()?.filter(|_| config.is_read_only()) else { return Ok(()) };
-    let log = ReadOnlyLog::open(Arc::new(FsDisk::new(folder)))?;
+    let keys = config.key_file()?.map(|file| KeyRing::load(&KeySource::File(file))).transpose()?;
+    let log = ReadOnlyLog::open(open_directory(&folder, keys.as_ref())?)?;
     let Some(damage) = log.reader.early_end() else { return Ok(()) };
     Err(Failure::new(exit::NOT_VERIFIED, damage.as_early_end(log.last_index).detail)
         .hint("`kimberlite repair FOLDER --dry-run` says more"))
@@ -233,7 +234,11 @@ fn read_only_address(config: &Config) -> CliResult<String> {
         Failure::usage("--read-only needs a folder")
             .hint("give --address embedded:FOLDER; with a server, use a token with the role reader")
     })?;
-    Ok(format!("embedded:{}?read_only=true", path_text("--address", &folder)?))
+    let mut address = format!("embedded:{}?read_only=true", path_text("--address", &folder)?);
+    if let Some(file) = config.key_file()? {
+        address += &format!("&key_file={}", path_text("--address", &file)?);
+    }
+    Ok(address)
 }
 
 /// A read-only database has only the log for its audit records, and to say that it ends early.

@@ -15,7 +15,7 @@ pub(crate) mod exit {
     pub(crate) const USAGE: u8 = 2;
     /// The stream, tenant, offset, reader or file does not exist.
     pub(crate) const NOT_FOUND: u8 = 3;
-    /// The token is unknown or does not permit the operation.
+    /// The token is unknown or does not permit the operation, or a key is missing or wrong.
     pub(crate) const REFUSED: u8 = 4;
     /// No server responded in time; trying again may help.
     pub(crate) const UNAVAILABLE: u8 = 5;
@@ -156,7 +156,9 @@ fn code_of(code: ErrorCode) -> u8 {
         | ErrorCode::InvalidUtf8
         | ErrorCode::LimitExceeded
         | ErrorCode::QuerySyntax => exit::USAGE,
-        ErrorCode::AuthFailed | ErrorCode::PermissionDenied => exit::REFUSED,
+        ErrorCode::AuthFailed | ErrorCode::PermissionDenied | ErrorCode::KeyUnavailable => {
+            exit::REFUSED
+        }
         ErrorCode::ConnectionFailed
         | ErrorCode::ClusterUnavailable
         | ErrorCode::Overloaded

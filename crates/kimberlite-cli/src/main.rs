@@ -28,7 +28,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::args::{Arguments, Command};
 use crate::commands::{
-    append, audit, backup, bench, cluster, dev, export, follow, import, pages, query, read,
+    append, audit, backup, bench, cluster, dev, export, follow, import, key, pages, query, read,
     readers, repair, restore, streams, tail, transact, verify,
 };
 use crate::failure::{CliResult, Failure};
@@ -102,6 +102,7 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
         Command::Backup(args) => runtime.block_on(backup::run(&args, signals)),
         Command::Restore(args) => runtime.block_on(restore::run(&args, signals)),
         Command::Repair(args) => runtime.block_on(repair::run(&args, signals)),
+        Command::Key(args) => key::run(&args, signals),
         Command::Bench(args) => runtime.block_on(bench::run(&args, signals)),
         Command::Completions(args) => pages::completions(&args, Arguments::command()),
         Command::Man(args) => pages::man(&args, Arguments::command()),

@@ -5,6 +5,7 @@ mod deny;
 mod parts;
 mod schedule;
 mod setup;
+mod vault;
 mod workflows;
 
 use std::ffi::OsString;

@@ -7,7 +7,7 @@ use super::setup::{
     ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, GTEST, JSON, OPENSSL, PROMTOOL, RPM, SANITIZERS,
     SHELLCHECK, VALGRIND, WEBSOCKET,
 };
-use super::{alerts, deny, workflows};
+use super::{alerts, deny, vault, workflows};
 use crate::needs::{
     C, CONDA, CPP, DOTNET, GO, JAVA, NODE, Need, PYTHON, RELEASE, Toolchain, WASM, need,
 };
@@ -123,6 +123,7 @@ pub static PARTS: &[Part] = {
         part(Check, "workflows", "actionlint and ShellCheck", workflows::check)
             .needing(&[GO, SHELLCHECK]),
         part(Check, "alerts", "Prometheus alert rules", alerts::check).needing(&[PROMTOOL]),
+        part(Long, "vault", "key_command with a local Vault", vault::test).needing(&[CONDA]),
         part(Long, "release", "a release to mock registries", |root| packaging(root, "release"))
             .needing(&[PYTHON, NODE, RELEASE]),
         part(Long, "source-installs", "pip and CMake builds from the repository", |root| {

@@ -14,6 +14,7 @@ mod filter_options;
 pub(crate) mod follow;
 mod histogram;
 pub(crate) mod import;
+pub(crate) mod key;
 pub(crate) mod pages;
 pub(crate) mod query;
 pub(crate) mod read;

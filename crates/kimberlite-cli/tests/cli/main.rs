@@ -14,6 +14,7 @@ mod codes;
 mod commands;
 mod common;
 mod copies;
+mod encryption;
 mod exports;
 mod files;
 mod filters;
@@ -32,3 +33,5 @@ mod tables;
 #[cfg(target_os = "linux")]
 mod terminal;
 mod transact;
+#[cfg(unix)]
+mod vault;

@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
 use flate2::read::GzDecoder;
-use kimberlite_server::{ClusterConfig, Server, ServerConfig};
+use kimberlite_server::{ClusterConfig, Server, ServerConfig, ServerSettings};
 use kimberlite_testbed::TIMEOUT;
 use kimberlite_wire::frame::{Frame, FrameDecoder, FrameHeader, encode_frame_head, flag};
 use kimberlite_wire::runs::RunView;
@@ -18,6 +18,7 @@ use crate::common::{Home, TOKEN, json_lines};
 
 /// The address in the recorded membership. It only names the member, which listens on a free port.
 const MEMBER_ADDRESS: &str = "127.0.0.1:25433";
+const FIXTURE_KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
 
 /// This fixture of every release that has it.
 fn fixtures(name: &str) -> Vec<PathBuf> {
@@ -52,11 +53,16 @@ fn column(home: &Home, command: &str, name: &str) -> Vec<Value> {
     rows.iter().map(|row| row[name].clone()).collect()
 }
 
-/// Serves the home's directory `db`, and points its commands at the server.
+/// Serves the home's directory `db`, and points its commands at the server. It is encrypted if the
+/// home has the file `keys`.
 fn serve(home: &mut Home, cluster: ClusterConfig) -> Server {
     let (data_dir, development) = (home.path("db"), ServerConfig::development(TOKEN));
     let config = ServerConfig { memory: false, data_dir, cluster, ..development };
-    let server = Server::start(config).unwrap();
+    let mut settings = ServerSettings::from(config);
+    if home.path("keys").exists() {
+        settings.encryption.key_file = home.path("keys");
+    }
+    let server = Server::start_with(settings).unwrap();
     home.address = server.local_addr().to_string();
     server
 }
@@ -105,6 +111,33 @@ fn a_data_directory_opens_and_accepts_writes() {
     }
 }
 
+/// A released directory has the same contents after it is encrypted.
+#[test]
+fn a_data_directory_accepts_encryption() {
+    for fixture in fixtures("database") {
+        let home = Home { address: "embedded:db?key_file=keys".into(), ..Home::new() };
+        unpack(&fixture, &home.path("db"), "");
+        home.write("keys", format!("{FIXTURE_KEY}\nplaintext"));
+        run(&home, "key convert db --key-file keys");
+        home.write("keys", FIXTURE_KEY);
+        assert_contents(&home, &fixture);
+        continue_writing(&home);
+        assert_continued(&home);
+    }
+}
+
+/// The first format of encrypted files stays readable.
+#[test]
+fn the_first_encryption_format_opens() {
+    let home = Home { address: "embedded:db?key_file=keys".into(), ..Home::new() };
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../test-fixtures");
+    unpack(&fixtures.join("encrypted/format-2"), &home.path("db"), "");
+    home.write("keys", FIXTURE_KEY);
+    run(&home, "append visits third");
+    assert_eq!(column(&home, "read visits", "data"), ["first", "second", "third"]);
+    run(&home, "verify");
+}
+
 /// A backup of two runs restores to the database that the release restored from it.
 #[test]
 fn a_backup_restores_and_accepts_writes() {
@@ -134,6 +167,7 @@ fn a_backup_is_extended() {
 }
 
 /// A cluster's only member reads its vote and membership, leads again, and survives a restart.
+/// It then encrypts its directory online.
 #[test]
 fn a_member_restarts_and_accepts_writes() {
     for fixture in fixtures("member") {
@@ -155,8 +189,16 @@ fn a_member_restarts_and_accepts_writes() {
         assert_contents(&home, &fixture);
         continue_writing(&home);
         drop(server);
-        let _server = serve(&mut home, cluster);
+        let server = serve(&mut home, cluster.clone());
         assert_continued(&home);
+        drop(server);
+        for keys in [&format!("{FIXTURE_KEY}\nplaintext"), FIXTURE_KEY] {
+            home.write("keys", keys);
+            let _server = serve(&mut home, cluster.clone());
+            let states = || column(&home, "key status db", "state");
+            kimberlite_testbed::wait_until("the conversion", || states() == ["in use", "unused"]);
+            assert_continued(&home);
+        }
     }
 }
 

@@ -1,0 +1,169 @@
+//! The command `kimberlite key`: creates keys, shows which keys a data directory needs, and
+//! converts a closed directory to the first key.
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use clap::Subcommand;
+use kimberlite::{QueryResult, Value};
+use kimberlite_crypto::{KeyRing, KeySource, PLAINTEXT_LINE};
+use kimberlite_log::{Disk, EncryptedDisk, FsDisk, KeyStatus, KeyUsage, os};
+
+use crate::failure::{CliResult, Failure, exit};
+use crate::output::{Output, escape, progress};
+use crate::rows::{self, RowFormat, integer};
+use crate::signals::Signals;
+
+/// Creates keys, and shows or changes the keys of a data directory
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  kimberlite key new data.keys
+  kimberlite key status ./clinic --key-file data.keys
+  kimberlite key convert ./clinic --key-file data.keys")]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Writes a random encryption key to a new file that only you can read
+    New {
+        /// The file to create, or - for standard output
+        file: PathBuf,
+    },
+    /// Shows the files and bytes that use each key; the database may be open
+    ///
+    /// It needs no key. With a key list, it also shows the state of each key.
+    Status {
+        #[command(flatten)]
+        target: Target,
+        /// The output format
+        #[arg(short, long, value_enum, default_value_t = RowFormat::Table)]
+        format: RowFormat,
+    },
+    /// Encrypts all files of a closed database with the first key
+    ///
+    /// An open database does this in the background. If the command is interrupted, run it again.
+    Convert(Target),
+}
+
+#[derive(Debug, clap::Args)]
+struct Target {
+    /// The data directory
+    directory: PathBuf,
+
+    /// Reads the key list from this file
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
+}
+
+impl Target {
+    fn keys(&self) -> CliResult<Option<KeyRing>> {
+        let Some(source) = self.key_file.clone().map(KeySource::File) else { return Ok(None) };
+        source.check_outside(&self.directory)?;
+        Ok(Some(KeyRing::load(&source)?))
+    }
+
+    fn status(&self) -> CliResult<KeyStatus> {
+        self.directory.metadata().map_err(|error| Failure::file(&self.directory, &error))?;
+        Ok(KeyStatus::read(&FsDisk::new(&self.directory))?)
+    }
+}
+
+/// Runs the action.
+pub(crate) fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    match &args.action {
+        Action::New { file } => create(file),
+        Action::Status { target, format } => show_status(target, *format),
+        Action::Convert(target) => convert(target, signals),
+    }
+}
+
+fn create(file: &Path) -> CliResult<()> {
+    let key = KeyRing::generate_key()?;
+    let fingerprint = KeyRing::parse(&key)?.current();
+    let line = format!("{}  # key {fingerprint}\n", key.as_str());
+    let mut out = Output::stdout();
+    if file == Path::new("-") {
+        out.text(&line)?;
+    } else {
+        write_key_file(file, &line)?;
+        let name = escape::text(&file.display().to_string());
+        out.line(&format!("created key {fingerprint} in {name}"))?;
+        out.line("keep a copy in a safe place: without the key, the data cannot be recovered")?;
+    }
+    out.finish()
+}
+
+/// Creates a private file durably, because the data must not outlast its key.
+fn write_key_file(path: &Path, text: &str) -> CliResult<()> {
+    let mut file = os::create_private_file(path).map_err(|error| match error.kind() {
+        io::ErrorKind::AlreadyExists => {
+            Failure::new(exit::CONFLICT, format!("{} already exists", path.display()))
+                .hint("to rotate keys, create another file and append the old keys to it")
+        }
+        _ => Failure::file(path, &error),
+    })?;
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    let written = file.write_all(text.as_bytes()).and_then(|()| os::sync_all(&file));
+    written.and_then(|()| os::sync_folder(parent.unwrap_or(Path::new(".")))).map_err(|error| {
+        // An incomplete file would only block the next attempt.
+        let _ = std::fs::remove_file(path);
+        Failure::file(path, &error)
+    })
+}
+
+fn show_status(target: &Target, format: RowFormat) -> CliResult<()> {
+    rows::check_printable(format)?;
+    let (keys, mut status) = (target.keys()?, target.status()?);
+    let state = |is_listed: bool, usage: KeyUsage| match (&keys, is_listed) {
+        _ if usage.files == 0 => "unused",
+        (Some(_), false) => "missing",
+        (None, _) | (_, true) => "in use",
+    };
+    let row = |key: String, state: &str, KeyUsage { files, bytes, .. }: KeyUsage| {
+        vec![Value::String(key), Value::String(state.to_owned()), integer(files), integer(bytes)]
+    };
+    let mut rows = Vec::new();
+    for key in keys.iter().flat_map(KeyRing::fingerprints) {
+        let usage = status.keys.remove(&key).unwrap_or_default();
+        let state = if rows.is_empty() { "current" } else { state(true, usage) };
+        rows.push(row(key.to_string(), state, usage));
+    }
+    for (key, usage) in status.keys {
+        rows.push(row(key.to_string(), state(false, usage), usage));
+    }
+    let is_allowed = keys.as_ref().is_some_and(KeyRing::allows_plaintext);
+    rows.push(row(PLAINTEXT_LINE.into(), state(is_allowed, status.plaintext), status.plaintext));
+    rows::print(format, &QueryResult::from_rows(&["key", "state", "files", "bytes"], &rows)?)
+}
+
+fn convert(target: &Target, signals: &Signals) -> CliResult<()> {
+    let keys = target.keys()?.ok_or_else(|| Failure::usage("a conversion needs --key-file"))?;
+    // Locking would create a directory that has no database.
+    target.status()?;
+    let disk = EncryptedDisk::new(Arc::new(FsDisk::new(&target.directory)), keys)?;
+    let _lock = disk.lock().map_err(|error| match error.kind() {
+        io::ErrorKind::WouldBlock => Failure::failed(format!("the database is open, {error}"))
+            .hint("an open database converts its files itself once it has the new key list"),
+        _ => Failure::file(&target.directory, &error),
+    })?;
+    let pending = disk.pending();
+    let bar =
+        progress::bytes_bar("converting", Some(pending.plaintext_bytes + pending.old_key_bytes));
+    let result = loop {
+        match (disk.convert_step(), signals.received()) {
+            (Ok(None), _) => break Ok(()),
+            (Ok(Some(bytes)), None) => bar.inc(bytes),
+            (Ok(Some(_)), Some(signal)) => break Err(Failure::Signal(signal)),
+            (Err(error), _) => break Err(error.into()),
+        }
+    };
+    progress::end(&bar);
+    result?;
+    let mut out = Output::stdout();
+    out.line(&format!("all files are encrypted with key {}", disk.keys().current()))?;
+    out.finish()
+}
