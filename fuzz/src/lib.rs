@@ -6,6 +6,7 @@
 
 pub mod blocks;
 pub mod config;
+pub mod encryption;
 pub mod ffi;
 pub mod frames;
 mod input;

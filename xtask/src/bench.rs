@@ -38,6 +38,8 @@ pub enum Experiment {
     Sql,
     /// What a type, a subject and a time add to an event.
     Attributes,
+    /// The cost of encryption at rest and of key rotation.
+    Encryption,
     /// Finding events by type and subject among 10 million.
     Index,
     /// The installed SDK packages versus the Rust client.

@@ -4,6 +4,7 @@ mod attributes;
 mod base;
 mod clients;
 mod cluster;
+mod encryption;
 mod follow;
 mod index;
 mod join;
@@ -38,6 +39,8 @@ pub enum Experiment {
     Sql,
     /// What a type, a subject and a time add to an event.
     Attributes,
+    /// The cost of encryption at rest and of key rotation.
+    Encryption,
     /// Finding events by type and subject among 10 million.
     Index,
     /// The installed SDK packages versus the Rust client.
@@ -69,6 +72,7 @@ impl Experiment {
             Experiment::Streams => streams::run(context),
             Experiment::Sql => sql::run(context),
             Experiment::Attributes => attributes::run(context),
+            Experiment::Encryption => encryption::run(context),
             Experiment::Index => index::run(context),
             Experiment::Sdks => sdks::run(context),
             Experiment::Follow => follow::run(context),

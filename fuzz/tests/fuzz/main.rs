@@ -81,6 +81,7 @@ macro_rules! targets {
 targets! {
     blocks: 20_000,
     config: 3_000,
+    encryption: 1_500,
     ffi: 1_000,
     frames: 10_000,
     log: 1_000,
