@@ -124,3 +124,11 @@ kimberlite import copy visits.ndjson --create phi
 kimberlite export rooms --format cloudevents --source /clinic/rooms --output rooms.jsonl
 kimberlite import rooms_copy rooms.jsonl --format cloudevents --create phi
 # cut-end
+
+# cut-begin retention
+export KIMBERLITE_ADDRESS='embedded:./clinic?allow_removal=true'
+kimberlite policies set --stream visits --keep-for 6y --locked --yes
+kimberlite holds place case-12 --subject patient/7
+kimberlite holds
+kimberlite holds release case-12
+# cut-end

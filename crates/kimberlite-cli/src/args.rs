@@ -5,8 +5,8 @@ use std::ffi::OsString;
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    append, audit, backup, bench, cluster, dev, export, follow, import, key, pages, query, read,
-    readers, repair, restore, streams, tail, transact, verify,
+    append, audit, backup, bench, cluster, dev, export, follow, holds, import, key, pages,
+    policies, query, read, readers, repair, restore, streams, tail, transact, verify,
 };
 
 /// Kimberlite, a database of immutable events.
@@ -49,6 +49,8 @@ pub(crate) enum Command {
     Streams(streams::Args),
     Verify(verify::Args),
     Audit(audit::Args),
+    Holds(holds::Args),
+    Policies(policies::Args),
     Import(import::Args),
     Export(export::Args),
     Cluster(cluster::Args),

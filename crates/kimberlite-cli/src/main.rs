@@ -28,8 +28,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::args::{Arguments, Command};
 use crate::commands::{
-    append, audit, backup, bench, cluster, dev, export, follow, import, key, pages, query, read,
-    readers, repair, restore, streams, tail, transact, verify,
+    append, audit, backup, bench, cluster, dev, export, follow, holds, import, key, pages,
+    policies, query, read, readers, repair, restore, streams, tail, transact, verify,
 };
 use crate::failure::{CliResult, Failure};
 use crate::output::print_error;
@@ -96,6 +96,8 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
         Command::Streams(args) => runtime.block_on(streams::run(&args, signals)),
         Command::Verify(args) => runtime.block_on(verify::run(&args, signals)),
         Command::Audit(args) => runtime.block_on(audit::run(&args, signals)),
+        Command::Holds(args) => runtime.block_on(holds::run(&args, signals)),
+        Command::Policies(args) => runtime.block_on(policies::run(&args, signals)),
         Command::Import(args) => runtime.block_on(import::run(&args, signals)),
         Command::Export(args) => runtime.block_on(export::run(&args, signals)),
         Command::Cluster(args) => runtime.block_on(cluster::run(&args, signals)),

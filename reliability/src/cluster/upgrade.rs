@@ -2,7 +2,10 @@
 
 use std::path::PathBuf;
 
-use kimberlite_client::{CallOptions, ClusterChange, DataClass, Error, EventBatch, ExpectedOffset};
+use kimberlite_client::{
+    CallOptions, ClusterChange, DataClass, Error, ErrorCode, EventBatch, ExpectedOffset,
+    PlaceHoldOptions,
+};
 use kimberlite_testbed::{Cluster, MEMBERS};
 
 use super::load::Load;
@@ -47,7 +50,9 @@ pub fn run(test: &UpgradeTest) -> Result<String, String> {
     let first = leader + (test.seed % MEMBERS as u64) as usize;
     let upgraded = run_load(&test.programs, &addresses, &load, Random::new(test.seed), |_| {
         serve_from(&mut cluster, &load, leader)?;
-        (first..first + MEMBERS).try_for_each(|at| upgrade(&mut cluster, &load, at % MEMBERS))
+        (first..first + MEMBERS).try_for_each(|at| {
+            upgrade(&mut cluster, &load, at % MEMBERS, at + 1 == first + MEMBERS)
+        })
     });
     verdict::check_processes(&mut cluster).and(upgraded)?;
     let history =
@@ -62,12 +67,27 @@ pub fn run(test: &UpgradeTest) -> Result<String, String> {
 
 /// Restarts a member with the new binary. It then leads, and so does the next one to be upgraded,
 /// so that each version replicates to the other.
-fn upgrade(cluster: &mut Cluster, load: &Load, index: usize) -> Result<(), String> {
+fn upgrade(cluster: &mut Cluster, load: &Load, index: usize, is_last: bool) -> Result<(), String> {
     cluster.members[index].stop()?;
     append_large(load).map_err(|e| format!("an append while member {index} is down: {e}"))?;
     cluster.start_all()?;
     serve_from(cluster, load, index)?;
+    check_format_gate(cluster, index, is_last)?;
     serve_from(cluster, load, (index + 1) % MEMBERS)
+}
+
+/// An upgraded leader accepts a hold only when no old member remains, which could not apply it.
+fn check_format_gate(cluster: &mut Cluster, leader: usize, is_last: bool) -> Result<(), String> {
+    let address = cluster.members[leader].clients.to_string();
+    let client = connect(&address, TOKEN, 60_000).map_err(|e| e.to_string())?;
+    let place = || client.place_hold("case", &PlaceHoldOptions::default(), &CallOptions::default());
+    if is_last {
+        return cluster.wait_for("the new format", |_| place().ok().map(drop));
+    }
+    match place() {
+        Err(error) if error.code == ErrorCode::VersionMismatch => Ok(()),
+        other => Err(format!("a hold in a mixed cluster returned {other:?}")),
+    }
 }
 
 /// Transfers leadership to a member, and waits until it has served part of the load.

@@ -42,6 +42,7 @@ def run_example(name: str, *arguments: str, cwd: Path) -> str:
         ("consumers.py", [], "caught up"),
         ("cluster.py", [], "connected: 0 streams"),
         ("retry_asyncio.py", [], "paid at offset 0"),
+        ("retention.py", [], "a retention policy keeps events"),
         ("crud.py", [], "history: 5 events"),
         ("audit_trail.py", [], "heads equal=True"),
         ("live_subscription.py", [], "followed up to offset 300"),

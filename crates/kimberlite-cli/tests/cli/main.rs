@@ -29,6 +29,7 @@ mod pipes;
 mod providers;
 mod released;
 mod resume;
+mod retention;
 mod tables;
 #[cfg(target_os = "linux")]
 mod terminal;

@@ -1,12 +1,12 @@
 //! What real members forbid, and record in `_audit`.
 
 use kimberlite_client::blocking::Client;
-use kimberlite_client::{At, ClusterChange, Config, ErrorCode};
+use kimberlite_client::{At, ClusterChange, Config, ErrorCode, PlaceHoldOptions};
 use kimberlite_server::{Tenants, TokenConfig};
 use kimberlite_testbed::wait_for;
 use kimberlite_wire::Role;
 
-use crate::common::cluster::Cluster;
+use crate::common::cluster::{Cluster, OFFICER};
 use crate::common::*;
 
 /// A follower that forbids deletions does not relay one to a leader that allows them, and its
@@ -49,4 +49,31 @@ fn members_forbid_and_record() {
             (rows.row(0)?.i64(0).ok()? > 0).then_some(())
         });
     }
+}
+
+/// A hold survives the leader that logged it, and relayed calls keep their `allow_removal`.
+#[test]
+fn holds_are_relayed_and_replicated() {
+    let mut cluster = Cluster::prepare();
+    let officer = TokenConfig::new(OFFICER, Role::Admin, Tenants::All, OFFICER).unwrap();
+    for config in &mut cluster.configs {
+        config.cluster.behind_balancer = true;
+        config.tokens.push(officer.clone());
+    }
+    cluster.start_all();
+    let first = cluster.leader();
+    cluster
+        .client((first + 1) % 3)
+        .place_hold("case", &PlaceHoldOptions::default(), &NONE)
+        .unwrap();
+    cluster.servers[first] = None;
+    let second = wait_for("another leader", || Some(cluster.leader()).filter(|at| *at != first));
+    let follower = 3 - first - second;
+    let admin = cluster.client(follower);
+    assert_eq!(admin.delete_tenant(1, &NONE).unwrap_err().code, ErrorCode::Retained);
+    assert_eq!(admin.release_hold("case", &NONE).unwrap_err().code, ErrorCode::PermissionDenied);
+    let config = Config::new(&cluster.configs[follower].listen).token(OFFICER);
+    let officer = wait_for("a connection", || Client::connect(config.clone()).ok());
+    officer.release_hold("case", &NONE).unwrap();
+    admin.delete_tenant(1, &NONE).unwrap();
 }

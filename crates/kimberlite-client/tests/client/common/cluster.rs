@@ -2,11 +2,14 @@
 
 use kimberlite_client::Config;
 use kimberlite_client::blocking::Client;
-use kimberlite_server::{ClusterConfig, Server, ServerConfig};
+use kimberlite_server::{ClusterConfig, Server, ServerConfig, ServerSettings};
 use kimberlite_testbed::{reserve_address, wait_for, wait_until, wait_until_free};
 use tempfile::TempDir;
 
 use super::{NONE, TOKEN};
+
+/// A token with this name gets `allow_removal`.
+pub const OFFICER: &str = "officer";
 
 pub struct Cluster {
     pub servers: Vec<Option<Server>>,
@@ -62,7 +65,10 @@ impl Cluster {
                 if server.is_none() {
                     wait_until_free(&config.cluster.address).unwrap();
                     wait_until_free(&config.listen[0]).unwrap();
-                    scope.spawn(|| *server = Some(Server::start(config.clone()).unwrap()));
+                    let mut settings = ServerSettings::from(config.clone());
+                    let officers = config.tokens.iter().filter(|token| token.name == OFFICER);
+                    settings.removal_tokens = officers.cloned().collect();
+                    scope.spawn(move || *server = Some(Server::start_with(settings).unwrap()));
                 }
             }
         });

@@ -1,0 +1,121 @@
+//! The command `kimberlite holds`: lists, places and releases legal holds.
+
+use clap::Subcommand;
+use kimberlite::{Client, PlaceHoldOptions};
+
+use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
+use crate::failure::{CliResult, Failure, exit};
+use crate::output::{Output, escape};
+use crate::rows::{self, RowFormat};
+use crate::signals::Signals;
+
+const LIST: &str = "SELECT name, stream, subject, placed_by, \
+                    strftime('%Y-%m-%dT%H:%M:%SZ', placed, 'unixepoch') AS placed FROM _holds";
+
+/// Lists, places or releases legal holds
+#[derive(Debug, clap::Args)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    after_help = "Examples:
+  kimberlite holds place case-12 --subject patient/9
+  kimberlite holds
+  kimberlite holds release case-12"
+)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    action: Option<Action>,
+
+    #[command(flatten)]
+    list: ListArgs,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct ListArgs {
+    /// The output format
+    #[arg(short, long, value_enum, default_value_t = RowFormat::Table)]
+    format: RowFormat,
+
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+impl ListArgs {
+    /// Prints the rows of a query.
+    pub(super) async fn print(&self, sql: &str, signals: &Signals) -> CliResult<()> {
+        rows::check_printable(self.format)?;
+        let print = async |client: Client| rows::print(self.format, &client.query(sql, ()).await?);
+        let work = async |client: Client| signals.interruptible(print(client)).await;
+        self.connection.with_client(DatabaseMode::MustExist, signals, work).await
+    }
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Lists the tenant's holds; the default
+    List(ListArgs),
+    /// Holds existing and future events; without options, all of the tenant's
+    Place(PlaceArgs),
+    /// Releases a hold; needs allow_removal
+    Release {
+        /// The hold's name
+        name: String,
+        #[command(flatten)]
+        connection: ConnectionOptions,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+struct PlaceArgs {
+    /// The hold's name, such as a case number
+    name: String,
+
+    /// Holds only events of this stream
+    #[arg(long, value_name = "NAME")]
+    stream: Option<String>,
+
+    /// Holds only events with exactly this subject
+    #[arg(long)]
+    subject: Option<String>,
+
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+/// Runs the action.
+pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    let line = match &args.action {
+        None => return args.list.print(LIST, signals).await,
+        Some(Action::List(list)) => return list.print(LIST, signals).await,
+        Some(Action::Place(args)) => {
+            let work = async |client: Client| signals.interruptible(place(&client, args)).await;
+            args.connection.with_client(DatabaseMode::MustExist, signals, work).await?
+        }
+        Some(Action::Release { name, connection }) => {
+            let work = async |client: Client| signals.interruptible(release(&client, name)).await;
+            connection.with_client(DatabaseMode::MustExist, signals, work).await?
+        }
+    };
+    let mut out = Output::stdout();
+    out.line(&escape::text(&line))?;
+    out.flush()
+}
+
+async fn place(client: &Client, args: &PlaceArgs) -> CliResult<String> {
+    let mut options = PlaceHoldOptions::default();
+    options.subject.clone_from(&args.subject);
+    if let Some(name) = &args.stream {
+        options.stream = Some(find_stream(client, name).await?.stream_id.into());
+    }
+    Ok(match client.place_hold(&args.name, &options).await?.created {
+        true => format!("placed hold {}", args.name),
+        false => format!("hold {} is already in place", args.name),
+    })
+}
+
+async fn release(client: &Client, name: &str) -> CliResult<String> {
+    if !client.release_hold(name).await?.released {
+        return Err(Failure::new(exit::NOT_FOUND, format!("there is no hold {name:?}"))
+            .hint("`kimberlite holds` lists all holds"));
+    }
+    Ok(format!("released hold {name}"))
+}

@@ -1,0 +1,42 @@
+//! The commands `holds` and `policies`.
+
+use crate::common::{Home, failed};
+
+fn home() -> Home {
+    let home = Home { address: "embedded:db?allow_removal=true".into(), ..Home::new() };
+    home.ok(&words("streams create trades --class phi"));
+    home
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+/// Placing a hold needs no flag, but releasing it does. An empty subject is not a wider hold.
+#[test]
+fn holds_are_placed_listed_and_released() {
+    let home = home();
+    home.ok(&words("holds place case-12 --stream trades --subject client/9 --address embedded:db"));
+    failed(&home.run(&words("holds place case-13 --subject ")), 2, &["subject"]);
+    assert!(home.ok(&words("holds -f csv")).contains("case-12,trades,client/9,local,20"));
+    let denied = home.run(&words("holds release case-12 --address embedded:db"));
+    failed(&denied, 4, &["allow_removal=true"]);
+    assert_eq!(home.ok(&words("holds release case-12")), "released hold case-12\n");
+    failed(&home.run(&words("holds release case-12")), 3, &["case-12"]);
+}
+
+/// A lock needs confirmation and an explicit scope, and cannot be shortened afterwards.
+#[test]
+fn a_lock_is_confirmed_and_permanent() {
+    let home = home();
+    let set = |more: &str| home.run_with(&words(&format!("policies set --locked {more}")), b"y\n");
+    failed(&set("--all --keep-for 6y"), 2, &["--yes"]);
+    failed(&set("--keep-for 6y --yes"), 2, &["--all"]);
+    failed(&set("--all --keep-for 6m --yes"), 2, &["184d"]);
+    let dry = set("--prefix tr --keep-for 6y --dry-run").out;
+    assert_eq!(dry, "dry run: keep for 2192d, locked; matching streams: 1\n");
+    assert_eq!(home.ok(&words("policies -f ndjson")), "");
+    assert_eq!(set("--stream trades --keep-for 6y --yes").code, 0);
+    failed(&set("--stream trades --keep-for 2191d --yes"), 6, &["RETAINED", "2192"]);
+    assert!(home.ok(&words("policies -f csv")).contains("trades,,2192"));
+}
