@@ -477,6 +477,33 @@ struct ArrowArrayStream {
 #define KMB_INVOKE_RELEASE_HOLD 8
 
 /**
+ * Returns a signed checkpoint of the tenant's history. Store it outside the database.
+ */
+#define KMB_INVOKE_SIGNED_CHECKPOINT 1
+
+/**
+ * Returns a proof that an event is part of the signed history. The proof contains the event's
+ * whole block.
+ */
+#define KMB_INVOKE_PROVE 2
+
+/**
+ * Verifies in this process that the tenant's history extends a signed checkpoint, and lists
+ * erasures. Reads every signed event; the timeout applies to each read.
+ */
+#define KMB_INVOKE_VERIFY_HISTORY 3
+
+/**
+ * Verifies a proof without a database, and returns its event.
+ */
+#define KMB_INVOKE_VERIFY_PROOF 4
+
+/**
+ * Verifies a signed checkpoint without a database.
+ */
+#define KMB_INVOKE_VERIFY_CHECKPOINT 5
+
+/**
  * Bytes in one event.
  */
 #define KMB_LIMIT_EVENT_BYTES 8388608

@@ -100,6 +100,121 @@ func (c *Client) ReleaseHold(
 	return readReleaseHoldResult(r), nil
 }
 
+// SignedCheckpointOptions are the options of [Client.SignedCheckpoint].
+type SignedCheckpointOptions struct {
+	_ keyed
+	// An earlier signed checkpoint that the new one must extend. Set it with [Ptr].
+	Since *string
+}
+
+// SignedCheckpoint returns a signed checkpoint of the tenant's history. Store it outside the
+// database.
+func (c *Client) SignedCheckpoint(
+	ctx context.Context,
+	options SignedCheckpointOptions,
+) (string, error) {
+	var args record
+	if options.Since != nil {
+		args.putText("since", *options.Since)
+	}
+	r, err := c.invoke(ctx, 1, args)
+	if err != nil {
+		return "", err
+	}
+	return string(r.data()), nil
+}
+
+// Prove returns a proof that an event is part of the signed history. The proof contains the event's
+// whole block.
+//
+// stream: the event's stream.
+//
+// offset: the event's offset.
+func (c *Client) Prove(
+	ctx context.Context,
+	stream StreamID,
+	offset Offset,
+) (string, error) {
+	var args record
+	args.putNumber("stream", uint64(stream))
+	args.putNumber("offset", uint64(offset))
+	r, err := c.invoke(ctx, 2, args)
+	if err != nil {
+		return "", err
+	}
+	return string(r.data()), nil
+}
+
+// VerifyHistory verifies in this process that the tenant's history extends a signed checkpoint, and
+// lists erasures. Reads every signed event; the timeout applies to each read.
+//
+// checkpoint: a signed checkpoint that was stored outside the database.
+//
+// publicKey: the database's public key. Further lines may add alternative keys, and witnesses that
+// must have cosigned.
+func (c *Client) VerifyHistory(
+	ctx context.Context,
+	checkpoint string,
+	publicKey string,
+) (HistoryReport, error) {
+	var args record
+	args.putText("checkpoint", checkpoint)
+	args.putText("public_key", publicKey)
+	r, err := c.invoke(ctx, 3, args)
+	if err != nil {
+		return HistoryReport{}, err
+	}
+	return readHistoryReport(r), nil
+}
+
+// VerifyProof verifies a proof without a database, and returns its event.
+//
+// proof: the text of the proof.
+//
+// publicKey: the database's public key. Further lines may add alternative keys, and witnesses that
+// must have cosigned.
+//
+// origin: the expected database and tenant: the first line of its signed checkpoints.
+func VerifyProof(
+	proof string,
+	publicKey string,
+	origin string,
+) (ProvenEvent, error) {
+	var args record
+	args.putText("proof", proof)
+	args.putText("public_key", publicKey)
+	args.putText("origin", origin)
+	r, err := invokeOffline(4, args)
+	if err != nil {
+		return ProvenEvent{}, err
+	}
+	return readProvenEvent(r), nil
+}
+
+// VerifyCheckpoint verifies a signed checkpoint without a database.
+//
+// checkpoint: the text of the signed checkpoint.
+//
+// publicKey: the database's public key. Further lines may add alternative keys, and witnesses that
+// must have cosigned.
+//
+// origin: the expected database and tenant: the first line of its signed checkpoints.
+func VerifyCheckpoint(
+	checkpoint string,
+	publicKey string,
+	origin string,
+) (VerifiedCheckpoint, error) {
+	var args record
+	args.putText("checkpoint", checkpoint)
+	args.putText("public_key", publicKey)
+	args.putText("origin", origin)
+	r, err := invokeOffline(5, args)
+	if err != nil {
+		return VerifiedCheckpoint{}, err
+	}
+	return readVerifiedCheckpoint(r), nil
+}
+
 // SetPolicyResult is the result of setting a retention policy.
 type SetPolicyResult struct {
 	_ keyed
@@ -142,5 +257,145 @@ type ReleaseHoldResult struct {
 func readReleaseHoldResult(r record) (result ReleaseHoldResult) {
 	result.Released = r.number() != 0
 	result.Position = Position(r.number())
+	return result
+}
+
+// EventRange is consecutive events of one stream.
+type EventRange struct {
+	_ keyed
+	// The stream.
+	StreamID StreamID
+	// The first event's offset.
+	FirstOffset Offset
+	// The offset after the last event.
+	EndOffset Offset
+}
+
+func readEventRange(r record) (result EventRange) {
+	result.StreamID = StreamID(r.number())
+	result.FirstOffset = Offset(r.number())
+	result.EndOffset = Offset(r.number())
+	return result
+}
+
+// HistoryReport is the result of verifying a tenant's history. Check that no events are
+// unverifiable.
+type HistoryReport struct {
+	_ keyed
+	// The signed checkpoint's origin.
+	Origin string
+	// The number of ledger records that the signed checkpoint covers.
+	CheckpointSize uint64
+	// The number of streams that the signed checkpoint covers, including the audit trail.
+	Streams uint64
+	// The number of covered events that match their original hashes.
+	Events uint64
+	// The number of restores from a backup since the signed checkpoint.
+	Restores uint64
+	// All erased events, including those erased since the signed checkpoint.
+	Erased []EventRange
+	// Events whose block an erasure rewrote before the signed checkpoint. They are unchanged since
+	// that erasure.
+	Rewritten []EventRange
+	// Covered events that your role may not read, or whose block an erasure rewrote after the
+	// signed checkpoint. They could have been altered.
+	Unverifiable []EventRange
+}
+
+func readHistoryReport(r record) (result HistoryReport) {
+	result.Origin = string(r.data())
+	result.CheckpointSize = r.number()
+	result.Streams = r.number()
+	result.Events = r.number()
+	result.Restores = r.number()
+	result.Erased = readList(r.data(), func(r *record) EventRange {
+		return readEventRange(r.data())
+	})
+	result.Rewritten = readList(r.data(), func(r *record) EventRange {
+		return readEventRange(r.data())
+	})
+	result.Unverifiable = readList(r.data(), func(r *record) EventRange {
+		return readEventRange(r.data())
+	})
+	return result
+}
+
+// ProvenEvent is the event in a valid proof. The signature covers every field. Absent strings are
+// empty.
+type ProvenEvent struct {
+	_ keyed
+	// The event's tenant.
+	TenantID uint64
+	// The event's stream.
+	StreamID StreamID
+	// The stream's name.
+	StreamName string
+	// The event's offset.
+	Offset Offset
+	// The commit time.
+	Timestamp time.Time
+	// The event's data.
+	Data []byte
+	// The event type.
+	EventType string
+	// The subject.
+	Subject string
+	// The writer's id for the event.
+	EventID string
+	// The event time that the writer gave, in RFC 3339 format.
+	EventTime string
+	// The metadata, a JSON object.
+	Metadata string
+	// The principal that wrote the event, if the block's hash covers it.
+	WrittenBy string
+	// The person for whom the writer acted.
+	ActingFor string
+	// The purpose that the writer gave.
+	Purpose string
+	// Whether other events of its block were erased. If so, the proof shows the event as of that
+	// erasure.
+	Rewritten bool
+	// The size of the signed checkpoint in the proof.
+	CheckpointSize uint64
+}
+
+func readProvenEvent(r record) (result ProvenEvent) {
+	result.TenantID = r.number()
+	result.StreamID = StreamID(r.number())
+	result.StreamName = string(r.data())
+	result.Offset = Offset(r.number())
+	result.Timestamp = moment(r.number())
+	result.Data = r.data()
+	result.EventType = string(r.data())
+	result.Subject = string(r.data())
+	result.EventID = string(r.data())
+	result.EventTime = string(r.data())
+	result.Metadata = string(r.data())
+	result.WrittenBy = string(r.data())
+	result.ActingFor = string(r.data())
+	result.Purpose = string(r.data())
+	result.Rewritten = r.number() != 0
+	result.CheckpointSize = r.number()
+	return result
+}
+
+// VerifiedCheckpoint is the contents of a valid signed checkpoint.
+type VerifiedCheckpoint struct {
+	_ keyed
+	// The database and tenant.
+	Origin string
+	// The number of ledger records that it covers.
+	Size uint64
+	// The root hash of their Merkle tree.
+	Root []byte
+	// The number of verified cosignatures: one for each witness key that was given.
+	Witnesses uint64
+}
+
+func readVerifiedCheckpoint(r record) (result VerifiedCheckpoint) {
+	result.Origin = string(r.data())
+	result.Size = r.number()
+	result.Root = r.data()
+	result.Witnesses = r.number()
 	return result
 }

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use kimberlite_wire::block::Hash;
 use kimberlite_wire::{
     AppendKey, ClusterChange, ClusterStatusResponse, DataClass, Error, EventBatch, EventFilter,
     Place, ReaderInfo, StreamInfo, SubscriptionState, Value, VerifyResponse,
@@ -293,6 +294,21 @@ impl Client {
         options: &CallOptions,
     ) -> Result<VerifyResponse, Error> {
         block_on(self.inner.verify_locally(stream, options))
+    }
+
+    /// See [`crate::Client::ledger_size`].
+    pub fn ledger_size(&self, options: &CallOptions) -> Result<u64, Error> {
+        block_on(self.inner.ledger_size(options))
+    }
+
+    /// See [`crate::Client::consistency_proof`].
+    pub fn consistency_proof(
+        &self,
+        old_size: u64,
+        size: u64,
+        options: &CallOptions,
+    ) -> Result<Vec<Hash>, Error> {
+        block_on(self.inner.consistency_proof(old_size, size, options))
     }
 
     /// See [`crate::Client::list_streams`].

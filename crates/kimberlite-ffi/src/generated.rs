@@ -383,6 +383,23 @@ pub const KMB_INVOKE_PLACE_HOLD: u32 = 7;
 /// Releases a legal hold, if it exists.
 pub const KMB_INVOKE_RELEASE_HOLD: u32 = 8;
 
+/// Returns a signed checkpoint of the tenant's history. Store it outside the database.
+pub const KMB_INVOKE_SIGNED_CHECKPOINT: u32 = 1;
+
+/// Returns a proof that an event is part of the signed history. The proof contains the event's
+/// whole block.
+pub const KMB_INVOKE_PROVE: u32 = 2;
+
+/// Verifies in this process that the tenant's history extends a signed checkpoint, and lists
+/// erasures. Reads every signed event; the timeout applies to each read.
+pub const KMB_INVOKE_VERIFY_HISTORY: u32 = 3;
+
+/// Verifies a proof without a database, and returns its event.
+pub const KMB_INVOKE_VERIFY_PROOF: u32 = 4;
+
+/// Verifies a signed checkpoint without a database.
+pub const KMB_INVOKE_VERIFY_CHECKPOINT: u32 = 5;
+
 /// Bytes in one event.
 pub const KMB_LIMIT_EVENT_BYTES: u64 = 8388608;
 

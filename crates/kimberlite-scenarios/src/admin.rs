@@ -14,6 +14,11 @@ pub const CALLS: &[(&str, &[&str])] = &[
     ("set_policy", &["stream", "prefix", "keep_for_ms", "locked", "dry_run"]),
     ("place_hold", &["name", "stream", "subject"]),
     ("release_hold", &["name"]),
+    ("signed_checkpoint", &["since"]),
+    ("prove", &["stream", "offset"]),
+    ("verify_history", &["checkpoint", "public_key"]),
+    ("verify_proof", &["proof", "public_key", "origin"]),
+    ("verify_checkpoint", &["checkpoint", "public_key", "origin"]),
 ];
 
 pub fn run(
@@ -58,6 +63,74 @@ pub fn run(
         "release_hold" => {
             let result = client.release_hold(a.text("name", ""), &a.options()?)?;
             Ok(named(&["released", "position"], &result.to_json()))
+        }
+        "signed_checkpoint" => {
+            let mut options = kimberlite_client::SignedCheckpointOptions::default();
+            if a.0.get("since").is_some() {
+                options = options.since(a.text("since", ""));
+            }
+            let result = client.signed_checkpoint(&options, &a.options()?)?;
+            Ok(named(&["value", "first_line"], &json!([result, result.lines().next()])))
+        }
+        "prove" => {
+            let result = client.prove(stream("stream")?, a.u64("offset", 0)?, &a.options()?)?;
+            Ok(named(&["value", "first_line"], &json!([result, result.lines().next()])))
+        }
+        "verify_history" => {
+            let result = client.verify_history(
+                a.text("checkpoint", ""),
+                a.text("public_key", ""),
+                &a.options()?,
+            )?;
+            Ok(named(
+                &[
+                    "origin",
+                    "checkpoint_size",
+                    "streams",
+                    "events",
+                    "restores",
+                    "erased",
+                    "rewritten",
+                    "unverifiable",
+                ],
+                &result.to_json(),
+            ))
+        }
+        "verify_proof" => {
+            let result = kimberlite_client::verify_proof(
+                a.text("proof", ""),
+                a.text("public_key", ""),
+                a.text("origin", ""),
+            )?;
+            Ok(named(
+                &[
+                    "tenant_id",
+                    "stream_id",
+                    "stream_name",
+                    "event_offset",
+                    "timestamp_ns",
+                    "data",
+                    "event_type",
+                    "subject",
+                    "event_id",
+                    "event_time",
+                    "metadata",
+                    "written_by",
+                    "acting_for",
+                    "purpose",
+                    "rewritten",
+                    "checkpoint_size",
+                ],
+                &result.to_json(),
+            ))
+        }
+        "verify_checkpoint" => {
+            let result = kimberlite_client::verify_checkpoint(
+                a.text("checkpoint", ""),
+                a.text("public_key", ""),
+                a.text("origin", ""),
+            )?;
+            Ok(named(&["origin", "size", "root", "witnesses"], &result.to_json()))
         }
         _ => Err(format!("unknown operation {name}").into()),
     }
@@ -122,5 +195,64 @@ impl ToJson for kimberlite_client::PlaceHoldResult {
 impl ToJson for kimberlite_client::ReleaseHoldResult {
     fn to_json(&self) -> Json {
         Json::from([self.released.to_json(), self.position.to_json()])
+    }
+}
+
+impl ToJson for kimberlite_client::EventRange {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.stream_id.to_json(),
+            self.first_offset.to_json(),
+            self.end_offset.to_json(),
+        ])
+    }
+}
+
+impl ToJson for kimberlite_client::HistoryReport {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.origin.to_json(),
+            self.checkpoint_size.to_json(),
+            self.streams.to_json(),
+            self.events.to_json(),
+            self.restores.to_json(),
+            self.erased.to_json(),
+            self.rewritten.to_json(),
+            self.unverifiable.to_json(),
+        ])
+    }
+}
+
+impl ToJson for kimberlite_client::ProvenEvent {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.tenant_id.to_json(),
+            self.stream_id.to_json(),
+            self.stream_name.to_json(),
+            self.offset.to_json(),
+            self.timestamp_ns.to_json(),
+            self.data.to_json(),
+            self.event_type.to_json(),
+            self.subject.to_json(),
+            self.event_id.to_json(),
+            self.event_time.to_json(),
+            self.metadata.to_json(),
+            self.written_by.to_json(),
+            self.acting_for.to_json(),
+            self.purpose.to_json(),
+            self.rewritten.to_json(),
+            self.checkpoint_size.to_json(),
+        ])
+    }
+}
+
+impl ToJson for kimberlite_client::VerifiedCheckpoint {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.origin.to_json(),
+            self.size.to_json(),
+            self.root.to_json(),
+            self.witnesses.to_json(),
+        ])
     }
 }

@@ -4,7 +4,9 @@
 
 use kimberlite_client::Error;
 pub use kimberlite_client::{
-    PlaceHoldOptions, PlaceHoldResult, ReleaseHoldResult, SetPolicyOptions, SetPolicyResult,
+    EventRange, HistoryReport, PlaceHoldOptions, PlaceHoldResult, ProvenEvent, ReleaseHoldResult,
+    SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions, VerifiedCheckpoint,
+    verify_checkpoint, verify_proof,
 };
 
 use crate::client::Client;
@@ -34,6 +36,43 @@ impl Client {
     pub async fn release_hold(&self, name: &str) -> Result<ReleaseHoldResult, Error> {
         self.as_core().release_hold(name, &self.options).await
     }
+
+    /// Returns a signed checkpoint of the tenant's history. Store it outside the database.
+    pub async fn signed_checkpoint(
+        &self,
+        options: &SignedCheckpointOptions,
+    ) -> Result<String, Error> {
+        self.as_core().signed_checkpoint(options, &self.options).await
+    }
+
+    /// Returns a proof that an event is part of the signed history. The proof contains the event's
+    /// whole block.
+    ///
+    /// `stream`: The event's stream.
+    ///
+    /// `offset`: The event's offset.
+    pub async fn prove(
+        &self,
+        stream: crate::StreamId,
+        offset: impl Into<u64>,
+    ) -> Result<String, Error> {
+        self.as_core().prove(stream, offset.into(), &self.options).await
+    }
+
+    /// Verifies in this process that the tenant's history extends a signed checkpoint, and lists
+    /// erasures. Reads every signed event; the timeout applies to each read.
+    ///
+    /// `checkpoint`: A signed checkpoint that was stored outside the database.
+    ///
+    /// `public_key`: The database's public key. Further lines may add alternative keys, and
+    /// witnesses that must have cosigned.
+    pub async fn verify_history(
+        &self,
+        checkpoint: &str,
+        public_key: &str,
+    ) -> Result<HistoryReport, Error> {
+        self.as_core().verify_history(checkpoint, public_key, &self.options).await
+    }
 }
 
 mod blocking {
@@ -60,6 +99,32 @@ mod blocking {
         /// See [`crate::Client::release_hold`].
         pub fn release_hold(&self, name: &str) -> Result<ReleaseHoldResult, Error> {
             block_on(self.to_async().release_hold(name))
+        }
+
+        /// See [`crate::Client::signed_checkpoint`].
+        pub fn signed_checkpoint(
+            &self,
+            options: &SignedCheckpointOptions,
+        ) -> Result<String, Error> {
+            block_on(self.to_async().signed_checkpoint(options))
+        }
+
+        /// See [`crate::Client::prove`].
+        pub fn prove(
+            &self,
+            stream: crate::StreamId,
+            offset: impl Into<u64>,
+        ) -> Result<String, Error> {
+            block_on(self.to_async().prove(stream, offset))
+        }
+
+        /// See [`crate::Client::verify_history`].
+        pub fn verify_history(
+            &self,
+            checkpoint: &str,
+            public_key: &str,
+        ) -> Result<HistoryReport, Error> {
+            block_on(self.to_async().verify_history(checkpoint, public_key))
         }
     }
 }

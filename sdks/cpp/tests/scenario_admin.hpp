@@ -17,6 +17,11 @@ inline const std::map<std::string, std::vector<std::string>> admin_calls = {
     {"set_policy", { "stream", "prefix", "keep_for_ms", "locked", "dry_run" }},
     {"place_hold", { "name", "stream", "subject" }},
     {"release_hold", { "name" }},
+    {"signed_checkpoint", { "since" }},
+    {"prove", { "stream", "offset" }},
+    {"verify_history", { "checkpoint", "public_key" }},
+    {"verify_proof", { "proof", "public_key", "origin" }},
+    {"verify_checkpoint", { "checkpoint", "public_key", "origin" }},
 };
 
 inline Json fields_of(const std::string &text) {
@@ -41,6 +46,60 @@ inline Json fields_of(const kimberlite::ReleaseHoldResult &r) {
   Json fields = Json::array();
   fields.push_back(r.released);
   fields.push_back(integer(r.position));
+  return fields;
+}
+
+inline Json fields_of(const kimberlite::EventRange &r) {
+  Json fields = Json::array();
+  fields.push_back(integer(r.stream_id.value));
+  fields.push_back(integer(r.first_offset));
+  fields.push_back(integer(r.end_offset));
+  return fields;
+}
+
+inline Json fields_of(const kimberlite::HistoryReport &r) {
+  Json fields = Json::array();
+  fields.push_back(r.origin);
+  fields.push_back(integer(r.checkpoint_size));
+  fields.push_back(integer(r.streams));
+  fields.push_back(integer(r.events));
+  fields.push_back(integer(r.restores));
+  fields.push_back(Json::array());
+  for (const auto &e : r.erased) fields.back().push_back(fields_of(e));
+  fields.push_back(Json::array());
+  for (const auto &e : r.rewritten) fields.back().push_back(fields_of(e));
+  fields.push_back(Json::array());
+  for (const auto &e : r.unverifiable) fields.back().push_back(fields_of(e));
+  return fields;
+}
+
+inline Json fields_of(const kimberlite::ProvenEvent &r) {
+  Json fields = Json::array();
+  fields.push_back(integer(r.tenant_id));
+  fields.push_back(integer(r.stream_id.value));
+  fields.push_back(r.stream_name);
+  fields.push_back(integer(r.offset));
+  fields.push_back(integer(r.timestamp.time_since_epoch().count()));
+  fields.push_back(hex(r.data));
+  fields.push_back(r.event_type);
+  fields.push_back(r.subject);
+  fields.push_back(r.event_id);
+  fields.push_back(r.event_time);
+  fields.push_back(r.metadata);
+  fields.push_back(r.written_by);
+  fields.push_back(r.acting_for);
+  fields.push_back(r.purpose);
+  fields.push_back(r.rewritten);
+  fields.push_back(integer(r.checkpoint_size));
+  return fields;
+}
+
+inline Json fields_of(const kimberlite::VerifiedCheckpoint &r) {
+  Json fields = Json::array();
+  fields.push_back(r.origin);
+  fields.push_back(integer(r.size));
+  fields.push_back(hex(r.root));
+  fields.push_back(integer(r.witnesses));
   return fields;
 }
 
@@ -77,6 +136,33 @@ inline Json run_admin(const std::string &call, const Json &given, kimberlite::Cl
     options.timeout = timeout;
     const auto result = client.release_hold(given.at("name").get<std::string>(), options);
     return named(fields_of(result), { "released", "position" });
+  }
+  if (call == "signed_checkpoint") {
+    kimberlite::SignedCheckpointOptions options;
+    options.timeout = timeout;
+    if (given.contains("since")) options.since = given.at("since").get<std::string>();
+    const auto result = client.signed_checkpoint(options);
+    return named(fields_of(result), { "value", "first_line" });
+  }
+  if (call == "prove") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    const auto result = client.prove(stream_of(given.at("stream")), unsigned_of(given.at("offset")), options);
+    return named(fields_of(result), { "value", "first_line" });
+  }
+  if (call == "verify_history") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    const auto result = client.verify_history(given.at("checkpoint").get<std::string>(), given.at("public_key").get<std::string>(), options);
+    return named(fields_of(result), { "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable" });
+  }
+  if (call == "verify_proof") {
+    const auto result = kimberlite::verify_proof(given.at("proof").get<std::string>(), given.at("public_key").get<std::string>(), given.at("origin").get<std::string>());
+    return named(fields_of(result), { "tenant_id", "stream_id", "stream_name", "event_offset", "timestamp_ns", "data", "event_type", "subject", "event_id", "event_time", "metadata", "written_by", "acting_for", "purpose", "rewritten", "checkpoint_size" });
+  }
+  if (call == "verify_checkpoint") {
+    const auto result = kimberlite::verify_checkpoint(given.at("checkpoint").get<std::string>(), given.at("public_key").get<std::string>(), given.at("origin").get<std::string>());
+    return named(fields_of(result), { "origin", "size", "root", "witnesses" });
   }
   throw Mistake("there is no operation " + call);
 }

@@ -7,6 +7,7 @@ import dataclasses
 import datetime
 from typing import Any
 
+import kimberlite
 from scenario_operations import Operations
 from scenario_values import Json, cell, plain
 
@@ -75,3 +76,81 @@ class AdminOperations(Operations):
             given["name"] = plain(name)
         result = await self.of(self.clients[client].release_hold(**given))
         return _named(result, "released", "position")
+
+    async def op_signed_checkpoint(
+        self,
+        since: Json = None,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if since is not None:
+            given["since"] = plain(since)
+        result = await self.of(self.clients[client].signed_checkpoint(**given))
+        return _named(result, "value", "first_line")
+
+    async def op_prove(
+        self,
+        stream: Json,
+        offset: Json,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if stream is not None:
+            given["stream"] = self.stream(stream)
+        if offset is not None:
+            given["offset"] = plain(offset)
+        result = await self.of(self.clients[client].prove(**given))
+        return _named(result, "value", "first_line")
+
+    async def op_verify_history(
+        self,
+        checkpoint: Json,
+        public_key: Json,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if checkpoint is not None:
+            given["checkpoint"] = plain(checkpoint)
+        if public_key is not None:
+            given["public_key"] = plain(public_key)
+        result = await self.of(self.clients[client].verify_history(**given))
+        return _named(result, "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable")
+
+    async def op_verify_proof(
+        self,
+        proof: Json,
+        public_key: Json,
+        origin: Json,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {}
+        if proof is not None:
+            given["proof"] = plain(proof)
+        if public_key is not None:
+            given["public_key"] = plain(public_key)
+        if origin is not None:
+            given["origin"] = plain(origin)
+        result = await self.of(kimberlite.verify_proof(**given))
+        return _named(result, "tenant_id", "stream_id", "stream_name", "event_offset", "timestamp_ns", "data", "event_type", "subject", "event_id", "event_time", "metadata", "written_by", "acting_for", "purpose", "rewritten", "checkpoint_size")
+
+    async def op_verify_checkpoint(
+        self,
+        checkpoint: Json,
+        public_key: Json,
+        origin: Json,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {}
+        if checkpoint is not None:
+            given["checkpoint"] = plain(checkpoint)
+        if public_key is not None:
+            given["public_key"] = plain(public_key)
+        if origin is not None:
+            given["origin"] = plain(origin)
+        result = await self.of(kimberlite.verify_checkpoint(**given))
+        return _named(result, "origin", "size", "root", "witnesses")

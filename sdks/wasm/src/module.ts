@@ -137,6 +137,7 @@ export class Module {
       decoder.decode(bytes(address, length));
     const host = {
       now_ms: () => performance.now(),
+      unix_time_ms: () => Date.now(),
       random: () => Math.random(),
       next_number: nextNumber,
       dial: (socket: number, address: number, length: number) => {

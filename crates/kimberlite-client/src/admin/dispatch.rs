@@ -21,14 +21,19 @@ pub async fn invoke(
         6 => Box::pin(set_policy(client, record, call)).await,
         7 => Box::pin(place_hold(client, record, call)).await,
         8 => Box::pin(release_hold(client, record, call)).await,
+        1 => Box::pin(signed_checkpoint(client, record, call)).await,
+        2 => Box::pin(prove(client, record, call)).await,
+        3 => Box::pin(verify_history(client, record, call)).await,
         _ => invoke_offline(number, record),
     }
 }
 
 /// Runs an administrative call that needs no client.
-pub fn invoke_offline(number: u32, _record: &[u8]) -> Result<Vec<u8>, Error> {
+pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
     match number {
-        _ if [6, 7, 8].contains(&number) => {
+        4 => verify_proof(record),
+        5 => verify_checkpoint(record),
+        _ if [6, 7, 8, 1, 2, 3].contains(&number) => {
             Err(Error::invalid(format!("call {number} needs a client")))
         }
         _ => {
@@ -71,6 +76,55 @@ async fn release_hold(
     result.to_record()
 }
 
+async fn signed_checkpoint(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["since"])?;
+    let options = SignedCheckpointOptions { since: given.optional("since")? };
+    let result = client.signed_checkpoint(&options, call).await?;
+    record_of(&[("value", &result)])
+}
+
+async fn prove(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["stream", "offset"])?;
+    let stream: crate::types::StreamId = given.required("stream")?;
+    let offset: u64 = given.required("offset")?;
+    let result = client.prove(stream, offset, call).await?;
+    record_of(&[("value", &result)])
+}
+
+async fn verify_history(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["checkpoint", "public_key"])?;
+    let checkpoint: String = given.required("checkpoint")?;
+    let public_key: String = given.required("public_key")?;
+    let result = client.verify_history(&checkpoint, &public_key, call).await?;
+    result.to_record()
+}
+
+fn verify_proof(record: &[u8]) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["proof", "public_key", "origin"])?;
+    let proof: String = given.required("proof")?;
+    let public_key: String = given.required("public_key")?;
+    let origin: String = given.required("origin")?;
+    let result = super::methods::verify_proof(&proof, &public_key, &origin)?;
+    result.to_record()
+}
+
+fn verify_checkpoint(record: &[u8]) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["checkpoint", "public_key", "origin"])?;
+    let checkpoint: String = given.required("checkpoint")?;
+    let public_key: String = given.required("public_key")?;
+    let origin: String = given.required("origin")?;
+    let result = super::methods::verify_checkpoint(&checkpoint, &public_key, &origin)?;
+    result.to_record()
+}
+
 impl ToRecord for SetPolicyResult {
     fn to_record(&self) -> Result<Vec<u8>, Error> {
         record_of(&[("streams", &self.streams), ("position", &self.position)])
@@ -86,5 +140,64 @@ impl ToRecord for PlaceHoldResult {
 impl ToRecord for ReleaseHoldResult {
     fn to_record(&self) -> Result<Vec<u8>, Error> {
         record_of(&[("released", &self.released), ("position", &self.position)])
+    }
+}
+
+impl ToRecord for EventRange {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("stream_id", &self.stream_id),
+            ("first_offset", &self.first_offset),
+            ("end_offset", &self.end_offset),
+        ])
+    }
+}
+
+impl ToRecord for HistoryReport {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("origin", &self.origin),
+            ("checkpoint_size", &self.checkpoint_size),
+            ("streams", &self.streams),
+            ("events", &self.events),
+            ("restores", &self.restores),
+            ("erased", &self.erased),
+            ("rewritten", &self.rewritten),
+            ("unverifiable", &self.unverifiable),
+        ])
+    }
+}
+
+impl ToRecord for ProvenEvent {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("tenant_id", &self.tenant_id),
+            ("stream_id", &self.stream_id),
+            ("stream_name", &self.stream_name),
+            ("offset", &self.offset),
+            ("timestamp_ns", &self.timestamp_ns),
+            ("data", &self.data),
+            ("event_type", &self.event_type),
+            ("subject", &self.subject),
+            ("event_id", &self.event_id),
+            ("event_time", &self.event_time),
+            ("metadata", &self.metadata),
+            ("written_by", &self.written_by),
+            ("acting_for", &self.acting_for),
+            ("purpose", &self.purpose),
+            ("rewritten", &self.rewritten),
+            ("checkpoint_size", &self.checkpoint_size),
+        ])
+    }
+}
+
+impl ToRecord for VerifiedCheckpoint {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("origin", &self.origin),
+            ("size", &self.size),
+            ("root", &self.root),
+            ("witnesses", &self.witnesses),
+        ])
     }
 }

@@ -9,6 +9,40 @@ use super::values::Check;
 use crate::client::Client;
 use crate::config::CallOptions;
 
+/// Verifies a proof without a database, and returns its event.
+///
+/// `proof`: The text of the proof.
+///
+/// `public_key`: The database's public key. Further lines may add alternative keys, and
+/// witnesses that must have cosigned.
+///
+/// `origin`: The expected database and tenant: the first line of its signed checkpoints.
+pub fn verify_proof(proof: &str, public_key: &str, origin: &str) -> Result<ProvenEvent, Error> {
+    proof.check("proof")?;
+    public_key.check("public_key")?;
+    origin.check("origin")?;
+    super::proofs::verify_proof(proof, public_key, origin)
+}
+
+/// Verifies a signed checkpoint without a database.
+///
+/// `checkpoint`: The text of the signed checkpoint.
+///
+/// `public_key`: The database's public key. Further lines may add alternative keys, and
+/// witnesses that must have cosigned.
+///
+/// `origin`: The expected database and tenant: the first line of its signed checkpoints.
+pub fn verify_checkpoint(
+    checkpoint: &str,
+    public_key: &str,
+    origin: &str,
+) -> Result<VerifiedCheckpoint, Error> {
+    checkpoint.check("checkpoint")?;
+    public_key.check("public_key")?;
+    origin.check("origin")?;
+    super::proofs::verify_checkpoint(checkpoint, public_key, origin)
+}
+
 impl Client {
     /// Replaces the retention policy of a stream, a name prefix or, if neither is given, the whole
     /// tenant.
@@ -57,6 +91,52 @@ impl Client {
         name.check("name")?;
         super::retention::release_hold(self, name, call).await
     }
+
+    /// Returns a signed checkpoint of the tenant's history. Store it outside the database.
+    pub async fn signed_checkpoint(
+        &self,
+        options: &SignedCheckpointOptions,
+        call: &CallOptions,
+    ) -> Result<String, Error> {
+        if let Some(value) = &options.since {
+            value.check("since")?;
+        }
+        super::proofs::signed_checkpoint(self, options, call).await
+    }
+
+    /// Returns a proof that an event is part of the signed history. The proof contains the event's
+    /// whole block.
+    ///
+    /// `stream`: The event's stream.
+    ///
+    /// `offset`: The event's offset.
+    pub async fn prove(
+        &self,
+        stream: crate::StreamId,
+        offset: u64,
+        call: &CallOptions,
+    ) -> Result<String, Error> {
+        stream.check("stream")?;
+        super::proofs::prove(self, stream, offset, call).await
+    }
+
+    /// Verifies in this process that the tenant's history extends a signed checkpoint, and lists
+    /// erasures. Reads every signed event; the timeout applies to each read.
+    ///
+    /// `checkpoint`: A signed checkpoint that was stored outside the database.
+    ///
+    /// `public_key`: The database's public key. Further lines may add alternative keys, and
+    /// witnesses that must have cosigned.
+    pub async fn verify_history(
+        &self,
+        checkpoint: &str,
+        public_key: &str,
+        call: &CallOptions,
+    ) -> Result<HistoryReport, Error> {
+        checkpoint.check("checkpoint")?;
+        public_key.check("public_key")?;
+        super::proofs::verify_history(self, checkpoint, public_key, call).await
+    }
 }
 
 #[cfg(not(target_family = "wasm"))]
@@ -92,6 +172,35 @@ mod blocking {
             call: &CallOptions,
         ) -> Result<ReleaseHoldResult, Error> {
             block_on(self.to_async().release_hold(name, call))
+        }
+
+        /// See [`crate::Client::signed_checkpoint`].
+        pub fn signed_checkpoint(
+            &self,
+            options: &SignedCheckpointOptions,
+            call: &CallOptions,
+        ) -> Result<String, Error> {
+            block_on(self.to_async().signed_checkpoint(options, call))
+        }
+
+        /// See [`crate::Client::prove`].
+        pub fn prove(
+            &self,
+            stream: crate::StreamId,
+            offset: u64,
+            call: &CallOptions,
+        ) -> Result<String, Error> {
+            block_on(self.to_async().prove(stream, offset, call))
+        }
+
+        /// See [`crate::Client::verify_history`].
+        pub fn verify_history(
+            &self,
+            checkpoint: &str,
+            public_key: &str,
+            call: &CallOptions,
+        ) -> Result<HistoryReport, Error> {
+            block_on(self.to_async().verify_history(checkpoint, public_key, call))
         }
     }
 }

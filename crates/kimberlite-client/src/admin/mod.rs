@@ -2,9 +2,12 @@
 //! `methods` validates arguments and calls the implementations, and `dispatch` serves other SDKs.
 
 pub(crate) mod dispatch;
+mod ledger;
 mod methods;
+mod proofs;
 mod retention;
 mod types;
 mod values;
 
+pub use methods::*;
 pub use types::*;

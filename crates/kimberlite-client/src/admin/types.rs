@@ -81,6 +81,23 @@ impl PlaceHoldOptions {
     }
 }
 
+/// The options of [`Client::signed_checkpoint`](crate::Client::signed_checkpoint).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SignedCheckpointOptions {
+    /// An earlier signed checkpoint that the new one must extend.
+    pub since: Option<String>,
+}
+
+impl SignedCheckpointOptions {
+    /// An earlier signed checkpoint that the new one must extend.
+    #[must_use]
+    pub fn since(mut self, since: impl Into<String>) -> Self {
+        self.since = Some(since.into());
+        self
+    }
+}
+
 /// The result of setting a retention policy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -109,4 +126,129 @@ pub struct ReleaseHoldResult {
     pub released: bool,
     /// The position that the result reflects.
     pub position: u64,
+}
+
+/// Consecutive events of one stream.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EventRange {
+    /// The stream.
+    pub stream_id: crate::types::StreamId,
+    /// The first event's offset.
+    pub first_offset: u64,
+    /// The offset after the last event.
+    pub end_offset: u64,
+}
+
+/// The result of verifying a tenant's history. Check that no events are unverifiable.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HistoryReport {
+    /// The signed checkpoint's origin.
+    pub origin: String,
+    /// The number of ledger records that the signed checkpoint covers.
+    pub checkpoint_size: u64,
+    /// The number of streams that the signed checkpoint covers, including the audit trail.
+    pub streams: u64,
+    /// The number of covered events that match their original hashes.
+    pub events: u64,
+    /// The number of restores from a backup since the signed checkpoint.
+    pub restores: u64,
+    /// All erased events, including those erased since the signed checkpoint.
+    pub erased: Vec<EventRange>,
+    /// Events whose block an erasure rewrote before the signed checkpoint. They are unchanged since
+    /// that erasure.
+    pub rewritten: Vec<EventRange>,
+    /// Covered events that your role may not read, or whose block an erasure rewrote after the
+    /// signed checkpoint. They could have been altered.
+    pub unverifiable: Vec<EventRange>,
+}
+
+/// The event in a valid proof. The signature covers every field. Absent strings are empty.
+#[derive(Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ProvenEvent {
+    /// The event's tenant.
+    pub tenant_id: u64,
+    /// The event's stream.
+    pub stream_id: crate::types::StreamId,
+    /// The stream's name.
+    pub stream_name: String,
+    /// The event's offset.
+    pub offset: u64,
+    /// The commit time. In nanoseconds since the Unix epoch.
+    pub timestamp_ns: u64,
+    /// The event's data.
+    pub data: Vec<u8>,
+    /// The event type.
+    pub event_type: String,
+    /// The subject.
+    pub subject: String,
+    /// The writer's id for the event.
+    pub event_id: String,
+    /// The event time that the writer gave, in RFC 3339 format.
+    pub event_time: String,
+    /// The metadata, a JSON object.
+    pub metadata: String,
+    /// The principal that wrote the event, if the block's hash covers it.
+    pub written_by: String,
+    /// The person for whom the writer acted.
+    pub acting_for: String,
+    /// The purpose that the writer gave.
+    pub purpose: String,
+    /// Whether other events of its block were erased. If so, the proof shows the event as of that
+    /// erasure.
+    pub rewritten: bool,
+    /// The size of the signed checkpoint in the proof.
+    pub checkpoint_size: u64,
+}
+
+// Only the length of bytes is shown, so that no log contains event data.
+impl std::fmt::Debug for ProvenEvent {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ProvenEvent")
+            .field("tenant_id", &self.tenant_id)
+            .field("stream_id", &self.stream_id)
+            .field("stream_name", &self.stream_name)
+            .field("offset", &self.offset)
+            .field("timestamp_ns", &self.timestamp_ns)
+            .field("data", &self.data.len())
+            .field("event_type", &self.event_type)
+            .field("subject", &self.subject)
+            .field("event_id", &self.event_id)
+            .field("event_time", &self.event_time)
+            .field("metadata", &self.metadata)
+            .field("written_by", &self.written_by)
+            .field("acting_for", &self.acting_for)
+            .field("purpose", &self.purpose)
+            .field("rewritten", &self.rewritten)
+            .field("checkpoint_size", &self.checkpoint_size)
+            .finish()
+    }
+}
+
+/// The contents of a valid signed checkpoint.
+#[derive(Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct VerifiedCheckpoint {
+    /// The database and tenant.
+    pub origin: String,
+    /// The number of ledger records that it covers.
+    pub size: u64,
+    /// The root hash of their Merkle tree.
+    pub root: Vec<u8>,
+    /// The number of verified cosignatures: one for each witness key that was given.
+    pub witnesses: u64,
+}
+
+// Only the length of bytes is shown, so that no log contains event data.
+impl std::fmt::Debug for VerifiedCheckpoint {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("VerifiedCheckpoint")
+            .field("origin", &self.origin)
+            .field("size", &self.size)
+            .field("root", &self.root.len())
+            .field("witnesses", &self.witnesses)
+            .finish()
+    }
 }

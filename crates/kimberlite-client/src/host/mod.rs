@@ -30,6 +30,7 @@ pub struct Host {
 pub type BackgroundTask = std::pin::Pin<Box<dyn Future<Output = ()> + Send>>;
 
 pub(crate) static SPAWN: OnceLock<fn(BackgroundTask)> = OnceLock::new();
+pub(crate) static CLOCK: OnceLock<fn() -> u64> = OnceLock::new();
 static HOST: OnceLock<Host> = OnceLock::new();
 static SOCKETS: Mutex<Sockets> =
     Mutex::new(Sockets { last: 0, open: Vec::new(), drivers: Vec::new() });
@@ -57,6 +58,12 @@ pub fn install(host: Host) {
 pub fn install_spawner(spawn: fn(BackgroundTask)) {
     // This fails only if one is set already, which stays.
     let _ = SPAWN.set(spawn);
+}
+
+/// Sets the time of day's source. Without one, `verify_history` treats no retention period as over.
+pub fn install_clock(unix_time_ms: fn() -> u64) {
+    // This fails only if one is set already, which stays.
+    let _ = CLOCK.set(unix_time_ms);
 }
 
 /// The host. Without one, time stands still and no server can be reached.

@@ -2,7 +2,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::LazyLock;
-use std::time::Instant;
+use std::time::{Instant, UNIX_EPOCH};
 
 use kimberlite_wire::Error;
 
@@ -15,6 +15,11 @@ pub(crate) fn spawn(future: impl Future<Output = ()> + Send + 'static) -> Result
 pub(crate) fn now_ms() -> u64 {
     static START: LazyLock<Instant> = LazyLock::new(Instant::now);
     START.elapsed().as_millis() as u64
+}
+
+/// The time of day; 0 if the clock is set before the Unix epoch.
+pub(crate) fn unix_time_ns() -> u64 {
+    UNIX_EPOCH.elapsed().map_or(0, |time| time.as_nanos() as u64)
 }
 
 /// A number that differs from call to call and from process to process.

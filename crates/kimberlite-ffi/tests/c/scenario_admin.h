@@ -27,6 +27,57 @@ static cJSON *json_of_ReleaseHoldResult(KmbField record) {
   return fields;
 }
 
+static cJSON *json_of_EventRange(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "stream_id", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "first_offset", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "end_offset", NULL)));
+  return fields;
+}
+
+static cJSON *json_of_HistoryReport(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "origin", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "checkpoint_size", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "streams", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "events", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "restores", NULL)));
+  cJSON_AddItemToArray(fields, json_of_list(json_of_EventRange, field_of(record, "erased", NULL)));
+  cJSON_AddItemToArray(fields, json_of_list(json_of_EventRange, field_of(record, "rewritten", NULL)));
+  cJSON_AddItemToArray(fields, json_of_list(json_of_EventRange, field_of(record, "unverifiable", NULL)));
+  return fields;
+}
+
+static cJSON *json_of_ProvenEvent(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "tenant_id", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "stream_id", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "stream_name", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "offset", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "timestamp_ns", NULL)));
+  cJSON_AddItemToArray(fields, json_of_bytes(field_of(record, "data", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "event_type", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "subject", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "event_id", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "event_time", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "metadata", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "written_by", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "acting_for", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "purpose", NULL)));
+  cJSON_AddItemToArray(fields, json_of_bool(field_of(record, "rewritten", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "checkpoint_size", NULL)));
+  return fields;
+}
+
+static cJSON *json_of_VerifiedCheckpoint(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "origin", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "size", NULL)));
+  cJSON_AddItemToArray(fields, json_of_bytes(field_of(record, "root", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "witnesses", NULL)));
+  return fields;
+}
+
 static KmbError op_set_policy(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
       {"stream", true},
@@ -63,9 +114,70 @@ static KmbError op_release_hold(const cJSON *a, cJSON *result) {
   return run_admin(&call, a, result);
 }
 
+static KmbError op_signed_checkpoint(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"since", false},
+      {NULL, false}};
+  static const char *const names[] = { "value", "first_line" };
+  const AdminCall call = {KMB_INVOKE_SIGNED_CHECKPOINT, false, parameters, names,
+                          json_of_lines};
+  return run_admin(&call, a, result);
+}
+
+static KmbError op_prove(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"stream", true},
+      {"offset", false},
+      {NULL, false}};
+  static const char *const names[] = { "value", "first_line" };
+  const AdminCall call = {KMB_INVOKE_PROVE, false, parameters, names,
+                          json_of_lines};
+  return run_admin(&call, a, result);
+}
+
+static KmbError op_verify_history(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"checkpoint", false},
+      {"public_key", false},
+      {NULL, false}};
+  static const char *const names[] = { "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable" };
+  const AdminCall call = {KMB_INVOKE_VERIFY_HISTORY, false, parameters, names,
+                          json_of_HistoryReport};
+  return run_admin(&call, a, result);
+}
+
+static KmbError op_verify_proof(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"proof", false},
+      {"public_key", false},
+      {"origin", false},
+      {NULL, false}};
+  static const char *const names[] = { "tenant_id", "stream_id", "stream_name", "event_offset", "timestamp_ns", "data", "event_type", "subject", "event_id", "event_time", "metadata", "written_by", "acting_for", "purpose", "rewritten", "checkpoint_size" };
+  const AdminCall call = {KMB_INVOKE_VERIFY_PROOF, true, parameters, names,
+                          json_of_ProvenEvent};
+  return run_admin(&call, a, result);
+}
+
+static KmbError op_verify_checkpoint(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"checkpoint", false},
+      {"public_key", false},
+      {"origin", false},
+      {NULL, false}};
+  static const char *const names[] = { "origin", "size", "root", "witnesses" };
+  const AdminCall call = {KMB_INVOKE_VERIFY_CHECKPOINT, true, parameters, names,
+                          json_of_VerifiedCheckpoint};
+  return run_admin(&call, a, result);
+}
+
 #define ADMIN_OPERATIONS \
   {"set_policy", op_set_policy, " stream prefix keep_for_ms locked dry_run "}, \
   {"place_hold", op_place_hold, " name stream subject "}, \
-  {"release_hold", op_release_hold, " name "}
+  {"release_hold", op_release_hold, " name "}, \
+  {"signed_checkpoint", op_signed_checkpoint, " since "}, \
+  {"prove", op_prove, " stream offset "}, \
+  {"verify_history", op_verify_history, " checkpoint public_key "}, \
+  {"verify_proof", op_verify_proof, " proof public_key origin "}, \
+  {"verify_checkpoint", op_verify_checkpoint, " checkpoint public_key origin "}
 
 #endif

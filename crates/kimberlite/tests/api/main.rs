@@ -7,4 +7,5 @@ mod examples;
 mod friendly;
 mod layers;
 mod named_params;
+mod proofs;
 mod released;

@@ -41,6 +41,14 @@ struct PlaceHoldOptions {
   Timeout timeout = std::nullopt;
 };
 
+/// The options of `signed_checkpoint`. Set them by name, because later versions may add more.
+struct SignedCheckpointOptions {
+  /// An earlier signed checkpoint that the new one must extend.
+  std::optional<std::string> since = std::nullopt;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
 /// The result of setting a retention policy.
 struct SetPolicyResult {
   /// The number of existing streams that the policy applies to.
@@ -63,6 +71,87 @@ struct ReleaseHoldResult {
   bool released{};
   /// The position that the result reflects.
   Position position{};
+};
+
+/// Consecutive events of one stream.
+struct EventRange {
+  /// The stream.
+  StreamId stream_id{};
+  /// The first event's offset.
+  Offset first_offset{};
+  /// The offset after the last event.
+  Offset end_offset{};
+};
+
+/// The result of verifying a tenant's history. Check that no events are unverifiable.
+struct HistoryReport {
+  /// The signed checkpoint's origin.
+  std::string origin{};
+  /// The number of ledger records that the signed checkpoint covers.
+  std::uint64_t checkpoint_size{};
+  /// The number of streams that the signed checkpoint covers, including the audit trail.
+  std::uint64_t streams{};
+  /// The number of covered events that match their original hashes.
+  std::uint64_t events{};
+  /// The number of restores from a backup since the signed checkpoint.
+  std::uint64_t restores{};
+  /// All erased events, including those erased since the signed checkpoint.
+  std::vector<EventRange> erased{};
+  /// Events whose block an erasure rewrote before the signed checkpoint. They are unchanged since
+  /// that erasure.
+  std::vector<EventRange> rewritten{};
+  /// Covered events that your role may not read, or whose block an erasure rewrote after the signed
+  /// checkpoint. They could have been altered.
+  std::vector<EventRange> unverifiable{};
+};
+
+/// The event in a valid proof. The signature covers every field. Absent strings are empty.
+struct ProvenEvent {
+  /// The event's tenant.
+  std::uint64_t tenant_id{};
+  /// The event's stream.
+  StreamId stream_id{};
+  /// The stream's name.
+  std::string stream_name{};
+  /// The event's offset.
+  Offset offset{};
+  /// The commit time.
+  Timestamp timestamp{};
+  /// The event's data.
+  std::string data{};
+  /// The event type.
+  std::string event_type{};
+  /// The subject.
+  std::string subject{};
+  /// The writer's id for the event.
+  std::string event_id{};
+  /// The event time that the writer gave, in RFC 3339 format.
+  std::string event_time{};
+  /// The metadata, a JSON object.
+  std::string metadata{};
+  /// The principal that wrote the event, if the block's hash covers it.
+  std::string written_by{};
+  /// The person for whom the writer acted.
+  std::string acting_for{};
+  /// The purpose that the writer gave.
+  std::string purpose{};
+  /// Whether other events of its block were erased. If so, the proof shows the event as of that
+  /// erasure.
+  bool rewritten{};
+  /// The size of the signed checkpoint in the proof.
+  std::uint64_t checkpoint_size{};
+};
+
+/// The contents of a valid signed checkpoint.
+struct VerifiedCheckpoint {
+  /// The database and tenant.
+  std::string origin{};
+  /// The number of ledger records that it covers.
+  std::uint64_t size{};
+  /// The root hash of their Merkle tree.
+  std::string root{};
+  /// The number of verified cosignatures: one for each witness key that was given.
+  std::uint64_t witnesses{};
 };
 
 namespace internal {
@@ -88,7 +177,92 @@ inline ReleaseHoldResult read_release_hold_result(RecordReader r) {
   return result;
 }
 
+inline EventRange read_event_range(RecordReader r) {
+  EventRange result;
+  result.stream_id = StreamId{r.number()};
+  result.first_offset = r.number();
+  result.end_offset = r.number();
+  return result;
+}
+
+inline HistoryReport read_history_report(RecordReader r) {
+  HistoryReport result;
+  result.origin = std::string(r.data());
+  result.checkpoint_size = r.number();
+  result.streams = r.number();
+  result.events = r.number();
+  result.restores = r.number();
+  result.erased = r.nested().elements([](RecordReader &e) { return read_event_range(e.nested()); });
+  result.rewritten = r.nested().elements([](RecordReader &e) { return read_event_range(e.nested()); });
+  result.unverifiable = r.nested().elements([](RecordReader &e) { return read_event_range(e.nested()); });
+  return result;
+}
+
+inline ProvenEvent read_proven_event(RecordReader r) {
+  ProvenEvent result;
+  result.tenant_id = r.number();
+  result.stream_id = StreamId{r.number()};
+  result.stream_name = std::string(r.data());
+  result.offset = r.number();
+  result.timestamp = time_of(r.number());
+  result.data = std::string(r.data());
+  result.event_type = std::string(r.data());
+  result.subject = std::string(r.data());
+  result.event_id = std::string(r.data());
+  result.event_time = std::string(r.data());
+  result.metadata = std::string(r.data());
+  result.written_by = std::string(r.data());
+  result.acting_for = std::string(r.data());
+  result.purpose = std::string(r.data());
+  result.rewritten = r.number() != 0;
+  result.checkpoint_size = r.number();
+  return result;
+}
+
+inline VerifiedCheckpoint read_verified_checkpoint(RecordReader r) {
+  VerifiedCheckpoint result;
+  result.origin = std::string(r.data());
+  result.size = r.number();
+  result.root = std::string(r.data());
+  result.witnesses = r.number();
+  return result;
+}
+
 }  // namespace internal
+
+/// Verifies a proof without a database, and returns its event.
+/// @param proof The text of the proof.
+/// @param public_key The database's public key. Further lines may add alternative keys, and
+/// witnesses that must have cosigned.
+/// @param origin The expected database and tenant: the first line of its signed checkpoints.
+/// @tparam Failures With `kimberlite::Returns`, it returns a Result instead of throwing.
+template <typename Failures = internal::DefaultFailures>
+typename Failures::template Returned<ProvenEvent> verify_proof(
+    std::string_view proof, std::string_view public_key, std::string_view origin) {
+  internal::RecordWriter arguments;
+  arguments.add("proof", proof);
+  arguments.add("public_key", public_key);
+  arguments.add("origin", origin);
+  return Failures::give(internal::invoke_offline(
+      KMB_INVOKE_VERIFY_PROOF, arguments, internal::read_proven_event));
+}
+
+/// Verifies a signed checkpoint without a database.
+/// @param checkpoint The text of the signed checkpoint.
+/// @param public_key The database's public key. Further lines may add alternative keys, and
+/// witnesses that must have cosigned.
+/// @param origin The expected database and tenant: the first line of its signed checkpoints.
+/// @tparam Failures With `kimberlite::Returns`, it returns a Result instead of throwing.
+template <typename Failures = internal::DefaultFailures>
+typename Failures::template Returned<VerifiedCheckpoint> verify_checkpoint(
+    std::string_view checkpoint, std::string_view public_key, std::string_view origin) {
+  internal::RecordWriter arguments;
+  arguments.add("checkpoint", checkpoint);
+  arguments.add("public_key", public_key);
+  arguments.add("origin", origin);
+  return Failures::give(internal::invoke_offline(
+      KMB_INVOKE_VERIFY_CHECKPOINT, arguments, internal::read_verified_checkpoint));
+}
 
 /// The administrative calls of every client. Like its other calls, they return a value, a Result or
 /// a Call.
@@ -133,6 +307,45 @@ class AdminCalls {
     arguments.add("name", name);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_RELEASE_HOLD, arguments, options.timeout, internal::read_release_hold_result);
+  }
+
+  /// Returns a signed checkpoint of the tenant's history. Store it outside the database.
+  /// @param options The options.
+  /// @return std::string
+  auto signed_checkpoint(const SignedCheckpointOptions &options = {}) {
+    internal::RecordWriter arguments;
+    if (options.since) arguments.add("since", *options.since);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_SIGNED_CHECKPOINT, arguments, options.timeout, internal::read_string);
+  }
+
+  /// Returns a proof that an event is part of the signed history. The proof contains the event's
+  /// whole block.
+  /// @param stream The event's stream.
+  /// @param offset The event's offset.
+  /// @param options The options.
+  /// @return std::string
+  auto prove(StreamId stream, Offset offset, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("stream", stream);
+    arguments.add("offset", offset);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_PROVE, arguments, options.timeout, internal::read_string);
+  }
+
+  /// Verifies in this process that the tenant's history extends a signed checkpoint, and lists
+  /// erasures. Reads every signed event; the timeout applies to each read.
+  /// @param checkpoint A signed checkpoint that was stored outside the database.
+  /// @param public_key The database's public key. Further lines may add alternative keys, and
+  /// witnesses that must have cosigned.
+  /// @param options The options.
+  /// @return HistoryReport
+  auto verify_history(std::string_view checkpoint, std::string_view public_key, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("checkpoint", checkpoint);
+    arguments.add("public_key", public_key);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_VERIFY_HISTORY, arguments, options.timeout, internal::read_history_report);
   }
 };
 

@@ -62,6 +62,106 @@ namespace Kimberlite.Client
                 },
                 ReleaseHoldResult.Read,
                 cancellationToken);
+
+        /// <summary>Returns a signed checkpoint of the tenant's history. Store it outside the
+        /// database.</summary>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<string> SignedCheckpointAsync(
+            SignedCheckpointOptions? options = null,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                1,
+                call =>
+                {
+                    options?.AddTo(call);
+                },
+                r => r.Text(),
+                cancellationToken);
+
+        /// <summary>Returns a proof that an event is part of the signed history. The proof contains
+        /// the event's whole block.</summary>
+        /// <param name="stream">The event's stream.</param>
+        /// <param name="offset">The event's offset.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<string> ProveAsync(
+            StreamId stream,
+            long offset,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                2,
+                call =>
+                {
+                    call.Add("stream", stream);
+                    call.Add("offset", offset);
+                },
+                r => r.Text(),
+                cancellationToken);
+
+        /// <summary>Verifies in this process that the tenant's history extends a signed checkpoint,
+        /// and lists erasures. Reads every signed event; the timeout applies to each
+        /// read.</summary>
+        /// <param name="checkpoint">A signed checkpoint that was stored outside the
+        /// database.</param>
+        /// <param name="publicKey">The database's public key. Further lines may add alternative
+        /// keys, and witnesses that must have cosigned.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<HistoryReport> VerifyHistoryAsync(
+            string checkpoint,
+            string publicKey,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                3,
+                call =>
+                {
+                    call.Add("checkpoint", checkpoint);
+                    call.Add("public_key", publicKey);
+                },
+                HistoryReport.Read,
+                cancellationToken);
+    }
+
+    /// <summary>Functions for proofs that need no client.</summary>
+    public static class Proofs
+    {
+        /// <summary>Verifies a proof without a database, and returns its event.</summary>
+        /// <param name="proof">The text of the proof.</param>
+        /// <param name="publicKey">The database's public key. Further lines may add alternative
+        /// keys, and witnesses that must have cosigned.</param>
+        /// <param name="origin">The expected database and tenant: the first line of its signed
+        /// checkpoints.</param>
+        /// <returns>The result.</returns>
+        public static ProvenEvent VerifyProof(string proof, string publicKey, string origin) =>
+            Invocation.RunOffline(
+                4,
+                call =>
+                {
+                    call.Add("proof", proof);
+                    call.Add("public_key", publicKey);
+                    call.Add("origin", origin);
+                },
+                ProvenEvent.Read);
+
+        /// <summary>Verifies a signed checkpoint without a database.</summary>
+        /// <param name="checkpoint">The text of the signed checkpoint.</param>
+        /// <param name="publicKey">The database's public key. Further lines may add alternative
+        /// keys, and witnesses that must have cosigned.</param>
+        /// <param name="origin">The expected database and tenant: the first line of its signed
+        /// checkpoints.</param>
+        /// <returns>The result.</returns>
+        public static VerifiedCheckpoint VerifyCheckpoint(string checkpoint, string publicKey, string origin) =>
+            Invocation.RunOffline(
+                5,
+                call =>
+                {
+                    call.Add("checkpoint", checkpoint);
+                    call.Add("public_key", publicKey);
+                    call.Add("origin", origin);
+                },
+                VerifiedCheckpoint.Read);
     }
 
     /// <summary>The options of <see cref="KimberliteClient.SetPolicyAsync"/>.</summary>
@@ -162,6 +262,21 @@ namespace Kimberlite.Client
         }
     }
 
+    /// <summary>The options of <see cref="KimberliteClient.SignedCheckpointAsync"/>.</summary>
+    public sealed class SignedCheckpointOptions
+    {
+        /// <summary>An earlier signed checkpoint that the new one must extend.</summary>
+        public string? Since { get; set; }
+
+        internal void AddTo(Invocation call)
+        {
+            if (Since is { } givenSince)
+            {
+                call.Add("since", givenSince);
+            }
+        }
+    }
+
     /// <summary>The result of setting a retention policy.</summary>
     public sealed class SetPolicyResult
     {
@@ -207,6 +322,173 @@ namespace Kimberlite.Client
         {
             Released = r.Number() != 0,
             Position = r.Number(),
+        };
+    }
+
+    /// <summary>Consecutive events of one stream.</summary>
+    public sealed class EventRange
+    {
+        /// <summary>The stream.</summary>
+        public StreamId StreamId { get; init; }
+
+        /// <summary>The first event's offset.</summary>
+        public long FirstOffset { get; init; }
+
+        /// <summary>The offset after the last event.</summary>
+        public long EndOffset { get; init; }
+
+        internal static EventRange Read(RecordReader r) => new EventRange
+        {
+            StreamId = new StreamId(r.Number()),
+            FirstOffset = r.Number(),
+            EndOffset = r.Number(),
+        };
+    }
+
+    /// <summary>The result of verifying a tenant's history. Check that no events are
+    /// unverifiable.</summary>
+    public sealed class HistoryReport
+    {
+        /// <summary>The signed checkpoint's origin.</summary>
+        public string Origin { get; init; } = "";
+
+        /// <summary>The number of ledger records that the signed checkpoint covers.</summary>
+        public long CheckpointSize { get; init; }
+
+        /// <summary>The number of streams that the signed checkpoint covers, including the audit
+        /// trail.</summary>
+        public long Streams { get; init; }
+
+        /// <summary>The number of covered events that match their original hashes.</summary>
+        public long Events { get; init; }
+
+        /// <summary>The number of restores from a backup since the signed checkpoint.</summary>
+        public long Restores { get; init; }
+
+        /// <summary>All erased events, including those erased since the signed
+        /// checkpoint.</summary>
+        public IReadOnlyList<EventRange> Erased { get; init; } = Array.Empty<EventRange>();
+
+        /// <summary>Events whose block an erasure rewrote before the signed checkpoint. They are
+        /// unchanged since that erasure.</summary>
+        public IReadOnlyList<EventRange> Rewritten { get; init; } = Array.Empty<EventRange>();
+
+        /// <summary>Covered events that your role may not read, or whose block an erasure rewrote
+        /// after the signed checkpoint. They could have been altered.</summary>
+        public IReadOnlyList<EventRange> Unverifiable { get; init; } = Array.Empty<EventRange>();
+
+        internal static HistoryReport Read(RecordReader r) => new HistoryReport
+        {
+            Origin = r.Text(),
+            CheckpointSize = r.Number(),
+            Streams = r.Number(),
+            Events = r.Number(),
+            Restores = r.Number(),
+            Erased = r.Nested().Elements(r => EventRange.Read(r.Nested())),
+            Rewritten = r.Nested().Elements(r => EventRange.Read(r.Nested())),
+            Unverifiable = r.Nested().Elements(r => EventRange.Read(r.Nested())),
+        };
+    }
+
+    /// <summary>The event in a valid proof. The signature covers every field. Absent strings are
+    /// empty.</summary>
+    public sealed class ProvenEvent
+    {
+        /// <summary>The event's tenant.</summary>
+        public long TenantId { get; init; }
+
+        /// <summary>The event's stream.</summary>
+        public StreamId StreamId { get; init; }
+
+        /// <summary>The stream's name.</summary>
+        public string StreamName { get; init; } = "";
+
+        /// <summary>The event's offset.</summary>
+        public long Offset { get; init; }
+
+        /// <summary>The commit time. In nanoseconds since the Unix epoch.</summary>
+        public long TimestampNs { get; init; }
+
+        /// <summary>The commit time.</summary>
+        public DateTimeOffset Timestamp => Times.Of(TimestampNs);
+
+        /// <summary>The event's data.</summary>
+        public byte[] Data { get; init; } = Array.Empty<byte>();
+
+        /// <summary>The event type.</summary>
+        public string EventType { get; init; } = "";
+
+        /// <summary>The subject.</summary>
+        public string Subject { get; init; } = "";
+
+        /// <summary>The writer's id for the event.</summary>
+        public string EventId { get; init; } = "";
+
+        /// <summary>The event time that the writer gave, in RFC 3339 format.</summary>
+        public string EventTime { get; init; } = "";
+
+        /// <summary>The metadata, a JSON object.</summary>
+        public string Metadata { get; init; } = "";
+
+        /// <summary>The principal that wrote the event, if the block's hash covers it.</summary>
+        public string WrittenBy { get; init; } = "";
+
+        /// <summary>The person for whom the writer acted.</summary>
+        public string ActingFor { get; init; } = "";
+
+        /// <summary>The purpose that the writer gave.</summary>
+        public string Purpose { get; init; } = "";
+
+        /// <summary>Whether other events of its block were erased. If so, the proof shows the event
+        /// as of that erasure.</summary>
+        public bool Rewritten { get; init; }
+
+        /// <summary>The size of the signed checkpoint in the proof.</summary>
+        public long CheckpointSize { get; init; }
+
+        internal static ProvenEvent Read(RecordReader r) => new ProvenEvent
+        {
+            TenantId = r.Number(),
+            StreamId = new StreamId(r.Number()),
+            StreamName = r.Text(),
+            Offset = r.Number(),
+            TimestampNs = r.Number(),
+            Data = r.Data().ToArray(),
+            EventType = r.Text(),
+            Subject = r.Text(),
+            EventId = r.Text(),
+            EventTime = r.Text(),
+            Metadata = r.Text(),
+            WrittenBy = r.Text(),
+            ActingFor = r.Text(),
+            Purpose = r.Text(),
+            Rewritten = r.Number() != 0,
+            CheckpointSize = r.Number(),
+        };
+    }
+
+    /// <summary>The contents of a valid signed checkpoint.</summary>
+    public sealed class VerifiedCheckpoint
+    {
+        /// <summary>The database and tenant.</summary>
+        public string Origin { get; init; } = "";
+
+        /// <summary>The number of ledger records that it covers.</summary>
+        public long Size { get; init; }
+
+        /// <summary>The root hash of their Merkle tree.</summary>
+        public byte[] Root { get; init; } = Array.Empty<byte>();
+
+        /// <summary>The number of verified cosignatures: one for each witness key that was
+        /// given.</summary>
+        public long Witnesses { get; init; }
+
+        internal static VerifiedCheckpoint Read(RecordReader r) => new VerifiedCheckpoint
+        {
+            Origin = r.Text(),
+            Size = r.Number(),
+            Root = r.Data().ToArray(),
+            Witnesses = r.Number(),
         };
     }
 }

@@ -18,6 +18,9 @@ namespace Kimberlite.Client.Tests.Scenarios
             "SetPolicyAsync",
             "PlaceHoldAsync",
             "ReleaseHoldAsync",
+            "SignedCheckpointAsync",
+            "ProveAsync",
+            "VerifyHistoryAsync",
         };
 
         private async Task<Result> AdminAsync(string call, ScenarioArguments given)
@@ -52,6 +55,48 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var result = await client.ReleaseHoldAsync(name);
                 return NamedFields(result, "released", "position");
             }
+            if (call == "signed_checkpoint")
+            {
+                var options = new SignedCheckpointOptions();
+                if (given.Has("since")) options.Since = given.Text("since");
+                given.Done();
+                var result = await client.SignedCheckpointAsync(options);
+                return NamedFields(result, "value", "first_line");
+            }
+            if (call == "prove")
+            {
+                var stream = StreamOf(given.Need("stream"));
+                var offset = given.Number("offset");
+                given.Done();
+                var result = await client.ProveAsync(stream, offset);
+                return NamedFields(result, "value", "first_line");
+            }
+            if (call == "verify_history")
+            {
+                var checkpoint = given.Text("checkpoint");
+                var publicKey = given.Text("public_key");
+                given.Done();
+                var result = await client.VerifyHistoryAsync(checkpoint, publicKey);
+                return NamedFields(result, "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable");
+            }
+            if (call == "verify_proof")
+            {
+                var proof = given.Text("proof");
+                var publicKey = given.Text("public_key");
+                var origin = given.Text("origin");
+                given.Done();
+                var result = Proofs.VerifyProof(proof, publicKey, origin);
+                return NamedFields(result, "tenant_id", "stream_id", "stream_name", "event_offset", "timestamp_ns", "data", "event_type", "subject", "event_id", "event_time", "metadata", "written_by", "acting_for", "purpose", "rewritten", "checkpoint_size");
+            }
+            if (call == "verify_checkpoint")
+            {
+                var checkpoint = given.Text("checkpoint");
+                var publicKey = given.Text("public_key");
+                var origin = given.Text("origin");
+                given.Done();
+                var result = Proofs.VerifyCheckpoint(checkpoint, publicKey, origin);
+                return NamedFields(result, "origin", "size", "root", "witnesses");
+            }
             throw new ScenarioException($"unknown operation {call}");
         }
 
@@ -68,6 +113,10 @@ namespace Kimberlite.Client.Tests.Scenarios
             SetPolicyResult r => FieldValue(new object[] { r.Streams, r.Position }),
             PlaceHoldResult r => FieldValue(new object[] { r.Created, r.Position }),
             ReleaseHoldResult r => FieldValue(new object[] { r.Released, r.Position }),
+            EventRange r => FieldValue(new object[] { r.StreamId, r.FirstOffset, r.EndOffset }),
+            HistoryReport r => FieldValue(new object[] { r.Origin, r.CheckpointSize, r.Streams, r.Events, r.Restores, r.Erased, r.Rewritten, r.Unverifiable }),
+            ProvenEvent r => FieldValue(new object[] { r.TenantId, r.StreamId, r.StreamName, r.Offset, r.TimestampNs, r.Data, r.EventType, r.Subject, r.EventId, r.EventTime, r.Metadata, r.WrittenBy, r.ActingFor, r.Purpose, r.Rewritten, r.CheckpointSize }),
+            VerifiedCheckpoint r => FieldValue(new object[] { r.Origin, r.Size, r.Root, r.Witnesses }),
             _ => ScenarioValues.Cell(value),
         };
     }

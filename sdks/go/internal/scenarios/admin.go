@@ -16,6 +16,11 @@ func init() {
 	operations["set_policy"] = operation{"stream prefix keep_for_ms locked dry_run", callSetPolicy}
 	operations["place_hold"] = operation{"name! stream subject", callPlaceHold}
 	operations["release_hold"] = operation{"name! ", callReleaseHold}
+	operations["signed_checkpoint"] = operation{"since", callSignedCheckpoint}
+	operations["prove"] = operation{"stream! offset! ", callProve}
+	operations["verify_history"] = operation{"checkpoint! public_key! ", callVerifyHistory}
+	operations["verify_proof"] = operation{"proof! public_key! origin! ", callVerifyProof}
+	operations["verify_checkpoint"] = operation{"checkpoint! public_key! origin! ", callVerifyCheckpoint}
 }
 
 func callSetPolicy(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -71,6 +76,56 @@ func callReleaseHold(r *run, ctx context.Context, client *kimberlite.Client, arg
 		args.text("name", ""),
 	)
 	return namedFields(found, "released", "position"), err
+}
+
+func callSignedCheckpoint(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	var options kimberlite.SignedCheckpointOptions
+	if args["since"] != nil {
+		options.Since = kimberlite.Ptr(args.text("since", ""))
+	}
+	found, err := client.SignedCheckpoint(ctx,
+		options,
+	)
+	return namedFields(found, "value", "first_line"), err
+}
+
+func callProve(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	var mistake error
+	streamID := func(key string) (id kimberlite.StreamID) {
+		id, mistake = r.streamOf(args[key])
+		return id
+	}
+	found, err := client.Prove(ctx,
+		streamID("stream"),
+		kimberlite.Offset(args.number("offset", 0)),
+	)
+	return namedFields(found, "value", "first_line"), cmp.Or(mistake, err)
+}
+
+func callVerifyHistory(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	found, err := client.VerifyHistory(ctx,
+		args.text("checkpoint", ""),
+		args.text("public_key", ""),
+	)
+	return namedFields(found, "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable"), err
+}
+
+func callVerifyProof(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	found, err := kimberlite.VerifyProof(
+		args.text("proof", ""),
+		args.text("public_key", ""),
+		args.text("origin", ""),
+	)
+	return namedFields(found, "tenant_id", "stream_id", "stream_name", "event_offset", "timestamp_ns", "data", "event_type", "subject", "event_id", "event_time", "metadata", "written_by", "acting_for", "purpose", "rewritten", "checkpoint_size"), err
+}
+
+func callVerifyCheckpoint(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	found, err := kimberlite.VerifyCheckpoint(
+		args.text("checkpoint", ""),
+		args.text("public_key", ""),
+		args.text("origin", ""),
+	)
+	return namedFields(found, "origin", "size", "root", "witnesses"), err
 }
 
 func offsetList(list []any) []kimberlite.Offset {

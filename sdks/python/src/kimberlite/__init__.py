@@ -87,9 +87,15 @@ if TYPE_CHECKING:
     )
     from kimberlite._transfers import Transferred
     from kimberlite.admin import (
+        EventRange,
+        HistoryReport,
         PlaceHoldResult,
+        ProvenEvent,
         ReleaseHoldResult,
         SetPolicyResult,
+        VerifiedCheckpoint,
+        verify_checkpoint,
+        verify_proof,
     )
     from kimberlite.aio import (
         AsyncClient,
@@ -107,7 +113,8 @@ else:
         "_results": "AppendResult Column ReaderInfo StreamInfo TransactResult Verification",
         "_transfers": "Transferred",
         "admin": """
-            PlaceHoldResult ReleaseHoldResult SetPolicyResult
+            EventRange HistoryReport PlaceHoldResult ProvenEvent ReleaseHoldResult SetPolicyResult
+            VerifiedCheckpoint verify_checkpoint verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
         "types": "Param Params",
@@ -154,9 +161,11 @@ __all__ = [
     "DataClass",
     "Event",
     "EventIdConflictError",
+    "EventRange",
     "EventTable",
     "Follower",
     "ForkedError",
+    "HistoryReport",
     "InternalError",
     "InvalidArgumentError",
     "InvalidDataClassError",
@@ -184,6 +193,7 @@ __all__ = [
     "Progress",
     "ProofInvalidError",
     "ProtocolError",
+    "ProvenEvent",
     "QueryExecutionError",
     "QueryResult",
     "QuerySyntaxError",
@@ -210,9 +220,12 @@ __all__ = [
     "UnknownError",
     "Value",
     "Verification",
+    "VerifiedCheckpoint",
     "VersionMismatchError",
     "append_key_of",
     "enable_logging",
     "from_cloud_events",
     "to_cloud_event",
+    "verify_checkpoint",
+    "verify_proof",
 ]

@@ -10,6 +10,7 @@ if TYPE_CHECKING:
 
     from kimberlite._events import StreamId
     from kimberlite.admin import (
+        HistoryReport,
         PlaceHoldResult,
         ReleaseHoldResult,
         SetPolicyResult,
@@ -111,3 +112,70 @@ class AdminMethods:
         call.text("name", name)
         operation = call.operation(self._handle, timeout_ms)
         return read_release_hold_result(self._queue.run(operation))
+
+    def signed_checkpoint(
+        self: Any,
+        *,
+        since: str | None = None,
+        timeout_ms: int | None = None,
+    ) -> str:
+        """Returns a signed checkpoint of the tenant's history. Store it outside the database.
+
+        :param since:
+            An earlier signed checkpoint that the new one must extend.
+        """
+        from kimberlite._records import Invocation, Reader
+
+        call = Invocation(1)
+        if since is not None:
+            call.text("since", since)
+        operation = call.operation(self._handle, timeout_ms)
+        return Reader.text(self._queue.run(operation))
+
+    def prove(
+        self: Any,
+        stream: StreamId,
+        offset: int,
+        *,
+        timeout_ms: int | None = None,
+    ) -> str:
+        """Returns a proof that an event is part of the signed history. The proof contains the
+        event's whole block.
+
+        :param stream:
+            The event's stream.
+        :param offset:
+            The event's offset.
+        """
+        from kimberlite._records import Invocation, Reader
+
+        call = Invocation(2)
+        call.number("stream", stream)
+        call.number("offset", offset)
+        operation = call.operation(self._handle, timeout_ms)
+        return Reader.text(self._queue.run(operation))
+
+    def verify_history(
+        self: Any,
+        checkpoint: str,
+        public_key: str,
+        *,
+        timeout_ms: int | None = None,
+    ) -> HistoryReport:
+        """Verifies in this process that the tenant's history extends a signed checkpoint, and lists
+        erasures. Reads every signed event; the timeout applies to each read.
+
+        :param checkpoint:
+            A signed checkpoint that was stored outside the database.
+        :param public_key:
+            The database's public key. Further lines may add alternative keys, and witnesses that
+            must have cosigned.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_history_report
+
+        call = Invocation(3)
+        call.text("checkpoint", checkpoint)
+        call.text("public_key", public_key)
+        operation = call.operation(self._handle, timeout_ms)
+        return read_history_report(self._queue.run(operation))

@@ -4,9 +4,11 @@
 from __future__ import annotations
 
 import dataclasses
+import datetime
 
-from kimberlite._events import Position
-from kimberlite._records import Reader
+from kimberlite._attributes import utc
+from kimberlite._events import Offset, Position, StreamId
+from kimberlite._records import Invocation, Reader
 
 
 @dataclasses.dataclass(frozen=True)
@@ -60,8 +62,203 @@ def read_release_hold_result(r: Reader) -> ReleaseHoldResult:
     )
 
 
+@dataclasses.dataclass(frozen=True)
+class EventRange:
+    """Consecutive events of one stream."""
+
+    stream_id: StreamId
+    """The stream."""
+    first_offset: Offset
+    """The first event's offset."""
+    end_offset: Offset
+    """The offset after the last event."""
+
+
+def read_event_range(r: Reader) -> EventRange:
+    return EventRange(
+        stream_id=StreamId(r.number()),
+        first_offset=Offset(r.number()),
+        end_offset=Offset(r.number()),
+    )
+
+
+@dataclasses.dataclass(frozen=True)
+class HistoryReport:
+    """The result of verifying a tenant's history. Check that no events are unverifiable."""
+
+    origin: str
+    """The signed checkpoint's origin."""
+    checkpoint_size: int
+    """The number of ledger records that the signed checkpoint covers."""
+    streams: int
+    """The number of streams that the signed checkpoint covers, including the audit trail."""
+    events: int
+    """The number of covered events that match their original hashes."""
+    restores: int
+    """The number of restores from a backup since the signed checkpoint."""
+    erased: tuple[EventRange, ...]
+    """All erased events, including those erased since the signed checkpoint."""
+    rewritten: tuple[EventRange, ...]
+    """Events whose block an erasure rewrote before the signed checkpoint. They are unchanged since
+    that erasure."""
+    unverifiable: tuple[EventRange, ...]
+    """Covered events that your role may not read, or whose block an erasure rewrote after the
+    signed checkpoint. They could have been altered."""
+
+
+def read_history_report(r: Reader) -> HistoryReport:
+    return HistoryReport(
+        origin=r.text(),
+        checkpoint_size=r.number(),
+        streams=r.number(),
+        events=r.number(),
+        restores=r.number(),
+        erased=r.nested().elements(lambda r: read_event_range(r.nested())),
+        rewritten=r.nested().elements(lambda r: read_event_range(r.nested())),
+        unverifiable=r.nested().elements(lambda r: read_event_range(r.nested())),
+    )
+
+
+@dataclasses.dataclass(frozen=True)
+class ProvenEvent:
+    """The event in a valid proof. The signature covers every field. Absent strings are empty."""
+
+    tenant_id: int
+    """The event's tenant."""
+    stream_id: StreamId
+    """The event's stream."""
+    stream_name: str
+    """The stream's name."""
+    offset: Offset
+    """The event's offset."""
+    timestamp_ns: int
+    """The commit time. In nanoseconds since the Unix epoch."""
+    data: bytes
+    """The event's data."""
+    event_type: str
+    """The event type."""
+    subject: str
+    """The subject."""
+    event_id: str
+    """The writer's id for the event."""
+    event_time: str
+    """The event time that the writer gave, in RFC 3339 format."""
+    metadata: str
+    """The metadata, a JSON object."""
+    written_by: str
+    """The principal that wrote the event, if the block's hash covers it."""
+    acting_for: str
+    """The person for whom the writer acted."""
+    purpose: str
+    """The purpose that the writer gave."""
+    rewritten: bool
+    """Whether other events of its block were erased. If so, the proof shows the event as of that
+    erasure."""
+    checkpoint_size: int
+    """The size of the signed checkpoint in the proof."""
+
+    @property
+    def timestamp(self) -> datetime.datetime:
+        """The commit time. In UTC."""
+        return utc(self.timestamp_ns)
+
+
+def read_proven_event(r: Reader) -> ProvenEvent:
+    return ProvenEvent(
+        tenant_id=r.number(),
+        stream_id=StreamId(r.number()),
+        stream_name=r.text(),
+        offset=Offset(r.number()),
+        timestamp_ns=r.number(),
+        data=r.data(),
+        event_type=r.text(),
+        subject=r.text(),
+        event_id=r.text(),
+        event_time=r.text(),
+        metadata=r.text(),
+        written_by=r.text(),
+        acting_for=r.text(),
+        purpose=r.text(),
+        rewritten=bool(r.number()),
+        checkpoint_size=r.number(),
+    )
+
+
+@dataclasses.dataclass(frozen=True)
+class VerifiedCheckpoint:
+    """The contents of a valid signed checkpoint."""
+
+    origin: str
+    """The database and tenant."""
+    size: int
+    """The number of ledger records that it covers."""
+    root: bytes
+    """The root hash of their Merkle tree."""
+    witnesses: int
+    """The number of verified cosignatures: one for each witness key that was given."""
+
+
+def read_verified_checkpoint(r: Reader) -> VerifiedCheckpoint:
+    return VerifiedCheckpoint(
+        origin=r.text(),
+        size=r.number(),
+        root=r.data(),
+        witnesses=r.number(),
+    )
+
+
+def verify_proof(
+    proof: str,
+    public_key: str,
+    origin: str,
+) -> ProvenEvent:
+    """Verifies a proof without a database, and returns its event.
+
+    :param proof:
+        The text of the proof.
+    :param public_key:
+        The database's public key. Further lines may add alternative keys, and witnesses that must
+        have cosigned.
+    :param origin:
+        The expected database and tenant: the first line of its signed checkpoints.
+    """
+    call = Invocation(4)
+    call.text("proof", proof)
+    call.text("public_key", public_key)
+    call.text("origin", origin)
+    return read_proven_event(call.run_offline())
+
+
+def verify_checkpoint(
+    checkpoint: str,
+    public_key: str,
+    origin: str,
+) -> VerifiedCheckpoint:
+    """Verifies a signed checkpoint without a database.
+
+    :param checkpoint:
+        The text of the signed checkpoint.
+    :param public_key:
+        The database's public key. Further lines may add alternative keys, and witnesses that must
+        have cosigned.
+    :param origin:
+        The expected database and tenant: the first line of its signed checkpoints.
+    """
+    call = Invocation(5)
+    call.text("checkpoint", checkpoint)
+    call.text("public_key", public_key)
+    call.text("origin", origin)
+    return read_verified_checkpoint(call.run_offline())
+
+
 __all__ = [
+    "EventRange",
+    "HistoryReport",
     "PlaceHoldResult",
+    "ProvenEvent",
     "ReleaseHoldResult",
     "SetPolicyResult",
+    "VerifiedCheckpoint",
+    "verify_checkpoint",
+    "verify_proof",
 ]

@@ -18,6 +18,7 @@ use crate::tasks;
 pub extern "C" fn start_up() {
     host::install(imports::host());
     host::install_spawner(tasks::spawn);
+    host::install_clock(|| imports::unix_time_ms() as u64);
     // After a panic JavaScript only sees that the module has ended, so the message is logged.
     std::panic::set_hook(Box::new(|panic| {
         imports::log(LogLevel::Error.number(), "panic", &panic.to_string())

@@ -7,6 +7,7 @@ use kimberlite_wire::limit;
 #[link(wasm_import_module = "host")]
 unsafe extern "C" {
     safe fn now_ms() -> f64;
+    pub(crate) safe fn unix_time_ms() -> f64;
     safe fn random() -> f64;
     safe fn next_number() -> f64;
     safe fn dial(socket: f64, address: *const u8, length: usize);

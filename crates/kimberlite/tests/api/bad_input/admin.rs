@@ -77,6 +77,24 @@ pub fn of_friendly(t: &mut Table) {
     );
     rejects(t, "Client::release_hold", "name", block_on(client.release_hold("")));
     rejects(t, "blocking::Client::release_hold", "name", blocking.release_hold(""));
+    rejects(
+        t,
+        "Client::signed_checkpoint",
+        "since",
+        block_on(client.signed_checkpoint(&SignedCheckpointOptions::default().since(""))),
+    );
+    rejects(
+        t,
+        "blocking::Client::signed_checkpoint",
+        "since",
+        blocking.signed_checkpoint(&SignedCheckpointOptions::default().since("")),
+    );
+    rejects(t, "Client::prove", "stream", block_on(client.prove(StreamId(0), 1u64)));
+    rejects(t, "blocking::Client::prove", "stream", blocking.prove(StreamId(0), 1u64));
+    rejects(t, "Client::verify_history", "checkpoint", block_on(client.verify_history("", "x")));
+    rejects(t, "blocking::Client::verify_history", "checkpoint", blocking.verify_history("", "x"));
+    rejects(t, "Client::verify_history", "public_key", block_on(client.verify_history("x", "")));
+    rejects(t, "blocking::Client::verify_history", "public_key", blocking.verify_history("x", ""));
 }
 
 pub fn of_client(t: &mut Table) {
@@ -144,7 +162,51 @@ pub fn of_client(t: &mut Table) {
     );
     rejects(t, "Client::release_hold", "name", block_on(client.release_hold("", &call)));
     rejects(t, "blocking::Client::release_hold", "name", blocking.release_hold("", &call));
+    rejects(
+        t,
+        "Client::signed_checkpoint",
+        "since",
+        block_on(client.signed_checkpoint(&SignedCheckpointOptions::default().since(""), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::signed_checkpoint",
+        "since",
+        blocking.signed_checkpoint(&SignedCheckpointOptions::default().since(""), &call),
+    );
+    rejects(t, "Client::prove", "stream", block_on(client.prove(StreamId(0), 1u64, &call)));
+    rejects(t, "blocking::Client::prove", "stream", blocking.prove(StreamId(0), 1u64, &call));
+    rejects(
+        t,
+        "Client::verify_history",
+        "checkpoint",
+        block_on(client.verify_history("", "x", &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::verify_history",
+        "checkpoint",
+        blocking.verify_history("", "x", &call),
+    );
+    rejects(
+        t,
+        "Client::verify_history",
+        "public_key",
+        block_on(client.verify_history("x", "", &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::verify_history",
+        "public_key",
+        blocking.verify_history("x", "", &call),
+    );
 
+    rejects(t, "verify_proof", "proof", verify_proof("", "x", "x"));
+    rejects(t, "verify_proof", "public_key", verify_proof("x", "", "x"));
+    rejects(t, "verify_proof", "origin", verify_proof("x", "x", ""));
+    rejects(t, "verify_checkpoint", "checkpoint", verify_checkpoint("", "x", "x"));
+    rejects(t, "verify_checkpoint", "public_key", verify_checkpoint("x", "", "x"));
+    rejects(t, "verify_checkpoint", "origin", verify_checkpoint("x", "x", ""));
     builders(t);
     records(t, &client);
 }
@@ -172,6 +234,9 @@ fn builders(t: &mut Table) {
     t.holds("PlaceHoldOptions::subject", "any value", || {
         PlaceHoldOptions::default().subject("").subject.is_some()
     });
+    t.holds("SignedCheckpointOptions::since", "any value", || {
+        SignedCheckpointOptions::default().since("").since.is_some()
+    });
 }
 
 fn records(t: &mut Table, client: &Client) {
@@ -185,7 +250,7 @@ fn records(t: &mut Table, client: &Client) {
             take_field(&mut &record[..end])
         });
     }
-    for number in [6, 7, 8] {
+    for number in [6, 7, 8, 1, 2, 3, 4, 5] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))
         });

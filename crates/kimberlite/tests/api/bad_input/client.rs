@@ -173,6 +173,8 @@ fn streams_and_tenants(t: &mut Table, f: &Clients<'_>) {
     refused!(t, f, delete_tenant(9, &NONE), "another tenant", TenantNotFound, ["9"]);
     refused!(t, f, list_tenants(&NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     refused!(t, f, read_log(1, 0, 0, &NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
+    refused!(t, f, ledger_size(&NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
+    refused!(t, f, consistency_proof(2, 1, &NONE), "shrinking", InvalidArgument, ["old_size 2"]);
     let (add, alone) = (kimberlite_client::ClusterChange::Add, ["not in a cluster"]);
     refused!(t, f, cluster_status(&NONE), "a single node", InvalidArgument, alone);
     refused!(t, f, change_cluster(add, "db2:5433", &NONE), "a single node", InvalidArgument, alone);

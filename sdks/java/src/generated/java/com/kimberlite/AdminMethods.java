@@ -45,4 +45,56 @@ abstract class AdminMethods extends LegacyClient {
         call.add("name", name);
         return Waiting.run(call.operation(operations(), ReleaseHoldResult::read));
     }
+
+    /**
+     * Returns a signed checkpoint of the tenant's history. Store it outside the database.
+     *
+     * @return the result
+     */
+    public String signedCheckpoint() {
+        return signedCheckpoint(SignedCheckpointOptions.DEFAULT);
+    }
+
+    /**
+     * Returns a signed checkpoint of the tenant's history. Store it outside the database.
+     *
+     * @param options the options
+     * @return the result
+     */
+    public String signedCheckpoint(SignedCheckpointOptions options) {
+        Invocation call = new Invocation(1);
+        options.addTo(call);
+        return Waiting.run(call.operation(operations(), Invocation.Reader::text));
+    }
+
+    /**
+     * Returns a proof that an event is part of the signed history. The proof contains the event's
+     * whole block.
+     *
+     * @param stream The event's stream.
+     * @param offset The event's offset.
+     * @return the result
+     */
+    public String prove(StreamId stream, long offset) {
+        Invocation call = new Invocation(2);
+        call.add("stream", stream);
+        call.add("offset", offset);
+        return Waiting.run(call.operation(operations(), Invocation.Reader::text));
+    }
+
+    /**
+     * Verifies in this process that the tenant's history extends a signed checkpoint, and lists
+     * erasures. Reads every signed event; the timeout applies to each read.
+     *
+     * @param checkpoint A signed checkpoint that was stored outside the database.
+     * @param publicKey The database's public key. Further lines may add alternative keys, and
+     * witnesses that must have cosigned.
+     * @return the result
+     */
+    public HistoryReport verifyHistory(String checkpoint, String publicKey) {
+        Invocation call = new Invocation(3);
+        call.add("checkpoint", checkpoint);
+        call.add("public_key", publicKey);
+        return Waiting.run(call.operation(operations(), HistoryReport::read));
+    }
 }

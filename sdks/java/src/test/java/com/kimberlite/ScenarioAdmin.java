@@ -55,6 +55,46 @@ final class ScenarioAdmin {
                 var result = scenario.of(client, c -> c.releaseHold(name), c -> c.releaseHold(name));
                 return named(result, "released", "position");
             }
+            case "signed_checkpoint" -> {
+                var chosen = SignedCheckpointOptions.DEFAULT;
+                if (given.has("since")) {
+                    chosen = chosen.withSince(given.text("since"));
+                }
+                var options = chosen;
+                given.done();
+                var result = scenario.of(client, c -> c.signedCheckpoint(options), c -> c.signedCheckpoint(options));
+                return named(result, "value", "first_line");
+            }
+            case "prove" -> {
+                var stream = scenario.stream(given.any("stream"));
+                var offset = given.number("offset");
+                given.done();
+                var result = scenario.of(client, c -> c.prove(stream, offset), c -> c.prove(stream, offset));
+                return named(result, "value", "first_line");
+            }
+            case "verify_history" -> {
+                var checkpoint = given.text("checkpoint");
+                var publicKey = given.text("public_key");
+                given.done();
+                var result = scenario.of(client, c -> c.verifyHistory(checkpoint, publicKey), c -> c.verifyHistory(checkpoint, publicKey));
+                return named(result, "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable");
+            }
+            case "verify_proof" -> {
+                var proof = given.text("proof");
+                var publicKey = given.text("public_key");
+                var origin = given.text("origin");
+                given.done();
+                var result = Proofs.verifyProof(proof, publicKey, origin);
+                return named(result, "tenant_id", "stream_id", "stream_name", "event_offset", "timestamp_ns", "data", "event_type", "subject", "event_id", "event_time", "metadata", "written_by", "acting_for", "purpose", "rewritten", "checkpoint_size");
+            }
+            case "verify_checkpoint" -> {
+                var checkpoint = given.text("checkpoint");
+                var publicKey = given.text("public_key");
+                var origin = given.text("origin");
+                given.done();
+                var result = Proofs.verifyCheckpoint(checkpoint, publicKey, origin);
+                return named(result, "origin", "size", "root", "witnesses");
+            }
             default -> throw new ScenarioValues.ScenarioException("unknown operation " + call);
         }
     }
@@ -83,6 +123,18 @@ final class ScenarioAdmin {
         }
         if (field instanceof ReleaseHoldResult r) {
             return value(List.<Object>of(r.released(), r.position()));
+        }
+        if (field instanceof EventRange r) {
+            return value(List.<Object>of(r.streamId(), r.firstOffset(), r.endOffset()));
+        }
+        if (field instanceof HistoryReport r) {
+            return value(List.<Object>of(r.origin(), r.checkpointSize(), r.streams(), r.events(), r.restores(), r.erased(), r.rewritten(), r.unverifiable()));
+        }
+        if (field instanceof ProvenEvent r) {
+            return value(List.<Object>of(r.tenantId(), r.streamId(), r.streamName(), r.offset(), r.timestampNs(), r.data(), r.eventType(), r.subject(), r.eventId(), r.eventTime(), r.metadata(), r.writtenBy(), r.actingFor(), r.purpose(), r.rewritten(), r.checkpointSize()));
+        }
+        if (field instanceof VerifiedCheckpoint r) {
+            return value(List.<Object>of(r.origin(), r.size(), r.root(), r.witnesses()));
         }
         return field instanceof StreamId id ? value(id.value()) : ScenarioValues.cell(field);
     }
