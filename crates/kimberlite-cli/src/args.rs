@@ -6,7 +6,7 @@ use clap::{Parser, Subcommand};
 
 use crate::commands::{
     append, audit, backup, bench, cluster, dev, export, follow, holds, import, key, pages,
-    policies, query, read, readers, repair, restore, streams, tail, transact, verify,
+    policies, prove, query, read, readers, repair, restore, sign, streams, tail, transact, verify,
 };
 
 /// Kimberlite, a database of immutable events.
@@ -31,7 +31,7 @@ const EXIT_CODES: &str = "Exit codes:
     4  authentication failed, permission denied, or a missing or wrong key
     5  unavailable or timed out; try again
     6  conflict with existing data
-    7  verification failed: data is damaged
+    7  verification failed: damaged data or an invalid proof
     8  the outcome of an append or a transaction is unknown
   130  interrupted by Ctrl-C (143: SIGTERM)";
 
@@ -48,6 +48,8 @@ pub(crate) enum Command {
     Query(query::Args),
     Streams(streams::Args),
     Verify(verify::Args),
+    Sign(sign::Args),
+    Prove(prove::Args),
     Audit(audit::Args),
     Holds(holds::Args),
     Policies(policies::Args),

@@ -22,7 +22,7 @@ pub(crate) mod exit {
     /// Something else already exists: a different next offset or data class, a file, or the owner
     /// of a named reader.
     pub(crate) const CONFLICT: u8 = 6;
-    /// Stored data does not match its hash chain or checksums.
+    /// Stored data does not match its hash chain, checksums or signature.
     pub(crate) const NOT_VERIFIED: u8 = 7;
     /// An append or a transaction was interrupted, and its outcome is unknown.
     pub(crate) const UNKNOWN_OUTCOME: u8 = 8;
@@ -168,7 +168,7 @@ fn code_of(code: ErrorCode) -> u8 {
         | ErrorCode::StreamExists
         | ErrorCode::Retained
         | ErrorCode::ReaderTaken => exit::CONFLICT,
-        ErrorCode::Corruption => exit::NOT_VERIFIED,
+        ErrorCode::Corruption | ErrorCode::ProofInvalid => exit::NOT_VERIFIED,
         _ => exit::FAILED,
     }
 }

@@ -7,6 +7,7 @@ mod commands;
 mod connect;
 mod failure;
 mod output;
+mod proof_files;
 mod rows;
 mod shell;
 mod signals;
@@ -14,6 +15,7 @@ mod statements;
 mod stores;
 mod time;
 mod transfer;
+mod witnesses;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -29,7 +31,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use crate::args::{Arguments, Command};
 use crate::commands::{
     append, audit, backup, bench, cluster, dev, export, follow, holds, import, key, pages,
-    policies, query, read, readers, repair, restore, streams, tail, transact, verify,
+    policies, prove, query, read, readers, repair, restore, sign, streams, tail, transact, verify,
 };
 use crate::failure::{CliResult, Failure};
 use crate::output::print_error;
@@ -95,6 +97,8 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
         Command::Query(args) => runtime.block_on(query::run(&args, signals)),
         Command::Streams(args) => runtime.block_on(streams::run(&args, signals)),
         Command::Verify(args) => runtime.block_on(verify::run(&args, signals)),
+        Command::Sign(args) => runtime.block_on(sign::run(&args, signals)),
+        Command::Prove(args) => runtime.block_on(prove::run(&args, signals)),
         Command::Audit(args) => runtime.block_on(audit::run(&args, signals)),
         Command::Holds(args) => runtime.block_on(holds::run(&args, signals)),
         Command::Policies(args) => runtime.block_on(policies::run(&args, signals)),

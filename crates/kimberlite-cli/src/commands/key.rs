@@ -9,6 +9,7 @@ use clap::Subcommand;
 use kimberlite::{QueryResult, Value};
 use kimberlite_crypto::{KeyRing, KeySource, PLAINTEXT_LINE};
 use kimberlite_log::{Disk, EncryptedDisk, FsDisk, KeyStatus, KeyUsage, os};
+use kimberlite_proof::Signer;
 
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, progress};
@@ -19,6 +20,7 @@ use crate::signals::Signals;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite key new data.keys
+  kimberlite key new --signing clinic.example/db sign.key > sign.pub
   kimberlite key status ./clinic --key-file data.keys
   kimberlite key convert ./clinic --key-file data.keys")]
 pub(crate) struct Args {
@@ -28,10 +30,14 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Writes a random encryption key to a new file that only you can read
+    /// Writes a random encryption or signing key to a new file that only you can read
     New {
         /// The file to create, or - for standard output
         file: PathBuf,
+        /// Creates a key that signs checkpoints, and prints its public key. The name identifies you
+        /// to verifiers, for example clinic.example/db
+        #[arg(long, value_name = "NAME")]
+        signing: Option<String>,
     },
     /// Shows the files and bytes that use each key; the database may be open
     ///
@@ -75,7 +81,8 @@ impl Target {
 /// Runs the action.
 pub(crate) fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     match &args.action {
-        Action::New { file } => create(file),
+        Action::New { file, signing: None } => create(file),
+        Action::New { file, signing: Some(name) } => create_signing(file, name),
         Action::Status { target, format } => show_status(target, *format),
         Action::Convert(target) => convert(target, signals),
     }
@@ -93,6 +100,21 @@ fn create(file: &Path) -> CliResult<()> {
         let name = escape::text(&file.display().to_string());
         out.line(&format!("created key {fingerprint} in {name}"))?;
         out.line("keep a copy in a safe place: without the key, the data cannot be recovered")?;
+    }
+    out.finish()
+}
+
+/// Prints nothing but the public key, so that the output can be saved for verifiers.
+fn create_signing(file: &Path, name: &str) -> CliResult<()> {
+    let mut seed = [0; 32];
+    kimberlite_crypto::fill_random(&mut seed)?;
+    let text = Signer::key_file(name, &seed)?;
+    let mut out = Output::stdout();
+    if file == Path::new("-") {
+        out.text(&text)?;
+    } else {
+        write_key_file(file, &text)?;
+        out.line(&Signer::parse_list(&text)?[0].public_key().to_string())?;
     }
     out.finish()
 }

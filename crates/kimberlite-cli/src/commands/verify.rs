@@ -5,29 +5,37 @@ use std::collections::BTreeSet;
 use kimberlite::{CallOptions, Client, ErrorCode, StreamId, StreamInfo, VerifyResponse};
 
 use super::streams::hex;
+use super::verify_signed::SignedOptions;
 use crate::connect::{AUDIT_STREAM, ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::escape;
 use crate::output::{Output, note};
 use crate::signals::Signals;
 
-/// Verifies the hash chains of streams
+const LEDGER_STREAM: &str = "_ledger";
+
+/// Verifies the hash chains of streams, a proof or a signed checkpoint
 ///
 /// The exit code is 0 if every block of every stream matches, and 7 if one does not. In a cluster,
 /// every reachable member's copy is verified, and a warning names the others.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite verify
-  kimberlite verify visits --local")]
+  kimberlite verify visits --local
+  kimberlite verify --signed-checkpoint march.checkpoint --public-key sign.pub
+  kimberlite verify --proof FILE --public-key sign.pub --origin ORIGIN")]
 pub(crate) struct Args {
-    /// The streams to verify [default: all of the tenant's streams, and _audit if your role allows
-    /// it]
+    /// The streams to verify [default: all of the tenant's streams, and _audit and _ledger if your
+    /// role allows it]
     stream: Vec<String>,
 
     /// Reads every block and verifies the chain locally, without trusting the server. Does not
-    /// apply to _audit, whose blocks cannot be read
+    /// apply to _audit and _ledger; --signed-checkpoint does
     #[arg(long)]
     local: bool,
+
+    #[command(flatten)]
+    signed: SignedOptions,
 
     #[command(flatten)]
     connection: ConnectionOptions,
@@ -35,6 +43,9 @@ pub(crate) struct Args {
 
 /// Verifies the streams, reports on each, and fails at the end if one is bad.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    if let Some(file) = args.signed.file() {
+        return args.signed.verify(file, &args.connection, signals).await;
+    }
     let work = async |client: Client| signals.interruptible(verify(args, &client)).await;
     args.connection.with_client(DatabaseMode::MustExist, signals, work).await
 }
@@ -53,7 +64,7 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
         let is_unlisted = listed.as_ref().is_err_and(|error| {
             matches!(error.code, ErrorCode::TenantNotFound | ErrorCode::PermissionDenied)
         });
-        match (listed, audit(client).await?) {
+        match (listed, internal_stream(client, AUDIT_STREAM).await?) {
             (Err(_), Some(audit)) if is_unlisted => streams.push(audit),
             (listed, audit) => {
                 streams = listed?;
@@ -65,12 +76,13 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
                 }
             }
         }
+        streams.extend(internal_stream(client, LEDGER_STREAM).await?);
     }
     let mut out = Output::stdout();
     let (mut bad, mut skipped) = (0, BTreeSet::new());
     for info in &streams {
         let id = StreamId(info.stream_id);
-        let found = match args.local && info.name != AUDIT_STREAM {
+        let found = match args.local && ![AUDIT_STREAM, LEDGER_STREAM].contains(&&*info.name) {
             true => client.verify_locally(id).await,
             false => verify_members(client, id, &mut skipped).await,
         };
@@ -116,11 +128,11 @@ async fn verify_members(
     Ok(found)
 }
 
-/// The tenant's audit stream, if the caller may verify it.
-async fn audit(client: &Client) -> CliResult<Option<StreamInfo>> {
-    match client.stream_by_name(AUDIT_STREAM).await {
+/// A stream that the database writes, if it exists and the caller may verify it.
+async fn internal_stream(client: &Client, name: &str) -> CliResult<Option<StreamInfo>> {
+    match client.stream_by_name(name).await {
         Ok(info) => Ok(Some(info)),
-        Err(e) if is_withheld(e.code) => Ok(None),
+        Err(e) if is_withheld(e.code) || e.code == ErrorCode::TenantNotFound => Ok(None),
         Err(e) => Err(e.into()),
     }
 }

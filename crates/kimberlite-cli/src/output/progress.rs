@@ -26,6 +26,13 @@ pub(crate) fn bytes_bar(what: &'static str, total: Option<u64>) -> ProgressBar {
     bar(what, total, counts)
 }
 
+/// Shows the elapsed time of work whose size is unknown.
+pub(crate) fn spinner(what: &'static str) -> ProgressBar {
+    let spinner = bar(what, None, "{spinner} {elapsed}");
+    spinner.enable_steady_tick(std::time::Duration::from_millis(200));
+    spinner
+}
+
 /// Shows the completed bar, then clears the line.
 pub(crate) fn end(bar: &ProgressBar) {
     bar.finish();

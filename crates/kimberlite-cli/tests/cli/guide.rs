@@ -1,23 +1,38 @@
-//! Runs the examples of the guide, which are cut from examples/cli/tour.sh.
+//! Runs the examples of the guides, which are cut from examples/cli.
 
 use std::path::Path;
 use std::process::Command;
 
 use crate::common::{BINARY, Home, ran};
 
-/// The whole script succeeds and prints the expected results.
+/// Runs a script that must succeed, and returns its output.
 #[cfg(unix)]
-#[test]
-fn the_tour_runs() {
+fn run_script(name: &str) -> String {
     let home = Home::new();
-    let tour = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/cli/tour.sh");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/cli").join(name);
     let mut command = Command::new("sh");
-    command.arg("-eu").arg(tour);
+    command.arg("-eu").arg(script);
     home.environment(&mut command);
     let bin = Path::new(BINARY).parent().expect("a folder").display().to_string();
     let path = format!("{bin}:{}", std::env::var("PATH").unwrap_or_default());
     let ran = ran(command.env("PATH", path).output().expect("sh runs"));
     assert_eq!((ran.code, ran.err.as_str()), (0, ""), "{}", ran.out);
+    ran.out
+}
+
+/// The guide to proofs verifies an event and a history.
+#[cfg(unix)]
+#[test]
+fn the_proofs_guide_runs() {
+    let out = run_script("proofs.sh");
+    assert!(out.contains("check-up") && out.contains("match the signed checkpoint"), "{out}");
+}
+
+/// The whole script succeeds and prints the expected results.
+#[cfg(unix)]
+#[test]
+fn the_tour_runs() {
+    let out = run_script("tour.sh");
     for words in [
         "check-up",
         "\"reason\":\"fracture\"",
@@ -29,6 +44,6 @@ fn the_tour_runs() {
         "acting_for=dr-lee\tpurpose=treatment",
         "deleted reader billing",
     ] {
-        assert!(ran.out.contains(words), "{words}: {}", ran.out);
+        assert!(out.contains(words), "{words}: {out}");
     }
 }

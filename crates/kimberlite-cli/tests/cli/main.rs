@@ -25,6 +25,7 @@ mod mapping;
 mod mock_store;
 mod options;
 mod pipes;
+mod proofs;
 #[cfg(unix)]
 mod providers;
 mod released;

@@ -1,0 +1,160 @@
+//! `kimberlite verify --proof` and `--signed-checkpoint`: verification against a signature.
+
+use std::path::{Path, PathBuf};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use kimberlite::{Client, EventRange, HistoryReport, ProvenEvent, verify_checkpoint, verify_proof};
+
+use crate::connect::{ConnectionOptions, DatabaseMode};
+use crate::failure::{CliResult, Failure, exit};
+use crate::output::{Output, escape, note, progress};
+use crate::proof_files::{public_keys, read_text, witness_keys};
+use crate::signals::Signals;
+use crate::time;
+
+/// What to verify, and whom to trust.
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Signatures", group = clap::ArgGroup::new("signed")
+    .requires("public_key"))]
+#[group(conflicts_with_all = ["stream", "local"])]
+pub(crate) struct SignedOptions {
+    /// Verifies this proof without a database and prints its event; - is standard input
+    #[arg(long, value_name = "FILE", group = "signed", requires = "origin")]
+    proof: Option<PathBuf>,
+
+    /// Reads the tenant's history, verifies it against this signed checkpoint, and lists erasures
+    #[arg(long, value_name = "FILE", group = "signed")]
+    signed_checkpoint: Option<PathBuf>,
+
+    /// The database's public key, or a file that contains it; repeat to accept any of several
+    #[arg(long, value_name = "KEY", requires = "signed")]
+    public_key: Vec<String>,
+
+    /// The expected database and tenant: the first line of a signed checkpoint that you trust
+    #[arg(long, requires = "signed")]
+    origin: Option<String>,
+
+    /// Requires a cosignature by this witness; may be repeated
+    #[arg(long, value_name = "KEY", requires = "signed")]
+    witness_key: Vec<String>,
+
+    /// Checks only the signatures and origin of --signed-checkpoint, without a database
+    #[arg(long, requires_all = ["signed", "origin"])]
+    offline: bool,
+}
+
+impl SignedOptions {
+    pub(super) fn file(&self) -> Option<&PathBuf> {
+        self.proof.as_ref().or(self.signed_checkpoint.as_ref())
+    }
+
+    /// Verifies the contents of [`SignedOptions::file`].
+    pub(super) async fn verify(
+        &self,
+        file: &Path,
+        connection: &ConnectionOptions,
+        signals: &Signals,
+    ) -> CliResult<()> {
+        let (keys, text, mut out) = (self.keys()?, read_text(file)?, Output::stdout());
+        if let Some(origin) = &self.origin {
+            if self.proof.is_some() {
+                return print_event(out, &verify_proof(&text, &keys, origin)?);
+            }
+            let size = verify_checkpoint(&text, &keys, origin)?.size;
+            if self.offline {
+                out.line(&format!(
+                    "ok   signed checkpoint of size {size}; no events were checked"
+                ))?;
+                return out.finish();
+            }
+        }
+        let work = async |client: Client| {
+            signals.interruptible(verify_history(out, &client, &text, &keys)).await
+        };
+        connection.with_client(DatabaseMode::MustExist, signals, work).await
+    }
+
+    fn keys(&self) -> CliResult<String> {
+        let databases = self.public_key.iter().map(|value| public_keys("--public-key", value));
+        let lists = databases.chain(self.witness_key.iter().map(|value| witness_keys(value)));
+        let keys = lists.collect::<CliResult<Vec<_>>>()?.concat();
+        Ok(keys.iter().map(|key| format!("{key}\n")).collect())
+    }
+}
+
+fn print_event(mut out: Output, event: &ProvenEvent) -> CliResult<()> {
+    let (name, offset) = (escape::text(&event.stream_name), event.offset);
+    out.line(&format!("ok   {name}: offset {offset} is in the signed history"))?;
+    let (data_label, data) = match std::str::from_utf8(&event.data) {
+        Ok(text) => ("data", text.to_string()),
+        Err(_) => ("data_base64", STANDARD.encode(&event.data)),
+    };
+    let fields = [
+        ("committed", &time::rfc3339(event.timestamp_ns)),
+        ("type", &event.event_type),
+        ("subject", &event.subject),
+        ("event_id", &event.event_id),
+        ("time", &event.event_time),
+        ("metadata", &event.metadata),
+        ("written_by", &event.written_by),
+        ("acting_for", &event.acting_for),
+        ("purpose", &event.purpose),
+        (data_label, &data),
+    ];
+    for (label, value) in fields.iter().filter(|(_, value)| !value.is_empty()) {
+        out.line(&format!("     {label:12}{}", escape::text(value)))?;
+    }
+    if event.rewritten {
+        note("warning: an erasure rewrote this block; the proof shows the event as of then");
+    }
+    out.finish()
+}
+
+async fn verify_history(mut out: Output, client: &Client, text: &str, keys: &str) -> CliResult<()> {
+    let spinner = progress::spinner("verifying");
+    let report = client.verify_history(text, keys).await;
+    spinner.finish_and_clear();
+    let HistoryReport { events, streams, restores, erased, rewritten, unverifiable, .. } = report?;
+    let status = if unverifiable.is_empty() { "ok  " } else { "only" };
+    out.line(&format!(
+        "{status} {events} events in {streams} streams match the signed checkpoint"
+    ))?;
+    if restores > 0 {
+        out.line(&format!("restores since the checkpoint: {restores}"))?;
+    }
+    print_ranges(&mut out, client, "erased", &erased).await?;
+    print_ranges(&mut out, client, "rewritten", &rewritten).await?;
+    print_ranges(&mut out, client, "UNVERIFIABLE", &unverifiable).await?;
+    out.finish()?;
+    if unverifiable.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::new(exit::NOT_VERIFIED, "some events cannot be verified").hint(
+        "only admins can read every stream; if an erasure rewrote the events' blocks, compare them \
+         with a backup or an earlier proof, then sign again",
+    ))
+}
+
+async fn print_ranges(
+    out: &mut Output,
+    client: &Client,
+    label: &str,
+    ranges: &[EventRange],
+) -> CliResult<()> {
+    for ranges in ranges.chunk_by(|a, b| a.stream_id == b.stream_id) {
+        let stream = ranges[0].stream_id;
+        let name = match client.stream_info(stream).await {
+            Ok(info) => escape::text(&info.name),
+            // The role may not be allowed to look it up.
+            Err(_) => format!("stream {}", stream.0),
+        };
+        for range in ranges {
+            out.line(&match (range.first_offset, range.end_offset - 1) {
+                (first, last) if first == last => format!("{label} {name}: offset {first}"),
+                (first, last) => format!("{label} {name}: offsets {first} to {last}"),
+            })?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,189 @@
+//! Signing keys, `sign`, `prove`, and `verify` against signatures.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpListener;
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use kimberlite_wire::block::content_hash;
+
+use crate::common::{CommandResult, Home, exists, failed};
+
+const HISTORY: &str = "verify --public-key sign.pub --signed-checkpoint";
+
+fn run(home: &Home, line: &str) -> CommandResult {
+    home.run(&line.split(' ').collect::<Vec<_>>())
+}
+
+fn ok(home: &Home, line: &str) -> String {
+    home.ok(&line.split(' ').collect::<Vec<_>>())
+}
+
+fn address(directory: &str) -> String {
+    format!("embedded:{directory}?signing_key_file=sign.key")
+}
+
+/// A database with one event and the signed checkpoint `first`.
+fn signed() -> Home {
+    let home = Home { address: address("db"), ..Home::new() };
+    home.write("sign.pub", ok(&home, "key new --signing clinic.example sign.key"));
+    ok(&home, "append visits check-up --create phi --subject patient/7");
+    ok(&home, "sign --output first");
+    home
+}
+
+fn trust(home: &Home, checkpoint: &str) -> String {
+    let text = String::from_utf8(home.file(checkpoint)).unwrap();
+    format!("--public-key sign.pub --origin {}", text.lines().next().unwrap())
+}
+
+fn copy_files(from: &Path, to: &Path) {
+    std::fs::create_dir_all(to).unwrap();
+    for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
+        std::fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
+    }
+}
+
+/// Issued files keep verifying without a database, also as PowerShell saves them.
+#[test]
+fn the_fixtures_verify_offline() {
+    let home = Home::new();
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../test-fixtures/proofs");
+    copy_files(&fixtures, home.folder.path());
+    let trust = trust(&home, "visits.checkpoint");
+    let shown = ok(&home, &format!("verify --proof visit.tlog-proof {trust}"));
+    assert!(shown.contains("patient/7") && shown.contains("Zoë") && !shown.contains('\u{202e}'));
+    let proof = String::from_utf8(home.file("visit.tlog-proof")).unwrap();
+    let windows = format!("\u{feff}{}", proof.trim_end().replace('\n', "\r\n"));
+    home.write("wide", windows.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>());
+    assert_eq!(ok(&home, &format!("verify --proof wide {trust}")), shown);
+    ok(&home, &format!("verify --signed-checkpoint visits.checkpoint --offline {trust}"));
+    let wrong = run(&home, &format!("verify --proof wide {trust}1"));
+    failed(&wrong, 7, &["origin", "PROOF_INVALID"]);
+    assert!(wrong.out.is_empty() && !exists(home.path("db")));
+}
+
+/// Mistakes are named, and neither overwrite a file nor skip a check.
+#[test]
+fn mistakes() {
+    let home = signed();
+    home.write("empty", "");
+    ok(&home, "append visits a b");
+    for (line, code, words) in [
+        ("key new --signing other sign.key", 6, "exists"),
+        ("key new --signing a+b new.key", 2, "key name"),
+        ("sign --output first", 6, "exists"),
+        ("sign --since empty", 2, "is empty"),
+        ("sign --every 0s", 2, "--every"),
+        ("sign --every 1h --output new", 2, "directory"),
+        ("sign --witness x --witness-key sign.pub", 2, "cosignature"),
+        ("prove visits 1 --output new", 3, "not been signed"),
+        ("prove visits 3", 3, "3 events"),
+        ("verify --proof first --public-key sign.pub", 2, "--origin"),
+        ("verify --public-key sign.pub", 2, "--proof"),
+        ("verify visits --public-key sign.pub", 2, "--public-key"),
+        ("verify visits --signed-checkpoint first --public-key sign.pub", 2, "cannot be used"),
+        ("verify --signed-checkpoint first --public-key sign.key", 2, "private key"),
+        ("verify --signed-checkpoint first --public-key typo", 2, "neither"),
+        ("verify --signed-checkpoint first --public-key sign.pub --origin x", 7, "origin"),
+    ] {
+        failed(&run(&home, line), code, &[words]);
+    }
+    assert!(!exists(home.path("new")) && !exists(home.path("new.key")));
+    ok(&home, "sign");
+    failed(&run(&home, "prove visits 1"), 0, &["discloses all 2 events"]);
+}
+
+/// An earlier copy, a diverged copy and another database all have valid chains, but are detected.
+#[test]
+fn replaced_histories() {
+    let mut home = signed();
+    copy_files(&home.path("db"), &home.path("copy"));
+    ok(&home, "append visits original");
+    ok(&home, "sign --since first --output second");
+    assert!(ok(&home, &format!("{HISTORY} second")).starts_with("ok "));
+
+    home.address = address("copy");
+    failed(&run(&home, &format!("{HISTORY} second")), 7, &["rolled back"]);
+    for (directory, words) in [("copy", "rewritten"), ("other", "another database")] {
+        home.address = address(directory);
+        ok(&home, "append visits forged --create phi");
+        ok(&home, "verify");
+        failed(&run(&home, "sign --since second --output third"), 7, &[words]);
+        failed(&run(&home, &format!("{HISTORY} second")), 7, &[words]);
+    }
+    assert!(!exists(home.path("third")));
+}
+
+/// A restored database continues the checkpoints that its backup covers, and no later ones.
+#[test]
+fn restored_histories() {
+    let mut home = signed();
+    ok(&home, "backup backup --address embedded:db");
+    ok(&home, "append visits lost");
+    ok(&home, "sign --output second");
+    failed(&run(&home, "restore backup restored"), 0, &[]);
+    home.address = address("restored");
+    assert!(ok(&home, &format!("{HISTORY} first")).contains("restores since the checkpoint: 1"));
+    ok(&home, "sign --since first --output third");
+    assert_ne!(trust(&home, "first"), trust(&home, "third"));
+    failed(&run(&home, &format!("{HISTORY} second")), 7, &["earlier state"]);
+    failed(&run(&home, "sign --since second"), 7, &["earlier state"]);
+}
+
+/// Options for a mock witness that sends these responses and then stops listening.
+fn mock_witness(responses: Vec<(u16, String)>) -> String {
+    let address = crate::common::dead_address();
+    let listener = TcpListener::bind(&address).unwrap();
+    std::thread::spawn(move || {
+        for ((status, body), socket) in responses.into_iter().zip(listener.incoming()) {
+            let mut reader = BufReader::new(socket.unwrap());
+            let lines = reader.by_ref().lines().map(Result::unwrap);
+            let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+            assert_eq!(head[0], "POST /w/add-checkpoint HTTP/1.1");
+            let length = head.iter().find_map(|line| line.strip_prefix("content-length: "));
+            reader.read_exact(&mut vec![0; length.unwrap().parse().unwrap()]).unwrap();
+            // The client disconnects from an oversized response.
+            let _ = write!(reader.get_mut(), "HTTP/1.0 {status} x\r\nlocation: /\r\n\r\n{body}");
+        }
+    });
+    let id =
+        u32::from_be_bytes(*content_hash(&[&b"w\n"[..], &[4; 33]].concat()).first_chunk().unwrap());
+    format!("--witness http://{address}/w/ --witness-key w+{id:08x}+{}", STANDARD.encode([4; 33]))
+}
+
+/// A failing witness sets the exit code, and the checkpoint is written without its line.
+#[test]
+fn failing_witnesses() {
+    let home = signed();
+    for (responses, code, words) in [
+        (&[(200, "— w AAAAAAAA\n")][..], 7, "did not sign"),
+        (&[(200, &*"x".repeat(2 << 20))], 1, "exceeds"),
+        (&[(307, "")], 1, "307"),
+        (&[(404, "")], 3, "register the origin clinic.example/"),
+        (&[(409, "999\n")], 7, "rolled back"),
+        (&[(409, "1\n"), (422, "")], 7, "contradicts"),
+        (&[(503, "")], 5, "unavailable"),
+    ] {
+        let witness = mock_witness(responses.iter().map(|(s, b)| (*s, b.to_string())).collect());
+        let result = run(&home, &format!("sign {witness}"));
+        failed(&result, code, &["witness w", words]);
+        assert_eq!(result.out.lines().count(), 5);
+    }
+}
+
+/// `--every` continues after an outage, stops at a contradiction, and writes a file each time.
+#[test]
+fn periodic_signing() {
+    let home = signed();
+    std::fs::create_dir(home.path("signed")).unwrap();
+    let witness = mock_witness(vec![(503, String::new()), (422, String::new())]);
+    let result = run(&home, &format!("sign --every 1s --output signed {witness}"));
+    failed(&result, 7, &["unavailable", "contradicts"]);
+    let files: Vec<_> = std::fs::read_dir(home.path("signed")).unwrap().collect();
+    assert_eq!(files.len(), 2);
+    for file in files {
+        ok(&home, &format!("{HISTORY} signed/{}", file.unwrap().file_name().display()));
+    }
+}
