@@ -114,6 +114,18 @@ cmp restored.txt original.txt    # the same count and head, unless events were a
 rm -r ./drill
 # cut-end
 
+# cut-begin backup-keys
+kimberlite key new backup.keys
+kimberlite backup ./offsite --key-file backup.keys
+kimberlite restore ./offsite ./restored --key-file backup.keys
+kimberlite verify --address 'embedded:./restored?key_file=backup.keys'
+# cut-end
+
+# cut-begin generations
+kimberlite backup ./offsite --key-file backup.keys --renew now --verify
+kimberlite backup ./offsite --list
+# cut-end
+
 # cut-begin transfer
 kimberlite export visits --output visits.ndjson
 kimberlite export visits --output visits.ndjson --resume    # adds newer events

@@ -3,6 +3,7 @@
 //! `cargo bench -p kimberlite-backup --bench restore_bench -- FOLDER MEGABYTES` needs
 //! twice that much space in FOLDER. Events have 100 bytes and are appended in batches of 1,000.
 //! The disk's speed is that of writing as many bytes in pieces of 4 MiB, with a sync every 64 MiB.
+//! With `encrypted` as a third argument, the backup and the restored database are encrypted.
 
 use std::error::Error;
 use std::fs::{self, File};
@@ -12,8 +13,9 @@ use std::time::Instant;
 
 use kimberlite::{Client, Config, DataClass};
 use kimberlite_backup::{
-    BackupOptions, RestorePoint, Source, Store, StoreOptions, back_up, restore,
+    BackupOptions, Encryption, RestorePoint, Source, Store, StoreOptions, back_up, restore,
 };
+use kimberlite_crypto::KeyRing;
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
@@ -21,11 +23,18 @@ type Outcome<T> = Result<T, Box<dyn Error>>;
 async fn main() -> Outcome<()> {
     let arguments: Vec<String> =
         std::env::args().skip(1).filter(|word| word != "--bench").collect();
-    let [folder, megabytes] = &arguments[..] else { return Err("give FOLDER MEGABYTES".into()) };
+    let (folder, megabytes, encryption) = match &arguments[..] {
+        [folder, megabytes] => (folder, megabytes, Encryption::Unspecified),
+        [folder, megabytes, mode] if mode == "encrypted" => {
+            (folder, megabytes, Encryption::Keys(KeyRing::parse(&KeyRing::generate_key()?)?))
+        }
+        _ => return Err("give FOLDER MEGABYTES [encrypted]".into()),
+    };
     let place = tempfile::tempdir_in(folder)?;
     let path = |name| place.path().join(name);
     fill(&path("database"), megabytes.parse()?).await?;
     let store = Store::open(&path("backup").to_string_lossy(), &StoreOptions::default())?;
+    let store = store.with_encryption(encryption);
 
     let started = Instant::now();
     let mut source = Source::folder(&path("database")).await?;
@@ -34,13 +43,14 @@ async fn main() -> Outcome<()> {
     drop(source);
     fs::remove_dir_all(path("database"))?;
 
-    let disk_seconds = write_plainly(&path("plain"), backup.written_bytes)?;
     let started = Instant::now();
-    restore(&store, &path("restored"), RestorePoint::Latest, &mut |_, _| {}).await?;
+    let restored = restore(&store, &path("restored"), RestorePoint::Latest, &mut |_, _| {}).await?;
     let restore_seconds = started.elapsed().as_secs_f64();
+    fs::remove_dir_all(path("restored"))?;
+    let disk_seconds = write_plainly(&path("plain"), restored.bytes)?;
 
-    let megabytes = backup.written_bytes as f64 / 1e6;
-    println!("{megabytes:.0} MB");
+    let megabytes = restored.bytes as f64 / 1e6;
+    println!("{megabytes:.0} MB, stored as {:.0} MB", backup.written_bytes as f64 / 1e6);
     for (what, seconds) in
         [("disk", disk_seconds), ("backup", backup_seconds), ("restore", restore_seconds)]
     {
@@ -53,8 +63,15 @@ async fn main() -> Outcome<()> {
 async fn fill(folder: &Path, megabytes: u64) -> Outcome<()> {
     let client = Client::connect(Config::new([format!("embedded:{}", folder.display())])).await?;
     let stream = client.create_stream("events", DataClass::NonPhi).await?;
-    let batch: Vec<String> = (0..1000).map(|number| format!("{number:100}")).collect();
+    // Random digits keep the events from compressing to almost nothing.
+    let mut state: u64 = 1;
+    let mut event = |_| {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        let (patient, room) = (state.swap_bytes(), (state >> 40) % 1000);
+        format!("{:100}", format!(r#"{{"id":"{state:x}","patient":{patient},"room":{room}}}"#))
+    };
     for _ in 0..megabytes * 10 {
+        let batch: Vec<String> = (0..1000).map(&mut event).collect();
         client.append(stream, &batch).await?;
     }
     Ok(client.close().await?)

@@ -3,21 +3,25 @@
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
-use kimberlite_log::LogEntry;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::catalogue::Catalogue;
+use crate::copier::{Copier, check_encryption, check_history};
+use crate::generation::GenerationHeader;
+use crate::inventory::{Inventory, find_log_id};
 use crate::layout::{MARKER, encode_marker, hex};
 use crate::object::LARGE_BYTES;
+use crate::renewal;
 use crate::source::Source;
 use crate::store::Store;
-use crate::uploader::Uploader;
 
 /// The least pause before a follower tries again after an error, in intervals.
 const RETRY_INTERVALS: u32 = 5;
 /// A continuous backup checks the listing again after this many intervals, and at least hourly.
 const RECHECK_INTERVALS: u32 = 3600;
 const MAX_RECHECK_PERIOD: Duration = Duration::from_secs(3600);
+/// During a renewal, the previous generation is updated after this many intervals.
+const RENEWAL_INTERVALS: u32 = 10;
 /// Names that operating systems and file servers create in an otherwise empty directory.
 const SYSTEM_NAMES: [&str; 9] = [
     "#recycle",
@@ -65,7 +69,9 @@ pub struct BackupReport {
 /// in an empty store. `progress` gets the position that has been read and the one to reach.
 ///
 /// OFFSET_MISMATCH if the store holds other files, another database, or another history of this
-/// one; CORRUPTION if the source or the backup is damaged; STORAGE if the store fails.
+/// one; CORRUPTION if the source or the backup is damaged; STORAGE if the store fails;
+/// KEY_UNAVAILABLE without the backup's key; INVALID_ARGUMENT if the source is encrypted and
+/// [`Store::with_encryption`] was not called.
 pub async fn back_up(
     source: &mut Source,
     store: &Store,
@@ -93,6 +99,8 @@ pub async fn follow(
     options: BackupOptions,
     observe: &mut dyn FnMut(Result<BackupReport, &Error>),
 ) -> Result<Infallible, Error> {
+    let store = &mut store.clone();
+    store.renewal = store.renewal.filter(|period| !period.is_zero());
     loop {
         let mut stored = |report| observe(Ok(report));
         let Err(error) = follow_until_recheck(source, store, options, &mut stored).await else {
@@ -124,31 +132,33 @@ async fn follow_until_recheck(
     loop {
         tokio::time::sleep(options.interval).await;
         // The wait tells the server that the backup has everything.
-        Catalogue::check_present(store).await?;
+        if !run.is_newest().await? {
+            break;
+        }
         let position = source.wait_for(run.position() + 1, options.interval).await?;
-        if checked_at.elapsed() >= period {
-            // A new run would take a destination that has vanished for an empty one.
-            return Catalogue::check_present(store).await;
+        if checked_at.elapsed() >= period || renewal::is_due(store, &run.copier.catalogue.header) {
+            break;
         }
         if position != run.position() {
-            run.catch_up(source, &mut |_, _| {}).await?;
+            run.copier.catch_up(source, &mut |_, _| {}).await?;
             stored(run.report());
         }
     }
+    // A new run would take a destination that has vanished for an empty one.
+    Catalogue::check_present(store).await
 }
 
 struct BackupRun {
-    store: Store,
-    uploader: Uploader,
-    /// The backup's last entry when the run began.
-    resumed_at: Option<LogEntry>,
-    /// The last entry that the uploader has.
-    last: Option<LogEntry>,
+    /// Writes the newest generation.
+    copier: Copier,
+    previous_position: u64,
+    /// What was written to the previous generation during a renewal.
+    previous_bytes: u64,
 }
 
 impl BackupRun {
-    /// Checks that the source continues the backup, catches up, and checks the listing. Reading
-    /// begins after the large objects, so that the next one can have all its entries.
+    /// Checks that the source continues the backup, renews it if needed, catches up, and checks the
+    /// listing.
     async fn start(
         source: &mut Source,
         store: &Store,
@@ -162,100 +172,120 @@ impl BackupRun {
                  1 to {LARGE_BYTES}, the second above 0"
             )));
         }
-        let catalogue = open_or_create(source, store).await?;
-        catalogue.check_whole()?;
-        let (mut resumed_at, mut last) = (None, None);
-        if let Some(name) = catalogue.objects.last() {
-            resumed_at = catalogue.read(*name).await?.entries.pop();
-            let mut batch = source.read(name.last).await?;
-            if batch.entries.is_empty() {
-                // Another backup may have seen the source later than this one has.
-                source.refresh().await?;
-                batch = source.read(name.last).await?;
-            }
-            check_same(store, resumed_at.as_ref(), batch.entries.first(), batch.position)?;
-            last = resumed_at.clone();
+        check_encryption(source, store)?;
+        open_or_create(source, store).await?;
+        let inventory = Inventory::list(store, source.log_id()).await?;
+        let previous_position = inventory.longest().end();
+        let (mut copier, mut previous) = open_copiers(source, inventory, options, progress).await?;
+        if let Some(previous) = &mut previous {
+            renew(source, (&mut copier, previous), options, progress).await?;
         }
-        if catalogue.large_end < catalogue.end() {
-            last = match catalogue.large_end {
-                0 => None,
-                index => source.read(index).await?.entries.into_iter().next(),
-            };
+        copier.catch_up(source, progress).await?;
+        let Copier { catalogue, uploader, .. } = &copier;
+        if copier.position() < catalogue.header.position {
+            return Err(catalogue.gap(copier.position() + 1, catalogue.header.position));
         }
-        let uploader = Uploader::new(&catalogue, last.as_ref(), options.object_bytes);
-        let mut run = BackupRun { store: store.clone(), uploader, resumed_at, last };
-        run.catch_up(source, progress).await?;
-        let expected_bytes = |name: &_| run.uploader.expected_bytes(name);
-        catalogue.check_sizes(options.object_bytes, expected_bytes).await?;
-        Ok(run)
+        catalogue.check_sizes(options.object_bytes, |name| uploader.expected_bytes(name)).await?;
+        let previous_bytes = previous.map_or(0, |previous| previous.uploader.written_bytes());
+        Ok(BackupRun { copier, previous_position, previous_bytes })
     }
 
     fn position(&self) -> u64 {
-        self.last.as_ref().map_or(0, |entry| entry.index)
+        self.copier.position()
     }
 
     fn report(&self) -> BackupReport {
         BackupReport {
-            previous_position: self.resumed_at.as_ref().map_or(0, |entry| entry.index),
+            previous_position: self.previous_position,
             position: self.position(),
-            timestamp_ns: self.last.as_ref().map_or(0, |entry| entry.draft.timestamp_ns),
-            written_bytes: self.uploader.written_bytes(),
+            timestamp_ns: self.copier.last.as_ref().map_or(0, |entry| entry.draft.timestamp_ns),
+            written_bytes: self.previous_bytes + self.copier.uploader.written_bytes(),
         }
     }
 
-    /// Stores what the source has at the first read.
-    async fn catch_up(
-        &mut self,
-        source: &mut Source,
-        progress: &mut dyn FnMut(u64, u64),
-    ) -> Result<(), Error> {
-        let resumed_at = self.report().previous_position;
-        let mut goal = None;
-        while goal.is_none_or(|goal| self.position() < goal) {
-            let (position, entries) = self.read_next(source).await?;
-            if position < resumed_at {
-                check_same(&self.store, self.resumed_at.as_ref(), None, position)?;
-            }
-            for entry in entries {
-                if entry.index == resumed_at {
-                    check_same(&self.store, self.resumed_at.as_ref(), Some(&entry), position)?;
-                }
-                self.last = Some(entry.clone());
-                self.uploader.add(entry).await?;
-            }
-            let goal = *goal.get_or_insert(position);
-            progress(self.position().min(goal), goal);
-        }
-        self.uploader.flush().await?;
-        source.check_end()
-    }
-
-    /// The source's position and its next entries. Each read begins with the last entry of the one
-    /// before: between the two, the server may have been started from an older copy of its folder.
-    async fn read_next(&self, source: &mut Source) -> Result<(u64, Vec<LogEntry>), Error> {
-        let position = self.position();
-        if position > 0 {
-            let mut batch = source.read(position).await?;
-            check_same(&self.store, self.last.as_ref(), batch.entries.first(), batch.position)?;
-            if batch.entries.len() > 1 || batch.position == position {
-                return Ok((batch.position, batch.entries.split_off(1)));
-            }
-        }
-        source.read(position + 1).await.map(|batch| (batch.position, batch.entries))
+    /// Whether the generation still exists, and no other run has started the next one.
+    async fn is_newest(&self) -> Result<bool, Error> {
+        let Catalogue { store, generation, .. } = &self.copier.catalogue;
+        let ((), own, next) = tokio::try_join!(
+            Catalogue::check_present(store),
+            GenerationHeader::read(store, *generation),
+            GenerationHeader::read(store, generation.next()),
+        )?;
+        Ok(own.is_some() && next.is_none())
     }
 }
 
-/// The backup in the store, which must be the source's, or a new one if the store is empty.
-async fn open_or_create(source: &Source, store: &Store) -> Result<Catalogue, Error> {
+/// Opens the newest generation, which may be a new one. During a renewal, also brings the previous
+/// one up to date and returns it, unless it is damaged or does not use the current key.
+async fn open_copiers(
+    source: &mut Source,
+    inventory: Inventory,
+    options: BackupOptions,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<(Copier, Option<Copier>), Error> {
+    let (mut newest, longest) = (inventory.newest.clone(), inventory.longest());
+    let store = &longest.store;
+    newest.codec()?;
+    let renews = renewal::is_required(store, &newest)
+        || (renewal::is_due(store, &newest.header) && !renewal::is_in_progress(&inventory));
+    let mut previous = None;
+    if longest.end() > 0 && (renews || inventory.longer.is_some()) {
+        let readable = longest.clone().without_damaged_end().await?;
+        let is_intact = readable.end() == longest.end() && longest.check_whole().is_ok();
+        if is_intact && longest.header.key == store.current_key() {
+            let copier = Copier::open(source, readable, options.object_bytes).await?;
+            previous.insert(copier).catch_up(source, progress).await?;
+        } else {
+            check_history(source, &readable).await?;
+        }
+    }
+    if renews || !newest.generation.is_format_1() {
+        renewal::exclude_old_releases(store, source.log_id()).await?;
+    }
+    if renews {
+        let position = previous.as_ref().map_or(longest.end(), Copier::position);
+        let position = position.max(newest.header.position);
+        newest = renewal::start_generation(store, newest.generation.next(), position).await?;
+        tracing::info!(generation = newest.generation.number, "started a new generation");
+    }
+    Ok((Copier::open(source, newest, options.object_bytes).await?, previous))
+}
+
+/// Copies the log until the new generation reaches the previous one. That can take hours, during
+/// which only the previous generation can protect new entries.
+async fn renew(
+    source: &mut Source,
+    (new, previous): (&mut Copier, &mut Copier),
+    options: BackupOptions,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<(), Error> {
+    let (goal, mut updated_at) = (previous.position(), Instant::now());
+    while new.position() < goal {
+        if updated_at.elapsed() >= options.interval.saturating_mul(RENEWAL_INTERVALS) {
+            source.wait_for(previous.position() + 1, Duration::from_millis(1)).await?;
+            previous.catch_up(source, &mut |_, _| {}).await?;
+            updated_at = Instant::now();
+        }
+        if new.copy_batch(source).await? < goal {
+            // The source was replaced by an older copy, which this reports.
+            previous.catch_up(source, &mut |_, _| {}).await?;
+        }
+        progress(new.position().min(goal), goal);
+    }
+    Ok(())
+}
+
+/// Checks that the backup in the store is the source's, or begins one if the store is empty.
+async fn open_or_create(source: &Source, store: &Store) -> Result<(), Error> {
     let (log_id, location) = (source.log_id(), store.location());
     let refused = |detail| Err(Error::new(ErrorCode::OffsetMismatch, detail));
-    match Catalogue::find(store).await? {
-        Some(catalogue) if catalogue.log_id == log_id => return Ok(catalogue),
+    match find_log_id(store).await? {
+        Some(found) if found == log_id => return Ok(()),
         Some(other) => {
             return refused(format!(
                 "{location} holds the backup of the database {}, but the source is the database \
                  {}; back up to a new place, as you must after a restore, too",
-                hex(&other.log_id),
+                hex(&other),
                 hex(&log_id)
             ));
         }
@@ -267,31 +297,13 @@ async fn open_or_create(source: &Source, store: &Store) -> Result<Catalogue, Err
             || SYSTEM_NAMES.iter().any(|system| system.eq_ignore_ascii_case(name))
     };
     if let Some(name) = store.list("").await?.keys().find(|name| !is_harmless(name)) {
+        // A concurrent run may have begun the backup meanwhile.
+        if find_log_id(store).await? == Some(log_id) {
+            return Ok(());
+        }
         return refused(format!(
             "{location} has no backup, but other files ({name:?}); name a new or empty place"
         ));
     }
-    store.create(MARKER, encode_marker(&log_id).into()).await?;
-    Ok(Catalogue::empty(store, log_id))
-}
-
-/// Checks that the source, which ends at `position`, has an entry as the backup has it.
-fn check_same(
-    store: &Store,
-    stored: Option<&LogEntry>,
-    found: Option<&LogEntry>,
-    position: u64,
-) -> Result<(), Error> {
-    let Some(LogEntry { index, .. }) = stored.filter(|_| stored != found) else { return Ok(()) };
-    let difference = match found {
-        Some(_) => format!("entry {index} differs"),
-        None => format!("it has entry {index}, but the source ends with entry {position}"),
-    };
-    let detail = format!(
-        "{} holds another history of this database: {difference}. The source is an older copy of \
-         the database's folder, or was started from one; check that it is the right one, and then \
-         back it up to a new place",
-        store.location()
-    );
-    Err(Error::new(ErrorCode::OffsetMismatch, detail))
+    store.create(MARKER, encode_marker(&log_id).into()).await
 }

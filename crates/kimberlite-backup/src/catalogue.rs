@@ -1,22 +1,23 @@
-//! Which objects a backup has, and reading them.
+//! Which objects a generation has, and reading them.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use kimberlite_log::LogEntry;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::blocking::blocking;
-use crate::layout::{LogId, MARKER, ObjectName, Tier, decode_marker, sizes_folder};
+use crate::codec::ObjectCodec;
+use crate::generation::GenerationHeader;
+use crate::layout::{Generation, MARKER, MAX_MARKER_BYTES, ObjectName, Tier};
 use crate::object::{ALIGNMENT, MAX_OBJECT_BYTES, Object, remedies};
 use crate::store::Store;
 
-const MAX_MARKER_BYTES: u64 = 4096;
-
-/// The objects of a backup when it was listed.
+/// The objects of a generation when it was listed.
 #[derive(Clone, Debug)]
 pub(crate) struct Catalogue {
     pub store: Store,
-    pub log_id: LogId,
+    pub generation: Generation,
+    pub header: GenerationHeader,
     /// In order. Each ends after the one before it, which it may overlap.
     pub objects: Vec<ObjectName>,
     listed_bytes: HashMap<ObjectName, u64>,
@@ -26,26 +27,53 @@ pub(crate) struct Catalogue {
 }
 
 impl Catalogue {
-    /// Lists the backup in a store; `None` if there is none.
-    pub(crate) async fn find(store: &Store) -> Result<Option<Catalogue>, Error> {
-        let Some(marker) = store.get(MARKER, MAX_MARKER_BYTES).await? else { return Ok(None) };
-        let mut catalogue = Catalogue::empty(store, decode_marker(&marker, store.location())?);
+    /// Lists a generation. Before reading its objects, the caller must set the header.
+    pub(crate) async fn list(store: &Store, generation: Generation) -> Result<Catalogue, Error> {
+        let mut catalogue = Catalogue {
+            store: store.clone(),
+            generation,
+            header: GenerationHeader::default(),
+            objects: Vec::new(),
+            listed_bytes: HashMap::new(),
+            large_end: 0,
+            medium_end: 0,
+        };
         catalogue.large_end = catalogue.add(Tier::Large).await?;
         catalogue.medium_end = catalogue.add(Tier::Medium { start: catalogue.end() + 1 }).await?;
         catalogue.add(Tier::Small { start: catalogue.end() + 1 }).await?;
-        Ok(Some(catalogue))
+        Ok(catalogue)
     }
 
-    /// The same for a backup that must exist.
-    pub(crate) async fn load(store: &Store) -> Result<Catalogue, Error> {
-        Catalogue::find(store).await?.ok_or_else(|| {
-            let detail = format!(
-                "there is no backup in {}: the file {MARKER} is missing; name the place that \
-                 `kimberlite backup` was given",
-                store.location()
-            );
-            Error::new(ErrorCode::OffsetOutOfRange, detail)
-        })
+    /// KEY_UNAVAILABLE if the store lacks this generation's key.
+    pub(crate) fn codec(&self) -> Result<ObjectCodec, Error> {
+        let Some(key) = self.header.key else { return Ok(ObjectCodec { keys: None }) };
+        let remedy = match self.store.encryption.keys() {
+            Some(keys) if keys.fingerprints().any(|listed| listed == key) => {
+                return Ok(ObjectCodec { keys: Some(keys.clone()) });
+            }
+            Some(_) => "add that key to the key list",
+            None => "pass that key with --key-file or --key-command",
+        };
+        let detail = format!("{} is encrypted with the key {key}; {remedy}", self.describe());
+        Err(Error::new(ErrorCode::KeyUnavailable, detail))
+    }
+
+    /// Also rejects plaintext where keys are expected, because anyone could have written it.
+    pub(crate) fn check_trusted(&self) -> Result<(), Error> {
+        let allows_plaintext = self.store.encryption.keys().is_none_or(|k| k.allows_plaintext());
+        if self.codec()?.keys.is_some() || allows_plaintext || self.objects.is_empty() {
+            return Ok(());
+        }
+        let detail = format!(
+            "{} is not encrypted, so it may have been substituted. If you expect that, add the \
+             line `plaintext` to the backup's key list",
+            self.describe()
+        );
+        Err(Error::new(ErrorCode::KeyUnavailable, detail))
+    }
+
+    fn describe(&self) -> String {
+        format!("generation {} of the backup in {}", self.generation.number, self.store.location())
     }
 
     /// CORRUPTION if the backup that is being written is gone from its place.
@@ -63,10 +91,9 @@ impl Catalogue {
     /// The last entry that the backup is known to have had before it is listed: a folder of smaller
     /// objects is named after the entry that follows the larger ones. This lists all such folders,
     /// which only a restore can afford.
-    pub(crate) async fn proven_end(store: &Store) -> Result<u64, Error> {
-        let Some(marker) = store.get(MARKER, MAX_MARKER_BYTES).await? else { return Ok(0) };
+    pub(crate) async fn proven_end(store: &Store, generation: Generation) -> Result<u64, Error> {
         let mut end = 0;
-        for parent in Tier::parents(&decode_marker(&marker, store.location())?) {
+        for parent in Tier::parents(generation) {
             let names = store.list(&parent).await?;
             let starts = names.keys().filter(|name| name.len() == 20).flat_map(|name| name.parse());
             end = starts.fold(end, |end, start: u64| end.max(start.saturating_sub(1)));
@@ -74,21 +101,11 @@ impl Catalogue {
         Ok(end)
     }
 
-    pub(crate) fn empty(store: &Store, log_id: LogId) -> Catalogue {
-        Catalogue {
-            store: store.clone(),
-            log_id,
-            objects: Vec::new(),
-            listed_bytes: HashMap::new(),
-            large_end: 0,
-            medium_end: 0,
-        }
-    }
-
     async fn add(&mut self, tier: Tier) -> Result<u64, Error> {
-        let names = self.store.list(&tier.folder(&self.log_id)).await?;
-        let parse =
-            |(name, len): (String, u64)| Some((ObjectName::parse(self.log_id, tier, &name)?, len));
+        let names = self.store.list(&tier.folder(self.generation)).await?;
+        let parse = |(name, len): (String, u64)| {
+            Some((ObjectName::parse(self.generation, tier, &name)?, len))
+        };
         let mut objects: Vec<_> = names.into_iter().filter_map(parse).collect();
         objects.sort_unstable_by_key(|(name, _)| (name.first, std::cmp::Reverse(name.last)));
         for (name, len) in objects {
@@ -110,6 +127,29 @@ impl Catalogue {
         self.objects.iter().try_fold(1, |next, name| self.check_next(name, next)).map(drop)
     }
 
+    /// Omits the damaged objects at the end.
+    pub(crate) async fn without_damaged_end(mut self) -> Result<Catalogue, Error> {
+        while let Some(name) = self.objects.last() {
+            match self.read(*name).await {
+                Err(error) if error.code == ErrorCode::Corruption => _ = self.objects.pop(),
+                result => return result.map(|_| self),
+            }
+        }
+        Ok(self)
+    }
+
+    pub(crate) fn total_bytes(&self) -> u64 {
+        self.listed_bytes.values().sum()
+    }
+
+    /// Whether an object is empty, or contradicts its size record.
+    pub(crate) async fn has_wrong_sizes(&self) -> Result<bool, Error> {
+        let records = self.store.list(&self.generation.sizes_folder()).await?;
+        let mut sizes = self.listed_bytes.iter();
+        Ok(sizes
+            .any(|(name, len)| *len == 0 || matches_record(&records, name, *len) == Some(false)))
+    }
+
     /// Reads each object whose listed size is unexpected, and fails if it is damaged. Large objects
     /// hold at least `large_bytes`; `expected_bytes` returns the sizes of the others.
     pub(crate) async fn check_sizes(
@@ -117,17 +157,14 @@ impl Catalogue {
         large_bytes: u64,
         expected_bytes: impl Fn(&ObjectName) -> Option<u64>,
     ) -> Result<(), Error> {
-        let records = self.store.list(&sizes_folder(&self.log_id)).await?;
-        let recorded_bytes = |name: &ObjectName| -> Option<u64> {
-            let prefix = name.size_record_prefix();
-            records.range(prefix.clone()..).next()?.0.strip_prefix(&prefix)?.parse().ok()
-        };
+        let records = self.store.list(&self.generation.sizes_folder()).await?;
         for name in &self.objects {
             let len = self.listed_bytes[name];
             let is_expected = if name.tier == Tier::Large {
                 // Earlier releases wrote no records.
                 let is_plausible = len > large_bytes && len.is_multiple_of(ALIGNMENT);
-                recorded_bytes(name).map_or(is_plausible, |recorded| recorded == len)
+                matches_record(&records, name, len)
+                    .unwrap_or(is_plausible && self.generation.is_format_1())
             } else {
                 expected_bytes(name).is_none_or(|expected| expected == len)
             };
@@ -169,13 +206,20 @@ impl Catalogue {
         &self,
         name: ObjectName,
     ) -> impl Future<Output = Result<Object, Error>> + use<> {
-        let store = self.store.clone();
+        let (store, codec) = (self.store.clone(), self.codec());
         async move {
-            let place = store.place(&name.path());
+            let (place, codec) = (store.place(&name.path()), codec?);
             let Some(bytes) = store.get(&name.path(), MAX_OBJECT_BYTES).await? else {
                 return Err(Error::new(ErrorCode::Corruption, format!("{place} has disappeared")));
             };
-            blocking(move || Object::decode(&name, &bytes, &place)).await
+            blocking(move || codec.unpack(&name, &bytes, &place)).await
         }
     }
+}
+
+/// `None` without a record. Concurrent writers that compress differently leave several.
+fn matches_record(records: &BTreeMap<String, u64>, name: &ObjectName, len: u64) -> Option<bool> {
+    let prefix = name.size_record_prefix();
+    let has_record = records.range(prefix.clone()..).next()?.0.starts_with(&prefix);
+    has_record.then(|| records.contains_key(&format!("{prefix}{len}")))
 }

@@ -10,7 +10,8 @@
 //!
 //! - Nothing is overwritten or deleted, and objects appear in the log's order. Whenever a backup
 //!   is interrupted, the store holds the log up to some position, and the next run goes on there.
-//! - A store holds one history of one database.
+//! - A store holds one history of one database, in one or more self-contained generations.
+//! - Encrypted data is written in plaintext only with [`Encryption::Plaintext`].
 //! - A restored folder gets its name after its checksums and hash chains were checked and it was
 //!   opened once.
 //!
@@ -20,8 +21,15 @@
 mod backup;
 mod blocking;
 mod catalogue;
+mod codec;
+mod copier;
+mod directory;
+mod encryption;
+mod generation;
+mod inventory;
 mod layout;
 mod object;
+mod renewal;
 mod repair;
 mod restore;
 mod server;
@@ -30,8 +38,10 @@ mod store;
 mod uploader;
 
 pub use backup::{BackupOptions, BackupReport, back_up, follow};
-pub use repair::{RepairedSegment, repair};
-pub use restore::{RestorePoint, RestoreReport, restore, verify};
+pub use encryption::Encryption;
+pub use inventory::{GenerationInfo, GenerationState, list_generations};
+pub use repair::{RepairedSegment, repair, repair_with};
+pub use restore::{RestoreOptions, RestorePoint, RestoreReport, restore, restore_with, verify};
 pub use server::MemberAccess;
 pub use source::Source;
 pub use store::{RetryOptions, Store, StoreOptions};

@@ -1,4 +1,4 @@
-//! The bytes of an object. Numbers are little-endian.
+//! The bytes of an object, before compression and encryption. Numbers are little-endian.
 //!
 //! ```text
 //!  0 magic "KMBB" 4    4 version 2    6 reserved 2    8 log_id 16    24 first 8    32 last 8
@@ -12,7 +12,7 @@ use kimberlite_wire::block::content_hash;
 use kimberlite_wire::sha256::Hash;
 use kimberlite_wire::{Error, ErrorCode};
 
-use crate::layout::{FORMAT_VERSION, ObjectName, check_version};
+use crate::layout::{GENERATION_FORMAT, Generation, ObjectName, check_version};
 
 const MAGIC: [u8; 4] = *b"KMBB";
 /// The part of the header that follows from the object's name.
@@ -26,7 +26,7 @@ pub(crate) const LARGE_BYTES: u64 = 16 << 20;
 pub(crate) const MAX_OBJECT_BYTES: u64 = 320 << 20;
 
 /// The content of an object.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) struct Object {
     /// The fingerprint of the entry before the first.
     pub previous: Hash,
@@ -35,11 +35,20 @@ pub(crate) struct Object {
 }
 
 /// Tells an entry from the one with its index in another history of the log, which differs at
-/// least in its time.
-pub(crate) fn fingerprint(entry: &LogEntry) -> Hash {
+/// least in its time. Format 2 hashes no events: the hash chains cover them.
+pub(crate) fn fingerprint(generation: Generation, entry: &LogEntry) -> Hash {
+    if generation.is_format_1() { full_fingerprint(entry) } else { header_fingerprint(entry) }
+}
+
+fn full_fingerprint(entry: &LogEntry) -> Hash {
     let mut bytes = Vec::new();
     encode_entry(entry, &mut bytes);
     content_hash(&bytes)
+}
+
+fn header_fingerprint(LogEntry { term, index, segment, draft }: &LogEntry) -> Hash {
+    let fields = [*segment, *term, *index, draft.epoch, draft.ordinal, draft.timestamp_ns];
+    content_hash(fields.map(u64::to_le_bytes).as_flattened())
 }
 
 /// The length of an entry in an object, without padding.
@@ -87,14 +96,35 @@ pub(crate) fn remedies(first: u64) -> String {
     }
 }
 
-fn named_header(name: &ObjectName) -> Vec<u8> {
+/// CORRUPTION for an object. `place` names it.
+pub(crate) fn damaged(name: &ObjectName, place: &str, why: &str) -> Error {
+    let detail = format!("{place} is damaged: {why}; {}", remedies(name.first));
+    Error::new(ErrorCode::Corruption, detail)
+}
+
+fn named_header(name: &ObjectName, format: u16) -> Vec<u8> {
     let (first, last) = (name.first.to_le_bytes(), name.last.to_le_bytes());
-    [&MAGIC[..], &FORMAT_VERSION.to_le_bytes(), &[0; 2], &name.log_id, &first, &last].concat()
+    [&MAGIC[..], &format.to_le_bytes(), &[0; 2], &name.generation.log_id, &first, &last].concat()
+}
+
+/// An intact object without entries, whose version is unknown to releases without generations.
+pub(crate) fn encode_guard(name: &ObjectName) -> Vec<u8> {
+    Object { previous: Hash::default(), entries: Vec::new() }.encode_as(name, GENERATION_FORMAT)
 }
 
 impl Object {
+    /// Whether `entry` is the one before the first.
+    pub(crate) fn follows(&self, entry: Option<&LogEntry>) -> bool {
+        let Some(entry) = entry else { return self.previous == Hash::default() };
+        self.previous == header_fingerprint(entry) || self.previous == full_fingerprint(entry)
+    }
+
     pub(crate) fn encode(&self, name: &ObjectName) -> Vec<u8> {
-        let mut out = named_header(name);
+        self.encode_as(name, name.generation.format())
+    }
+
+    fn encode_as(&self, name: &ObjectName, format: u16) -> Vec<u8> {
+        let mut out = named_header(name, format);
         out.reserve(object_bytes(&self.entries) as usize - NAMED_BYTES);
         out.extend_from_slice(&self.previous);
         self.entries.iter().for_each(|entry| encode_entry(entry, &mut out));
@@ -105,10 +135,7 @@ impl Object {
 
     /// CORRUPTION unless these are the bytes of an object with this name. `place` names it.
     pub(crate) fn decode(name: &ObjectName, bytes: &[u8], place: &str) -> Result<Object, Error> {
-        let damaged = |why: &str| {
-            let detail = format!("{place} is damaged: {why}; {}", remedies(name.first));
-            Error::new(ErrorCode::Corruption, detail)
-        };
+        let (damaged, format) = (|why: &str| damaged(name, place, why), name.generation.format());
         let too_short = || damaged("it is too short");
         let (content, sha256) = bytes.split_last_chunk::<HASH_BYTES>().ok_or_else(too_short)?;
         let (named, rest) = content.split_first_chunk::<NAMED_BYTES>().ok_or_else(too_short)?;
@@ -116,8 +143,8 @@ impl Object {
         if content_hash(content) != *sha256 || named[..4] != MAGIC {
             return Err(damaged("its SHA-256 does not match"));
         }
-        check_version(u16::from_le_bytes([named[4], named[5]]), place)?;
-        if named[..] != named_header(name) {
+        check_version(u16::from_le_bytes([named[4], named[5]]), format, place)?;
+        if named[..] != named_header(name, format) {
             return Err(damaged("it holds other entries than its name says"));
         }
         let entries = decode_entries(entries, name.first).map_err(|error| match error.code {

@@ -1,12 +1,13 @@
 //! Takes the damaged and missing segments of a folder from a source.
 
 use std::path::Path;
-use std::sync::Arc;
 
-use kimberlite_log::{DamagedSegment, FsDisk, LogEntry, LogRepair, RewrittenSegment};
+use kimberlite_crypto::KeyRing;
+use kimberlite_log::{DamagedSegment, LogEntry, LogRepair, RewrittenSegment};
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::blocking::blocking;
+use crate::directory::DataDirectory;
 use crate::layout::hex;
 use crate::object::entry_bytes;
 use crate::source::Source;
@@ -30,8 +31,17 @@ pub struct RepairedSegment {
 /// OFFSET_OUT_OF_RANGE if it is too old, STORAGE if the folder is in use. Unless every segment can
 /// be repaired, nothing is changed.
 pub async fn repair(folder: &Path, source: &mut Source) -> Result<Vec<RepairedSegment>, Error> {
-    let disk = Arc::new(FsDisk::new(folder));
-    let mut log = blocking(move || LogRepair::open(disk)).await?;
+    repair_with(folder, None, source).await
+}
+
+/// The same as [`repair`], with the directory's keys if it is encrypted.
+pub async fn repair_with(
+    folder: &Path,
+    keys: Option<KeyRing>,
+    source: &mut Source,
+) -> Result<Vec<RepairedSegment>, Error> {
+    let directory = DataDirectory { path: folder.to_owned(), keys };
+    let mut log = blocking(move || LogRepair::open(directory.disk()?)).await?;
     if log.log_id() != source.log_id() {
         let detail = format!(
             "{} holds the database {}, but the copy is of the database {}; name a backup or a \

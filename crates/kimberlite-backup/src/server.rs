@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use kimberlite::{Client, Config, LogEntries};
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{CopyLogRequest, CopyLogResponse, Error, ErrorCode};
 
 /// How long to wait for a cluster to repair an entry, or to elect a leader that has it.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(15);
@@ -25,16 +25,14 @@ pub(crate) struct ServerLog {
 }
 
 impl ServerLog {
-    /// Like [`Client::read_log`], but CORRUPTION only if no reachable member has the first entry.
+    /// Like [`Client::copy_log`], but CORRUPTION only if no reachable member has the first entry.
     pub(crate) async fn read(
         &self,
-        from_index: u64,
-        max_bytes: u64,
-        wait_ms: u64,
-    ) -> Result<LogEntries, Error> {
+        request: CopyLogRequest,
+    ) -> Result<(CopyLogResponse, Vec<u8>), Error> {
         let mut first_failure = None;
         loop {
-            let damage = match self.client.read_log(from_index, max_bytes, wait_ms).await {
+            let damage = match copy_log(&self.client, &request).await {
                 Err(error) if error.code == ErrorCode::Corruption => error,
                 result => return result,
             };
@@ -49,8 +47,8 @@ impl ServerLog {
             }
             if let Some(access) = &self.members {
                 for member in members.iter().filter(|member| member.is_reachable) {
-                    match access.read(&member.client_address, from_index, max_bytes).await {
-                        Ok(read) if read.position >= from_index => return Ok(read),
+                    match access.read(&member.client_address, &request).await {
+                        Ok(read) if read.0.position >= request.from_index => return Ok(read),
                         Ok(_) => {}
                         Err(error) => tracing::info!(%error, member.address, "skipping a member"),
                     }
@@ -61,20 +59,34 @@ impl ServerLog {
     }
 }
 
+/// Older servers have only `read_log`. Newer ones reject that if it would hide their state.
+async fn copy_log(
+    client: &Client,
+    request: &CopyLogRequest,
+) -> Result<(CopyLogResponse, Vec<u8>), Error> {
+    match client.copy_log(request).await {
+        Err(error) if error.code == ErrorCode::VersionMismatch => {
+            let read = client.read_log(request.from_index, request.max_bytes, request.wait_ms);
+            let LogEntries { log_id, position, bytes } = read.await?;
+            Ok((CopyLogResponse { log_id, position, ..CopyLogResponse::default() }, bytes.into()))
+        }
+        result => result,
+    }
+}
+
 impl MemberAccess {
     /// Each read uses a new client, because a client moves to the leader soon after it connects.
     async fn read(
         &self,
         address: &str,
-        from_index: u64,
-        max_bytes: u64,
-    ) -> Result<LogEntries, Error> {
+        request: &CopyLogRequest,
+    ) -> Result<(CopyLogResponse, Vec<u8>), Error> {
         let config = Config { addresses: vec![self.safe_address(address)?], ..self.config.clone() };
         let mut client = Client::connect(config).await?;
         if let Some((user, purpose)) = &self.actor {
             client = client.acting_for(user, purpose)?;
         }
-        let read = client.read_log(from_index, max_bytes, 0).await;
+        let read = copy_log(&client, &CopyLogRequest { wait_ms: 0, ..*request }).await;
         client.close().await.and(read)
     }
 

@@ -1,15 +1,18 @@
 //! Where entries come from: a server, a database's folder, or a backup.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kimberlite::Client;
-use kimberlite_log::{CommittedEntries, FsDisk, LogEntry, ReadOnlyLog};
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_crypto::KeyRing;
+use kimberlite_log::{CommittedEntries, Disk, LogEntry, ReadOnlyLog};
+use kimberlite_wire::{CopyLogRequest, Error, ErrorCode};
 
 use crate::blocking::blocking;
 use crate::catalogue::Catalogue;
+use crate::directory::DataDirectory;
+use crate::inventory::Inventory;
 use crate::layout::{LogId, hex};
 use crate::object::decode_entries;
 use crate::server::{MemberAccess, ServerLog};
@@ -26,6 +29,7 @@ const FOLDER_PAUSE_FACTOR: u32 = 4;
 pub struct Source {
     log_id: LogId,
     kind: SourceKind,
+    is_encrypted: bool,
 }
 
 #[derive(Debug)]
@@ -47,8 +51,10 @@ pub(crate) struct Batch {
 impl Source {
     /// A server or a cluster, through a client whose token is an admin's of all tenants.
     pub async fn server(client: Client) -> Result<Source, Error> {
-        let log_id = client.read_log(u64::MAX, 1, 0).await?.log_id;
-        Ok(Source { log_id, kind: SourceKind::Server(ServerLog { client, members: None }) })
+        let server = ServerLog { client, members: None };
+        let (found, _) = server.read(request(u64::MAX, 1, 0)).await?;
+        let kind = SourceKind::Server(server);
+        Ok(Source { log_id: found.log_id, kind, is_encrypted: found.is_encrypted })
     }
 
     /// Lets a cluster source read an entry directly from another member if it is damaged on the
@@ -63,14 +69,27 @@ impl Source {
 
     /// The folder of a database, which another process may have open. Nothing is written to it.
     pub async fn folder(path: &Path) -> Result<Source, Error> {
-        let folder = Folder::open(path.to_owned()).await?;
-        Ok(Source { log_id: folder.log.log_id, kind: SourceKind::Folder(folder) })
+        Source::folder_with(path, None).await
+    }
+
+    /// The same, with the directory's keys if it is encrypted.
+    pub async fn folder_with(path: &Path, keys: Option<KeyRing>) -> Result<Source, Error> {
+        let is_encrypted = keys.is_some();
+        let directory = DataDirectory { path: path.to_owned(), keys };
+        let folder = Folder::open(blocking(move || directory.disk()).await?).await?;
+        Ok(Source { log_id: folder.log.log_id, kind: SourceKind::Folder(folder), is_encrypted })
     }
 
     /// The backup in a store, as it is now.
     pub async fn backup(store: &Store) -> Result<Source, Error> {
-        let catalogue = Catalogue::load(store).await?;
-        Ok(Source { log_id: catalogue.log_id, kind: SourceKind::Backup(catalogue) })
+        let catalogue = Inventory::for_reading(store).await?.into_longest();
+        let (log_id, is_encrypted) = (catalogue.generation.log_id, catalogue.header.key.is_some());
+        Ok(Source { log_id, kind: SourceKind::Backup(catalogue), is_encrypted })
+    }
+
+    /// Whether it was encrypted at any read so far.
+    pub(crate) fn is_encrypted(&self) -> bool {
+        self.is_encrypted
     }
 
     /// The position of its last entry.
@@ -87,14 +106,16 @@ impl Source {
     pub(crate) async fn read(&mut self, from_index: u64) -> Result<Batch, Error> {
         let (log_id, batch) = match &self.kind {
             SourceKind::Server(server) => {
-                let read = server.read(from_index, READ_BYTES, 0).await?;
-                let entries = blocking(move || decode_entries(&read.bytes, from_index)).await?;
+                let (read, bytes) = server.read(request(from_index, READ_BYTES, 0)).await?;
+                self.is_encrypted |= read.is_encrypted;
+                let entries = blocking(move || decode_entries(&bytes, from_index)).await?;
                 (read.log_id, Batch { position: read.position, entries })
             }
             SourceKind::Folder(folder) => (folder.log.log_id, folder.read(from_index).await?),
             SourceKind::Backup(backup) => {
                 let entries = backup.entries_from(from_index).await?;
-                (backup.log_id, Batch { position: backup.end(), entries })
+                self.is_encrypted |= backup.header.key.is_some();
+                (backup.generation.log_id, Batch { position: backup.end(), entries })
             }
         };
         if log_id != self.log_id {
@@ -114,7 +135,7 @@ impl Source {
         match &self.kind {
             SourceKind::Server(server) => {
                 let wait_ms = (wait.as_millis() as u64).max(1);
-                return Ok(server.read(from_index, 1, wait_ms).await?.position);
+                return Ok(server.read(request(from_index, 1, wait_ms)).await?.0.position);
             }
             _ if wait.is_zero() => {}
             SourceKind::Folder(folder) => {
@@ -130,8 +151,10 @@ impl Source {
     pub(crate) async fn refresh(&mut self) -> Result<(), Error> {
         match &mut self.kind {
             SourceKind::Server(_) => {}
-            SourceKind::Folder(folder) => *folder = Folder::open(folder.path.clone()).await?,
-            SourceKind::Backup(backup) => *backup = Catalogue::load(&backup.store).await?,
+            SourceKind::Folder(folder) => *folder = Folder::open(folder.disk.clone()).await?,
+            SourceKind::Backup(backup) => {
+                *backup = Inventory::for_reading(&backup.store).await?.into_longest()
+            }
         }
         Ok(())
     }
@@ -144,21 +167,25 @@ impl Source {
     }
 }
 
+fn request(from_index: u64, max_bytes: u64, wait_ms: u64) -> CopyLogRequest {
+    CopyLogRequest { from_index, max_bytes, wait_ms }
+}
+
 /// A database's folder, as it was when it was opened.
 #[derive(Debug)]
 struct Folder {
-    path: PathBuf,
+    disk: Arc<dyn Disk>,
     log: ReadOnlyLog,
     entries: Arc<CommittedEntries>,
     opening_took: Duration,
 }
 
 impl Folder {
-    async fn open(path: PathBuf) -> Result<Folder, Error> {
-        let (disk, started) = (Arc::new(FsDisk::new(&path)), Instant::now());
-        let log = blocking(move || ReadOnlyLog::open(disk)).await?;
+    async fn open(disk: Arc<dyn Disk>) -> Result<Folder, Error> {
+        let (opened, started) = (disk.clone(), Instant::now());
+        let log = blocking(move || ReadOnlyLog::open(opened)).await?;
         let entries = Arc::new(log.reader.clone().into());
-        Ok(Folder { path, log, entries, opening_took: started.elapsed() })
+        Ok(Folder { disk, log, entries, opening_took: started.elapsed() })
     }
 
     async fn read(&self, from_index: u64) -> Result<Batch, Error> {

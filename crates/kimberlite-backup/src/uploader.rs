@@ -3,27 +3,28 @@
 use bytes::Bytes;
 use kimberlite_log::LogEntry;
 use kimberlite_wire::Error;
-use kimberlite_wire::sha256::Hash;
 use tokio::task::JoinHandle;
 
 use crate::blocking::{blocking, joined};
 use crate::catalogue::Catalogue;
-use crate::layout::{LogId, MEDIUM_ENTRIES, ObjectName, Tier, sizes_folder};
-use crate::object::{Object, entry_bytes, fingerprint, object_bytes};
+use crate::codec::ObjectCodec;
+use crate::layout::{Generation, MEDIUM_ENTRIES, ObjectName, Tier};
+use crate::object::{MAX_OBJECT_BYTES, Object, entry_bytes, fingerprint, object_bytes};
 use crate::store::Store;
 
 /// Takes the entries that follow the backup's large objects. After an error it is of no use.
 #[derive(Debug)]
 pub(crate) struct Uploader {
     store: Store,
-    log_id: LogId,
+    generation: Generation,
+    codec: ObjectCodec,
     large_bytes: u64,
     /// The last entry in large objects, in these and medium ones, and in any.
     large_end: u64,
     medium_end: u64,
     end: u64,
-    /// The fingerprint of the entry `large_end`.
-    previous: Hash,
+    /// The entry `large_end`.
+    previous: Option<LogEntry>,
     /// The entries after it.
     pending: Vec<LogEntry>,
     pending_bytes: u64,
@@ -38,20 +39,21 @@ impl Uploader {
         catalogue: &Catalogue,
         last_large: Option<&LogEntry>,
         large_bytes: u64,
-    ) -> Uploader {
-        Uploader {
+    ) -> Result<Uploader, Error> {
+        Ok(Uploader {
             store: catalogue.store.clone(),
-            log_id: catalogue.log_id,
+            generation: catalogue.generation,
+            codec: catalogue.codec()?,
             large_bytes,
             large_end: catalogue.large_end,
             medium_end: catalogue.medium_end,
             end: catalogue.end(),
-            previous: last_large.map(fingerprint).unwrap_or_default(),
+            previous: last_large.cloned(),
             pending: Vec::new(),
             pending_bytes: 0,
             writing: None,
             written_bytes: 0,
-        }
+        })
     }
 
     /// The bytes of the objects that were written.
@@ -62,7 +64,11 @@ impl Uploader {
     /// The correct size of a medium or small object; `None` if a large one has replaced it.
     pub(crate) fn expected_bytes(&self, name: &ObjectName) -> Option<u64> {
         let start = name.first.checked_sub(self.large_end + 1)? as usize;
-        self.pending.get(start..(name.last - self.large_end) as usize).map(object_bytes)
+        let entries = self.pending.get(start..(name.last - self.large_end) as usize)?;
+        if self.generation.is_format_1() {
+            return Some(object_bytes(entries));
+        }
+        Some(self.codec.pack(name, &self.object(name)).map_or(0, |bytes| bytes.len() as u64))
     }
 
     /// Takes the next entry, and begins to write a large object if that fills one.
@@ -76,7 +82,7 @@ impl Uploader {
             return Ok(());
         }
         self.write(Tier::Large, self.large_end + 1, index).await?;
-        self.previous = self.fingerprint_of(index);
+        self.previous = self.pending.pop();
         (self.large_end, self.medium_end, self.end) = (index, index, index);
         (self.pending, self.pending_bytes) = (Vec::new(), 0);
         Ok(())
@@ -98,27 +104,20 @@ impl Uploader {
         self.finish_writing().await
     }
 
-    /// Of the last entry of the large objects, or a later one.
-    fn fingerprint_of(&self, index: u64) -> Hash {
-        let number = (index - self.large_end).checked_sub(1);
-        number.map_or(self.previous, |number| fingerprint(&self.pending[number as usize]))
+    /// The content of an object whose entries are pending.
+    fn object(&self, name: &ObjectName) -> Object {
+        let entries = &self.pending[..(name.last - self.large_end) as usize];
+        let (before, entries) = entries.split_at((name.first - self.large_end - 1) as usize);
+        let previous = before.last().or(self.previous.as_ref());
+        let previous = previous.map(|entry| fingerprint(self.generation, entry));
+        Object { previous: previous.unwrap_or_default(), entries: entries.to_vec() }
     }
 
     async fn write(&mut self, tier: Tier, first: u64, last: u64) -> Result<(), Error> {
-        let name = ObjectName { log_id: self.log_id, tier, first, last };
-        let numbers = (first - self.large_end - 1) as usize..(last - self.large_end) as usize;
-        let entries = self.pending[numbers].to_vec();
-        let object = Object { previous: self.fingerprint_of(first - 1), entries };
-        let encoded = blocking(move || Ok(object.encode(&name)));
+        let name = ObjectName { generation: self.generation, tier, first, last };
+        let upload = upload(&self.store, &self.codec, name, self.object(&name));
         self.finish_writing().await?;
-        let store = self.store.clone();
-        self.writing = Some(tokio::spawn(async move {
-            let bytes = encoded.await?;
-            let len = bytes.len() as u64;
-            let path = name.path();
-            tokio::try_join!(store.create(&path, bytes.into()), record_size(&store, name, len))?;
-            Ok(len)
-        }));
+        self.writing = Some(tokio::spawn(upload));
         Ok(())
     }
 
@@ -130,11 +129,34 @@ impl Uploader {
     }
 }
 
+/// Starts packing an object at once. The future stores it and returns its size.
+pub(crate) fn upload(
+    store: &Store,
+    codec: &ObjectCodec,
+    name: ObjectName,
+    object: Object,
+) -> impl Future<Output = Result<u64, Error>> + use<> {
+    let (store, codec) = (store.clone(), codec.clone());
+    let packed = blocking(move || Ok((codec.pack(&name, &object)?, codec, object)));
+    async move {
+        let (bytes, codec, object) = packed.await?;
+        let (path, len) = (name.path(), bytes.len() as u64);
+        let created = store.create_or_get(&path, bytes.into(), MAX_OBJECT_BYTES);
+        let (Some(stored), ()) = tokio::try_join!(created, record_size(&store, name, len))? else {
+            return Ok(len);
+        };
+        // Equal content has different ciphertexts.
+        let place = store.place(&path);
+        let existing = blocking(move || codec.unpack(&name, &stored, &place)).await?;
+        if existing == object { Ok(len) } else { Err(store.conflict(&path)) }
+    }
+}
+
 /// Only large objects need a record: every run reads the entries of the others from its source.
 async fn record_size(store: &Store, name: ObjectName, len: u64) -> Result<(), Error> {
     if name.tier != Tier::Large {
         return Ok(());
     }
-    let path = format!("{}/{}{len}", sizes_folder(&name.log_id), name.size_record_prefix());
+    let path = format!("{}/{}{len}", name.generation.sizes_folder(), name.size_record_prefix());
     store.create(&path, Bytes::new()).await
 }

@@ -3,6 +3,7 @@
 #![deny(unsafe_code)]
 
 mod args;
+mod backup_keys;
 mod commands;
 mod connect;
 mod failure;

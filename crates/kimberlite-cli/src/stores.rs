@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use kimberlite::{Client, Error, ErrorCode};
 use kimberlite_backup::{MemberAccess, RetryOptions, Source, Store, StoreOptions};
+use kimberlite_crypto::{KeyRing, KeySource};
 
 use crate::connect::{ConnectionOptions, DatabaseMode, check_exists};
 use crate::failure::{CliResult, Failure, exit, needs_actor};
@@ -49,18 +50,40 @@ pub(crate) fn failure(error: Error) -> Failure {
     }
 }
 
+/// An error from opening a data directory, whose keys are easily confused with the backup's.
+pub(crate) fn directory_failure(error: Error) -> Failure {
+    if error.code != ErrorCode::KeyUnavailable {
+        return error.into();
+    }
+    Failure::from(error).hint(
+        "name the directory's keys with --data-key-file, or in its address: \
+         embedded:FOLDER?key_file=FILE",
+    )
+}
+
 /// Runs `work` on the database's log. An embedded database is not opened, but read from its folder,
-/// which another process may have open.
+/// which another process may have open. `data_keys` replace the key file in its address.
 pub(crate) async fn with_source<T>(
     connection: &ConnectionOptions,
+    data_keys: Option<&KeyRing>,
     signals: &Signals,
     work: impl AsyncFnOnce(Source) -> CliResult<T>,
 ) -> CliResult<T> {
     let config = connection.config()?;
     if let Some(folder) = config.folder()? {
         check_exists(&config)?;
-        let work = async { work(Source::folder(&folder).await?).await };
+        let keys = match (data_keys, config.key_file()?) {
+            (None, Some(file)) => Some(KeyRing::load(&KeySource::File(file))?),
+            (keys, _) => keys.cloned(),
+        };
+        let work = async {
+            work(Source::folder_with(&folder, keys).await.map_err(directory_failure)?).await
+        };
         return signals.interruptible(work).await;
+    }
+    if data_keys.is_some() {
+        return Err(Failure::usage("data directory keys require --address embedded:FOLDER")
+            .hint("a server decrypts its own data; --key-file encrypts the backup"));
     }
     let members = MemberAccess { config, actor: connection.actor()? };
     let work = async |client: Client| {

@@ -356,6 +356,15 @@ impl Client {
         block_on(self.inner.read_log(from_index, max_bytes, wait_ms, options))
     }
 
+    /// See [`crate::Client::copy_log`].
+    pub fn copy_log(
+        &self,
+        request: &crate::CopyLogRequest,
+        options: &CallOptions,
+    ) -> Result<(crate::CopyLogResponse, Vec<u8>), Error> {
+        block_on(self.inner.copy_log(request, options))
+    }
+
     /// See [`crate::Client::cluster_status`].
     pub fn cluster_status(&self, options: &CallOptions) -> Result<ClusterStatusResponse, Error> {
         block_on(self.inner.cluster_status(options))

@@ -7,11 +7,12 @@ use bytes::Bytes;
 use kimberlite_wire::codec::Reader;
 use kimberlite_wire::{
     Actor, AppendIfResponse, AppendKey, AppendResponse, ChangeClusterRequest, ClusterChange,
-    ClusterStatusRequest, ClusterStatusResponse, CreateStreamRequest, CreateTenantRequest,
-    DataClass, DeleteReaderRequest, DeleteTenantRequest, Error, ErrorCode, EventBatch, EventFilter,
-    ListReadersRequest, ListStreamsRequest, ListTenantsRequest, OpenProducerRequest, Place,
-    QueryRequest, ReadLogRequest, ReadLogResponse, ReaderInfo, Request, Response, StreamInfo,
-    StreamInfoRequest, StreamInfoResponse, TransactResponse, Value, VerifyRequest, VerifyResponse,
+    ClusterStatusRequest, ClusterStatusResponse, CopyLogRequest, CopyLogResponse,
+    CreateStreamRequest, CreateTenantRequest, DataClass, DeleteReaderRequest, DeleteTenantRequest,
+    Error, ErrorCode, EventBatch, EventFilter, ListReadersRequest, ListStreamsRequest,
+    ListTenantsRequest, OpenProducerRequest, Place, QueryRequest, ReadLogRequest, ReadLogResponse,
+    ReaderInfo, Request, Response, StreamInfo, StreamInfoRequest, StreamInfoResponse,
+    TransactResponse, Value, VerifyRequest, VerifyResponse,
 };
 
 use crate::append_options::AppendOptions;
@@ -580,6 +581,21 @@ impl Client {
             Response::ReadLog(ReadLogResponse { log_id, position }) => {
                 Ok(LogEntries { log_id, position, bytes: answer.payload.concat().into() })
             }
+            other => Err(unexpected_response(&other)),
+        }
+    }
+
+    /// Like [`Client::read_log`], which encrypted databases reject, but also reports how a backup
+    /// must protect the entries. VERSION_MISMATCH if the server is too old.
+    pub async fn copy_log(
+        &self,
+        request: &CopyLogRequest,
+        options: &CallOptions,
+    ) -> Result<(CopyLogResponse, Vec<u8>), Error> {
+        let request = Request::CopyLog(request.clone());
+        let answer = self.backend.call(request, Bytes::new(), options, None).await?;
+        match answer.body {
+            Response::CopyLog(body) => Ok((body, answer.payload.concat())),
             other => Err(unexpected_response(&other)),
         }
     }

@@ -51,9 +51,10 @@ pub use kimberlite_wire::block::{BlockView, Hash};
 pub use kimberlite_wire::rows::{RowBatch, ValueRef};
 pub use kimberlite_wire::{
     AppendKey, AsEvent, Attribute, Attributes, ClientOptions, ClusterChange, ClusterStatusResponse,
-    Column, DataClass, DeliveryAction, Error, ErrorCode, EventBatch, EventFilter, MemberStatus,
-    NewEvent, Place, ReaderInfo, Role, StreamAppend, StreamInfo, StreamOffset, SubjectCondition,
-    SubscriptionState, Value, ValueType, VerifyResponse, constant, limit,
+    Column, CopyLogRequest, CopyLogResponse, DataClass, DeliveryAction, Error, ErrorCode,
+    EventBatch, EventFilter, MemberStatus, NewEvent, Place, ReaderInfo, Role, StreamAppend,
+    StreamInfo, StreamOffset, SubjectCondition, SubscriptionState, Value, ValueType,
+    VerifyResponse, constant, limit,
 };
 pub use log_subscriber::LogSubscriber;
 pub use query::cursor::RowCursor;

@@ -486,9 +486,10 @@ impl Engine {
             Request::StreamInfo(request) => ready(read::stream_info(reads, caller, &request)),
             Request::ListTenants(_) => ready(read::list_tenants(reads, caller)),
             Request::ReadLog(request) => {
-                let wait = Some(Duration::from_millis(request.wait_ms));
-                let wait = Deadline::after(wait, &writes.queue);
-                Box::pin(read::read_log(self.read_paths(), caller.clone(), request, wait, deadline))
+                self.read_log(caller, (Operation::ReadLog, read::as_copy_log(&request)), deadline)
+            }
+            Request::CopyLog(request) => {
+                self.read_log(caller, (Operation::CopyLog, request), deadline)
             }
             Request::ClusterStatus(_) | Request::ChangeCluster(_) => {
                 let operation = request.operation();
@@ -498,6 +499,18 @@ impl Engine {
                 ready(Err(Error::protocol("hello opens a connection; it is not an operation here")))
             }
         }
+    }
+
+    fn read_log(
+        &self,
+        caller: &Arc<Caller>,
+        request: (Operation, kimberlite_wire::CopyLogRequest),
+        deadline: Deadline,
+    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
+        let wait = Some(Duration::from_millis(request.1.wait_ms));
+        let wait = Deadline::after(wait, &self.inner.writes.queue);
+        let (paths, is_encrypted) = (self.read_paths(), self.is_encrypted());
+        Box::pin(read::read_log(paths, caller.clone(), request, is_encrypted, wait, deadline))
     }
 
     /// Only a leader knows the leases, so on a member the request passes the committer first.

@@ -29,7 +29,7 @@ pub(crate) fn check_actor(caller: &Caller, operation: Operation) -> Result<(), E
     let concerns_events = operation.has_events()
         || matches!(operation, Read | ReadFiltered | Operation::ReadBackwards | Subscribe | Follow)
         || operation == Operation::Prove
-        || matches!(operation, Query | ReadLog | ClaimReader);
+        || matches!(operation, Query | ReadLog | Operation::CopyLog | ClaimReader);
     if !concerns_events || !caller.requires_actor() || caller.actor().is_some() {
         return Ok(());
     }
@@ -109,7 +109,10 @@ pub(crate) fn check_tables(
 /// Whether the operation can be about an audit stream.
 fn can_concern_audit(operation: Operation) -> bool {
     matches!(operation, Operation::Query | Operation::StreamInfo | Operation::Verify)
-        || matches!(operation, Operation::SignLedger | Operation::Prove | Operation::ReadLedger)
+        || matches!(
+            operation,
+            Operation::SignLedger | Operation::Prove | Operation::ReadLedger | Operation::CopyLog
+        )
 }
 
 /// Whether the caller may create this tenant.

@@ -1266,6 +1266,8 @@ pub enum Operation {
     PlaceHold = 31,
     /// Releases a legal hold. Needs `allow_removal`.
     ReleaseHold = 32,
+    /// Like `read_log`, but also reports how a backup must protect the entries. `read_log` fails with VERSION_MISMATCH if there is something to report.
+    CopyLog = 36,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1283,7 +1285,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 32] = [
+    pub const ALL: [Operation; 33] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1316,6 +1318,7 @@ impl Operation {
         Operation::SetPolicy,
         Operation::PlaceHold,
         Operation::ReleaseHold,
+        Operation::CopyLog,
     ];
 
     /// The operation with this number, if there is one.
@@ -1353,6 +1356,7 @@ impl Operation {
             30 => Some(Operation::SetPolicy),
             31 => Some(Operation::PlaceHold),
             32 => Some(Operation::ReleaseHold),
+            36 => Some(Operation::CopyLog),
             _ => None,
         }
     }
@@ -1397,6 +1401,7 @@ impl Operation {
             Operation::SetPolicy => "set_policy",
             Operation::PlaceHold => "place_hold",
             Operation::ReleaseHold => "release_hold",
+            Operation::CopyLog => "copy_log",
         }
     }
 
@@ -1435,6 +1440,7 @@ impl Operation {
             Operation::SetPolicy => Role::Admin,
             Operation::PlaceHold => Role::Admin,
             Operation::ReleaseHold => Role::Admin,
+            Operation::CopyLog => Role::Admin,
         }
     }
 
@@ -1473,6 +1479,7 @@ impl Operation {
             Operation::SetPolicy => SentTwice::Same,
             Operation::PlaceHold => SentTwice::Same,
             Operation::ReleaseHold => SentTwice::Same,
+            Operation::CopyLog => SentTwice::Read,
         }
     }
 }

@@ -2519,6 +2519,68 @@ impl ReleaseHoldResponse {
     }
 }
 
+/// Like `read_log`, but also reports how a backup must protect the entries. `read_log` fails with VERSION_MISMATCH if there is something to report.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CopyLogRequest {
+    /// As in `read_log`.
+    pub from_index: u64,
+    /// As in `read_log`.
+    pub max_bytes: u64,
+    /// As in `read_log`.
+    pub wait_ms: u64,
+}
+
+impl CopyLogRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.from_index.put(out);
+        self.max_bytes.put(out);
+        self.wait_ms.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<CopyLogRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(CopyLogRequest {
+            from_index: reader.field("from_index")?,
+            max_bytes: reader.field("max_bytes")?,
+            wait_ms: reader.field("wait_ms")?,
+        })
+    }
+}
+
+/// The answer to [`CopyLogRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CopyLogResponse {
+    /// The identity of the database.
+    pub log_id: [u8; 16],
+    /// The newest position that the server has applied.
+    pub position: u64,
+    /// Whether the server encrypts its data directory. The entries are returned decrypted.
+    pub is_encrypted: bool,
+}
+
+impl CopyLogResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.log_id.put(out);
+        self.position.put(out);
+        self.is_encrypted.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<CopyLogResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(CopyLogResponse {
+            log_id: reader.required("log_id")?,
+            position: reader.required("position")?,
+            is_encrypted: reader.required("is_encrypted")?,
+        })
+    }
+}
+
 /// A request's body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -2586,6 +2648,8 @@ pub enum Request {
     PlaceHold(PlaceHoldRequest),
     /// Releases a legal hold. Needs `allow_removal`.
     ReleaseHold(ReleaseHoldRequest),
+    /// Like `read_log`, but also reports how a backup must protect the entries. `read_log` fails with VERSION_MISMATCH if there is something to report.
+    CopyLog(CopyLogRequest),
 }
 
 impl Request {
@@ -2624,6 +2688,7 @@ impl Request {
             Request::SetPolicy(_) => Operation::SetPolicy,
             Request::PlaceHold(_) => Operation::PlaceHold,
             Request::ReleaseHold(_) => Operation::ReleaseHold,
+            Request::CopyLog(_) => Operation::CopyLog,
         }
     }
 
@@ -2662,6 +2727,7 @@ impl Request {
             Request::SetPolicy(body) => body.encode(out),
             Request::PlaceHold(body) => body.encode(out),
             Request::ReleaseHold(body) => body.encode(out),
+            Request::CopyLog(body) => body.encode(out),
         }
     }
 
@@ -2700,6 +2766,7 @@ impl Request {
             Operation::SetPolicy => Request::SetPolicy(SetPolicyRequest::decode(body)?),
             Operation::PlaceHold => Request::PlaceHold(PlaceHoldRequest::decode(body)?),
             Operation::ReleaseHold => Request::ReleaseHold(ReleaseHoldRequest::decode(body)?),
+            Operation::CopyLog => Request::CopyLog(CopyLogRequest::decode(body)?),
         })
     }
 }
@@ -2771,6 +2838,8 @@ pub enum Response {
     PlaceHold(PlaceHoldResponse),
     /// Releases a legal hold. Needs `allow_removal`.
     ReleaseHold(ReleaseHoldResponse),
+    /// Like `read_log`, but also reports how a backup must protect the entries. `read_log` fails with VERSION_MISMATCH if there is something to report.
+    CopyLog(CopyLogResponse),
 }
 
 impl Response {
@@ -2809,6 +2878,7 @@ impl Response {
             Response::SetPolicy(_) => Operation::SetPolicy,
             Response::PlaceHold(_) => Operation::PlaceHold,
             Response::ReleaseHold(_) => Operation::ReleaseHold,
+            Response::CopyLog(_) => Operation::CopyLog,
         }
     }
 
@@ -2847,6 +2917,7 @@ impl Response {
             Response::SetPolicy(body) => body.encode(out),
             Response::PlaceHold(body) => body.encode(out),
             Response::ReleaseHold(body) => body.encode(out),
+            Response::CopyLog(body) => body.encode(out),
         }
     }
 
@@ -2891,6 +2962,7 @@ impl Response {
             Operation::SetPolicy => Response::SetPolicy(SetPolicyResponse::decode(body)?),
             Operation::PlaceHold => Response::PlaceHold(PlaceHoldResponse::decode(body)?),
             Operation::ReleaseHold => Response::ReleaseHold(ReleaseHoldResponse::decode(body)?),
+            Operation::CopyLog => Response::CopyLog(CopyLogResponse::decode(body)?),
         })
     }
 }

@@ -286,6 +286,14 @@ impl Client {
         block_on(self.inner.read_log(from_index, max_bytes, wait_ms))
     }
 
+    /// See [`crate::Client::copy_log`].
+    pub fn copy_log(
+        &self,
+        request: &crate::CopyLogRequest,
+    ) -> Result<(crate::CopyLogResponse, Vec<u8>), Error> {
+        block_on(self.inner.copy_log(request))
+    }
+
     /// See [`crate::Client::cluster_status`].
     pub fn cluster_status(&self) -> Result<ClusterStatusResponse, Error> {
         block_on(self.inner.cluster_status())

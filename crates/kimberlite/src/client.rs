@@ -341,6 +341,15 @@ impl Client {
         self.core.read_log(from_index, max_bytes, wait_ms, &self.options).await
     }
 
+    /// The same for any database, including an encrypted one: see
+    /// [`kimberlite_client::Client::copy_log`].
+    pub async fn copy_log(
+        &self,
+        request: &crate::CopyLogRequest,
+    ) -> Result<(crate::CopyLogResponse, Vec<u8>), Error> {
+        self.core.copy_log(request, &self.options).await
+    }
+
     /// Describes the cluster as the answering member sees it. Needs an admin of all tenants.
     pub async fn cluster_status(&self) -> Result<ClusterStatusResponse, Error> {
         self.core.cluster_status(&self.options).await

@@ -9,6 +9,7 @@ use tokio::task::JoinHandle;
 use super::history::{RestorePoint, VerifiedHistory};
 use crate::blocking::{blocking, joined};
 use crate::catalogue::Catalogue;
+use crate::inventory::Inventory;
 use crate::layout::{ObjectName, Tier};
 use crate::object::Object;
 use crate::store::Store;
@@ -30,8 +31,16 @@ pub(super) struct ObjectFetcher {
 
 impl ObjectFetcher {
     pub(super) async fn open(store: &Store, point: RestorePoint) -> Result<ObjectFetcher, Error> {
-        let proven_end = Catalogue::proven_end(store).await?;
-        let catalogue = Catalogue::load(store).await?;
+        let mut inventory = Inventory::for_reading(store).await?;
+        let mut proven_end = inventory.newest.header.position;
+        for catalogue in inventory.longer.iter().chain([&inventory.newest]) {
+            proven_end = proven_end.max(Catalogue::proven_end(store, catalogue.generation).await?);
+        }
+        if proven_end > inventory.longest().end() {
+            // The backup may have grown since it was listed.
+            inventory = Inventory::for_reading(store).await?;
+        }
+        let catalogue = inventory.into_longest();
         let end = catalogue.end().max(proven_end);
         let wanted = if let RestorePoint::Position(position) = point { position } else { end };
         if !(1..=end).contains(&wanted) {

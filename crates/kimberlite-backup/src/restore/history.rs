@@ -4,7 +4,7 @@ use kimberlite_engine::ChainCheck;
 use kimberlite_log::LogEntry;
 use kimberlite_wire::{Error, ErrorCode};
 
-use crate::object::{Object, entry_bytes, fingerprint};
+use crate::object::{Object, entry_bytes};
 
 /// The state to restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,8 +71,8 @@ impl VerifiedHistory {
     ) -> Result<&'a [LogEntry], Error> {
         let known = object.entries.partition_point(|entry| entry.index <= self.position());
         let (known, new) = object.entries.split_at(known);
-        let previous = known.last().map_or(object.previous, fingerprint);
-        if previous != self.last.as_ref().map(fingerprint).unwrap_or_default() {
+        let last = self.last.as_ref();
+        if !known.last().map_or_else(|| object.follows(last), |known| Some(known) == last) {
             let detail = format!(
                 "{place} belongs to another history of the database than the objects before it; \
                  --at-position {} restores what comes before it",

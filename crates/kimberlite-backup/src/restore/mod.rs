@@ -14,7 +14,16 @@ use self::history::VerifiedHistory;
 pub use self::history::{RestorePoint, RestoreReport};
 use self::writer::RestoreWriter;
 use crate::blocking::blocking;
+use crate::encryption::Encryption;
 use crate::store::Store;
+
+/// The settings of [`restore_with`].
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct RestoreOptions {
+    /// The encryption of the new database. If it is unspecified, the store's keys are used.
+    pub encryption: Encryption,
+}
 
 /// Writes a single node's database into a new or empty folder. It has the backup's offsets, times,
 /// hashes, positions and audit trails, but a new id: its history parts from the original's, so
@@ -31,8 +40,23 @@ pub async fn restore(
     point: RestorePoint,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<RestoreReport, Error> {
+    restore_with(store, folder, point, &RestoreOptions::default(), progress).await
+}
+
+/// The same as [`restore`], with options. KEY_UNAVAILABLE without the backup's key.
+pub async fn restore_with(
+    store: &Store,
+    folder: &Path,
+    point: RestorePoint,
+    options: &RestoreOptions,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<RestoreReport, Error> {
+    let keys = match &options.encryption {
+        Encryption::Unspecified => store.encryption.keys(),
+        chosen => chosen.keys(),
+    };
     let mut objects = ObjectFetcher::open(store, point).await?;
-    let mut writer = RestoreWriter::open(folder, &objects.catalogue, point).await?;
+    let mut writer = RestoreWriter::open(folder, keys, &objects.catalogue, point).await?;
     let end = objects.end;
     loop {
         let fetched = objects.next(&writer.history).await.inspect_err(|error| {
@@ -44,7 +68,8 @@ pub async fn restore(
         writer = blocking(move || writer.write(&object, &place).map(|()| writer)).await?;
         progress(writer.history.position(), end);
     }
-    blocking(move || writer.finish(end)).await
+    let log_id = objects.catalogue.generation.log_id;
+    blocking(move || writer.finish(end, log_id)).await
 }
 
 /// Reads every object that a restore needs, and checks its SHA-256, all checksums and all hash

@@ -3,20 +3,24 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use kimberlite_crypto::KeyRing;
 use kimberlite_log::{Disk, DiskLock, FsDisk, os};
 use kimberlite_wire::{Error, ErrorCode};
+
+use crate::directory::DataDirectory;
 
 /// `NAME.restoring`, with a lock and the folder `database`.
 pub(super) struct Staging {
     /// Whether to keep the directory for the next restore when this is dropped.
     pub is_resumable: bool,
+    pub database: DataDirectory,
     target: PathBuf,
     folder: PathBuf,
     lock: Option<Box<dyn DiskLock>>,
 }
 
 impl Staging {
-    pub(super) fn create(target: &Path) -> Result<Staging, Error> {
+    pub(super) fn create(target: &Path, keys: Option<KeyRing>) -> Result<Staging, Error> {
         // A symbolic link is followed, not replaced.
         let resolved = target.canonicalize().or_else(|_| std::path::absolute(target));
         let target = resolved.map_err(|e| failed(target, &e))?;
@@ -37,20 +41,17 @@ impl Staging {
             }
             _ => failed(&target, &e),
         })?;
-        Ok(Staging { is_resumable: false, target, folder, lock: Some(lock) })
+        let database = DataDirectory { path: folder.join("database"), keys };
+        Ok(Staging { is_resumable: false, database, target, folder, lock: Some(lock) })
     }
 
     /// Removes what an earlier restore has written.
     pub(super) fn clear(&mut self) -> Result<(), Error> {
         self.is_resumable = false;
-        match fs::remove_dir_all(self.database()) {
+        match fs::remove_dir_all(&self.database.path) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => Err(failed(&self.target, &e)),
             _ => Ok(()),
         }
-    }
-
-    pub(super) fn database(&self) -> PathBuf {
-        self.folder.join("database")
     }
 
     /// Gives the database its name, durably. Fails if that has got files meanwhile.
@@ -58,7 +59,8 @@ impl Staging {
         let parent = FsDisk::new(self.target.parent().unwrap_or(&self.target));
         // Not every system renames onto an empty folder.
         let _ = fs::remove_dir(&self.target);
-        let renamed = os::rename(&self.database(), &self.target).and_then(|()| parent.sync_names());
+        let renamed =
+            os::rename(&self.database.path, &self.target).and_then(|()| parent.sync_names());
         renamed.map_err(|e| failed(&self.target, &e))
     }
 }

@@ -1,16 +1,17 @@
 //! Writes a database in its staging directory, and publishes it.
 
 use std::path::Path;
-use std::sync::Arc;
 
-use kimberlite_engine::{ChainCheck, Engine, EngineOptions, database_for_indexer};
-use kimberlite_log::{EntryKind, FsDisk, LogEntry, RestoredLog};
+use kimberlite_crypto::KeyRing;
+use kimberlite_engine::{ChainCheck, Engine, database_for_indexer};
+use kimberlite_log::{EntryKind, LogEntry, RestoredLog};
 use kimberlite_wire::{Error, ErrorCode, Request, Response, Role};
 
 use super::history::{RestorePoint, RestoreReport, VerifiedHistory};
 use super::staging::Staging;
 use crate::blocking::blocking;
 use crate::catalogue::Catalogue;
+use crate::layout::LogId;
 use crate::object::Object;
 
 pub(super) struct RestoreWriter {
@@ -25,17 +26,19 @@ impl RestoreWriter {
     /// Resumes an interrupted restore if it wrote a prefix of what is wanted, or else starts anew.
     pub(super) async fn open(
         folder: &Path,
+        keys: Option<&KeyRing>,
         backup: &Catalogue,
         point: RestorePoint,
     ) -> Result<RestoreWriter, Error> {
-        let folder = folder.to_owned();
+        // Files that an interrupted restore wrote with another key, or none, must not be reused.
+        let (folder, keys) = (folder.to_owned(), keys.map(KeyRing::current_only));
         let mut writer =
-            blocking(move || RestoreWriter::reopen(Staging::create(&folder)?, point)).await?;
+            blocking(move || RestoreWriter::reopen(Staging::create(&folder, keys)?, point)).await?;
         let Some(last) = writer.history.last.take() else { return Ok(writer) };
         let original = backup.entries_from(last.index).await?.into_iter().next();
         writer.history.last = original.filter(|original| is_restored_from(&last, original));
         // A copy of the original database has the right entries, but must not keep its id.
-        if writer.history.last.is_some() && writer.log.log_id() != backup.log_id {
+        if writer.history.last.is_some() && writer.log.log_id() != backup.generation.log_id {
             tracing::info!(position = last.index, "resuming an interrupted restore");
             return Ok(writer);
         }
@@ -55,8 +58,8 @@ impl RestoreWriter {
             ChainCheck::check_contents(&entry)?;
             history.add_entry(&entry)
         };
-        let disk = Arc::new(FsDisk::new(staging.database()));
-        let resumed = RestoredLog::resume(disk, Some(database_for_indexer()), &mut verify);
+        let resume = |disk| RestoredLog::resume(disk, Some(database_for_indexer()), &mut verify);
+        let resumed = staging.database.disk().and_then(resume);
         let Some(log) = resumed.ok().filter(|_| history.last.is_some()) else {
             return RestoreWriter::create(staging, point);
         };
@@ -66,7 +69,7 @@ impl RestoreWriter {
 
     fn create(mut staging: Staging, point: RestorePoint) -> Result<RestoreWriter, Error> {
         staging.clear()?;
-        let disk = Arc::new(FsDisk::new(staging.database()));
+        let disk = staging.database.disk()?;
         let log = RestoredLog::create(disk, Some(database_for_indexer()))?;
         Ok(RestoreWriter { log, staging, point, history: VerifiedHistory::default() })
     }
@@ -84,7 +87,11 @@ impl RestoreWriter {
         written
     }
 
-    pub(super) fn finish(mut self, backup_position: u64) -> Result<RestoreReport, Error> {
+    pub(super) fn finish(
+        mut self,
+        backup_position: u64,
+        original: LogId,
+    ) -> Result<RestoreReport, Error> {
         self.abandon();
         let report = self.history.report(backup_position);
         let nothing_to_restore = || {
@@ -97,12 +104,12 @@ impl RestoreWriter {
         }
         self.log.finish()?;
         // Opening applies the entries that the indexer has not, or could not.
-        let options = EngineOptions::folder(self.staging.database());
-        let engine = Engine::open(EngineOptions { create: false, ..options })?;
+        let engine = self.staging.database.open_engine()?;
         let position = engine.position();
         let is_empty = report.position < backup_position && has_no_streams(&engine);
+        let recorded = engine.record_restore(original);
         engine.close();
-        engine.close_error().map_or(Ok(()), Err)?;
+        engine.close_error().map_or(recorded, Err)?;
         if position < report.position {
             let detail =
                 format!("the restored log ends at {position} instead of {}", report.position);

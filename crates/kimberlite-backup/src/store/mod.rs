@@ -9,14 +9,17 @@ mod variables;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use kimberlite_crypto::{Fingerprint, KeyRing};
 use kimberlite_wire::{Error, ErrorCode};
 
 use self::bucket::Bucket;
 pub use self::providers::StoreOptions;
 pub use self::retry::RetryOptions;
 use crate::blocking::blocking;
+use crate::encryption::Encryption;
 
 /// A folder or a place in a bucket, for the backup of one database. Clones are cheap.
 #[derive(Clone, Debug)]
@@ -24,6 +27,9 @@ pub struct Store {
     location: Arc<str>,
     /// `None` for a folder.
     bucket: Option<Bucket>,
+    pub(crate) encryption: Encryption,
+    pub(crate) renewal: Option<Duration>,
+    pub(crate) generation: Option<u64>,
 }
 
 impl Store {
@@ -48,7 +54,33 @@ impl Store {
             )));
         }
         let bucket = url.map(|(scheme, rest)| Bucket::open(scheme, rest, options)).transpose()?;
-        Ok(Store { location: location.into(), bucket })
+        let encryption = Encryption::Unspecified;
+        Ok(Store { location: location.into(), bucket, encryption, renewal: None, generation: None })
+    }
+
+    /// Sets the backup's keys, or permits a plaintext backup of an encrypted source. Either choice
+    /// compresses a new backup. A backup run starts a new generation when the first key changes.
+    #[must_use]
+    pub fn with_encryption(self, encryption: Encryption) -> Store {
+        Store { encryption, ..self }
+    }
+
+    /// Makes backup runs start a new generation when the newest one is at least this old. With
+    /// zero, [`back_up`](crate::back_up) always does so, and [`follow`](crate::follow) never.
+    #[must_use]
+    pub fn with_renewal(self, period: Duration) -> Store {
+        Store { renewal: Some(period), ..self }
+    }
+
+    /// Restores, verifies and repairs from this generation, instead of the one that ends last.
+    #[must_use]
+    pub fn with_generation(self, number: u64) -> Store {
+        Store { generation: Some(number), ..self }
+    }
+
+    /// The key for new objects.
+    pub(crate) fn current_key(&self) -> Option<Fingerprint> {
+        self.encryption.keys().map(KeyRing::current)
     }
 
     /// Replaces the default retry options. They have no effect on a directory.
@@ -102,28 +134,41 @@ impl Store {
     /// Creates an object, durably and whole or not at all. It may exist already with these bytes,
     /// if a response was lost or another backup of the same log was faster.
     pub(crate) async fn create(&self, path: &str, bytes: Bytes) -> Result<(), Error> {
-        let (place, content) = (self.place(path), bytes.clone());
+        match self.create_or_get(path, bytes.clone(), bytes.len() as u64).await? {
+            Some(existing) if existing != bytes => Err(self.conflict(path)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Creates an object, or else returns the existing one.
+    pub(crate) async fn create_or_get(
+        &self,
+        path: &str,
+        bytes: Bytes,
+        max_bytes: u64,
+    ) -> Result<Option<Bytes>, Error> {
+        let place = self.place(path);
         let is_new = match &self.bucket {
-            Some(bucket) => bucket.create(path, &place, content).await?,
-            None => blocking(move || folder::create(place.as_ref(), &content)).await?,
+            Some(bucket) => bucket.create(path, &place, bytes).await?,
+            None => blocking(move || folder::create(place.as_ref(), &bytes)).await?,
         };
         if is_new {
-            return Ok(());
+            return Ok(None);
         }
-        match self.get(path, bytes.len() as u64).await? {
-            Some(existing) if existing == bytes => Ok(()),
-            Some(_) => Err(Error::new(
-                ErrorCode::OffsetMismatch,
-                format!(
-                    "{} exists with other content: another database is backed up to the same \
-                     place; give each database a place of its own",
-                    self.place(path)
-                ),
-            )),
-            None => Err(Error::new(
-                ErrorCode::Storage,
-                format!("{} is being written by somebody else; try again", self.place(path)),
-            )),
-        }
+        self.get(path, max_bytes).await?.map(Some).ok_or_else(|| {
+            let place = self.place(path);
+            let detail = format!("{place} is being written by somebody else; try again");
+            Error::new(ErrorCode::Storage, detail)
+        })
+    }
+
+    /// The error for an existing object that differs from the intended one.
+    pub(crate) fn conflict(&self, path: &str) -> Error {
+        let detail = format!(
+            "{} exists with other content: another database is backed up to the same place; give \
+             each database a place of its own",
+            self.place(path)
+        );
+        Error::new(ErrorCode::OffsetMismatch, detail)
     }
 }

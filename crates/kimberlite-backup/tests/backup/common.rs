@@ -6,6 +6,7 @@ use std::sync::Arc;
 use kimberlite::blocking::Client;
 use kimberlite::{Config, DataClass, Error, ErrorCode, Role, StreamId};
 use kimberlite_backup::*;
+use kimberlite_crypto::KeyRing;
 use kimberlite_engine::{Engine, EngineOptions};
 use kimberlite_log::{EntryDraft, EntryKind, FsDisk, LogEntry, LogOptions, MemberLog, ReadOnlyLog};
 use kimberlite_wire::constant::ANY_OFFSET;
@@ -50,7 +51,16 @@ impl Place {
 
     /// The entries of a restored database, which is removed again.
     pub fn restored(&self, point: RestorePoint) -> Result<Vec<LogEntry>, Error> {
-        let report = self.restore("restored", point).inspect_err(|_| {
+        self.restored_from(&self.store(), point)
+    }
+
+    pub fn restored_from(
+        &self,
+        store: &Store,
+        point: RestorePoint,
+    ) -> Result<Vec<LogEntry>, Error> {
+        let report = self.restore_from(store, "restored", point, Encryption::Plaintext);
+        let report = report.inspect_err(|_| {
             assert!(!self.path("restored").exists() && !self.path("restored.restoring").exists());
         })?;
         let entries = entries(&self.path("restored"));
@@ -61,6 +71,48 @@ impl Place {
 
     pub fn restore(&self, folder: &str, point: RestorePoint) -> Result<RestoreReport, Error> {
         block_on(restore(&self.store(), &self.path(folder), point, &mut |_, _| {}))
+    }
+
+    pub fn restore_from(
+        &self,
+        store: &Store,
+        folder: &str,
+        point: RestorePoint,
+        encryption: Encryption,
+    ) -> Result<RestoreReport, Error> {
+        let mut options = RestoreOptions::default();
+        options.encryption = encryption;
+        block_on(restore_with(store, &self.path(folder), point, &options, &mut |_, _| {}))
+    }
+
+    /// The store with these [`keys`].
+    pub fn keyed(&self, list: &str) -> Store {
+        self.store().with_encryption(Encryption::Keys(keys(list)))
+    }
+
+    pub fn back_up_to(&self, store: &Store) -> Result<BackupReport, Error> {
+        block_on(async {
+            let mut source = Source::folder(&self.path("db")).await?;
+            back_up(&mut source, store, small(), &mut |_, _| {}).await
+        })
+    }
+
+    /// A generation's files of one size, in order.
+    pub fn generation(&self, number: u64, tier: &str) -> Vec<PathBuf> {
+        let all = self.objects(&format!("{number:010}"));
+        self.objects(tier).into_iter().filter(|object| all.contains(object)).collect()
+    }
+
+    pub fn states(&self) -> Vec<(u64, GenerationState)> {
+        let listed = block_on(list_generations(&self.store())).unwrap();
+        listed.iter().map(|generation| (generation.number, generation.state)).collect()
+    }
+
+    pub fn delete_old_generations(&self) {
+        let listed = block_on(list_generations(&self.store())).unwrap();
+        let old = listed.iter().filter(|old| old.state == GenerationState::Deletable);
+        let existing = old.flat_map(|old| &old.directories).filter(|path| Path::new(path).exists());
+        existing.for_each(|path| std::fs::remove_dir_all(path).unwrap());
     }
 
     pub fn verify(&self) -> Result<RestoreReport, Error> {
@@ -81,6 +133,27 @@ impl Place {
             std::fs::copy(file, copy).unwrap();
         }
     }
+}
+
+/// A key list with one key per digit, and the line `plaintext` for `p`.
+pub fn keys(list: &str) -> KeyRing {
+    let line = |c| match c {
+        'p' => "plaintext\n".to_owned(),
+        _ => format!("{c}f4e9a07c35b8d21").repeat(4) + "\n",
+    };
+    KeyRing::parse(&list.chars().map(line).collect::<String>()).unwrap()
+}
+
+pub fn renewing(store: Store) -> Store {
+    store.with_renewal(std::time::Duration::ZERO)
+}
+
+/// Whether any file contains this text, also after decompression.
+pub fn contains(folder: &Path, text: &str) -> bool {
+    files(folder).iter().filter(|file| !file.ends_with("reserve")).any(|file| {
+        let bytes = std::fs::read(file).unwrap();
+        String::from_utf8_lossy(&zstd::decode_all(&bytes[..]).unwrap_or(bytes)).contains(text)
+    })
 }
 
 /// All files below a folder, in order.
@@ -107,8 +180,12 @@ pub struct Database(pub Engine, u64);
 
 impl Database {
     pub fn open(folder: &Path) -> Database {
+        Database::open_with(folder, None)
+    }
+
+    pub fn open_with(folder: &Path, keys: Option<&KeyRing>) -> Database {
         let options = EngineOptions { segment_bytes: 1 << 16, ..EngineOptions::folder(folder) };
-        let mut database = Database(Engine::open(options).unwrap(), 0);
+        let mut database = Database(Engine::open(options.with_keys(keys).unwrap()).unwrap(), 0);
         database.0.ensure_tenant(1).unwrap();
         let (name, data_class) = ("visits".to_owned(), DataClass::Phi.number());
         match database.call(Request::CreateStream(CreateStreamRequest { name, data_class }), &[]) {
@@ -118,7 +195,7 @@ impl Database {
         database
     }
 
-    fn call(&self, request: Request, payload: &[u8]) -> Response {
+    pub fn call(&self, request: Request, payload: &[u8]) -> Response {
         let caller = self.0.caller("local", 1, Role::Admin, true);
         let response = self.0.handle(&caller, request, payload.to_vec().into(), None);
         kimberlite::core::block_on(response).unwrap().body
@@ -143,7 +220,11 @@ impl Database {
 }
 
 pub fn entries(folder: &Path) -> Vec<LogEntry> {
-    let log = ReadOnlyLog::open(Arc::new(FsDisk::new(folder))).unwrap();
+    entries_with(folder, None)
+}
+
+pub fn entries_with(folder: &Path, keys: Option<&KeyRing>) -> Vec<LogEntry> {
+    let log = ReadOnlyLog::open(kimberlite_log::open_directory(folder, keys).unwrap()).unwrap();
     assert_eq!(log.reader.damage(), []);
     log.reader.entries(1..log.last_index + 1).unwrap().map(|entry| entry.unwrap().0).collect()
 }

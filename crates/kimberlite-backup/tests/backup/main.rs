@@ -2,7 +2,10 @@
 //! processes, and use a real bucket.
 
 mod common;
+mod encrypted;
+mod generations;
 mod hostile;
+mod ledger;
 mod listing;
 mod repair;
 mod resume;

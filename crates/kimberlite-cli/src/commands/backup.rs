@@ -5,9 +5,12 @@ use std::time::Duration;
 use indicatif::HumanBytes;
 use kimberlite::Error;
 use kimberlite_backup::{BackupOptions, BackupReport, Source, Store, back_up, follow};
+use kimberlite_crypto::KeyRing;
 use tokio::sync::Notify;
 
+use super::generations;
 use super::restore::verify_backup;
+use crate::backup_keys::{BackupKeyOptions, encryption};
 use crate::connect::ConnectionOptions;
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, note, progress};
@@ -23,7 +26,9 @@ use crate::time;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite backup /mnt/backups/clinic --address embedded:./clinic
-  kimberlite backup s3://backups/clinic --token-file admin.token --follow")]
+  kimberlite backup s3://backups/clinic --token-file admin.token --follow
+  kimberlite backup s3://backups/clinic --key-file backup.keys --renew 30d
+  kimberlite backup s3://backups/clinic --list")]
 pub(crate) struct Args {
     /// The destination, dedicated to this database: a directory, s3://BUCKET/PATH,
     /// az://CONTAINER/PATH or gs://BUCKET/PATH
@@ -43,11 +48,31 @@ pub(crate) struct Args {
           value_parser = clap::value_parser!(u64).range(1..=3_600_000))]
     interval_ms: u64,
 
+    /// Starts a new, self-contained generation when the newest one is this old, such as 30d, or
+    /// `now`. Earlier generations can then be deleted
+    #[arg(long, value_name = "AGE", value_parser = parse_renewal)]
+    renew: Option<Duration>,
+
+    /// Lists the backup's generations and shows which can be deleted, without updating it
+    #[arg(long, conflicts_with_all = ["follow", "verify", "renew"])]
+    list: bool,
+
+    /// Does not encrypt the backup, even if the database is encrypted
+    #[arg(long, conflicts_with_all = ["key_file", "key_command"])]
+    plaintext: bool,
+
     #[command(flatten)]
     bucket: BucketOptions,
 
     #[command(flatten)]
+    keys: BackupKeyOptions,
+
+    #[command(flatten)]
     connection: ConnectionOptions,
+}
+
+fn parse_renewal(text: &str) -> Result<Duration, String> {
+    if text == "now" { Ok(Duration::ZERO) } else { time::parse_duration(text) }
 }
 
 /// Runs the backup and says how far it has come.
@@ -57,6 +82,16 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
             .hint("a server is asked to wait that long for changes; raise --timeout-ms"));
     }
     let store = args.bucket.open(&args.to)?;
+    if args.list {
+        return signals.interruptible(generations::list(&store)).await;
+    }
+    let (keys, data_keys) =
+        (args.keys.backup_keys(Some(args.to.as_ref()))?, args.keys.data_keys()?);
+    let mut store = store.with_encryption(encryption(keys, args.plaintext));
+    if let Some(period) = args.renew {
+        store = store.with_renewal(period);
+    }
+    let (connection, data_keys) = (&args.connection, data_keys.as_ref());
     let interval = Duration::from_millis(args.interval_ms);
     let options = BackupOptions { interval, ..BackupOptions::default() };
     let work = async |mut source: Source| {
@@ -76,10 +111,12 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         let (log_id, is_unreachable) = (source.log_id(), Notify::new());
         tokio::select! {
             ended = keep_up(&mut source, &store, options, &is_unreachable) => ended,
-            failure = replaced(&args.connection, log_id, &is_unreachable, signals) => Err(failure),
+            failure = replaced(connection, data_keys, log_id, &is_unreachable, signals) => {
+                Err(failure)
+            }
         }
     };
-    with_source(&args.connection, signals, work).await?;
+    with_source(connection, data_keys, signals, work).await?;
     if args.verify { verify_backup(&store, signals).await } else { Ok(()) }
 }
 
@@ -121,13 +158,15 @@ async fn keep_up(
 /// failure a new one looks.
 async fn replaced(
     connection: &ConnectionOptions,
+    data_keys: Option<&KeyRing>,
     log_id: [u8; 16],
     is_unreachable: &Notify,
     signals: &Signals,
 ) -> Failure {
     loop {
         is_unreachable.notified().await;
-        let found = with_source(connection, signals, async |source| Ok(source.log_id())).await;
+        let found =
+            with_source(connection, data_keys, signals, async |source| Ok(source.log_id())).await;
         if found.is_ok_and(|found| found != log_id) {
             return Failure::new(exit::CONFLICT, "the address serves another database now")
                 .hint("back it up to a new place, as you must after a restore");

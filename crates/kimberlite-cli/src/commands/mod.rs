@@ -12,6 +12,7 @@ mod dev_cluster;
 pub(crate) mod export;
 mod filter_options;
 pub(crate) mod follow;
+mod generations;
 mod histogram;
 pub(crate) mod holds;
 pub(crate) mod import;

@@ -1,17 +1,18 @@
 //! The command `kimberlite repair`: makes a damaged folder whole again.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
-use kimberlite_backup::{RepairedSegment, Source, repair};
-use kimberlite_log::{FsDisk, ReadOnlyLog};
+use kimberlite::ErrorCode;
+use kimberlite_backup::{RepairedSegment, Source, repair_with};
+use kimberlite_log::{ReadOnlyLog, open_directory};
 
 use super::salvage;
+use crate::backup_keys::{BackupKeyOptions, encryption};
 use crate::connect::ConnectionOptions;
 use crate::failure::{CliResult, Failure};
 use crate::output::{Output, escape};
 use crate::signals::Signals;
-use crate::stores::{BucketOptions, failure, with_source};
+use crate::stores::{BucketOptions, directory_failure, failure, with_source};
 
 /// Repairs the data directory of a closed database
 ///
@@ -21,6 +22,9 @@ use crate::stores::{BucketOptions, failure, with_source};
 /// Without --from, checks every segment and truncates the log before any corruption that prevents
 /// the database from opening. A copy of a running database needs this. The truncated data is set
 /// aside in the directory.
+///
+/// An encrypted directory needs --data-key-file or --data-key-command, unless it has the backup's
+/// keys.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite repair ./copy --dry-run
@@ -41,6 +45,9 @@ pub(crate) struct Args {
     bucket: BucketOptions,
 
     #[command(flatten)]
+    keys: BackupKeyOptions,
+
+    #[command(flatten)]
     connection: ConnectionOptions,
 }
 
@@ -57,17 +64,22 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     if !args.salvage.dry_run {
         check_owner(&args.folder)?;
     }
-    let Some(from) = &args.from else { return salvage::run(&args.folder, &args.salvage) };
+    let backup_keys = args.keys.backup_keys(None)?;
+    let is_encrypted =
+        || open_directory(&args.folder, None).is_err_and(|e| e.code == ErrorCode::KeyUnavailable);
+    let keys = args.keys.data_keys()?.or_else(|| backup_keys.clone().filter(|_| is_encrypted()));
+    let disk = open_directory(&args.folder, keys.as_ref()).map_err(directory_failure)?;
+    let Some(from) = &args.from else { return salvage::run(disk, &args.salvage) };
     let work = async |mut source: Source| {
         let copy_end = source.position().await.map_err(failure)?;
-        Ok((repair(&args.folder, &mut source).await.map_err(failure)?, copy_end))
+        Ok((repair_with(&args.folder, keys, &mut source).await.map_err(failure)?, copy_end))
     };
     let (repaired, copy_end) = if is_address(from) {
         let address = vec![from.clone()];
-        with_source(&ConnectionOptions { address, ..args.connection.clone() }, signals, work)
-            .await?
+        let connection = ConnectionOptions { address, ..args.connection.clone() };
+        with_source(&connection, None, signals, work).await?
     } else {
-        let store = args.bucket.open(from)?;
+        let store = args.bucket.open(from)?.with_encryption(encryption(backup_keys, false));
         let work = async { work(Source::backup(&store).await.map_err(failure)?).await };
         signals.interruptible(work).await?
     };
@@ -76,7 +88,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     if repaired.is_empty() {
         out.line("every segment is whole; nothing was changed")?;
         // A log that was cut short between two entries looks whole.
-        let end = ReadOnlyLog::open(Arc::new(FsDisk::new(&args.folder)))?.last_index;
+        let end = ReadOnlyLog::open(disk)?.last_index;
         if end < copy_end {
             out.line(&format!(
                 "the folder ends with position {end}, but the copy goes on to position {copy_end}: \

@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 
 use indicatif::HumanBytes;
-use kimberlite_backup::{RestorePoint, RestoreReport, Store, restore, verify};
+use kimberlite_backup::{RestoreOptions, RestorePoint, RestoreReport, Store, restore_with, verify};
 
+use crate::backup_keys::{BackupKeyOptions, encryption};
 use crate::failure::CliResult;
 use crate::output::{Output, note, progress};
 use crate::signals::Signals;
@@ -17,6 +18,9 @@ use crate::time;
 /// its final name only after full verification. Clients, cluster members and backups of the
 /// original treat it as a different database. To resume an interrupted restore, run the command
 /// again.
+///
+/// The new database is encrypted with the backup's first key, unless --data-key-file,
+/// --data-key-command or --plaintext is given.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite restore /mnt/backups/clinic ./clinic
@@ -43,14 +47,32 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TIME", value_parser = time::parse_inclusive)]
     at_time: Option<u64>,
 
+    /// Reads this generation, instead of the one that ends last
+    #[arg(long, value_name = "NUMBER")]
+    generation: Option<u64>,
+
+    /// Does not encrypt the new database, even if the backup is encrypted
+    #[arg(long, conflicts_with_all = ["data_key_file", "data_key_command", "verify"])]
+    plaintext: bool,
+
     #[command(flatten)]
     bucket: BucketOptions,
+
+    #[command(flatten)]
+    keys: BackupKeyOptions,
 }
 
 /// Restores, and says up to where.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
-    let store = args.bucket.open(&args.from)?;
+    let keys = args.keys.backup_keys(None)?;
+    let mut store = args.bucket.open(&args.from)?.with_encryption(encryption(keys.clone(), false));
+    if let Some(number) = args.generation {
+        store = store.with_generation(number);
+    }
     let Some(folder) = &args.folder else { return verify_backup(&store, signals).await };
+    let mut options = RestoreOptions::default();
+    let data_keys = args.keys.data_keys()?.or(keys).filter(|_| !args.plaintext);
+    options.encryption = encryption(data_keys, args.plaintext);
     if let Some(time) = args.at_time {
         note(&format!("restoring the state at {} (UTC)", time::rfc3339(time)));
     }
@@ -61,7 +83,8 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         bar.set_length(end);
         bar.set_position(position);
     };
-    let work = async { restore(&store, folder, point, &mut show).await.map_err(failure) };
+    let work =
+        async { restore_with(&store, folder, point, &options, &mut show).await.map_err(failure) };
     let report = signals.interruptible(work).await;
     progress::end(&bar);
     let RestoreReport { position, timestamp_ns, backup_position, bytes } = report?;
@@ -71,6 +94,9 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let (time, size) = (time::rfc3339(timestamp_ns), HumanBytes(bytes));
     let mut out = Output::stdout();
     out.line(&format!("restored to position {position} ({time}): {size}, verified"))?;
+    if let Some(keys) = options.encryption.keys() {
+        out.line(&format!("the database is encrypted with the key {}", keys.current()))?;
+    }
     out.flush()
 }
 

@@ -1,10 +1,9 @@
 //! The command `kimberlite repair` without `--from`: ends a log before damage that keeps it from
 //! opening, as a copy of a running database needs.
 
-use std::path::Path;
 use std::sync::Arc;
 
-use kimberlite_log::{FsDisk, SalvageOptions, SalvageReport, SetAsideFile, salvage};
+use kimberlite_log::{Disk, SalvageOptions, SalvageReport, SetAsideFile, salvage};
 
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::Output;
@@ -25,9 +24,8 @@ pub(crate) struct Options {
 }
 
 /// Repairs the folder and says what was done. Fails if damage remains.
-pub(crate) fn run(folder: &Path, options: &Options) -> CliResult<()> {
+pub(crate) fn run(disk: Arc<dyn Disk>, options: &Options) -> CliResult<()> {
     let Options { dry_run, at_first_damage } = *options;
-    let disk = Arc::new(FsDisk::new(folder));
     let report = salvage(disk, SalvageOptions { dry_run, at_first_damage })?;
     let mut out = Output::stdout();
     for line in describe(&report, dry_run) {

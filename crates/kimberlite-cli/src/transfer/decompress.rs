@@ -1,11 +1,9 @@
 //! Recognizes compressed files by their first bytes: gzip and zstd are decompressed, other formats
 //! are refused by name.
 
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, Read};
 
 use flate2::read::MultiGzDecoder;
-use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
-use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
 use crate::failure::{CliResult, Failure};
 
@@ -36,77 +34,14 @@ impl CompressionFormat {
     }
 
     /// The decompressed bytes. A truncated file ends with an error.
-    pub(crate) fn decompress(self, compressed: Box<dyn Read + Send>) -> Box<dyn Read + Send> {
-        match self {
+    pub(crate) fn decompress(
+        self,
+        compressed: Box<dyn Read + Send>,
+    ) -> io::Result<Box<dyn Read + Send>> {
+        Ok(match self {
             CompressionFormat::Gzip => Box::new(MultiGzDecoder::new(compressed)),
-            CompressionFormat::Zstd => Box::new(ZstdReader {
-                compressed: BufReader::new(compressed),
-                decoder: FrameDecoder::new(),
-                in_frame: false,
-            }),
-        }
-    }
-}
-
-/// Reads all frames of a zstd file in sequence.
-struct ZstdReader<R> {
-    compressed: BufReader<R>,
-    decoder: FrameDecoder,
-    in_frame: bool,
-}
-
-impl<R: Read> ZstdReader<R> {
-    /// Starts the next frame; returns false at the end.
-    fn begin(&mut self) -> io::Result<bool> {
-        while !self.compressed.fill_buf()?.is_empty() {
-            match self.decoder.reset(&mut self.compressed) {
-                Ok(()) => {
-                    self.in_frame = true;
-                    return Ok(true);
-                }
-                Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame {
-                    length,
-                    ..
-                })) => {
-                    let mut skipped = self.compressed.by_ref().take(u64::from(length));
-                    io::copy(&mut skipped, &mut io::sink())?;
-                }
-                Err(e) => return Err(damaged(e)),
-            }
-        }
-        Ok(false)
-    }
-
-    fn end(&mut self) -> io::Result<()> {
-        self.in_frame = false;
-        let wanted = self.decoder.get_checksum_from_data();
-        if wanted.is_some() && wanted != self.decoder.get_calculated_checksum() {
-            return Err(damaged("a frame does not match its checksum"));
-        }
-        Ok(())
-    }
-}
-
-fn damaged(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, error)
-}
-
-impl<R: Read> Read for ZstdReader<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        loop {
-            if !self.in_frame && !self.begin()? {
-                return Ok(0);
-            }
-            while self.decoder.can_collect() == 0 && !self.decoder.is_finished() {
-                let step = BlockDecodingStrategy::UptoBlocks(1);
-                self.decoder.decode_blocks(&mut self.compressed, step).map_err(damaged)?;
-            }
-            let count = self.decoder.read(buffer)?;
-            if count > 0 || buffer.is_empty() {
-                return Ok(count);
-            }
-            self.end()?;
-        }
+            CompressionFormat::Zstd => Box::new(zstd::Decoder::new(compressed)?),
+        })
     }
 }
 
@@ -140,17 +75,14 @@ mod tests {
     fn unpacked(bytes: &[u8]) -> io::Result<Vec<u8>> {
         let compression = CompressionFormat::of(bytes).expect("it is compressed");
         let mut out = Vec::new();
-        compression.decompress(Box::new(io::Cursor::new(bytes.to_vec()))).read_to_end(&mut out)?;
+        compression.decompress(Box::new(io::Cursor::new(bytes.to_vec())))?.read_to_end(&mut out)?;
         Ok(out)
     }
 
     /// Files of several parts are decompressed completely; truncated or changed ones are errors.
     #[test]
     fn decompresses_all_parts() {
-        let zstd = |text: &[u8]| {
-            let level = ruzstd::encoding::CompressionLevel::Fastest;
-            ruzstd::encoding::compress_to_vec(text, level)
-        };
+        let zstd = |text: &[u8]| zstd::encode_all(text, 1).expect("compressed");
         let gzip = |text: &[u8]| {
             let mut compressed =
                 flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());

@@ -78,7 +78,9 @@ impl PreparedInput {
         if reading != Preparation::Bytes
             && let Some(compression) = CompressionFormat::of(peeked.head())
         {
-            peeked = PeekedReader::new(compression.decompress(Box::new(peeked)), is_regular);
+            let content = compression.decompress(Box::new(peeked));
+            let content = content.map_err(|e| Failure::failed(format!("{name}: {e}")))?;
+            peeked = PeekedReader::new(content, is_regular);
             file = None;
             layers.push(compression.name().to_string());
         }
@@ -369,12 +371,13 @@ fn too_long(place: &str, max_bytes: u64) -> Failure {
 
 /// Converts a read error: either the file is invalid or the disk failed.
 fn unreadable(place: String, error: &io::Error) -> Failure {
-    use io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
+    use io::ErrorKind::{InvalidData, InvalidInput, Other, UnexpectedEof};
     let message = format!("{place}: {error}");
     if let Some(problem) = error.get_ref().and_then(|e| e.downcast_ref::<TextProblem>()) {
         return Failure::usage(message).hint(problem.hint.as_str());
     }
-    if !matches!(error.kind(), InvalidData | InvalidInput | UnexpectedEof) {
+    // zstd reports invalid data as `Other`, which errors of the operating system never are.
+    if !matches!(error.kind(), InvalidData | InvalidInput | Other | UnexpectedEof) {
         return Failure::failed(message);
     }
     Failure::new(exit::USAGE, message)

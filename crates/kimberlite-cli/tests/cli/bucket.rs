@@ -120,3 +120,48 @@ fn a_locked_bucket_holds_a_backup() {
     assert!(run(&["repair", "db", "--from", to]).out.contains("repaired segment 1"));
     assert!(visits(&home, "embedded:db") == expected);
 }
+
+/// Concurrent runs renew an encrypted backup under object lock, and the old generation can go.
+#[test]
+#[ignore = "needs MinIO and curl"]
+fn a_locked_bucket_holds_encrypted_generations() {
+    let server = crate::common::server();
+    let (home, client, to) = (Home::of(&server), client(&server), "s3://backups/clinic");
+    let (minio, stream) = (Minio::start(&home), client.create_stream("visits", DataClass::Phi));
+    let keyed = |args: &[&str]| minio.command(&home, &[args, &["--key-file", "keys"]].concat());
+    let run = |args: &[&str]| {
+        let result = ran(keyed(args).output().unwrap());
+        assert_eq!(result.code, 0, "{result:?}");
+        result.out
+    };
+    assert_eq!(home.run(&["key", "new", "keys"]).code, 0);
+    let append = || client.append(stream.clone().unwrap(), ["event"]).unwrap().position;
+    let (early, first) = (append().to_string(), visits(&home, &home.address));
+    for _ in 0..3 {
+        (0..150).for_each(|_| _ = append());
+        let renew = || run(&["backup", to, "--renew", "now"]);
+        std::thread::scope(|scope| drop([(); 2].map(|()| scope.spawn(renew))));
+    }
+    run(&["backup", to, "--verify"]);
+    let versions = minio.request("?versions=", &[]).out;
+    assert!(!versions.contains("<IsLatest>false") && !versions.contains("<DeleteMarker>"));
+    let values = |tag| versions.split(tag).skip(1).map(|rest| rest.split('<').next().unwrap());
+    let listing = run(&["backup", to, "--list"]);
+    let old = listing.lines().filter_map(|line| line.strip_prefix("can be deleted: s3://backups/"));
+    assert!(old.clone().count() >= 2, "{listing}");
+    for (key, version) in values("<Key>").zip(values("<VersionId>")) {
+        if old.clone().any(|directory| key.starts_with(directory)) {
+            // The lock keeps the version, but permits the delete marker that hides it.
+            let delete = |query: &str| minio.request(&format!("/{key}{query}"), &["-X", "DELETE"]);
+            assert!(delete(&format!("?versionId={version}")).out.contains("WORM"));
+            assert_eq!(delete("").code, 0);
+        }
+    }
+    assert_eq!(run(&["backup", to, "--list"]).lines().count(), 2);
+    append();
+    run(&["backup", to]);
+    run(&["restore", to, "latest"]);
+    assert!(visits(&home, "embedded:latest?key_file=keys") == visits(&home, &home.address));
+    run(&["restore", to, "early", "--at-position", &early, "--plaintext"]);
+    assert_eq!(visits(&home, "embedded:early"), first);
+}

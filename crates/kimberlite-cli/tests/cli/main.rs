@@ -6,6 +6,8 @@ mod audit;
 #[cfg(unix)]
 mod backup;
 #[cfg(unix)]
+mod backup_keys;
+#[cfg(unix)]
 mod bucket;
 #[cfg(unix)]
 mod cluster;

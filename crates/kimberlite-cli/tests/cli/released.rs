@@ -161,8 +161,12 @@ fn a_backup_is_extended() {
         continue_writing(&home);
         run(&home, "backup backup");
         run(&home, "restore backup restored");
-        home.address = "embedded:restored".into();
-        assert_continued(&home);
+        run(&home, "backup backup --renew 30d");
+        run(&home, "restore backup renewed --generation 1");
+        for address in ["embedded:restored", "embedded:renewed"] {
+            home.address = address.into();
+            assert_continued(&home);
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The operation `read_log`: the log's applied entries, for backups and repairs.
+//! The operations `read_log` and `copy_log`: the log's applied entries, for backups and repairs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,7 +8,8 @@ use bytes::Bytes;
 use kimberlite_log::{CommittedEntries, LogEntry, LogReader, SegmentDamage};
 use kimberlite_wire::block::BlockHeader;
 use kimberlite_wire::{
-    Error, ErrorCode, Operation, ReadLogRequest, ReadLogResponse, Response, limit,
+    CopyLogRequest, CopyLogResponse, Error, ErrorCode, Operation, ReadLogRequest, ReadLogResponse,
+    Response, limit,
 };
 
 use super::read_path::ReadPath;
@@ -66,17 +67,34 @@ impl LogReads {
     }
 }
 
+pub(crate) fn as_copy_log(request: &ReadLogRequest) -> CopyLogRequest {
+    let ReadLogRequest { from_index, max_bytes, wait_ms } = *request;
+    CopyLogRequest { from_index, max_bytes, wait_ms }
+}
+
+fn outdated(state: &str, risk: &str) -> Error {
+    let detail = format!(
+        "the database {state}, and a backup program that uses read_log would {risk}. Upgrade the \
+         kimberlite CLI, or use copy_log"
+    );
+    Error::new(ErrorCode::VersionMismatch, detail)
+}
+
 /// `wait` ends after the request's `wait_ms`.
 pub(crate) async fn read_log(
     (reads, log): (Arc<ReadPath>, Arc<LogReads>),
     caller: Arc<Caller>,
-    request: ReadLogRequest,
+    (operation, request): (Operation, CopyLogRequest),
+    is_encrypted: bool,
     mut wait: Deadline,
     mut deadline: Deadline,
 ) -> OperationResult {
     reads.applied.check_open()?;
-    caller.check_admin_of_all(Operation::ReadLog)?;
-    let ReadLogRequest { from_index, max_bytes, wait_ms } = request;
+    caller.check_admin_of_all(operation)?;
+    if operation == Operation::ReadLog && is_encrypted {
+        return Err(outdated("is encrypted", "copy it in plaintext"));
+    }
+    let CopyLogRequest { from_index, max_bytes, wait_ms } = request;
     if from_index == 0 {
         return Err(Error::invalid("from_index is 0; the log's entries are numbered from 1"));
     }
@@ -108,7 +126,11 @@ pub(crate) async fn read_log(
     if wait_ms > 0 && from_index <= position + 1 {
         log.note_progress(from_index, entries.first());
     }
-    let body = Response::ReadLog(ReadLogResponse { log_id: log.log_id, position });
+    let log_id = log.log_id;
+    let body = match operation {
+        Operation::ReadLog => Response::ReadLog(ReadLogResponse { log_id, position }),
+        _ => Response::CopyLog(CopyLogResponse { log_id, position, is_encrypted }),
+    };
     let payload = EntriesPayload { entries: entries.into_iter(), encoded: Bytes::new() };
     Ok(EngineResponse::streaming(body, Box::new(payload)))
 }

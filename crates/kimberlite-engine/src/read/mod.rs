@@ -25,7 +25,7 @@ pub(crate) use self::damage::Damage;
 pub(crate) use self::events::{block_payload, read_events, read_range, stream_access};
 pub(crate) use self::filtered::{follow, read_backwards, read_filtered};
 pub(crate) use self::loader::BlockLoader;
-pub(crate) use self::log_entries::{BackupProgress, LogReads, read_log};
+pub(crate) use self::log_entries::{BackupProgress, LogReads, as_copy_log, read_log};
 pub(crate) use self::named_readers::{check_reader, list_readers};
 pub(crate) use self::read_path::ReadPath;
 pub(crate) use self::snapshot::{AsOf, TenantSnapshot};

@@ -60,8 +60,8 @@ const OPERATIONS: [(Operation, Role); 28] = [
 ];
 
 /// The operations about the whole database.
-const FOR_OPERATORS: [Operation; 3] =
-    [Operation::ReadLog, Operation::ClusterStatus, Operation::ChangeCluster];
+const FOR_OPERATORS: [Operation; 4] =
+    [Operation::ReadLog, Operation::CopyLog, Operation::ClusterStatus, Operation::ChangeCluster];
 
 /// Two tenants with a stream of every data class, and one deleted tenant.
 struct TestDatabase {
@@ -164,6 +164,9 @@ fn request(operation: Operation, target: Target, (stream_id, name): (u64, String
         }
         Operation::DeleteTenant => {
             Request::DeleteTenant(DeleteTenantRequest { tenant_id: other_tenant })
+        }
+        Operation::CopyLog => {
+            Request::CopyLog(CopyLogRequest { from_index: 1, ..Default::default() })
         }
         Operation::ReadLog => {
             Request::ReadLog(ReadLogRequest { from_index: 1, ..Default::default() })

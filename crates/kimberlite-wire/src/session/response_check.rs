@@ -60,7 +60,7 @@ pub(super) fn check(request: &Request, response: &Response, is_repeat: bool) -> 
 pub(super) const fn has_payload(operation: Operation) -> bool {
     use Operation::{Follow, Query, Read, ReadBackwards, ReadFiltered, ReadLog, Subscribe};
     matches!(operation, Read | ReadFiltered | ReadBackwards | Subscribe | Follow | Query | ReadLog)
-        || matches!(operation, Operation::Prove | Operation::ReadLedger)
+        || matches!(operation, Operation::Prove | Operation::ReadLedger | Operation::CopyLog)
 }
 
 /// PROTOCOL.

@@ -172,6 +172,8 @@ fn streams_and_tenants(t: &mut Table, f: &Clients<'_>) {
     refused!(t, f, delete_tenant(0, &NONE), "tenant 0", InvalidArgument, ["tenant_id is 0"]);
     refused!(t, f, delete_tenant(9, &NONE), "another tenant", TenantNotFound, ["9"]);
     refused!(t, f, list_tenants(&NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
+    let zero = kimberlite_wire::CopyLogRequest::default();
+    refused!(t, f, copy_log(&zero, &NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     refused!(t, f, read_log(1, 0, 0, &NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     refused!(t, f, ledger_size(&NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     refused!(t, f, consistency_proof(2, 1, &NONE), "shrinking", InvalidArgument, ["old_size 2"]);

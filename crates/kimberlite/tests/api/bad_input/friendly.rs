@@ -115,6 +115,7 @@ fn calls(t: &mut Table, f: &Clients<'_>, stream: StreamId) {
     refused!(t, f, stream_by_name("nope"), "another name", StreamNotFound, ["nope"]);
     refused!(t, f, create_tenant(0), "tenant 0", InvalidArgument, ["tenant_id is 0"]);
     refused!(t, f, delete_tenant(9), "another tenant", TenantNotFound, ["9"]);
+    refused!(t, f, copy_log(&Default::default()), "entry 0", InvalidArgument, ["from_index is 0"]);
     refused!(t, f, read_log(0, 0, 0), "entry 0", InvalidArgument, ["from_index is 0"]);
     let remove = kimberlite::ClusterChange::Remove;
     refused!(t, f, change_cluster(remove, ""), "nobody", InvalidArgument, ["member is empty"]);

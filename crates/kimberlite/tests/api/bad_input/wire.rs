@@ -154,6 +154,8 @@ fn messages(table: &mut Table) {
         SignLedgerResponse: [1; 7], "checkpoint";
         QueryRequest: [1; 7], "sql";
         QueryResponse: [1; 7], "columns";
+        CopyLogRequest: [1; 9], "max_bytes";
+        CopyLogResponse: [1; 17], "position";
         ReadLogRequest: [1; 9], "max_bytes";
         ReadLogResponse: [1; 17], "position";
         ReadRequest: [1; 33], "min_position";

@@ -1,0 +1,144 @@
+//! Copies a source's entries into one generation, and checks that they continue its history.
+
+use kimberlite_log::LogEntry;
+use kimberlite_wire::{Error, ErrorCode};
+
+use crate::catalogue::Catalogue;
+use crate::encryption::Encryption;
+use crate::source::Source;
+use crate::store::Store;
+use crate::uploader::Uploader;
+
+pub(crate) struct Copier {
+    /// The generation as it was when the run began, and its last entry then.
+    pub catalogue: Catalogue,
+    resumed_at: Option<LogEntry>,
+    pub uploader: Uploader,
+    /// The last entry that the uploader has.
+    pub last: Option<LogEntry>,
+}
+
+impl Copier {
+    /// Reading begins after the large objects, so that the next one can have all its entries.
+    pub(crate) async fn open(
+        source: &mut Source,
+        catalogue: Catalogue,
+        object_bytes: u64,
+    ) -> Result<Copier, Error> {
+        catalogue.check_whole()?;
+        let resumed_at = check_history(source, &catalogue).await?;
+        let last = match catalogue.large_end {
+            0 => None,
+            index if index == catalogue.end() => resumed_at.clone(),
+            index => source.read(index).await?.entries.into_iter().next(),
+        };
+        let uploader = Uploader::new(&catalogue, last.as_ref(), object_bytes)?;
+        Ok(Copier { catalogue, resumed_at, uploader, last })
+    }
+
+    pub(crate) fn position(&self) -> u64 {
+        self.last.as_ref().map_or(0, |entry| entry.index)
+    }
+
+    /// Stores what the source has at the first read.
+    pub(crate) async fn catch_up(
+        &mut self,
+        source: &mut Source,
+        progress: &mut dyn FnMut(u64, u64),
+    ) -> Result<(), Error> {
+        let mut goal = None;
+        while goal.is_none_or(|goal| self.position() < goal) {
+            let position = self.copy_batch(source).await?;
+            let goal = *goal.get_or_insert(position);
+            progress(self.position().min(goal), goal);
+        }
+        self.uploader.flush().await?;
+        source.check_end()
+    }
+
+    /// Passes the next entries to the uploader, and returns the source's position.
+    pub(crate) async fn copy_batch(&mut self, source: &mut Source) -> Result<u64, Error> {
+        let (position, entries) = self.read_next(source).await?;
+        let (store, resumed_at) = (&self.catalogue.store, self.catalogue.end());
+        check_encryption(source, store)?;
+        if position < resumed_at {
+            check_same(store, self.resumed_at.as_ref(), None, position)?;
+        }
+        for entry in entries {
+            if entry.index == resumed_at {
+                check_same(store, self.resumed_at.as_ref(), Some(&entry), position)?;
+            }
+            self.last = Some(entry.clone());
+            self.uploader.add(entry).await?;
+        }
+        Ok(position)
+    }
+
+    /// The source's position and its next entries. Each read begins with the last entry of the one
+    /// before: between the two, the server may have been started from an older copy of its folder.
+    async fn read_next(&self, source: &mut Source) -> Result<(u64, Vec<LogEntry>), Error> {
+        let position = self.position();
+        if position > 0 {
+            let mut batch = source.read(position).await?;
+            check_same(
+                &self.catalogue.store,
+                self.last.as_ref(),
+                batch.entries.first(),
+                batch.position,
+            )?;
+            if batch.entries.len() > 1 || batch.position == position {
+                return Ok((batch.position, batch.entries.split_off(1)));
+            }
+        }
+        source.read(position + 1).await.map(|batch| (batch.position, batch.entries))
+    }
+}
+
+/// Every read is checked, because a server can turn on encryption during a backup.
+pub(crate) fn check_encryption(source: &Source, store: &Store) -> Result<(), Error> {
+    if source.is_encrypted() && matches!(store.encryption, Encryption::Unspecified) {
+        return Err(Error::invalid(
+            "the database is encrypted, but the backup would not be. Pass the backup's keys with \
+             --key-file or --key-command, or choose --plaintext",
+        ));
+    }
+    Ok(())
+}
+
+/// Checks that the source has the generation's last entry, and returns that entry.
+pub(crate) async fn check_history(
+    source: &mut Source,
+    catalogue: &Catalogue,
+) -> Result<Option<LogEntry>, Error> {
+    let Some(name) = catalogue.objects.last() else { return Ok(None) };
+    let last = catalogue.read(*name).await?.entries.pop();
+    let mut batch = source.read(name.last).await?;
+    if batch.entries.is_empty() {
+        // Another backup may have seen the source later than this one has.
+        source.refresh().await?;
+        batch = source.read(name.last).await?;
+    }
+    check_same(&catalogue.store, last.as_ref(), batch.entries.first(), batch.position)?;
+    Ok(last)
+}
+
+/// Checks that the source, which ends at `position`, has an entry as the backup has it.
+fn check_same(
+    store: &Store,
+    stored: Option<&LogEntry>,
+    found: Option<&LogEntry>,
+    position: u64,
+) -> Result<(), Error> {
+    let Some(LogEntry { index, .. }) = stored.filter(|_| stored != found) else { return Ok(()) };
+    let difference = match found {
+        Some(_) => format!("entry {index} differs"),
+        None => format!("it has entry {index}, but the source ends with entry {position}"),
+    };
+    let detail = format!(
+        "{} holds another history of this database: {difference}. The source is an older copy of \
+         the database's folder, or was started from one; check that it is the right one, and then \
+         back it up to a new place",
+        store.location()
+    );
+    Err(Error::new(ErrorCode::OffsetMismatch, detail))
+}

@@ -1,0 +1,76 @@
+//! The key options of `backup`, `restore` and `repair`.
+
+use std::time::Duration;
+
+use kimberlite::ErrorCode;
+use kimberlite_server::{Server, ServerConfig, ServerSettings};
+
+use crate::backup::visits;
+use crate::common::{CommandResult, Home, TOKEN, client, failed};
+
+fn run(home: &Home, line: &str) -> CommandResult {
+    home.run(&line.split(' ').collect::<Vec<_>>())
+}
+
+#[track_caller]
+fn ok(home: &Home, line: &str) -> String {
+    let result = run(home, line);
+    assert_eq!(result.code, 0, "{result:?}");
+    result.out
+}
+
+/// An encrypted server is copied only by a program that knows it and is told how, and each command
+/// keeps the backup's keys apart from the directory's.
+#[test]
+fn an_encrypted_server_is_backed_up_restored_and_repaired() {
+    let mut home = Home::new();
+    ok(&home, "key new data.keys");
+    ok(&home, "key new backup.keys");
+    let (mut settings, development) = (ServerSettings::default(), ServerConfig::development(TOKEN));
+    settings.base = ServerConfig { memory: false, data_dir: home.path("db"), ..development };
+    settings.encryption.key_file = home.path("data.keys");
+    let server = Server::start_with(settings).unwrap();
+    home.address = server.local_addr().to_string();
+    ok(&home, "append visits first --create phi");
+    let expected = visits(&home, &home.address);
+    assert_eq!(client(&server).read_log(1, 0, 0).unwrap_err().code, ErrorCode::VersionMismatch);
+    for (line, words) in [
+        ("backup backup", "--plaintext"),
+        ("backup backup --plaintext --key-file backup.keys", "cannot be used with"),
+        ("backup backup --plaintext --data-key-file data.keys", "embedded:FOLDER"),
+        ("backup backup --key-command 'cat", "not closed"),
+        ("backup backup --renew soon", "--renew"),
+    ] {
+        failed(&run(&home, line), 2, &[words]);
+    }
+    assert!(!home.path("backup").exists());
+    home.ok(&["backup", "backup", "--verify", "--key-command", "sh -c 'cat \"backup.keys\"' ''"]);
+    server.shutdown(Duration::from_secs(1)).unwrap();
+    ok(&home, "backup backup -a embedded:db?key_file=data.keys --key-file backup.keys --renew now");
+    ok(&home, "backup plain -a embedded:db --data-key-file data.keys --plaintext");
+    let listing = ok(&home, "backup backup --list");
+    assert!(listing.contains("needed") && listing.ends_with("/0000000001\n"), "{listing}");
+
+    std::fs::remove_file(home.path("db/segment-00000000000000000001")).unwrap();
+    for (line, words) in [
+        ("restore backup new", "--key-file"),
+        ("restore backup new --key-file data.keys", "add that key"),
+        ("backup . --key-file backup.keys", "inside"),
+        ("repair db --from backup --key-file backup.keys", "--data-key-file"),
+        ("repair db", "--data-key-file"),
+    ] {
+        let result = run(&home, line);
+        assert!(result.code != 0 && result.err.contains(words), "{line}: {result:?}");
+    }
+    let (backup, data) = ("--key-file backup.keys", "--data-key-file data.keys");
+    for (line, address) in [
+        (format!("repair db --from backup {backup} {data}"), "db?key_file=data.keys"),
+        (format!("restore backup a {backup}"), "a?key_file=backup.keys"),
+        (format!("repair a {backup}"), "a?key_file=backup.keys"),
+        (format!("restore backup b {backup} --plaintext --generation 1"), "b"),
+        (format!("restore plain c {data}"), "c?key_file=data.keys"),
+    ] {
+        ok(&home, &line);
+        assert_eq!(visits(&home, &format!("embedded:{address}")), expected);
+    }
+}
