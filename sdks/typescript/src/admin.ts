@@ -6,7 +6,7 @@ import { withJson } from './json.js';
 import { OPTIONS } from './option-names.js';
 import { checkKnown } from './options.js';
 import type { Buffer } from './platform.js';
-import { Invocation, type RecordReader } from './records.js';
+import { INVOKE, Invocation, type RecordReader } from './records.js';
 import type { CallOptions } from './types.js';
 
 /** The options of {@link Client.setPolicy}. */
@@ -364,7 +364,7 @@ export function verifyCheckpoint(
 /** The administrative calls of {@link Client}. They reject every unknown option. */
 export abstract class AdminMethods extends CompatibilityMethods {
   /** @internal */
-  protected abstract invoke(call: Invocation, options: CallOptions): Promise<RecordReader>;
+  protected abstract [INVOKE](call: Invocation, options: CallOptions): Promise<RecordReader>;
 
   /**
    * Replaces the retention policy of a stream, a name prefix or, if neither is given, the whole
@@ -390,7 +390,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if (options.dryRun !== undefined) {
       call.flag('dry_run', options.dryRun, 'dryRun');
     }
-    const result = await this.invoke(call, options);
+    const result = await this[INVOKE](call, options);
     return readSetPolicyResult(result);
   }
 
@@ -412,7 +412,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if ('subject' in options) {
       call.text('subject', options.subject);
     }
-    const result = await this.invoke(call, options);
+    const result = await this[INVOKE](call, options);
     return readPlaceHoldResult(result);
   }
 
@@ -427,7 +427,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
     checkKnown(options, 'options', [...OPTIONS.call]);
     const call = new Invocation(8);
     call.text('name', name);
-    const result = await this.invoke(call, options);
+    const result = await this[INVOKE](call, options);
     return readReleaseHoldResult(result);
   }
 
@@ -442,7 +442,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if (options.since !== undefined) {
       call.text('since', options.since);
     }
-    const result = await this.invoke(call, options);
+    const result = await this[INVOKE](call, options);
     return result.text();
   }
 
@@ -461,7 +461,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
     const call = new Invocation(2);
     call.number('stream', stream);
     call.number('offset', offset);
-    const result = await this.invoke(call, options);
+    const result = await this[INVOKE](call, options);
     return result.text();
   }
 
@@ -481,7 +481,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
     const call = new Invocation(3);
     call.text('checkpoint', checkpoint);
     call.text('public_key', publicKey, 'publicKey');
-    const result = await this.invoke(call, options);
+    const result = await this[INVOKE](call, options);
     return readHistoryReport(result);
   }
 }

@@ -34,7 +34,7 @@ import type { Buffer } from './platform.js';
 import { type Answer, counted, queue, run } from './queue.js';
 import { type QueryResult, resultOf } from './rows.js';
 import { eventsOf, pagesOf, readOf } from './reads.js';
-import type { Invocation, RecordReader } from './records.js';
+import { INVOKE, type Invocation, type RecordReader } from './records.js';
 import { NamedReader, Subscription, openFeed } from './subscriptions.js';
 import { packTransaction, transactedOf, writeOptionsOf } from './transactions.js';
 import type {
@@ -219,7 +219,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
   }
 
   /** @internal */
-  protected invoke(call: Invocation, options: CallOptions): Promise<RecordReader> {
+  protected [INVOKE](call: Invocation, options: CallOptions): Promise<RecordReader> {
     return call.run(this.#caller, options);
   }
 

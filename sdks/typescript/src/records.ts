@@ -13,6 +13,9 @@ import type { CallOptions } from './types.js';
 /** A field's size without its name and its bytes. */
 const FIELD_HEADER = 10;
 
+/** The key of the client's method that runs a call, which users should not see. @internal */
+export const INVOKE = Symbol('invoke');
+
 type Field = readonly [name: string, value: U64 | Uint8Array];
 
 const viewOf = (bytes: Buffer): DataView =>
