@@ -21,28 +21,18 @@ from typing import TYPE_CHECKING
 from kimberlite._appends import Append, SubjectCondition
 from kimberlite._arrow import AsyncEventTable, EventTable
 from kimberlite._attributes import NewEvent
+from kimberlite._error_base import AppendKey, KimberliteError
 from kimberlite._events import Event, Offset, Place, Position, SourcedEvent, StreamId
 from kimberlite._generated import (
     AtKind,
-    ClientOptions,
-    DataClass,
-    LogLevel,
-    Role,
-    SubscriptionState,
-)
-from kimberlite._logging import enable_logging
-from kimberlite._pages import Page
-from kimberlite._retries import append_key_of
-from kimberlite._rows import QueryResult, Row, Value
-from kimberlite.client import Client, Cursor, Follower, NamedReader, Subscription, version
-from kimberlite.errors import (
-    AppendKey,
     AuthFailedError,
     CallCancelledError,
+    ClientOptions,
     ClosedError,
     ClusterUnavailableError,
     ConnectionFailedError,
     CorruptionError,
+    DataClass,
     EventIdConflictError,
     ForkedError,
     InternalError,
@@ -50,8 +40,8 @@ from kimberlite.errors import (
     InvalidDataClassError,
     InvalidUtf8Error,
     KeyUnavailableError,
-    KimberliteError,
     LimitExceededError,
+    LogLevel,
     NullPointerError,
     OffsetMismatchError,
     OffsetOutOfRangeError,
@@ -65,16 +55,24 @@ from kimberlite.errors import (
     QuerySyntaxError,
     ReaderTakenError,
     RetainedError,
+    Role,
     StorageError,
     StreamExistsError,
     StreamNotFoundError,
+    SubscriptionState,
     TenantNotFoundError,
     TimedOutError,
     UnknownError,
     VersionMismatchError,
 )
+from kimberlite._logging import enable_logging
+from kimberlite._pages import Page
+from kimberlite._retries import append_key_of
+from kimberlite._rows import QueryResult, Row, Value
+from kimberlite.client import Client, Cursor, Follower, NamedReader, Subscription, version
 
 if TYPE_CHECKING:
+    from kimberlite import errors as errors
     from kimberlite._cloud_events import from_cloud_events, to_cloud_event
     from kimberlite._progress import Progress
     from kimberlite._results import (
@@ -106,7 +104,7 @@ if TYPE_CHECKING:
     )
     from kimberlite.types import Param, Params
 else:
-    # These modules import slow parts of the standard library, so they load on first use.
+    # These modules load on first use. Most import slow parts of the standard library.
     _LAZY = {
         "_cloud_events": "from_cloud_events to_cloud_event",
         "_progress": "Progress",
@@ -117,6 +115,7 @@ else:
             VerifiedCheckpoint verify_checkpoint verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
+        "errors": "",
         "types": "Param Params",
     }
 
