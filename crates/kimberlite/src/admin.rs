@@ -54,9 +54,9 @@ impl Client {
     pub async fn prove(
         &self,
         stream: crate::StreamId,
-        offset: impl Into<u64>,
+        offset: impl Into<crate::Offset>,
     ) -> Result<String, Error> {
-        self.as_core().prove(stream, offset.into(), &self.options).await
+        self.as_core().prove(stream, offset.into().0, &self.options).await
     }
 
     /// Verifies in this process that the tenant's history extends a signed checkpoint, and lists
@@ -113,7 +113,7 @@ mod blocking {
         pub fn prove(
             &self,
             stream: crate::StreamId,
-            offset: impl Into<u64>,
+            offset: impl Into<crate::Offset>,
         ) -> Result<String, Error> {
             block_on(self.to_async().prove(stream, offset))
         }

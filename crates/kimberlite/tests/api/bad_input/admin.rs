@@ -89,8 +89,8 @@ pub fn of_friendly(t: &mut Table) {
         "since",
         blocking.signed_checkpoint(&SignedCheckpointOptions::default().since("")),
     );
-    rejects(t, "Client::prove", "stream", block_on(client.prove(StreamId(0), 1u64)));
-    rejects(t, "blocking::Client::prove", "stream", blocking.prove(StreamId(0), 1u64));
+    rejects(t, "Client::prove", "stream", block_on(client.prove(StreamId(0), 1)));
+    rejects(t, "blocking::Client::prove", "stream", blocking.prove(StreamId(0), 1));
     rejects(t, "Client::verify_history", "checkpoint", block_on(client.verify_history("", "x")));
     rejects(t, "blocking::Client::verify_history", "checkpoint", blocking.verify_history("", "x"));
     rejects(t, "Client::verify_history", "public_key", block_on(client.verify_history("x", "")));
@@ -174,8 +174,8 @@ pub fn of_client(t: &mut Table) {
         "since",
         blocking.signed_checkpoint(&SignedCheckpointOptions::default().since(""), &call),
     );
-    rejects(t, "Client::prove", "stream", block_on(client.prove(StreamId(0), 1u64, &call)));
-    rejects(t, "blocking::Client::prove", "stream", blocking.prove(StreamId(0), 1u64, &call));
+    rejects(t, "Client::prove", "stream", block_on(client.prove(StreamId(0), 1, &call)));
+    rejects(t, "blocking::Client::prove", "stream", blocking.prove(StreamId(0), 1, &call));
     rejects(
         t,
         "Client::verify_history",
