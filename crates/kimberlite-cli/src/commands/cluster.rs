@@ -229,7 +229,7 @@ fn warnings(status: &ClusterStatusResponse) -> Vec<String> {
             continue;
         }
         if member.config_digest != 0 && member.config_digest != own.config_digest {
-            warnings.push(format!("{name} has other tokens or tenants configured than {own_name}"));
+            warnings.push(format!("{name} has other tokens or tenants configured than {own_name}, or other signing keys"));
         }
         let offset_ms = member.clock_offset_ms.saturating_sub(reference.clock_offset_ms);
         if offset_ms.unsigned_abs() > MAX_CLOCK_OFFSET_MS {
@@ -289,7 +289,7 @@ mod tests {
         let status = ClusterStatusResponse { member_id: 1, members, ..Default::default() };
         let expected = [
             "db2:1 has a problem: its disk is full",
-            "db3:1 has other tokens or tenants configured than db1:1",
+            "db3:1 has other tokens or tenants configured than db1:1, or other signing keys",
             "the clock of db3:1 is 1500 ms behind that of db1:1",
             "db4:1 has the same cluster.client_address as db3:1",
             "db1:1 does not reach db4:1",

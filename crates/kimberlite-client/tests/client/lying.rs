@@ -321,6 +321,28 @@ fn an_old_server_gets_no_attributes() {
     client.append(STREAM, ExpectedOffset::Any, plain, &NONE).expect("as before");
 }
 
+/// A server without the ledger would report its operations as a protocol violation.
+#[test]
+fn an_old_server_gets_no_ledger_operations() {
+    for protocol_version in [1, 2] {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let address = listener.local_addr().expect("an address").to_string();
+        thread::spawn(move || {
+            while let Ok((socket, _)) = listener.accept() {
+                let welcome = HelloResponse { protocol_version, ..welcome() };
+                thread::spawn(move || serve(socket, &welcome, &|_| error(22)));
+            }
+        });
+        let client = Client::connect(Config::new([address]).token("x")).expect("it greets");
+        let signed = client.signed_checkpoint(&Default::default(), &NONE);
+        for Error { code, detail, .. } in
+            [signed, client.prove(STREAM, 0, &NONE)].map(Result::unwrap_err)
+        {
+            assert!(code == ErrorCode::VersionMismatch && detail.contains("upgrade"), "{detail}");
+        }
+    }
+}
+
 /// A column that is short, or has no text, is an error: wrappers trust a page's values.
 #[test]
 fn malformed_attributes_are_refused() {

@@ -16,6 +16,7 @@ mod network;
 mod operations;
 mod process;
 mod revocation;
+mod signing;
 #[cfg(target_os = "linux")]
 mod threads;
 mod tls;

@@ -1,6 +1,12 @@
 //! The ledger across restarts, crashes, damage and restores.
 
-use kimberlite_engine::{Engine, EngineOptions};
+use std::fs;
+use std::io::Write;
+use std::path::Path;
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use kimberlite_engine::{Engine, EngineOptions, Storage};
 use kimberlite_log::{DiskFault, FaultyDisk, UnsyncedWrites};
 use kimberlite_proof::{LedgerRecord, Restore};
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BLOCK_MAGIC, BlockHeader, content_hash};
@@ -139,4 +145,47 @@ fn edited_files_are_not_signed() {
     assert_eq!(code(admin.sign_with(0, 100)), ErrorCode::Corruption);
     assert_eq!(admin.sign().unwrap(), signed);
     admin.proven(streams[0], 0).unwrap();
+}
+
+/// A stored ledger keeps producing the same signed proof, with and without its checkpoints. With
+/// KIMBERLITE_WRITE_FIXTURE set, a missing fixture is created.
+#[test]
+fn the_stored_format_does_not_change() {
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../test-fixtures/ledger");
+    if std::env::var_os("KIMBERLITE_WRITE_FIXTURE").is_some() && !fixture.exists() {
+        write_fixture(&fixture);
+    }
+    for keeps_checkpoints in [true, false] {
+        let directory = tempfile::tempdir().unwrap();
+        unpack(&fixture.join("database"), directory.path());
+        for file in fs::read_dir(directory.path()).unwrap().map(Result::unwrap) {
+            if !keeps_checkpoints && file.file_name().to_string_lossy().starts_with("state-") {
+                fs::remove_file(file.path()).unwrap();
+            }
+        }
+        let storage = Storage::Folder(directory.path().into());
+        let admin = root(&signing(open(EngineOptions { storage, ..small() })));
+        assert_eq!(admin.sign().unwrap().size, 260);
+        let proof = admin.proof(admin.id_of("s0").unwrap(), 0, 0).unwrap();
+        assert!(proof.lines().eq(fs::read_to_string(fixture.join("proof.txt")).unwrap().lines()));
+    }
+}
+
+fn write_fixture(fixture: &Path) {
+    let disk = FaultyDisk::new(5);
+    let admin = admin(&disk);
+    let streams = fill_streams(&admin, 10);
+    for _ in 0..26 {
+        streams.iter().for_each(|stream| append_blocks(&admin, *stream, 1));
+        admin.sign().unwrap();
+    }
+    fs::create_dir_all(fixture.join("database")).unwrap();
+    fs::write(fixture.join("proof.txt"), admin.proof(streams[0], 0, 0).unwrap()).unwrap();
+    admin.engine.close();
+    for name in ["segment-", "footer-", "state-"].iter().flat_map(|kind| names(&disk, kind)) {
+        let file = fs::File::create(fixture.join(format!("database/{name}.gz"))).unwrap();
+        let mut packed = GzEncoder::new(file, Compression::best());
+        packed.write_all(&disk.content(&name).unwrap()).unwrap();
+        packed.finish().unwrap();
+    }
 }
