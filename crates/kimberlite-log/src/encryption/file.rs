@@ -153,8 +153,17 @@ pub(super) struct WriteState {
     pub locked_by: Option<u64>,
     /// While a conversion runs: the chunks that it must copy.
     pub uncopied: Option<BTreeSet<u64>>,
-    /// Whether a failed rename has left it unknown which file has the name.
+    /// Whether a failed rename may have left the handles with a file that has no name.
     pub is_detached: bool,
+}
+
+impl WriteState {
+    pub(super) fn check_attached(&self) -> io::Result<()> {
+        match self.is_detached {
+            true => Err(io::Error::other("the disk failed while the file was being converted")),
+            false => Ok(()),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -186,7 +195,8 @@ impl SharedFile {
     pub(super) fn sync_name(&self) -> io::Result<()> {
         if self.is_name_unsynced.load(Ordering::SeqCst) {
             // The lock keeps another rename from happening before the flag is cleared.
-            let _writes = lock(&self.writes);
+            let writes = lock(&self.writes);
+            writes.check_attached()?;
             self.context.inner.sync_names()?;
             self.is_name_unsynced.store(false, Ordering::SeqCst);
         }
@@ -213,13 +223,6 @@ impl FileHandle {
     pub(super) fn view(&self) -> FileView {
         let handles = lock(&self.shared.handles);
         FileView { file: handles.files[&self.id].clone(), format: handles.format.clone() }
-    }
-
-    /// Closes the descriptor early. Afterwards, the handle may only be dropped.
-    pub(super) fn close(&self) {
-        let file = lock(&self.shared.handles).files.remove(&self.id);
-        // Closing can be slow, so it happens outside the lock.
-        drop(file);
     }
 
     /// A read that overlaps a write can see half of a sector, so invalid sectors are read again.
@@ -258,9 +261,7 @@ impl FileHandle {
         change: impl FnOnce(FileView) -> io::Result<()>,
     ) -> io::Result<()> {
         let mut writes = lock(&self.shared.writes);
-        if writes.is_detached {
-            return Err(io::Error::other("the disk failed while the file was being converted"));
-        }
+        writes.check_attached()?;
         if let Some(uncopied) = &mut writes.uncopied {
             uncopied.extend(range.start / CHUNK_BYTES..range.end.div_ceil(CHUNK_BYTES));
         }
@@ -289,7 +290,9 @@ impl Drop for FileHandle {
     fn drop(&mut self) {
         // After a conversion, other handles keep this descriptor open.
         self.unlock();
-        self.close();
+        let file = lock(&self.shared.handles).files.remove(&self.id);
+        // Closing can be slow, so it happens outside the lock.
+        drop(file);
     }
 }
 

@@ -131,10 +131,12 @@ impl FileCopy {
         let (directory, shared) = (self.claim.directory.clone(), self.claim.shared.clone());
         let mut names = lock(&directory.names);
         let mut writes = lock(&shared.writes);
+        writes.check_attached()?;
         // An operator may also have removed or replaced the file.
         let named = directory.context.inner.open_for_reading(&self.claim.name)?;
         let layout = directory.probe(Some(&shared), &*named)?.layout;
-        drop(named);
+        // Freeing the original's space is slow. An open descriptor defers it until writes resume.
+        let _original = cfg!(unix).then_some(named);
         if names.converting.is_none() || layout != shared.layout() {
             return Ok(());
         }
@@ -147,20 +149,34 @@ impl FileCopy {
         if writes.locked_by.is_some() {
             self.target.file.lock()?;
         }
-        // Some file systems on Windows cannot replace an open file.
-        self.source.close();
-        self.rename(&mut writes)?;
+        shared.is_name_unsynced.store(true, Ordering::SeqCst);
+        self.close_and_rename(&mut writes)?;
         (names.converting, writes.is_header_durable) = (None, true);
-        let replaced = shared.switch_to(&self.target);
         drop((writes, names));
-        replaced.into_iter().for_each(|file| file.unlock());
         shared.sync_name()
+    }
+
+    /// Some file systems on Windows cannot replace an open file. Readers therefore use the
+    /// identical copy during the rename, and return to the original if it fails.
+    fn close_and_rename(&self, writes: &mut WriteState) -> io::Result<()> {
+        let Claim { directory, shared, name } = &self.claim;
+        let format = self.source.view().format;
+        shared.switch_to(&self.target).into_iter().for_each(|original| original.unlock());
+        let Err(error) = self.rename(writes) else { return Ok(()) };
+        if !std::mem::replace(&mut writes.is_detached, true) {
+            let file = directory.context.inner.open(name)?;
+            writes.locked_by.map_or(Ok(()), |_| file.lock())?;
+            // A commit that began earlier may have synced only the copy.
+            file.sync_data()?;
+            shared.switch_to(&FileView { file, format });
+            writes.is_detached = false;
+        }
+        Err(error)
     }
 
     /// A rename that reports an error may have happened. Writes to the original would then be lost.
     fn rename(&self, writes: &mut WriteState) -> io::Result<()> {
         let (disk, name) = (&self.claim.directory.context.inner, &self.claim.name);
-        self.claim.shared.is_name_unsynced.store(true, Ordering::SeqCst);
         let Err(error) = disk.rename(CONVERSION, name) else { return Ok(()) };
         let found = disk.open_for_reading(name).and_then(|file| Probe::read(&*file));
         writes.is_detached |= found.is_err();

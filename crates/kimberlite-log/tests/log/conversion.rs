@@ -125,6 +125,24 @@ fn a_write_to_the_copy_makes_its_name_durable() {
     assert_eq!(content(&*encrypted(&raw.power_cycle(UnsyncedWrites::Lose), "2"), FIRST), [7, 7, 8]);
 }
 
+/// After a failed rename, handles use the original again, and earlier writes to it are durable.
+#[test]
+fn a_failed_rename_returns_to_the_original() {
+    let (raw, disk, _lock) = rotating(2);
+    let file = disk.open(FIRST).unwrap();
+    let durable = || {
+        let restarted = raw.duplicate().power_cycle(UnsyncedWrites::Lose);
+        content(&*encrypted(&restarted, "1"), FIRST)
+    };
+    file.write_at(2, &[8]).unwrap();
+    assert_eq!(disk.convert_step(), Ok(Some(3)));
+    raw.fail_at(raw.operations(), DiskFault::Error);
+    disk.convert_step().unwrap();
+    assert_eq!(durable(), [7, 7, 8]);
+    file.write_at(3, &[9]).and_then(|()| file.sync_data()).unwrap();
+    assert_eq!(durable(), [7, 7, 8, 9]);
+}
+
 /// Writes before, behind and beyond the copied part all reach the new file.
 #[test]
 fn a_large_file_changes_during_its_conversion() {
