@@ -92,7 +92,8 @@ fn a_damaged_generation_is_renewed() {
 fn a_new_key_starts_a_generation() {
     let place = Place::new();
     let database = Database::open(&place.path("db"));
-    let start = database.0.position();
+    // The first append takes two entries.
+    let start = database.append(1, 10).0.position();
     for store in [place.store(), place.keyed("1"), place.keyed("21"), place.keyed("2")] {
         database.append(1, 10);
         place.back_up_to(&store).unwrap();
