@@ -157,7 +157,11 @@ fn a_locked_bucket_holds_encrypted_generations() {
             assert_eq!(delete("").code, 0);
         }
     }
-    assert_eq!(run(&["backup", to, "--list"]).lines().count(), 2);
+    // MinIO lists a directory for as long as it has versions, so it may remain deletable.
+    let listing = run(&["backup", to, "--list"]);
+    let with_state = |state| listing.lines().filter(move |line| line.ends_with(state));
+    assert_eq!(with_state("needed").count(), 1, "{listing}");
+    assert!(with_state("deletable").all(|line| line.contains(" 0 B ")), "{listing}");
     append();
     run(&["backup", to]);
     run(&["restore", to, "latest"]);
