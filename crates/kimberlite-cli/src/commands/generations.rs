@@ -28,12 +28,14 @@ pub(super) async fn list(store: &Store) -> CliResult<()> {
 
 fn describe(generation: &GenerationInfo) -> String {
     let GenerationInfo { number, started_ns, position, bytes, key, state, .. } = *generation;
+    // A partly deleted generation may have lost its header.
+    let no_key = if number > 0 && started_ns == 0 { "unknown" } else { "none" };
     row([
         &number.to_string(),
         &if started_ns == 0 { "unknown".to_owned() } else { time::short(started_ns) },
         &position.to_string(),
         &HumanBytes(bytes).to_string(),
-        &key.map_or("none".to_owned(), |key| key.to_string()),
+        &key.map_or(no_key.to_owned(), |key| key.to_string()),
         match state {
             GenerationState::Needed => "needed",
             GenerationState::Incomplete => "incomplete",
