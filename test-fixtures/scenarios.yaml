@@ -1457,3 +1457,41 @@ scenarios:
       - place_hold: {client: operator, name: a, expected_created: true}
       - release_hold: {client: operator, name: a, expected_error: PERMISSION_DENIED, expected_error_detail_contains: allow_removal}
       - set_policy: {client: operator, keep_for_ms: 1, expected_error: PERMISSION_DENIED}
+
+  - name: signed_history
+    doc: A proof gives back its event offline, and later checkpoints extend earlier ones.
+    backends: [embedded, server, cluster]
+    setup:
+      - create_stream: {name: visits, data_class: NonPHI, save_stream_id: s}
+      - acting_for: {user: ann, purpose: care, as: ann}
+      - append: {stream: visits, events: [a]}
+      - append: {client: ann, stream: visits, events: [{hex: "00ff"}], types: [seen], subjects: ["patient/é"], event_ids: [e1], metadata: ['{"n":1}'], save_timestamp_ns: t}
+    steps:
+      - signed_checkpoint: {save_value: first, save_first_line: origin}
+      - verify_checkpoint: {checkpoint: $first, public_key: &key {file: proofs/sign.pub}, origin: $origin, expected_origin: $origin, expected_size_at_least: 1, expected_witnesses: 0, save_size: size}
+      - prove: {stream: visits, offset: 1, save_value: proof}
+      - append: {stream: visits, events: [b]}
+      - signed_checkpoint: {since: $first, expected_first_line: $origin, save_value: second}
+      - verify_checkpoint: {checkpoint: $second, public_key: *key, origin: $origin, expected_size_at_least: $size+1}
+      - verify_history: {checkpoint: $first, public_key: *key, expected_origin: $origin, expected_checkpoint_size: $size, expected_events_at_least: 2, expected_restores: 0, expected_erased: [], expected_unverifiable: []}
+      - close: {}
+      - verify_proof:
+          {proof: $proof, public_key: *key, origin: $origin, expected_stream_id: $s, expected_stream_name: visits, expected_event_offset: 1,
+           expected_timestamp_ns: $t, expected_data: {hex: "00ff"}, expected_event_type: seen, expected_subject: "patient/é",
+           expected_event_id: e1, expected_event_time: "", expected_metadata: '{"n":1}', expected_acting_for: ann, expected_purpose: care,
+           expected_rewritten: false, expected_checkpoint_size: $size}
+
+  - name: invalid_proofs
+    doc: Tampered proofs, other databases' checkpoints and empty arguments are rejected.
+    steps:
+      - verify_proof: {proof: {file: proofs/visit.tlog-proof}, public_key: *key, origin: &origin {file: proofs/visits.checkpoint, line: 1}, expected_rewritten: false}
+      - verify_proof: {proof: {file: proofs/visit.tlog-proof, alter: 100}, public_key: *key, origin: *origin, expected_error: PROOF_INVALID, expected_error_retryable: false}
+      - verify_checkpoint: {checkpoint: {file: proofs/visits.checkpoint}, public_key: *key, origin: *origin}
+      - verify_checkpoint: {checkpoint: {file: proofs/visits.checkpoint, alter: 70}, public_key: *key, origin: *origin, expected_error: PROOF_INVALID}
+      - signed_checkpoint: {save_first_line: own}
+      - verify_proof: {proof: {file: proofs/visit.tlog-proof}, public_key: *key, origin: $own, expected_error: PROOF_INVALID}
+      - verify_history: {checkpoint: {file: proofs/visits.checkpoint}, public_key: *key, expected_error: PROOF_INVALID}
+      - signed_checkpoint: {since: {file: proofs/visits.checkpoint}, expected_error: PROOF_INVALID}
+      - signed_checkpoint: {since: "", expected_error: INVALID_ARGUMENT}
+      - verify_proof: {proof: {file: proofs/visit.tlog-proof}, public_key: *key, origin: "", expected_error: INVALID_ARGUMENT}
+      - prove: {stream: 0, offset: 0, expected_error: INVALID_ARGUMENT}
