@@ -25,7 +25,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        targets: [frames blocks, messages config, session log, sql ffi]
+        targets: [frames blocks, messages config, session log, sql ffi, proofs]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:

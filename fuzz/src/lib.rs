@@ -12,6 +12,7 @@ pub mod frames;
 mod input;
 pub mod log;
 pub mod messages;
+pub mod proofs;
 pub mod session;
 pub mod sql;
 

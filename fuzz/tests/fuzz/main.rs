@@ -86,6 +86,7 @@ targets! {
     frames: 10_000,
     log: 1_000,
     messages: 50_000,
+    proofs: 2_000,
     session: 2_500,
     sql: 4_000,
 }

@@ -3,6 +3,7 @@
 mod alerts;
 mod deny;
 mod parts;
+mod proofs;
 mod schedule;
 mod setup;
 mod vault;

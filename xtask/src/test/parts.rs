@@ -7,7 +7,7 @@ use super::setup::{
     ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, GTEST, JSON, OPENSSL, PROMTOOL, RPM, SANITIZERS,
     SHELLCHECK, VALGRIND, WEBSOCKET,
 };
-use super::{alerts, deny, vault, workflows};
+use super::{alerts, deny, proofs, vault, workflows};
 use crate::needs::{
     C, CONDA, CPP, DOTNET, GO, JAVA, NODE, Need, PYTHON, RELEASE, Toolchain, WASM, need,
 };
@@ -119,6 +119,8 @@ pub static PARTS: &[Part] = {
         part(Check, "quickstart", "the quickstart in every language", quickstart::test)
             .needing(SDKS),
         part(Check, "docs", "Rust reference", docs).needing(&[CARGO]),
+        part(Check, "proofs", "proofs verified by Go's note and tlog", proofs::test)
+            .needing(&[CARGO, GO]),
         part(Check, "deny", "licenses and sources of dependencies", deny::check),
         part(Check, "workflows", "actionlint and ShellCheck", workflows::check)
             .needing(&[GO, SHELLCHECK]),
@@ -132,6 +134,8 @@ pub static PARTS: &[Part] = {
         .needing(&[CPP, CMAKE, PYTHON]),
         part(Long, "prove", "real servers under faults", prove::test).needing(&[PYTHON, GO, NODE]),
         part(Long, "fuzz", "coverage-guided fuzzing on nightly Rust", fuzz::test).needing(&[CPP]),
+        part(Long, "witnesses", "cosigning with local litewitnesses", proofs::witnesses)
+            .needing(&[CARGO, GO]),
         part(Long, "wine", "Windows tests under Wine", wine::test).needing(&[wine::NEEDS]),
         part(Long, "arm64", "Go and C++ on emulated arm64", |root| packaging(root, "arm64"))
             .needing(&[CPP, PYTHON, GO, ARM64, CMAKE, BINUTILS]),

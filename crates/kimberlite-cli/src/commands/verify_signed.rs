@@ -23,7 +23,7 @@ pub(crate) struct SignedOptions {
     #[arg(long, value_name = "FILE", group = "signed", requires = "origin")]
     proof: Option<PathBuf>,
 
-    /// Reads the tenant's history, verifies it against this signed checkpoint, and lists erasures
+    /// Reads the tenant's history and verifies it against this signed checkpoint
     #[arg(long, value_name = "FILE", group = "signed")]
     signed_checkpoint: Option<PathBuf>,
 
@@ -116,9 +116,9 @@ async fn verify_history(mut out: Output, client: &Client, text: &str, keys: &str
     let report = client.verify_history(text, keys).await;
     spinner.finish_and_clear();
     let HistoryReport { events, streams, restores, erased, rewritten, unverifiable, .. } = report?;
-    let status = if unverifiable.is_empty() { "ok  " } else { "only" };
+    let status = if unverifiable.is_empty() { "ok  " } else { "PART" };
     out.line(&format!(
-        "{status} {events} events in {streams} streams match the signed checkpoint"
+        "{status} events that match the signed checkpoint: {events} (streams: {streams})"
     ))?;
     if restores > 0 {
         out.line(&format!("restores since the checkpoint: {restores}"))?;

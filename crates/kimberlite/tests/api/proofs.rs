@@ -99,8 +99,10 @@ fn many_streams() {
         Client::connect(Config::new([format!("memory:?signing_key_file={KEY_FILE}")])).unwrap();
     let mut signed = String::new();
     for number in 1..=1200 {
-        let stream = client.create_stream(&format!("s{number}"), DataClass::NonPhi).unwrap();
+        let stream = client.create_stream(&format!("s{number}"), DataClass::Phi).unwrap();
         client.append(stream, ["a"]).unwrap();
+        // Reading PHI adds a record to `_audit`.
+        client.read(stream, kimberlite::Offset::START, 1).unwrap();
         if number % 100 == 0 {
             signed = sign(&client);
         }

@@ -55,6 +55,7 @@ fn client() {
     super::attributes::of_client(&mut table);
     super::following::of_client(&mut table);
     table.finish(&[
+        ("host::install_clock", HOST),
         ("host::install_spawner", HOST),
         ("Page::of_batch", "takes a batch, which was checked"),
         ("CallOptions::timeout_ms", "takes every number; the call judges it"),
