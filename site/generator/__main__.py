@@ -97,7 +97,7 @@ def main() -> None:
 
     site = out / version
     shutil.move(_generate(work, _menu(sections, names), version, repository), site)
-    for name in ("live.js", "tabs.js"):
+    for name in ("live.js", "tabs.js", "verify.js"):
         shutil.copyfile(work / name, site / "assets" / name)
     for name, path in _BORROWED.items():
         shutil.copyfile(SITE / "node_modules" / path, site / "assets" / name)

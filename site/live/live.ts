@@ -4,6 +4,7 @@ import { Client, DataClass, KimberliteError, loadModule } from '@kimberlite/wasm
 import type { StreamEvent, StreamId } from '@kimberlite/wasm';
 // The bundle holds the module, because a page that is opened from a folder cannot fetch it.
 import moduleBytes from 'kimberlite-module';
+import { element } from './element.js';
 
 const STREAM = 'site_visits';
 const SHOWN_EVENTS = 8;
@@ -11,12 +12,6 @@ const CONNECT_TIMEOUT_MS = 5000;
 const WATCH_MS = 2000;
 const COUNTS = `SELECT data ->> '$.reason' AS reason, COUNT(*) AS visits FROM ${STREAM}
   GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT ${SHOWN_EVENTS}`;
-
-function element<E extends HTMLElement>(selector: string, kind: new () => E): E {
-  const found = document.querySelector(selector);
-  if (!(found instanceof kind)) throw new Error(`the page has no ${selector}`);
-  return found;
-}
 
 const typed = (name: string): string => element(`[name=${name}]`, HTMLInputElement).value.trim();
 const state = element('#state', HTMLElement);

@@ -5,7 +5,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { readdirSync } from 'node:fs';
+import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { after } from 'node:test';
 import { pathToFileURL } from 'node:url';
@@ -95,7 +95,7 @@ visit('dark mode stays, and pages fit a phone', async (page) => {
   await page.goto(new URL('references.html', site).href);
   await page.getByTitle('Switch to dark mode').click();
   await page.setViewportSize({ width: 360, height: 740 });
-  for (const path of ['index.html', 'quickstart.html', 'sdk.html', 'live.html']) {
+  for (const path of ['index.html', 'quickstart.html', 'sdk.html', 'live.html', 'verify.html']) {
     await page.goto(new URL(path, site).href);
     assert.equal(await page.locator('body').getAttribute('data-md-color-scheme'), 'slate');
     assert((await page.evaluate(() => document.documentElement.scrollWidth)) <= 360, path);
@@ -142,4 +142,47 @@ visit('the live example says when the server goes and returns', async (page) => 
   await page.getByText('The server does not answer').waitFor();
   isReachable = true;
   await page.getByText('Connected to').waitFor();
+});
+
+const fixture = (name: string): string =>
+  readFileSync(new URL(`../../test-fixtures/proofs/${name}`, import.meta.url), 'utf8');
+
+async function trust(page: Page): Promise<void> {
+  await page.getByLabel('Public key').fill(fixture('sign.pub'));
+  await page.getByLabel('Origin').fill(fixture('visits.checkpoint').split('\n')[0] ?? '');
+}
+
+visit('a dropped proof needs its key and origin, and its data stays text', async (page) => {
+  await page.goto(new URL('verify.html', site).href);
+  const dataTransfer = await page.evaluateHandle((text) => {
+    const transfer = new DataTransfer();
+    transfer.items.add(new File([text], '<i>visit</i>.tlog-proof'));
+    return transfer;
+  }, fixture('visit.tlog-proof'));
+  await page.dispatchEvent('#drop', 'drop', { dataTransfer });
+  await page.getByText('Enter the public key and origin').waitFor();
+  await trust(page);
+  await page.locator('#result.valid').getByText('<i>Zoë</i>\\u{202e}').waitFor();
+  assert.equal(await page.locator('.verify i').count(), 0);
+  await page.getByLabel('Origin').press('1');
+  await page.locator('#result.invalid').getByText('the signed origin is').waitFor();
+  assert.equal(await page.locator('#result dd').count(), 0);
+});
+
+visit('a chosen file verifies or names its problem', async (page) => {
+  await page.goto(new URL('verify.html', site).href);
+  await trust(page);
+  const [proof, checkpoint] = [fixture('visit.tlog-proof'), fixture('visits.checkpoint')];
+  const cases: [Buffer, string, string][] = [
+    [Buffer.from(`\ufeff${proof.replaceAll('\n', '\r\n')}`, 'utf16le'), 'valid', 'patient/7'],
+    [Buffer.from(proof.replace(/index \d+/, 'index 9')), 'invalid', 'not in the signed checkpoint'],
+    [Buffer.from(checkpoint.trimEnd()), 'valid', 'Valid signed checkpoint'],
+    [Buffer.from(checkpoint.replace(/\n\d+\n/, '\n99\n')), 'invalid', 'does not match'],
+    [Buffer.from('%PDF-1.7'), 'invalid', 'a proof must begin'],
+    [Buffer.alloc(0), 'invalid', 'the file is empty'],
+  ];
+  for (const [buffer, state, words] of cases) {
+    await page.locator('#file').setInputFiles({ name: 'file', mimeType: 'text/plain', buffer });
+    await page.locator(`#result.${state}`).getByText(words).waitFor();
+  }
 });
