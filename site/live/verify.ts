@@ -71,7 +71,7 @@ function checkProof(text: string): Outcome {
     Purpose: event.purpose,
   };
   try {
-    fields.Data = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(event.data);
+    fields['Data'] = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(event.data);
   } catch {
     fields['Data (Base64)'] = event.data.toString('base64');
   }
