@@ -98,4 +98,5 @@ fn a_single_node_has_no_cluster() {
         assert!(error.detail.contains("not in a cluster"), "{error}");
     }
     assert!(client.read_log(0, 0, 0).unwrap_err().detail.contains("from_index is 0"));
+    assert!(client.copy_log(&Default::default()).unwrap_err().detail.contains("from_index is 0"));
 }
