@@ -1,5 +1,6 @@
 //! What the commands for backups share: where a backup is, and the database to read the log of.
 
+use std::path::Path;
 use std::time::Duration;
 
 use kimberlite::{Client, Error, ErrorCode};
@@ -26,6 +27,7 @@ pub(crate) struct BucketOptions {
 
 impl BucketOptions {
     pub(crate) fn open(&self, location: &str) -> CliResult<Store> {
+        check_no_key(location, "--key-file")?;
         let variables = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
             .collect();
@@ -36,6 +38,15 @@ impl BucketOptions {
         };
         Ok(Store::open(location, &options).map_err(failure)?.with_retry(retry))
     }
+}
+
+/// Only addresses have parameters. Elsewhere, one would become part of a name and encrypt nothing.
+pub(crate) fn check_no_key(location: &str, option: &str) -> CliResult<()> {
+    let is_mistaken = location.to_ascii_lowercase().contains("?key");
+    if is_mistaken && !Path::new(location).exists() {
+        return Err(Failure::usage(format!("a location takes no parameters; use {option}")));
+    }
+    Ok(())
 }
 
 /// Errors about backups say what to do; hints about tokens and streams would mislead.

@@ -15,6 +15,9 @@ pub(super) async fn list(store: &Store) -> CliResult<()> {
     out.line(&row(["generation", "started", "position", "size", "key", "state"]))?;
     generations.iter().try_for_each(|generation| out.line(&describe(generation)))?;
     let with_state = |state| generations.iter().filter(move |found| found.state == state);
+    if with_state(GenerationState::Deletable).next().is_some() {
+        out.line("run `kimberlite backup TO --verify` before deleting, and again afterwards")?;
+    }
     for directory in with_state(GenerationState::Deletable).flat_map(|found| &found.directories) {
         out.line(&format!("can be deleted: {}", escape::text(directory)))?;
     }

@@ -12,7 +12,7 @@ use kimberlite_log::{Disk, EncryptedDisk, FsDisk, KeyStatus, KeyUsage, os};
 use kimberlite_proof::Signer;
 
 use crate::failure::{CliResult, Failure, exit};
-use crate::output::{Output, escape, progress};
+use crate::output::{Output, escape, note, progress};
 use crate::rows::{self, RowFormat, integer};
 use crate::signals::Signals;
 
@@ -74,7 +74,11 @@ impl Target {
 
     fn status(&self) -> CliResult<KeyStatus> {
         self.directory.metadata().map_err(|error| Failure::file(&self.directory, &error))?;
-        Ok(KeyStatus::read(&FsDisk::new(&self.directory))?)
+        let status = KeyStatus::read(&FsDisk::new(&self.directory))?;
+        for name in &status.foreign {
+            note(&format!("warning: {name:?} is not a database file and will not be encrypted"));
+        }
+        Ok(status)
     }
 }
 

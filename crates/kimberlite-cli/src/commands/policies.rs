@@ -56,7 +56,7 @@ struct SetArgs {
     #[arg(long, group = "scope")]
     all: bool,
 
-    /// The minimum time to keep events, such as 90d or 6y; 0d removes the policy
+    /// The minimum time to keep events, such as 90d or 6y; 0 removes the policy
     #[arg(long, value_name = "PERIOD", value_parser = parse_period)]
     keep_for: Duration,
 
@@ -78,6 +78,9 @@ struct SetArgs {
 
 /// In a retention period, `6m` is more likely to mean months than minutes.
 fn parse_period(text: &str) -> Result<Duration, String> {
+    if text == "0" {
+        return Ok(Duration::ZERO);
+    }
     let period = parse_duration(text).ok().filter(|_| !text.ends_with('m'));
     period.ok_or_else(|| "use seconds, hours, days or years, such as 184d or 6y".to_string())
 }

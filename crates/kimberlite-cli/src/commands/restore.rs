@@ -9,7 +9,7 @@ use crate::backup_keys::{BackupKeyOptions, encryption};
 use crate::failure::CliResult;
 use crate::output::{Output, note, progress};
 use crate::signals::Signals;
-use crate::stores::{BucketOptions, failure};
+use crate::stores::{BucketOptions, check_no_key, failure};
 use crate::time;
 
 /// Creates a new database from a backup
@@ -70,6 +70,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         store = store.with_generation(number);
     }
     let Some(folder) = &args.folder else { return verify_backup(&store, signals).await };
+    check_no_key(&folder.to_string_lossy(), "--data-key-file")?;
     let mut options = RestoreOptions::default();
     let data_keys = args.keys.data_keys()?.or(keys).filter(|_| !args.plaintext);
     options.encryption = encryption(data_keys, args.plaintext);

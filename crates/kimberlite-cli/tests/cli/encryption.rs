@@ -148,7 +148,8 @@ fn clients_of_a_directory_agree() {
 
 fn settings(home: &Home, encryption: &str, purpose: Purpose) -> Result<ServerSettings, Error> {
     let general = "listen = '127.0.0.1:0'\ndata_dir = 'db'\n[admin]\nlisten = ['127.0.0.1:0']";
-    home.write("server.toml", format!("{general}\n[encryption]\n{encryption}"));
+    let section = if encryption.is_empty() { "" } else { "[encryption]" };
+    home.write("server.toml", format!("{general}\n{section}\n{encryption}"));
     ServerSettings::assemble(Some(&home.path("server.toml")), purpose, |settings| {
         (settings.tokens, settings.tenants) = (ServerConfig::development(TOKEN).tokens, vec![1]);
         Vec::new()
@@ -200,6 +201,28 @@ fn a_server_converts_and_rotates() {
         let error = settings(&home, encryption, Purpose::Check).unwrap_err();
         assert!(error.detail.contains(cause), "{error}");
     }
+}
+
+/// A mistaken request for encryption fails instead of writing plaintext.
+#[test]
+fn mistaken_key_settings_are_rejected() {
+    let home = Home::new();
+    for section in ["# no options", "key_file = ''", "key_command = []"] {
+        let error = settings(&home, section, Purpose::Check).unwrap_err();
+        assert!(error.detail.contains("[encryption] has no key"), "{error}");
+    }
+    let create = |name: &str| {
+        home.run(&["streams", "create", "v", "--class=phi", "-a", &format!("embedded:{name}")])
+    };
+    for name in ["db?key_file:k", "db?data.keys", "db&key-file=k", "db;Key=k"] {
+        failed(&create(name), 2, &["?key_file=FILE"]);
+    }
+    assert_eq!((create("lock&key").code, create("db").code), (0, 0));
+    failed(&home.run(&["backup", "copy?key_file=k"]), 2, &["--key-file"]);
+    home.ok(&["backup", "copy"]);
+    failed(&home.run(&["restore", "copy", "new?key_file=k"]), 2, &["--data-key-file"]);
+    home.write("db/segment.bak", "a copy");
+    assert!(home.run(&["key", "status", "db"]).err.contains("segment.bak"));
 }
 
 /// The guide's commands succeed, and leave the events readable with only the new key.

@@ -35,6 +35,8 @@ fn a_lock_is_confirmed_and_permanent() {
     failed(&set("--all --keep-for 6m --yes"), 2, &["184d"]);
     let dry = set("--prefix tr --keep-for 6y --dry-run").out;
     assert_eq!(dry, "dry run: keep for 2192d, locked; matching streams: 1\n");
+    home.ok(&words("policies set --all --keep-for 1d"));
+    home.ok(&words("policies set --all --keep-for 0"));
     assert_eq!(home.ok(&words("policies -f ndjson")), "");
     assert_eq!(set("--stream trades --keep-for 6y --yes").code, 0);
     failed(&set("--stream trades --keep-for 2191d --yes"), 6, &["RETAINED", "2192"]);

@@ -172,7 +172,19 @@ fn misread(written: &str) -> Option<String> {
              pass options by their names"
         ));
     }
-    written.contains("key_file=").then(|| "lacks the ? before its parameters".to_string())
+    if written.contains("key_file=") {
+        return Some("lacks the ? before its parameters".to_string());
+    }
+    // Otherwise, the new database would silently be unencrypted.
+    written.to_ascii_lowercase().split(['?', '&', ';']).skip(1).any(names_key).then(|| {
+        "seems to name a key; write ?key_file=FILE, or create the directory first if that is its name"
+            .to_string()
+    })
+}
+
+fn names_key(parameter: &str) -> bool {
+    let name = parameter.split_once(['=', ':']).map_or("", |(name, _)| name);
+    name.starts_with("key") || parameter.ends_with(".key") || parameter.ends_with(".keys")
 }
 
 /// Whether a shell would expand the first part of a path: a home folder or a variable.

@@ -29,6 +29,8 @@ pub struct KeyStatus {
     pub keys: BTreeMap<Fingerprint, KeyUsage>,
     /// The unencrypted files that can contain events or stream names.
     pub plaintext: KeyUsage,
+    /// The names of files that do not belong to the database, and are therefore never encrypted.
+    pub foreign: Vec<String>,
 }
 
 impl KeyStatus {
@@ -53,6 +55,13 @@ impl KeyStatus {
             };
             *usage = KeyUsage { files: usage.files + 1, bytes: usage.bytes + file.bytes };
         }
+        let listed = disk.list();
+        status.foreign = listed.map_err(|e| storage(format!("list {}", disk.description()), &e))?;
+        status.foreign.retain(|name| {
+            let is_member_file = [file_names::VOTE, file_names::INTEGRITY].contains(&name.as_str());
+            !(is_member_file || file_names::is_encrypted(name) || file_names::is_harmless(name))
+        });
+        status.foreign.sort_unstable();
         Ok(status)
     }
 }

@@ -249,7 +249,11 @@ mod tests {
     #[test]
     fn template_states_the_defaults() {
         let text = uncommented();
-        assert_eq!(ServerSettings::from_toml(&text).unwrap(), ServerSettings::default(), "{text}");
+        // [encryption] is invalid without a key.
+        let keyed = text.replace("[encryption]\nkey_file = \"\"", "[encryption]\nkey_file = 'k'");
+        let mut expected = ServerSettings::default();
+        expected.encryption.key_file = "k".into();
+        assert_eq!(ServerSettings::from_toml(&keyed).unwrap(), expected, "{text}");
         let defaults = toml::to_string(&ServerConfig::default()).unwrap()
             + &toml::to_string(&ServerSettings::default()).unwrap();
         for line in defaults.lines().filter(|line| !line.is_empty()) {

@@ -61,9 +61,16 @@ impl ServerSettings {
         let base = ServerConfig::deserialize(Deserializer::from(rest))?;
         let options = TokenSections::deserialize(Deserializer::from(table.clone()))?.token;
         let flagged = base.tokens.iter().zip(options).filter(|(_, options)| options.allow_removal);
+        let wants_encryption = table.get_ref().contains_key("encryption");
         let mut settings = ServerSettings::deserialize(Deserializer::from(table))?;
         settings.removal_tokens = flagged.map(|(token, _)| token.clone()).collect();
         settings.base = base;
+        // An unset variable in a template must not leave the data in plaintext.
+        if wants_encryption && matches!(settings.encryption.source(), Ok(None)) {
+            return Err(serde::de::Error::custom(
+                "[encryption] has no key; set key_file or key_command, or remove the section",
+            ));
+        }
         Ok(settings)
     }
 
