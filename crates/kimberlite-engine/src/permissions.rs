@@ -109,10 +109,7 @@ pub(crate) fn check_tables(
 /// Whether the operation can be about an audit stream.
 fn can_concern_audit(operation: Operation) -> bool {
     matches!(operation, Operation::Query | Operation::StreamInfo | Operation::Verify)
-        || matches!(
-            operation,
-            Operation::SignLedger | Operation::Prove | Operation::ReadLedger | Operation::CopyLog
-        )
+        || matches!(operation, Operation::SignLedger | Operation::Prove | Operation::ReadLedger)
 }
 
 /// Whether the caller may create this tenant.
