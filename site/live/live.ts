@@ -10,6 +10,7 @@ const STREAM = 'site_visits';
 const SHOWN_EVENTS = 8;
 const CONNECT_TIMEOUT_MS = 5000;
 const WATCH_MS = 2000;
+const OUTAGES = new Set<string>(['TIMEOUT', 'CONNECTION_FAILED', 'CLUSTER_UNAVAILABLE']);
 const COUNTS = `SELECT data ->> '$.reason' AS reason, COUNT(*) AS visits FROM ${STREAM}
   GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT ${SHOWN_EVENTS}`;
 
@@ -53,6 +54,7 @@ class Session {
 
   async follow(): Promise<void> {
     const { nextOffset } = await this.client.streamInfo(this.stream);
+    this.#events = [];
     const fromOffset = Math.max(0, nextOffset - SHOWN_EVENTS);
     await using subscription = await this.client.subscribe(this.stream, { fromOffset });
     for (;;) {
@@ -123,10 +125,20 @@ async function connect(): Promise<void> {
   controls.disabled = false;
   state.textContent = `Connected to ${typed('address')}.`;
   void watch(own, state.textContent);
-  own.follow().catch((error: unknown) => {
+  keepFollowing(own).catch((error: unknown) => {
     // A new connection ends the subscription of the old one.
     if (session === own) report(error);
   });
+}
+
+/** Restarts following if an outage fails one of its calls. `watch` reports the outage. */
+async function keepFollowing(own: Session): Promise<void> {
+  while (session === own) {
+    await own.follow().catch((error: unknown) => {
+      if (!(error instanceof KimberliteError && OUTAGES.has(error.code))) throw error;
+    });
+    await new Promise((resolve) => setTimeout(resolve, WATCH_MS));
+  }
 }
 
 /** Says when the server goes and returns, which the subscription waits out in silence. */

@@ -125,12 +125,12 @@ visit('the live example appends, follows, queries the past and verifies', async 
 });
 
 visit('the live example says when the server goes and returns', async (page) => {
-  let cut = (): unknown => undefined;
+  const sockets: { close(): Promise<void> }[] = [];
   let isReachable = true;
   await page.routeWebSocket(/./, (socket) => {
-    cut = () => socket.close();
+    sockets.push(socket);
     if (isReachable) socket.connectToServer();
-    else cut();
+    else void socket.close();
   });
   await page.goto(new URL('live.html', site).href);
   await page.getByLabel('Address').fill(address);
@@ -138,7 +138,7 @@ visit('the live example says when the server goes and returns', async (page) => 
   await page.getByRole('button', { name: 'Connect' }).click();
   await page.getByText('Connected to').waitFor();
   isReachable = false;
-  await cut();
+  await Promise.all(sockets.map((socket) => socket.close()));
   await page.getByText('The server does not answer').waitFor();
   isReachable = true;
   await page.getByText('Connected to').waitFor();
