@@ -10,6 +10,7 @@ on:
       - ".github/scripts/**"
       - ".github/workflows/build-ffi.yml"
       - "Cargo.lock"
+      - "crates/kimberlite-crypto/**"
       - "crates/kimberlite-log/**"
       - "crates/kimberlite-sql/**"
       - "packaging/**"
