@@ -27,8 +27,10 @@ pub trait Catalog: Send {
 pub struct Plan {
     /// The statement for SQLite. Parameters keep their numbers, but some may be unused.
     pub sql: String,
-    /// The result columns; empty for `EXPLAIN QUERY PLAN`.
+    /// The result columns; empty for `EXPLAIN QUERY PLAN` and `DESCRIBE`.
     pub columns: Vec<Column>,
+    /// Whether it only describes a query, and reads none of the tables that it names.
+    pub is_describe: bool,
     /// If the statement reads one table once, the leading terms of its WHERE clause that compare a
     /// column with constants. Rows that fail them affect neither the result nor any error.
     pub conditions: Vec<Condition>,

@@ -35,6 +35,7 @@ mod retention;
 mod sql_attributes;
 mod sql_comparisons;
 mod sql_date_functions;
+mod sql_describe;
 mod sql_events;
 mod sql_functions;
 mod sql_generated;

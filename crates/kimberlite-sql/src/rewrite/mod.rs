@@ -8,6 +8,7 @@ mod arithmetic;
 mod coercion;
 mod comparisons;
 mod conditions;
+mod describe;
 mod expressions;
 mod functions;
 mod joins;
@@ -69,7 +70,10 @@ fn rewrite(
         let detail = format!("params holds {given} values; the statement takes {expected}");
         return Err(Error::invalid(detail));
     }
-    if is_explain {
+    if statement.is_describe {
+        let plan = describe::describe(query.columns.iter().map(|c| (&*c.name, &c.value)));
+        return Ok(Plan { interpreted_strings: rewriter.plan.interpreted_strings, ..plan });
+    } else if is_explain {
         let sql = format!("EXPLAIN QUERY PLAN {}", query.sql);
         return Ok(Plan { sql, is_count: false, ..rewriter.plan });
     }

@@ -49,6 +49,8 @@ enum Clause {
 pub(crate) struct Statement<'a> {
     pub(crate) tokens: Vec<Token<'a>>,
     pub(crate) parameters: usize,
+    /// Whether `DESCRIBE` precedes the tokens.
+    pub(crate) is_describe: bool,
     /// The first position of each word, in lower case.
     pub(crate) words: HashMap<String, usize>,
     /// The text of each result column of each SELECT.
@@ -66,12 +68,19 @@ impl<'a> Statement<'a> {
             return Err(syntax_error("the statement contains a NUL character", Some(at)));
         }
         let (mut tokens, end) = tokenize(sql)?;
-        if tokens.is_empty() {
+        let is_describe = tokens.len() > 1 && is_one_of(tokens[0].text, "describe");
+        if is_describe {
+            tokens.remove(0);
+            if !matches!(tokens[0].kind, TK_SELECT | TK_WITH | TK_VALUES) {
+                let message = "DESCRIBE takes a query, as in DESCRIBE SELECT * FROM visits";
+                return Err(syntax_error(message, Some(tokens[0].at)));
+            }
+        } else if tokens.is_empty() {
             return Err(syntax_error("the statement is empty", Some(0)));
         }
         let parameters = number_parameters(&mut tokens)?;
         tokens.push(Token { kind: TK_SEMI, text: ";", at: end, parameter: 0 });
-        let mut statement = Statement { tokens, parameters, ..Statement::default() };
+        let mut statement = Statement { tokens, parameters, is_describe, ..Statement::default() };
         statement.reject_foreign_keywords()?;
         statement.write_outline(sql)?;
         Ok(statement)

@@ -71,14 +71,14 @@ impl CompiledStatement {
         let mut compiler = Compiler::new(&state);
         let (statement, plan) = compiler.compile(&connection, sql, params)?;
         let streams = compiler.streams;
-        let reads_all_streams = compiler.schemas.contains_key(ALL_EVENTS);
+        let reads_all_streams = !plan.is_describe && compiler.schemas.contains_key(ALL_EVENTS);
         drop(scope);
         Ok(CompiledStatement {
             sql: sql.to_string(),
             param_types: params.iter().map(type_of).collect(),
             depends_on_strings: plan.interpreted_strings > 0,
             columns: plan.columns,
-            tables: tables_of(&streams),
+            tables: if plan.is_describe { Vec::new() } else { tables_of(&streams) },
             reads_all_streams,
             conditions: plan.conditions,
             streams,
