@@ -47,6 +47,7 @@
 //! Checkpoints and footers are made from the segments, and made again if they are missing or
 //! damaged.
 
+mod block_scan;
 mod committed;
 mod damage;
 mod disk;
@@ -75,6 +76,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
 
+pub use block_scan::BlockScan;
 pub use committed::CommittedEntries;
 pub use damage::{REPAIR_ADVICE, SegmentDamage};
 #[cfg(any(test, feature = "test-disk"))]

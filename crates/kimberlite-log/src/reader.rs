@@ -21,7 +21,7 @@ const MAX_PLACES: usize = 1_000;
 /// after the writer has failed or was closed; the caller must read only what was committed.
 #[derive(Clone, Debug)]
 pub struct LogReader {
-    files: Arc<OpenFiles>,
+    pub(crate) files: Arc<OpenFiles>,
     index: LogIndex,
     early_end: Option<Arc<SegmentDamage>>,
 }

@@ -22,8 +22,8 @@ const SEARCHED_BYTES: usize = 256 << 10;
 /// Loads blocks of any stream. Clones are cheap.
 #[derive(Clone, Debug)]
 pub(crate) struct BlockLoader {
-    log: LogReader,
-    buffers: Arc<BufferPool>,
+    pub(super) log: LogReader,
+    pub(super) buffers: Arc<BufferPool>,
     damage: Arc<Damage>,
     pub(super) partial_reads: Arc<PartialReads>,
 }

@@ -1,6 +1,7 @@
 //! Tests the log and its recovery on real and simulated disks.
 
 mod backlog;
+mod block_scan;
 mod checkpoints;
 mod common;
 mod conversion;

@@ -1,15 +1,19 @@
-//! Finds the blocks of many streams in the order of the log, without reading those of others.
+//! Finds the blocks of many streams in the order of the log.
 //!
 //! It works in rounds. Each takes the streams that have changed since the last one, and merges
-//! their blocks up to the position that was applied when it began.
+//! their blocks up to the position that was applied when it began. While most of the log is small
+//! blocks of these streams, a round scans the log instead.
 
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, VecDeque};
+use std::collections::{BinaryHeap, HashMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
-use kimberlite_log::{AttributeFilter, BlockLocation, Candidates};
+use bytes::Bytes;
+use kimberlite_log::{AttributeFilter, BlockLocation, BlockScan, Candidates};
 use kimberlite_wire::{Error, EventFilter, Place};
 
+use super::density::{DensitySample, is_dense};
 use crate::read::read_path::ReadPath;
 use crate::state::{Stream, StreamChanges};
 use crate::waiters::Waiters;
@@ -38,15 +42,24 @@ pub(super) struct MergedBlock {
     pub(super) from_offset: u64,
 }
 
+/// The blocks of one step.
+#[derive(Default)]
+pub(super) struct MergedBlocks {
+    pub(super) queue: VecDeque<MergedBlock>,
+    /// If a scan found them: the bytes that contain them all, and their position in the segment.
+    pub(super) scanned: Option<(Bytes, usize)>,
+}
+
 /// One stream in a round.
 struct StreamCursor {
     stream: Arc<Stream>,
     /// The offsets that were not searched yet; `None` before the first search.
-    unsearched: Option<std::ops::Range<u64>>,
+    unsearched: Option<Range<u64>>,
     from_offset: u64,
     blocks: VecDeque<BlockLocation>,
 }
 
+#[derive(Default)]
 struct Round {
     from: Place,
     upto: u64,
@@ -57,6 +70,11 @@ struct Round {
     unknown: Vec<usize>,
     /// The others, by the position of their next block and their stream's id.
     order: BinaryHeap<Reverse<(u64, u64, usize)>>,
+    density: DensitySample,
+    /// A scan advances `from`, and the cursors catch up after it has stopped.
+    scan: Option<BlockScan>,
+    /// The cursors by stream id; empty until the first scan.
+    by_stream: HashMap<u64, usize>,
 }
 
 /// The blocks from a place on.
@@ -93,7 +111,7 @@ impl BlockMerge {
     /// The blocks that contain a range of one stream's offsets, newest first.
     pub(super) fn backwards(
         stream: Arc<Stream>,
-        offsets: std::ops::Range<u64>,
+        offsets: Range<u64>,
         filter: &EventFilter,
         upto: u64,
     ) -> BlockMerge {
@@ -102,8 +120,8 @@ impl BlockMerge {
         let (from_offset, unsearched) = (offsets.start, Some(offsets));
         let cursors =
             vec![StreamCursor { stream, unsearched, from_offset, blocks: VecDeque::new() }];
-        let (unknown, order) = (vec![0], BinaryHeap::new());
-        let round = Round { from, upto, backwards: true, cursors, unknown, order };
+        let round =
+            Round { from, upto, backwards: true, cursors, unknown: vec![0], ..Round::default() };
         BlockMerge { looked_upto: Some(upto), round: Some(round), ..merge }
     }
 
@@ -142,13 +160,16 @@ impl BlockMerge {
         reads: &ReadPath,
         filter: &EventFilter,
         max_bytes: usize,
-        found: &mut VecDeque<MergedBlock>,
+        found: &mut MergedBlocks,
     ) -> Result<(), Error> {
         let mut round = match self.round.take() {
             Some(round) => round,
             None => self.begin_round(reads, filter)?,
         };
-        let stepped = round.step(reads, &self.attributes, max_bytes, found);
+        let stepped = match round.scan.take() {
+            Some(scan) => round.scan(reads, scan, max_bytes, found),
+            None => round.step(reads, &self.attributes, max_bytes, &mut found.queue),
+        };
         if stepped.is_err() || !(round.unknown.is_empty() && round.order.is_empty()) {
             self.round = Some(round);
         }
@@ -177,7 +198,7 @@ impl BlockMerge {
         };
         self.looked_upto = Some(upto);
         let unknown = (0..cursors.len()).collect();
-        Ok(Round { from, upto, backwards: false, cursors, unknown, order: BinaryHeap::new() })
+        Ok(Round { from, upto, cursors, unknown, ..Round::default() })
     }
 }
 
@@ -190,15 +211,26 @@ impl Round {
         found: &mut VecDeque<MergedBlock>,
     ) -> Result<(), Error> {
         let (mut searches, mut bytes) = (0, 0);
-        while searches < SEARCHES_PER_STEP && bytes < max_bytes {
+        let may_scan = self.cursors.len() > 1 && filter.allows_all();
+        while self.scan.is_none() && searches < SEARCHES_PER_STEP && bytes < max_bytes {
             let at = if let Some(&at) = self.unknown.last() {
                 searches += if filter.allows_all() { 1 } else { COST_OF_A_FILTER };
                 self.search(reads, filter, at)?;
                 self.unknown.pop();
                 at
             } else if let Some(Reverse((.., at))) = self.order.pop() {
-                let StreamCursor { stream, blocks, from_offset, .. } = &mut self.cursors[at];
-                if let Some(location) = blocks.pop_front() {
+                let StreamCursor { stream, blocks, from_offset, unsearched } =
+                    &mut self.cursors[at];
+                let scanned = blocks.iter().take_while(|b| b.index < self.from.position).count();
+                if scanned > 0 {
+                    searches += 1;
+                    blocks.drain(..scanned);
+                    unsearched.take_if(|rest| blocks.is_empty() && !Range::is_empty(rest));
+                } else if let Some(next) = blocks.front().filter(|_| may_scan)
+                    && let Some(previous) = self.density.add(next)
+                {
+                    self.scan = Some(reads.loader.log.scan_blocks(&previous, next));
+                } else if let Some(location) = blocks.pop_front() {
                     bytes += location.len();
                     let (stream, from_offset) = (stream.clone(), *from_offset);
                     found.push_back(MergedBlock { stream, location, from_offset });
@@ -216,6 +248,43 @@ impl Round {
                 None => self.unknown.push(at),
             }
         }
+        Ok(())
+    }
+
+    /// Reads the next entries, and keeps the scan if enough of their blocks are wanted.
+    fn scan(
+        &mut self,
+        reads: &ReadPath,
+        mut scan: BlockScan,
+        max_bytes: usize,
+        found: &mut MergedBlocks,
+    ) -> Result<(), Error> {
+        if self.by_stream.is_empty() {
+            let ids = self.cursors.iter().map(|cursor| cursor.stream.identity.stream_id);
+            self.by_stream = ids.zip(0..).collect();
+        }
+        let (start, mut blocks) = (scan.position() as usize, Vec::with_capacity(max_bytes / 256));
+        let read = |buffer: &mut [u8]| Ok(scan.read(buffer, self.upto, &mut blocks));
+        let bytes = reads.loader.buffers.fill(max_bytes, read)?;
+        for entry in blocks.chunk_by_mut(|(_, a), (_, b)| a.index == b.index) {
+            entry.sort_by_key(|(stream_id, _)| *stream_id);
+        }
+        let mut wanted_bytes = 0;
+        for (stream_id, location) in blocks {
+            let Some(&at) = self.by_stream.get(&stream_id) else { continue };
+            let StreamCursor { ref stream, from_offset, .. } = self.cursors[at];
+            if location.end_offset() > from_offset {
+                wanted_bytes += location.len();
+                let stream = stream.clone();
+                found.queue.push_back(MergedBlock { stream, location, from_offset });
+            }
+        }
+        self.from = Place::before(scan.next_index());
+        if scan.next_index() > self.upto {
+            self.order.clear();
+        }
+        self.scan = is_dense(wanted_bytes, bytes.len()).then_some(scan);
+        found.scanned = (wanted_bytes > 0).then_some((bytes, start));
         Ok(())
     }
 

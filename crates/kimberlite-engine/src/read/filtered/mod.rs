@@ -4,6 +4,7 @@
 //! Invariant: events leave by position, stream id and offset. That follows from the log alone, so it
 //! is the same order live, replayed and on every member.
 
+mod density;
 mod merge;
 mod payload;
 mod runs;

@@ -1,7 +1,7 @@
 //! The payload of `read_filtered` and `follow`: runs, each after its audit record, and how far the
 //! search has come.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use kimberlite_wire::runs::write_progress;
 use kimberlite_wire::{Error, ErrorCode, Place};
 
-use super::merge::{BlockMerge, MergedBlock};
+use super::merge::{BlockMerge, MergedBlocks};
 use super::runs::{RunWriter, WrittenRuns};
 use crate::audit::{AuditTicket, Delivery, RecordedFilter, StreamAccess};
 use crate::caller::Caller;
@@ -36,7 +36,7 @@ pub(super) struct RunsPayload {
     caller: Arc<Caller>,
     merge: BlockMerge,
     writer: RunWriter,
-    blocks: VecDeque<MergedBlock>,
+    blocks: MergedBlocks,
     /// The last place that was told to the client.
     told: Option<Place>,
     unsent: Bytes,
@@ -62,7 +62,7 @@ impl RunsPayload {
             caller,
             merge,
             writer,
-            blocks: VecDeque::new(),
+            blocks: MergedBlocks::default(),
             told: None,
             unsent: Bytes::new(),
             recording: None,
@@ -97,7 +97,7 @@ impl RunsPayload {
             if let Some(end) = &self.end {
                 return Poll::Ready(end.clone().map(|()| false));
             }
-            if self.blocks.is_empty() && self.merge.is_caught_up(&self.reads) {
+            if self.blocks.queue.is_empty() && self.merge.is_caught_up(&self.reads) {
                 return Poll::Pending;
             }
             if std::mem::take(&mut self.must_yield) {
@@ -112,16 +112,16 @@ impl RunsPayload {
     fn step(&mut self) {
         let mut runs = WrittenRuns::default();
         let mut result = Ok(());
-        if self.blocks.is_empty() {
+        if self.blocks.queue.is_empty() {
             result =
                 self.merge.step(&self.reads, &self.writer.filter, STEP_BYTES, &mut self.blocks);
         }
-        if !self.blocks.is_empty() {
+        if !self.blocks.queue.is_empty() {
             // A search that has failed fails again after the blocks before it.
             result = self.writer.write(&self.reads, &mut self.blocks, &mut runs);
         }
         self.must_yield = runs.bytes.is_empty();
-        let is_through = result.is_ok() && self.blocks.is_empty() && !self.writer.is_full();
+        let is_through = result.is_ok() && self.blocks.queue.is_empty() && !self.writer.is_full();
         if self.writer.before_offset.is_none() {
             self.write_progress(&mut runs, is_through);
         }
@@ -148,7 +148,7 @@ impl RunsPayload {
         let Some(mut place) = place.or(self.told) else { return };
         // The client withholds a position's events until it knows that it has all of them, which
         // it must learn even if the next block is damaged.
-        if let Some(next) = self.blocks.front() {
+        if let Some(next) = self.blocks.queue.front() {
             place = place.max(Place::before(self.merge.place_of(next, 0).position));
         }
         if self.told.replace(place) != Some(place) {

@@ -7,7 +7,7 @@ use kimberlite_wire::block::BlockView;
 use kimberlite_wire::runs::{RunSource, write_run};
 use kimberlite_wire::{Attribute, DataClass, Error, ErrorCode, EventFilter, Origin};
 
-use super::merge::MergedBlock;
+use super::merge::{MergedBlock, MergedBlocks};
 use crate::read::read_path::ReadPath;
 use crate::state::Stream;
 
@@ -77,9 +77,14 @@ impl RunWriter {
     pub(super) fn write(
         &mut self,
         reads: &ReadPath,
-        blocks: &mut VecDeque<MergedBlock>,
+        found: &mut MergedBlocks,
         runs: &mut WrittenRuns,
     ) -> Result<(), Error> {
+        let blocks = &mut found.queue;
+        if let Some((bytes, position)) = found.scanned.take() {
+            let starts = blocks.iter().map(|b| b.location.start as usize - position).collect();
+            return self.write_loaded(reads, blocks, &bytes, starts, runs);
+        }
         let count = if self.is_careful { blocks.len().min(1) } else { blocks.len() };
         // The blocks of one position are stored in another order, in which they are read at once.
         let mut stored: Vec<usize> = (0..count).collect();
@@ -105,6 +110,18 @@ impl RunWriter {
             starts[at] = start;
             start += location.len();
         }
+        self.write_loaded(reads, blocks, &bytes, starts, runs)
+    }
+
+    /// Writes the first blocks, whose stored forms begin at `starts` in `bytes`.
+    fn write_loaded(
+        &mut self,
+        reads: &ReadPath,
+        blocks: &mut VecDeque<MergedBlock>,
+        bytes: &[u8],
+        starts: Vec<usize>,
+        runs: &mut WrittenRuns,
+    ) -> Result<(), Error> {
         if self.wanted.is_empty() {
             runs.bytes.reserve(bytes.len());
         }
