@@ -13,7 +13,7 @@ use crate::table::Table;
 use crate::{Failure, work};
 
 /// The two databases take this many turns, so that both see the same disk.
-const TURNS: usize = 10;
+const TURNS: usize = 100;
 
 /// Gives the same work to an unencrypted and an encrypted database.
 pub fn run(context: &BenchContext) -> Result<Report, Failure> {
@@ -23,19 +23,16 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         std::fs::create_dir_all(&directory)?;
         let plain = Config::new([format!("embedded:{}", directory.join("plain").display())]);
         let clients = [Client::connect(plain)?, connect_with_keys(&directory, &[1])?];
-        let ratio = compare_appends(&clients, "single", 1, context.amount(500, 20))?;
+        let ratio = compare_appends(&clients, "single", 1, context.amount(100, 2))?;
         table.add("appends of one: time versus unencrypted", ratio, "×", "≤ 1.05");
-        let batches = context.amount(300, 10);
+        let batches = context.amount(30, 1);
         let ratio = compare_appends(&clients, "batches", 1000, batches)?;
         table.add("appends of 1,000: time versus unencrypted", ratio, "×", "≤ 1.15");
         let rows = [("reading, unencrypted", ""), ("reading, encrypted", "≥ 5M")];
         for (client, (name, budget)) in clients.iter().zip(rows) {
-            let (stream, start) = (work::stream(client, "batches")?, Instant::now());
-            client.pages(stream, 0, 10_000).try_for_each(|page| page.map(drop))?;
-            let events = (TURNS * batches * 1000) as f64;
-            table.add(name, events / start.elapsed().as_secs_f64(), "events/s", budget);
+            table.add(name, read_rate(client)?, "events/s", budget);
         }
-        let appends = context.amount(3000, 100);
+        let appends = context.amount(10_000, 100);
         let before = append(&clients[1], "single", 1, appends)?.micros(99.0);
         let start = Instant::now();
         connect_with_keys(&directory, &[2, 1])?.close(60_000)?;
@@ -78,4 +75,14 @@ fn compare_appends(
         seconds[side] += start.elapsed().as_secs_f64();
     }
     Ok(seconds[1] / seconds[0])
+}
+
+/// The median of five passes, because the first competes with background indexing.
+fn read_rate(client: &Client) -> Result<f64, Failure> {
+    let (stream, mut events) = (work::stream(client, "batches")?, 0);
+    let passes = Latencies::of(5, || {
+        let pages = client.pages(stream, 0, 10_000).map(|page| page.map(|page| page.count()));
+        pages.sum::<Result<usize, _>>().map(|count| events = count)
+    })?;
+    Ok(events as f64 * 1e6 / passes.micros(50.0))
 }

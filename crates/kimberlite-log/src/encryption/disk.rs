@@ -51,8 +51,8 @@ impl EncryptedDisk {
         if EncryptedDisk::of(&*inner).is_some() {
             return Err(Error::invalid("the disk is already encrypted; replace its keys instead"));
         }
-        let context =
-            DiskContext { inner, keys: Mutex::new(keys), is_locked: AtomicBool::new(false) };
+        let (is_locked, is_busy) = (AtomicBool::new(false), AtomicBool::new(false));
+        let context = DiskContext { inner, keys: Mutex::new(keys), is_locked, is_busy };
         let directory = Directory { context: Arc::new(context), names: Mutex::default() };
         Ok(EncryptedDisk { converter: Arc::new(Converter::new(Arc::new(directory))?) })
     }

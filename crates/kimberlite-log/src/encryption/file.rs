@@ -35,6 +35,8 @@ pub(super) struct DiskContext {
     pub keys: Mutex<KeyRing>,
     /// Whether the directory was locked through this disk, so that nobody else writes to it.
     pub is_locked: AtomicBool,
+    /// Whether a file was synced since the last step of a conversion.
+    pub is_busy: AtomicBool,
 }
 
 impl DiskContext {
@@ -330,6 +332,7 @@ impl DiskFile for FileHandle {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        self.shared.context.is_busy.store(true, Ordering::Relaxed);
         self.view().file.sync_data()?;
         self.shared.sync_name()
     }

@@ -2,7 +2,7 @@
 //! renames the copy over the original. Chunks that change meanwhile are copied again.
 
 use std::io;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -15,13 +15,21 @@ use crate::format::file_names::CONVERSION;
 
 /// The most chunks that are copied while writes wait.
 const FINAL_CHUNKS: usize = 2;
+/// A commit can wait for the sync of a step, so steps are small while the log is being written.
+const BUSY_STEP_BYTES: u64 = CHUNK_BYTES / 16;
+
+fn bytes_of(chunk: u64) -> Range<u64> {
+    chunk * CHUNK_BYTES..(chunk + 1) * CHUNK_BYTES
+}
 
 #[derive(Debug)]
 pub(super) struct FileCopy {
     source: FileHandle,
     target: FileView,
     /// The chunks of the first pass that remain. None of them makes writes wait.
-    first_pass: std::ops::Range<u64>,
+    first_pass: Range<u64>,
+    /// The bytes of the current chunk that remain.
+    rest: Range<u64>,
     stored_bytes: u64,
     claim: Claim,
 }
@@ -56,22 +64,36 @@ impl FileCopy {
             FileView { file, format: FileFormat::for_new_file(&directory.context.keys())? };
         let len = source.len()?;
         let (first_pass, stored_bytes) = (0..len.div_ceil(CHUNK_BYTES), stored_range(0..len).end);
-        let copy = FileCopy { source, target, first_pass, stored_bytes, claim };
+        let copy = FileCopy { source, target, first_pass, rest: 0..0, stored_bytes, claim };
         copy.check_space()?;
         copy.target.store_header(0..2)?;
         Ok(copy)
     }
 
-    /// Copies one chunk and returns its size, or ends the conversion. If the name was changed
-    /// meanwhile, it ends without effect.
+    /// Copies up to a chunk and returns the size, or ends the conversion. If the name was
+    /// changed meanwhile, it ends without effect.
     pub(super) fn step(mut self) -> io::Result<ControlFlow<(), (FileCopy, u64)>> {
         if lock(&self.claim.directory.names).converting.is_none() {
             return Ok(ControlFlow::Break(()));
         }
-        let Some(chunk) = self.take_chunk() else { return self.finish().map(ControlFlow::Break) };
+        let Some(range) = self.take_range()? else { return self.finish().map(ControlFlow::Break) };
         self.check_space()?;
-        let bytes = self.copy(chunk, |position, buffer| self.source.read(position, buffer))?;
+        let bytes = self.copy(range, |position, buffer| self.source.read(position, buffer))?;
         Ok(ControlFlow::Continue((self, bytes)))
+    }
+
+    fn take_range(&mut self) -> io::Result<Option<Range<u64>>> {
+        if self.rest.is_empty() || self.rest.start >= self.source.len()? {
+            let Some(chunk) = self.take_chunk() else { return Ok(None) };
+            self.rest = bytes_of(chunk);
+        }
+        let is_busy = self.claim.directory.context.is_busy.swap(false, Ordering::Relaxed);
+        // The copy of the active segment must outrun its writer.
+        let is_active = lock(&self.source.shared.writes).locked_by.is_some();
+        let step = if is_busy && !is_active { BUSY_STEP_BYTES } else { CHUNK_BYTES };
+        let start = self.rest.start;
+        self.rest.start = self.rest.end.min(start + step);
+        Ok(Some(start..self.rest.start))
     }
 
     fn take_chunk(&mut self) -> Option<u64> {
@@ -98,12 +120,10 @@ impl FileCopy {
     /// Invalid sectors stay invalid, so that damage is neither hidden nor an obstacle to rotation.
     fn copy(
         &self,
-        chunk: u64,
+        Range { start, end }: Range<u64>,
         read: impl Fn(u64, &mut [u8]) -> io::Result<ReadOutcome>,
     ) -> io::Result<u64> {
-        let start = chunk * CHUNK_BYTES;
-        let mut content =
-            vec![0; self.source.len()?.saturating_sub(start).min(CHUNK_BYTES) as usize];
+        let mut content = vec![0; self.source.len()?.min(end).saturating_sub(start) as usize];
         let range = start..start + content.len() as u64;
         let mut original = read(start, &mut content)?;
         // The damage may be only in the page cache.
@@ -141,7 +161,9 @@ impl FileCopy {
             return Ok(());
         }
         for chunk in writes.uncopied.take().unwrap_or_default() {
-            self.copy(chunk, |position, buffer| self.source.view().read(position, buffer))?;
+            self.copy(bytes_of(chunk), |position, buffer| {
+                self.source.view().read(position, buffer)
+            })?;
         }
         if Probe::read(&*self.target.file)?.is_intact != [true; 2] {
             return Err(io::Error::other("the copy's header is damaged when it is read back"));

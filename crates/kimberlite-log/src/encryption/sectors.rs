@@ -10,6 +10,7 @@
 //! A disk writes a sector atomically, so rewriting one for an append cannot lose the committed
 //! bytes in it, and an invalid sector is always damage rather than a torn write.
 
+use std::cell::Cell;
 use std::io;
 use std::ops::Range;
 
@@ -54,10 +55,27 @@ fn batches(range: &Range<u64>) -> impl Iterator<Item = Range<u64>> {
         .map(move |batch| first.max(batch * BATCH_SECTORS)..end.min((batch + 1) * BATCH_SECTORS))
 }
 
-/// A buffer for any batch of a range, with one sector to spare.
-fn batch_buffer(range: &Range<u64>) -> Vec<u8> {
-    let sectors = range.end.div_ceil(CONTENT) - range.start / CONTENT;
-    vec![0; (sectors.min(BATCH_SECTORS) + 1) as usize * SECTOR_BYTES]
+thread_local! {
+    /// Saves allocating and zeroing a buffer for each read and write.
+    static IDLE_BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
+
+/// A buffer for any batch of a range, with one sector to spare. Its initial content is arbitrary.
+struct BatchBuffer(Vec<u8>);
+
+impl BatchBuffer {
+    fn new(range: &Range<u64>) -> BatchBuffer {
+        let sectors = range.end.div_ceil(CONTENT) - range.start / CONTENT;
+        let mut bytes = IDLE_BUFFER.try_with(Cell::take).unwrap_or_default();
+        bytes.resize(bytes.len().max((sectors.min(BATCH_SECTORS) + 1) as usize * SECTOR_BYTES), 0);
+        BatchBuffer(bytes)
+    }
+}
+
+impl Drop for BatchBuffer {
+    fn drop(&mut self) {
+        let _ = IDLE_BUFFER.try_with(|idle| idle.set(std::mem::take(&mut self.0)));
+    }
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -98,9 +116,9 @@ impl Sectors<'_> {
 
     pub(super) fn read(self, position: u64, buffer: &mut [u8]) -> io::Result<ReadOutcome> {
         let range = position..position.saturating_add(buffer.len() as u64);
-        let (mut stored, mut outcome) = (batch_buffer(&range), ReadOutcome::default());
+        let (mut stored, mut outcome) = (BatchBuffer::new(&range), ReadOutcome::default());
         for batch in batches(&range) {
-            let stored = &mut stored[..(batch.end - batch.start) as usize * SECTOR_BYTES];
+            let stored = &mut stored.0[..(batch.end - batch.start) as usize * SECTOR_BYTES];
             let read = self.file.read_at(sector_position(batch.start), stored)?;
             for (number, sector) in batch.zip(stored[..read].as_chunks_mut().0) {
                 let mut part = overlap(number, &range);
@@ -140,18 +158,23 @@ impl Sectors<'_> {
         let is_clearing = parts.iter().all(|part| is_zero(part));
         let mut source = PartReader { current: &[], remaining: parts };
         let mut nonces = Nonces::random().map_err(io::Error::other)?;
-        let mut buffer = batch_buffer(&range);
+        let mut buffer = BatchBuffer::new(&range);
         // A page fault can interrupt the kernel's copy. Alignment puts that between two sectors.
-        let aligned = buffer.as_ptr().addr().wrapping_neg() % SECTOR_BYTES;
+        let aligned = buffer.0.as_ptr().addr().wrapping_neg() % SECTOR_BYTES;
         for batch in batches(&range) {
             let stored =
-                &mut buffer[aligned..][..(batch.end - batch.start) as usize * SECTOR_BYTES];
+                &mut buffer.0[aligned..][..(batch.end - batch.start) as usize * SECTOR_BYTES];
             let mut originals = Vec::new();
+            // A small append changes parts of two sectors, which one system call can read.
+            let is_pair = batch.end - batch.start == 2
+                && batch.clone().all(|number| overlap(number, &range).len() < CONTENT_BYTES);
+            let is_loaded =
+                is_pair && self.file.read_at(sector_position(batch.start), stored)? == stored.len();
             for (number, sector) in batch.clone().zip(stored.as_chunks_mut().0) {
                 let part = overlap(number, &range);
                 let mut used = part.end;
                 if part.len() < CONTENT_BYTES {
-                    let original = self.load(number)?;
+                    let original = if is_loaded { Some(*sector) } else { self.load(number)? };
                     *sector = original.unwrap_or([0; SECTOR_BYTES]);
                     if let Some(original) = original {
                         originals.push((number, original));
@@ -207,7 +230,7 @@ impl Sectors<'_> {
 
     /// Decrypts a sector in place and returns its used length. An invalid sector is zeroed.
     fn decrypt(self, number: u64, sector: &mut Sector) -> Option<usize> {
-        if *sector == [0; SECTOR_BYTES] {
+        if !sector.ends_with(&MARKER) && *sector == [0; SECTOR_BYTES] {
             return Some(CONTENT_BYTES);
         }
         if let Some(key) = self.key

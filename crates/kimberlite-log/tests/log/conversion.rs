@@ -159,6 +159,22 @@ fn a_large_file_changes_during_its_conversion() {
     assert!(content(&*encrypted(&raw, "2"), FIRST) == expected);
 }
 
+/// Steps are small only while something else syncs, and a write between two of them is not lost.
+#[test]
+fn a_busy_disk_gets_small_steps() {
+    let mut expected = vec![7; 2_000_000];
+    let (raw, disk, _lock) = rotating(expected.len());
+    let file = disk.open(FIRST).unwrap();
+    for position in [70_000, 5, 61_440] {
+        expected[position] = 9;
+        file.write_at(position as u64, &[9]).and_then(|()| file.sync_data()).unwrap();
+        assert_eq!(disk.convert_step(), Ok(Some(61_440)));
+    }
+    assert_eq!(disk.convert_step(), Ok(Some(13 * 61_440)));
+    convert(&disk).unwrap();
+    assert!(content(&*encrypted(&raw, "2"), FIRST) == expected);
+}
+
 /// Replacing, renaming or removing a file deletes its copy at once, and is never undone.
 #[test]
 fn a_changed_name_cancels_the_conversion() {
