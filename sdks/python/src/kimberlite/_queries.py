@@ -130,8 +130,9 @@ def query_cursor(
     params: Params,
     timeout_ms: int | None,
     adopt: Callable[[int], T],
+    at: tuple[int, int] = _NOW,
 ) -> Operation[T]:
-    arguments, keep = _statement(sql, params, _NOW, call_options(timeout_ms))
+    arguments, keep = _statement(sql, params, at, call_options(timeout_ms))
     decode = partial(adopted, adopt)
     return Operation(quick.kmb_submit_query_cursor, client, arguments, decode, keep=keep)
 

@@ -228,6 +228,14 @@ class QueryResult(Sequence[RowT], ArrowSource, Generic[RowT]):
         names = ", ".join(column.name for column in self.columns)
         return f"QueryResult(columns=[{names}], rows={len(self)})"
 
+    def _repr_html_(self) -> str:
+        """Returns the first rows as a table, for notebooks."""
+        from kimberlite._html import MAX_ROWS, table
+
+        count = min(len(self), MAX_ROWS)
+        rows = self._build(0, count) if self._made is None else self._made[:count]
+        return table(self._schema.names, rows, len(self))
+
 
 def restore_result(
     rows: list[Any], columns: tuple[Column, ...], position: Position
