@@ -62,6 +62,7 @@ func TestExamples(t *testing.T) {
 		"consumers":           "caught up after 2 events",
 		"cluster":             "connected: 0 streams",
 		"crud":                "history: 5 events",
+		"sql_tools":           "1 visit, last at 2026-01-30 10:00:00 +0000 UTC",
 		"audit_trail":         "heads equal=true",
 		"live_subscription":   "followed up to offset 300",
 		"multi_tenant":        "tenant 1 sees neither",

@@ -16,7 +16,7 @@ var link = regexp.MustCompile(`[\s(]\[([A-Z]\w*(?:\.\w+)?)\]`)
 
 // Everything that is exported is documented, and every link in the reference has a target.
 func TestTheReferenceIsComplete(t *testing.T) {
-	for _, folder := range []string{".", "kimberlitetest"} {
+	for _, folder := range []string{".", "kimberlitesql", "kimberlitetest"} {
 		texts := reference(t, folder)
 		for name, text := range texts {
 			if strings.TrimSpace(text) == "" {

@@ -1,0 +1,75 @@
+package kimberlitesql
+
+import (
+	"cmp"
+	"database/sql"
+	"database/sql/driver"
+	"io"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/kimberlitedb/kimberlite-go"
+)
+
+type rows struct {
+	result *kimberlite.Rows
+	names  []string
+	types  []string
+}
+
+// newRows uses the declared types if the server could not describe the query.
+func newRows(result *kimberlite.Rows, described []string) *rows {
+	r := &rows{result: result}
+	for i, column := range result.Columns() {
+		kind := column.DeclaredType
+		if i < len(described) {
+			kind = strings.ToUpper(described[i])
+		}
+		r.names, r.types = append(r.names, column.Name), append(r.types, kind)
+	}
+	return r
+}
+
+func (r *rows) Columns() []string { return slices.Clone(r.names) }
+
+func (r *rows) Close() error { return r.result.Close() }
+
+func (r *rows) Next(row []driver.Value) error {
+	if !r.result.Next() {
+		return cmp.Or(r.result.Err(), io.EOF)
+	}
+	for i, value := range r.result.Values() {
+		ok := true
+		switch r.types[i] {
+		case "TIMESTAMP":
+			value, ok = timeOf(value, 1)
+		case "TIMESTAMP_NS":
+			value, ok = timeOf(value, 1e9)
+		}
+		if !ok {
+			return invalid("the time in column %q is outside the years 1 to 9999", r.names[i])
+		}
+		row[i] = value
+	}
+	return nil
+}
+
+func (r *rows) ColumnTypeDatabaseTypeName(index int) string { return r.types[index] }
+
+// ColumnTypeScanType returns nullable types, because an outer join can make any column NULL.
+func (r *rows) ColumnTypeScanType(index int) reflect.Type {
+	switch r.types[index] {
+	case "TIMESTAMP", "TIMESTAMP_NS":
+		return reflect.TypeFor[sql.NullTime]()
+	case "INTEGER":
+		return reflect.TypeFor[sql.NullInt64]()
+	case "REAL":
+		return reflect.TypeFor[sql.NullFloat64]()
+	case "TEXT", "DATE", "TIME", "DATETIME":
+		return reflect.TypeFor[sql.NullString]()
+	case "BLOB":
+		return reflect.TypeFor[[]byte]()
+	}
+	return reflect.TypeFor[any]()
+}
