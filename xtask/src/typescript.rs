@@ -128,7 +128,20 @@ pub fn conda_node(root: &Path, package: &str) -> Result<PathBuf, String> {
 /// Runs the tests and the examples on the installed Node.
 pub fn test(root: &Path) -> Result<(), String> {
     run_tests(root, &mut cmd!("node"))?;
-    run_examples(root)
+    run_examples(root)?;
+    if !has_node(20) {
+        println!("skipped the MCP example, which needs Node 20");
+        return Ok(());
+    }
+    let addon = build_addon(root, PROFILE)?;
+    run(script(&mcp_example(root)?, "test").env("KIMBERLITE_NODE_ADDON", addon))
+}
+
+/// Installs the packages of the MCP example; returns its directory.
+fn mcp_example(root: &Path) -> Result<PathBuf, String> {
+    let folder = root.join("examples/typescript/mcp");
+    once("mcp example", || install(&folder))?;
+    Ok(folder)
 }
 
 fn run_tests(root: &Path, node: &mut Command) -> Result<(), String> {
@@ -152,16 +165,21 @@ fn run_examples(root: &Path) -> Result<(), String> {
 
 /// Whether the installed Node is one that the package claims.
 pub fn is_ready() -> bool {
+    has_node(18)
+}
+
+fn has_node(oldest: u32) -> bool {
     exists("npm")
         && quiet(cmd!("node --version")).is_ok_and(|version| {
             let major = version.trim_start_matches('v').split('.').next().unwrap_or_default();
-            major.parse::<u32>().is_ok_and(|major| major >= 18)
+            major.parse::<u32>().is_ok_and(|major| major >= oldest)
         })
 }
 
 /// Checks the types and style of the package, its tests and examples, and the API reference.
 pub fn lint(root: &Path) -> Result<(), String> {
     compile(root)?;
+    run(script(&mcp_example(root)?, "types"))?;
     ["types", "format", "lint", "docs"]
         .into_iter()
         .try_for_each(|name| run(script(&package(root), name)))
