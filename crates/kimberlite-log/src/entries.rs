@@ -6,12 +6,12 @@ use std::sync::Arc;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::damage::SegmentDamage;
-use crate::format::bytes::padded;
+use crate::format::bytes::{is_zero, padded};
 use crate::format::entry::{ENTRY_HEADER_BYTES, EntryHeader, EntryLocation};
 use crate::format::log_entry::LogEntry;
 use crate::format::segment::{FRAME_BYTES, SEGMENT_HEADER_BYTES, Seal};
 use crate::index::segment_index::{CommittedExtent, SegmentIndex};
-use crate::scan::{FileWindow, is_zero};
+use crate::scan::FileWindow;
 
 /// The entries of a range in order, with their checksums checked. Nothing follows an error.
 /// Damage before the range is skipped.

@@ -15,6 +15,8 @@ pub(crate) struct KnownDamage {
     pub has_changed: bool,
     /// Counts the ranges that were rewritten. A repair can move entries without blocks.
     pub repairs: u64,
+    /// Counts the damaged segments that were later found intact.
+    pub healed: u64,
 }
 
 /// The known damage of one segment.
@@ -46,6 +48,11 @@ pub(crate) fn header_crc(block: &[u8]) -> Option<u32> {
 }
 
 impl KnownDamage {
+    /// Increases whenever committed bytes may have been replaced from a copy.
+    pub(crate) fn changes(&self) -> u64 {
+        self.repairs + self.healed
+    }
+
     /// Records a damaged range; returns whether it is new.
     pub(crate) fn add(&mut self, segment: u64, bytes: Range<u64>, why: &str) -> bool {
         let record = self.segments.entry(segment).or_default();

@@ -14,6 +14,7 @@
 //! - [`LogReader`] reads the bytes of entries from any thread; [`LogIndex`] finds blocks.
 //! - [`RestoredLog`] and [`LogRepair`] write a whole log or single segments from a copy.
 //! - [`Scrubber`] finds latent damage in an open log, and [`DamagedRange`] repairs it in place.
+//! - [`Compactor`] deletes erased and expired events from complete segments, and packs them.
 //! - [`Disk`] is what a log needs of a disk: [`FsDisk`], [`MemoryDisk`] and, with the feature
 //!   `test-disk`, a simulated disk that tears writes and fails. [`EncryptedDisk`] wraps any of
 //!   them.
@@ -39,6 +40,8 @@
 //! - `vote`: a member's id and vote. A single node refuses a folder with this file.
 //! - `integrity`: how far a member's log reached, and whether it may have lost entries.
 //! - `.scrub`: the scrub's progress and the known damage.
+//! - `.compacted`: the removals that compaction has applied to each segment.
+//! - `packing.unfinished`, `unpacking.unfinished`: the next version of a segment.
 //! - `set-aside-<repair>-<name>`: what a repair has taken out of the log.
 //! - `conversion.unfinished`: the copy of a file that is being converted to the current key.
 //! - `state-<index>`: the checkpoint at an entry.
@@ -49,6 +52,7 @@
 
 mod block_scan;
 mod committed;
+mod compaction;
 mod damage;
 mod disk;
 mod encryption;
@@ -78,6 +82,8 @@ use kimberlite_wire::{Error, ErrorCode};
 
 pub use block_scan::BlockScan;
 pub use committed::CommittedEntries;
+pub use compaction::compactor::{CompactionStatus, CompactionStep, Compactor};
+pub use compaction::removals::{Removal, Removals, StreamRemovals};
 pub use damage::{REPAIR_ADVICE, SegmentDamage};
 #[cfg(any(test, feature = "test-disk"))]
 pub use disk::faulty::{DiskFault, FaultyDisk, UnsyncedWrites};
@@ -200,7 +206,8 @@ fn open_with(
     let before = before.unwrap_or_default();
     let files = Arc::new(OpenFiles::new(disk));
     let recovered = recovery::recover(&files, &options, &before, None, machine, database)?;
-    let reader = LogReader::new(Arc::clone(&files), recovered.index.clone());
+    let reader = LogReader::new(Arc::clone(&files), recovered.index.clone())
+        .indexed_by(recovered.indexer.as_ref());
     Ok((LogWriter::new(files, options, lock, recovered), reader))
 }
 

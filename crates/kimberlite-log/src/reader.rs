@@ -2,7 +2,7 @@
 
 use std::io;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use kimberlite_wire::Error;
 
@@ -12,6 +12,7 @@ use crate::entries::Entries;
 use crate::errors::{corruption, storage};
 use crate::format::block_location::BlockLocation;
 use crate::index::LogIndex;
+use crate::index::segment_indexer::SegmentIndexer;
 use crate::known_damage::header_crc;
 
 /// A disk with more damage needs no list.
@@ -24,11 +25,17 @@ pub struct LogReader {
     pub(crate) files: Arc<OpenFiles>,
     index: LogIndex,
     early_end: Option<Arc<SegmentDamage>>,
+    /// Alive as long as the writer is.
+    pub(crate) indexer: Option<Weak<SegmentIndexer>>,
 }
 
 impl LogReader {
     pub(crate) fn new(files: Arc<OpenFiles>, index: LogIndex) -> LogReader {
-        LogReader { files, index, early_end: None }
+        LogReader { files, index, early_end: None, indexer: None }
+    }
+
+    pub(crate) fn indexed_by(self, indexer: Option<&Arc<SegmentIndexer>>) -> LogReader {
+        LogReader { indexer: indexer.map(Arc::downgrade), ..self }
     }
 
     pub(crate) fn ending_early(self, damage: Option<SegmentDamage>) -> LogReader {

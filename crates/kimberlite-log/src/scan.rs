@@ -9,6 +9,7 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use crate::disk::DiskFile;
 use crate::errors::{corruption, storage};
+use crate::format::bytes::is_zero;
 use crate::format::entry::{ENTRY_HEADER_BYTES, EntryError, EntryHeader, EntryLocation, EntryView};
 use crate::format::segment::{
     FRAME_BYTES, FRAME_MAGIC, GroupFrame, LogIdentity, SEGMENT_HEADER_BYTES, Seal,
@@ -339,9 +340,4 @@ fn newer_version(segment: u64, position: u64, what: &str) -> Error {
          open the log with the version that wrote it or a newer one"
     );
     Error::new(ErrorCode::VersionMismatch, detail)
-}
-
-pub(crate) fn is_zero(bytes: &[u8]) -> bool {
-    let (lines, rest) = bytes.as_chunks::<64>();
-    lines.iter().all(|line| *line == [0; 64]) && rest.iter().all(|byte| *byte == 0)
 }

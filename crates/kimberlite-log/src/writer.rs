@@ -165,6 +165,45 @@ impl LogWriter {
         self.commit_group(entries, true)
     }
 
+    /// Completes the segment that holds a position, so that it can be compacted. Does nothing if it
+    /// is complete already. Fails like [`LogWriter::commit`].
+    pub fn roll(&mut self, position: u64) -> Result<(), Error> {
+        self.check_writable()?;
+        let last = self.cursor.next_index - 1;
+        if !(1..=last).contains(&position) {
+            let detail = format!("position is {position}; it must be from 1 to {last}");
+            return Err(Error::invalid(detail));
+        }
+        if self.index.segments.segment_to_search(position) <= self.index.segments.complete_count() {
+            return Ok(());
+        }
+        let rolled = self.allocator.run_repairs().and_then(|()| self.skip_to_next_segment());
+        rolled.map_err(|error| self.refuse(error))?;
+        // The next header proves where the segment ended, even if its seal is lost.
+        let written = self.write_header();
+        self.publish_committed_end();
+        self.allocator.index_segments();
+        written.map_err(|error| self.refuse(error))
+    }
+
+    /// Seals the active segment although it has space left.
+    pub(crate) fn skip_to_next_segment(&mut self) -> Result<(), WriteError> {
+        if self.allocator.queued_mut(0).is_none() {
+            self.allocator.add_segment(WritableSegment::size_for(0), false)?;
+        }
+        self.start_next_segment()
+    }
+
+    fn write_header(&mut self) -> Result<(), WriteError> {
+        self.active.extend(0)?;
+        let Some(header) = self.header_if_missing() else { return Ok(()) };
+        if let Err(e) = write_and_sync(&self.active, 0, &[&header]) {
+            return Err(self.undo(e, "begin a segment", 0..SEGMENT_HEADER_BYTES));
+        }
+        (self.active.end, self.ends_cleanly) = (SEGMENT_HEADER_BYTES, true);
+        Ok(())
+    }
+
     /// The first entries of the last group, if it was refused because the disk became full after
     /// they were durable. They are part of the log, and the next index follows them.
     pub fn durable_prefix(&self) -> &[EntryLocation] {

@@ -20,6 +20,10 @@ pub const BLOCK_BODY_BYTES: usize = 256 << 10;
 /// The largest body: one event of the largest size, its end, and its attributes.
 pub const MAX_BLOCK_BODY_BYTES: usize = limit::EVENT_BYTES as usize + 4 + MAX_SECTION_BYTES_OF_ONE;
 
+/// Flags of the forms that exist only in a log; see [`crate::stored_block`].
+pub(crate) const FLAG_REDACTED: u8 = 0x20;
+pub(crate) const FLAG_EXPIRED: u8 = 0x40;
+
 /// Where a stored header has [`BlockView::writer_number`].
 const WRITER_NUMBER_AT: usize = 60;
 
@@ -57,7 +61,7 @@ pub struct BlockError {
 }
 
 impl BlockError {
-    const fn new(what: &'static str) -> BlockError {
+    pub(crate) const fn new(what: &'static str) -> BlockError {
         BlockError { what, offset: None, code: ErrorCode::Corruption }
     }
 
@@ -67,7 +71,7 @@ impl BlockError {
         BlockError { what, offset: Some(offset), code: ErrorCode::VersionMismatch }
     }
 
-    const fn at(self, offset: u64) -> BlockError {
+    pub(crate) const fn at(self, offset: u64) -> BlockError {
         BlockError { offset: Some(offset), ..self }
     }
 
@@ -98,7 +102,7 @@ impl From<BlockError> for Error {
 /// checksum; [`BlockHeader::decode`] checks them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockHeader {
-    /// [`BLOCK_FLAG_ATTRIBUTES`] or 0.
+    /// [`BLOCK_FLAG_ATTRIBUTES`] or 0. In a log, it also marks redacted and expired blocks.
     pub flags: u8,
     /// Bytes of the body, without padding.
     pub body_len: u32,
@@ -128,7 +132,7 @@ impl BlockHeader {
         self.encode_with(0)
     }
 
-    fn encode_with(&self, writer_number: u32) -> [u8; BLOCK_HEADER_BYTES] {
+    pub(crate) fn encode_with(&self, writer_number: u32) -> [u8; BLOCK_HEADER_BYTES] {
         let mut out = [0; BLOCK_HEADER_BYTES];
         out[0..4].copy_from_slice(&BLOCK_MAGIC);
         out[8] = BLOCK_VERSION;
@@ -177,7 +181,7 @@ impl BlockHeader {
         let fail = |what| Err(BlockError::new(what).at(header.first_offset));
         let is_known = bytes[8] == BLOCK_VERSION
             && header_len as usize == BLOCK_HEADER_BYTES
-            && header.flags & !BLOCK_FLAG_ATTRIBUTES == 0
+            && matches!(header.flags & !BLOCK_FLAG_ATTRIBUTES, 0 | FLAG_REDACTED | FLAG_EXPIRED)
             && header.key_id == 0;
         if !is_known {
             return Err(BlockError::too_new(header.first_offset));
@@ -197,6 +201,35 @@ impl BlockHeader {
     /// Whether attributes follow the events' data.
     pub const fn has_attributes(&self) -> bool {
         self.flags & BLOCK_FLAG_ATTRIBUTES != 0
+    }
+
+    /// Whether compaction has deleted erased events from the stored block.
+    pub const fn is_redacted(&self) -> bool {
+        self.flags & FLAG_REDACTED != 0
+    }
+
+    /// Whether compaction has deleted the stored block's body and hashes.
+    pub const fn is_expired(&self) -> bool {
+        self.flags & FLAG_EXPIRED != 0
+    }
+
+    /// Whether it is redacted or expired, so that only [`crate::stored_block`] can read it.
+    pub const fn is_compacted(&self) -> bool {
+        self.is_redacted() || self.is_expired()
+    }
+
+    /// The body of its block, after validating the checksum and the padding.
+    #[inline]
+    pub(crate) fn checked_body<'a>(&self, block: &'a [u8]) -> Result<&'a [u8], BlockError> {
+        let (body, padding) = block[BLOCK_HEADER_BYTES..].split_at(self.body_len as usize);
+        let fail = |what| Err(BlockError::new(what).at(self.first_offset));
+        if crc32c::crc32c(body) != self.body_crc {
+            return fail("its body's checksum does not fit");
+        }
+        if padding.iter().any(|byte| *byte != 0) {
+            return fail("its padding is not zero");
+        }
+        Ok(body)
     }
 
     /// How many bytes the whole block takes.
@@ -224,6 +257,10 @@ impl BlockHeader {
         hash.update(&self.content);
         hash.finish()
     }
+}
+
+pub(crate) fn writer_number_of(block: &[u8]) -> u32 {
+    block.first_chunk().map_or(0, |header| u32_at(header, WRITER_NUMBER_AT))
 }
 
 fn u32_at(bytes: &[u8; BLOCK_HEADER_BYTES], at: usize) -> u32 {
@@ -369,14 +406,17 @@ impl<'a> BlockView<'a> {
         let Some(block) = bytes.get(..header.block_len()) else {
             return Ok(None);
         };
-        let (body, padding) = block[BLOCK_HEADER_BYTES..].split_at(header.body_len as usize);
+        BlockView::with_header(header, block).map(|view| Some((view, block.len())))
+    }
+
+    /// Reads a block of the length that its decoded header states.
+    #[inline]
+    pub(crate) fn with_header(header: BlockHeader, block: &'a [u8]) -> Result<Self, BlockError> {
         let fail = |what| Err(BlockError::new(what).at(header.first_offset));
-        if crc32c::crc32c(body) != header.body_crc {
-            return fail("its body's checksum does not fit");
+        if header.is_compacted() {
+            return fail("compaction has removed events from it");
         }
-        if padding.iter().any(|byte| *byte != 0) {
-            return fail("its padding is not zero");
-        }
+        let body = header.checked_body(block)?;
         let (packed, section) = PackedEvents::split_body(body, header.count);
         let events = PackedEvents::parse(packed, header.count, limit::EVENT_BYTES as u32);
         // The chain does not cover the flag, so it must follow from the body.
@@ -385,9 +425,8 @@ impl<'a> BlockView<'a> {
         };
         match AttributeSection::parse(section, header.count) {
             Ok(attributes) => {
-                let writer_number = block.first_chunk().map_or(0, |h| u32_at(h, WRITER_NUMBER_AT));
-                let view = BlockView { header, body, events, attributes, writer_number };
-                Ok(Some((view, block.len())))
+                let writer_number = writer_number_of(block);
+                Ok(BlockView { header, body, events, attributes, writer_number })
             }
             Err(SectionError::Malformed) => fail("its attributes do not fit its body"),
             Err(SectionError::UnknownField(_)) => Err(BlockError::too_new(header.first_offset)),

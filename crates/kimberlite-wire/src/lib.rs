@@ -24,6 +24,7 @@ pub mod rows;
 pub mod runs;
 pub mod session;
 pub mod sha256;
+pub mod stored_block;
 mod transaction;
 mod value;
 

@@ -11,7 +11,11 @@ mod lock_owner;
 pub(crate) mod lock_registry;
 pub(crate) mod memory;
 pub(crate) mod open_files;
+mod packed_reader;
+pub(crate) mod packed_writer;
+pub(crate) mod packing;
 pub(crate) mod read_only;
+pub(crate) mod replacement;
 
 use std::fmt::Debug;
 use std::io;

@@ -5,6 +5,7 @@ use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
+use super::packing::PackingDisk;
 use super::{Disk, DiskFile};
 use crate::format::file_names;
 use crate::format::footer::FooterId;
@@ -15,7 +16,7 @@ const MAX_OPEN_FILES: usize = 128;
 
 #[derive(Debug)]
 pub(crate) struct OpenFiles {
-    disk: Arc<dyn Disk>,
+    disk: PackingDisk,
     files: RwLock<HashMap<FileId, OpenFile>>,
     /// Counts uses, as a clock for `last_use`.
     uses: AtomicU64,
@@ -44,11 +45,19 @@ struct OpenFile {
 
 impl OpenFiles {
     pub(crate) fn new(disk: Arc<dyn Disk>) -> OpenFiles {
-        OpenFiles { disk, files: RwLock::default(), uses: AtomicU64::new(0) }
+        OpenFiles {
+            disk: PackingDisk::new(disk),
+            files: RwLock::default(),
+            uses: AtomicU64::new(0),
+        }
     }
 
     pub(crate) fn disk(&self) -> &dyn Disk {
-        &*self.disk
+        &self.disk
+    }
+
+    pub(crate) fn packing(&self) -> &PackingDisk {
+        &self.disk
     }
 
     /// The file of a segment, which is opened if necessary.

@@ -17,9 +17,8 @@ use std::ops::Range;
 use kimberlite_crypto::{FileKey, Nonces, SEAL_BYTES};
 
 use crate::disk::DiskFile;
-use crate::format::bytes::u16_at;
+use crate::format::bytes::{is_zero, u16_at};
 use crate::format::encryption_header::HEADER_PAGE_BYTES;
-use crate::scan::is_zero;
 
 pub(super) const SECTOR_BYTES: usize = 512;
 pub(super) const CONTENT_BYTES: usize = 480;

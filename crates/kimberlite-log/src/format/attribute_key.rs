@@ -7,6 +7,7 @@
 
 use kimberlite_wire::Attribute;
 use kimberlite_wire::block::BlockView;
+use kimberlite_wire::stored_block::StoredBlock;
 
 const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 
@@ -53,12 +54,20 @@ fn as_number(value: &[u8]) -> Option<f64> {
 /// Passes the keys of the block at the start of `bytes` to `take`, some of them repeatedly. `None`
 /// if its attributes cannot be read.
 pub(crate) fn keys_of_block(bytes: &[u8], mut take: impl FnMut(u32)) -> Option<()> {
-    let (block, _) = BlockView::parse(bytes).ok()??;
+    let block = StoredBlock::parse(bytes).ok()?;
     hashes_of_block(&block, |hash| take(key_in(block.header.stream_id, hash)))
 }
 
 /// Like [`keys_of_block`], for the hashes, which are the same in every stream.
-pub(crate) fn hashes_of_block(block: &BlockView<'_>, mut take: impl FnMut(u32)) -> Option<()> {
+pub(crate) fn hashes_of_block(block: &StoredBlock<'_>, take: impl FnMut(u32)) -> Option<()> {
+    match block.original() {
+        Some(original) => hashes_of_view(&original, take),
+        None if block.header.is_expired() => Some(()),
+        None => hashes_of_view(&BlockView::parse(&block.tombstone(&[]).ok()?).ok()??.0, take),
+    }
+}
+
+fn hashes_of_view(block: &BlockView<'_>, mut take: impl FnMut(u32)) -> Option<()> {
     for attribute in [Attribute::Type, Attribute::Subject] {
         let Some(mut values) = block.attributes().column(attribute) else { continue };
         // A repeated type is the same bytes of the block, so its address spares hashing it again.

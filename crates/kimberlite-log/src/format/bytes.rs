@@ -22,3 +22,8 @@ pub(crate) fn u64_at(bytes: &[u8], at: usize) -> u64 {
 pub(crate) const fn padded(len: u64) -> u64 {
     len.next_multiple_of(8)
 }
+
+pub(crate) fn is_zero(bytes: &[u8]) -> bool {
+    let (lines, rest) = bytes.as_chunks::<64>();
+    lines.iter().all(|line| *line == [0; 64]) && rest.iter().all(|byte| *byte == 0)
+}

@@ -11,7 +11,8 @@
 //! `entry_len` counts the header, the rows or body, and the blocks. Entries begin at multiples of
 //! eight; the bytes between `entry_len` and the next such multiple are zero.
 
-use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BLOCK_MAGIC, BlockView};
+use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BLOCK_MAGIC, BlockHeader};
+use kimberlite_wire::stored_block::StoredBlock;
 
 use super::bytes::{padded, u16_at, u32_at, u64_at};
 
@@ -106,7 +107,7 @@ pub struct RequestRow {
     pub first_offset: u64,
     /// How many events it has.
     pub count: u32,
-    /// The CRC-32C of the request's payload.
+    /// The CRC-32C of the request's payload; 0 if compaction has removed it.
     pub digest: u32,
 }
 
@@ -312,7 +313,7 @@ impl<'a> EntryView<'a> {
     /// Like [`EntryView::parse`], and passes each validated block to `visit`.
     pub(crate) fn parse_visiting(
         bytes: &'a [u8],
-        visit: impl FnMut(&BlockView<'_>),
+        visit: impl FnMut(&StoredBlock<'_>),
     ) -> Result<(EntryView<'a>, usize), EntryError> {
         let header = EntryHeader::decode(bytes)?;
         if u32_at(bytes, 68) != 0 {
@@ -349,19 +350,27 @@ impl<'a> EntryView<'a> {
     }
 }
 
+/// The position and header of each block, up to the first invalid one.
+pub(crate) fn block_headers(blocks: &[u8]) -> impl Iterator<Item = (usize, BlockHeader)> {
+    let header_at = |at: usize| Some((at, BlockHeader::decode(blocks.get(at..)?).ok()?));
+    std::iter::successors(header_at(0), move |(at, header)| header_at(at + header.block_len()))
+}
+
 /// Checks that `blocks` consists of exactly `count` complete blocks.
 fn check_blocks(
     mut blocks: &[u8],
     count: u32,
-    mut visit: impl FnMut(&BlockView<'_>),
+    mut visit: impl FnMut(&StoredBlock<'_>),
 ) -> Result<(), EntryError> {
     for _ in 0..count {
-        match BlockView::parse(blocks) {
-            Ok(Some((block, block_len))) => {
+        match StoredBlock::parse(blocks) {
+            Ok(block) => {
                 visit(&block);
-                blocks = &blocks[block_len..];
+                blocks = &blocks[block.header.block_len()..];
             }
-            Ok(None) => return Err(EntryError::Damaged("a block is longer than its entry")),
+            Err(_) if BlockHeader::decode(blocks).is_ok_and(|h| h.block_len() > blocks.len()) => {
+                return Err(EntryError::Damaged("a block is longer than its entry"));
+            }
             Err(e) if is_intact_block(blocks) => {
                 return Err(EntryError::Unsupported(e.to_string()));
             }

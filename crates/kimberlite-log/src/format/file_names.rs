@@ -12,6 +12,11 @@ pub(crate) const VOTE: &str = "vote";
 pub(crate) const INTEGRITY: &str = "integrity";
 /// The copy of a file that is being converted to the current key.
 pub(crate) const CONVERSION: &str = "conversion.unfinished";
+/// The copies of segments that are being packed or unpacked.
+pub(crate) const PACKING: &str = "packing.unfinished";
+pub(crate) const UNPACKING: &str = "unpacking.unfinished";
+/// The progress of compaction.
+pub(crate) const COMPACTED: &str = ".compacted";
 /// The prefix of files that a repair has taken out of the log.
 pub(crate) const SET_ASIDE: &str = "set-aside-";
 /// The prefix of segments that an offline repair is writing.
@@ -60,7 +65,7 @@ pub(crate) fn unfinished(name: &str) -> String {
 
 /// Whether this is the name of a checkpoint, footer or vote that was never finished.
 pub(crate) fn is_unfinished(name: &str) -> bool {
-    if name == CONVERSION {
+    if [CONVERSION, PACKING, UNPACKING].contains(&name) {
         return true;
     }
     name.strip_suffix(UNFINISHED).is_some_and(|name| {
@@ -88,7 +93,7 @@ pub(crate) fn is_encrypted(name: &str) -> bool {
     let set_aside = name.strip_prefix(SET_ASIDE).and_then(|rest| rest.split_once('-'));
     let original = set_aside.map(|(_, original)| original).or(name.strip_suffix(UNFINISHED));
     is_data(original.unwrap_or(name))
-        || [SPARE, RESERVE, CONVERSION].contains(&name)
+        || [SPARE, RESERVE, CONVERSION, PACKING, UNPACKING].contains(&name)
         || (name.starts_with(REPAIRED) && is_temporary(name))
 }
 

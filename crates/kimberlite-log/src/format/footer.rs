@@ -32,7 +32,7 @@
 //! ```
 //! An entry digest covers about 4 MiB of entries without frames and padding: the same bytes on
 //! every member, however its groups were framed. The root's digest is the SHA-256 of all entry
-//! digests.
+//! digests. A digest is zero if it covers a redacted or expired block, because copies then differ.
 
 use super::attribute_list::StreamAttributes;
 use super::bytes::{u16_at, u32_at, u64_at};

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::bytes::padded;
-use super::entry::{EntryDraft, EntryError, EntryView};
+use super::entry::{EntryDraft, EntryError, EntryView, RequestRow, block_headers};
 
 /// An entry to which a leader has given its place in the log. Clones are cheap.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +43,27 @@ impl LogEntry {
         Ok((LogEntry::from_view(segment, &view), len))
     }
 
+    /// Whether it has a redacted or expired block.
+    pub fn is_compacted(&self) -> bool {
+        block_headers(&self.draft.blocks).any(|(_, header)| header.is_compacted())
+    }
+
+    /// Whether both are the same entry, apart from what compaction has removed from either.
+    pub fn is_copy_of(&self, other: &LogEntry) -> bool {
+        if !self.is_compacted() && !other.is_compacted() {
+            return self == other;
+        }
+        let preserved = |LogEntry { term, index, segment, draft }: &LogEntry| {
+            let numbers = [*term, *index, *segment, draft.epoch, draft.ordinal, draft.timestamp_ns];
+            let rows =
+                Vec::from_iter(draft.rows.iter().map(|row| RequestRow { digest: 0, ..*row }));
+            (numbers, rows, draft.kind, draft.block_count, draft.blocks.len())
+        };
+        let (a, b) = (&self.draft.blocks, &other.draft.blocks);
+        preserved(self) == preserved(other)
+            && block_headers(a).all(|(at, _)| is_same_block(&a[at..], &b[at..]) == Some(true))
+    }
+
     pub(crate) fn from_view(segment: u64, view: &EntryView<'_>) -> LogEntry {
         let header = view.header();
         let draft = Arc::new(EntryDraft {
@@ -56,4 +78,13 @@ impl LogEntry {
         });
         LogEntry { term: header.term, index: header.index, segment, draft }
     }
+}
+
+/// Compares two blocks after removing from each what the other lacks.
+fn is_same_block(a: &[u8], b: &[u8]) -> Option<bool> {
+    let (a, b) = (StoredBlock::parse(a).ok()?, StoredBlock::parse(b).ok()?);
+    Some(match a.header.is_expired() || b.header.is_expired() {
+        true => a.expired() == b.expired(),
+        false => a.redacted(&b.erased()).ok()? == b.redacted(&a.erased()).ok()?,
+    })
 }

@@ -13,6 +13,7 @@ pub(crate) mod file_names;
 pub(crate) mod footer;
 pub(crate) mod group;
 pub(crate) mod log_entry;
+pub(crate) mod packed;
 pub(crate) mod segment;
 pub(crate) mod segment_summary;
 pub(crate) mod sequencer;

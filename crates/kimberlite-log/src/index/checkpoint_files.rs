@@ -4,8 +4,10 @@ use std::io;
 
 use crate::disk::Disk;
 use crate::disk::atomic_write::{Throttle, write_atomically};
+use crate::disk::replacement::remove_if_present;
 use crate::format::checkpoint::CheckpointHeader;
 use crate::format::file_names;
+use crate::format::segment::LogIdentity;
 
 /// A longer file is not a checkpoint.
 const MAX_CHECKPOINT_BYTES: u64 = 1 << 32;
@@ -47,4 +49,24 @@ pub(crate) fn remove_old(disk: &dyn Disk) {
         // If this fails, the next checkpoint removes the file.
         let _ = disk.remove(&file_names::checkpoint(*index));
     }
+}
+
+/// Whether the log has an intact checkpoint at or after a position.
+pub(super) fn covers(disk: &dyn Disk, identity: LogIdentity, position: u64) -> bool {
+    let mut later = indexes(&disk.list().unwrap_or_default());
+    later.retain(|index| *index >= position);
+    later.into_iter().any(|index| {
+        let bytes = read(disk, index).unwrap_or_default();
+        CheckpointHeader::decode(&bytes)
+            .is_some_and(|(header, _)| (header.identity, header.index) == (identity, index))
+    })
+}
+
+/// Durably removes the checkpoints before a position, after the later ones are durable.
+pub(super) fn remove_before(disk: &dyn Disk, position: u64) -> io::Result<()> {
+    disk.sync_names()?;
+    for index in indexes(&disk.list()?).into_iter().filter(|index| *index < position) {
+        remove_if_present(disk, &file_names::checkpoint(index))?;
+    }
+    disk.sync_names()
 }

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
 use kimberlite_wire::sha256::Sha256;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::format::attribute_key::keys_of_block;
 use crate::format::attribute_list::{ListRef, ListWriter, Posting, StreamAttributes, posting};
 use crate::format::block_location::{BlockLocation, encode_block_locations, encode_timestamps};
-use crate::format::entry::{EntryKind, EntryLocation, EntryView};
+use crate::format::entry::{EntryKind, EntryLocation, EntryView, block_headers};
 use crate::format::footer::{
     BLOCKS_PER_PAGE, EntryDigest, FooterId, FooterRoot, PageRef, StreamSummary,
     TIMESTAMPS_PER_PAGE, TimestampPageRef, assemble,
@@ -31,6 +30,9 @@ pub(crate) struct FooterBuilder {
     /// The digest of the entries since the last one in `digests`.
     open_digest: Sha256,
     open_bytes: u64,
+    /// Whether those entries have a redacted or expired block.
+    is_open_compacted: bool,
+    pub has_expired_blocks: bool,
     digests: Vec<EntryDigest>,
 }
 
@@ -71,6 +73,8 @@ impl FooterBuilder {
             timestamps: Vec::new(),
             open_digest: Sha256::new(),
             open_bytes: 0,
+            is_open_compacted: false,
+            has_expired_blocks: false,
             digests: Vec::new(),
         }
     }
@@ -83,21 +87,17 @@ impl FooterBuilder {
     ) -> Result<(), Error> {
         let header = view.header();
         self.timestamps.push(header.timestamp_ns);
-        self.open_digest.update(view.bytes());
-        self.open_bytes += view.bytes().len() as u64;
-        if self.open_bytes >= DIGESTED_BYTES {
-            self.finish_digest(header.index);
-        }
-        if !self.sequencer.admit_header(header) || header.kind != EntryKind::Append {
-            return Ok(());
-        }
-        let mut blocks = view.blocks();
-        let mut start = location.position + view.blocks_position() as u64;
-        while blocks.len() >= BLOCK_HEADER_BYTES {
-            let block = BlockHeader::decode(blocks)?;
+        let takes_effect = self.sequencer.admit_header(header) && header.kind == EntryKind::Append;
+        for (at, block) in block_headers(view.blocks()) {
+            self.is_open_compacted |= block.is_compacted();
+            self.has_expired_blocks |= block.is_expired();
+            if !takes_effect {
+                continue;
+            }
+            let start = location.position + (view.blocks_position() + at) as u64;
             let stream = self.streams.entry(block.stream_id).or_default();
-            if block.has_attributes() {
-                stream.list(blocks, &mut self.postings);
+            if block.has_attributes() && !block.is_expired() {
+                stream.list(&view.blocks()[at..], &mut self.postings);
             }
             stream.locations.push(BlockLocation {
                 first_offset: block.first_offset,
@@ -108,15 +108,20 @@ impl FooterBuilder {
                 body_len: block.body_len,
                 count: block.count,
             });
-            let len = block.block_len().min(blocks.len());
-            blocks = &blocks[len..];
-            start += len as u64;
+        }
+        if !self.is_open_compacted {
+            self.open_digest.update(view.bytes());
+        }
+        self.open_bytes += view.bytes().len() as u64;
+        if self.open_bytes >= DIGESTED_BYTES {
+            self.finish_digest(header.index);
         }
         Ok(())
     }
 
     fn finish_digest(&mut self, last_index: u64) {
         let sha256 = std::mem::take(&mut self.open_digest).finish();
+        let sha256 = if std::mem::take(&mut self.is_open_compacted) { [0; 32] } else { sha256 };
         let entry_bytes = std::mem::take(&mut self.open_bytes);
         self.digests.push(EntryDigest { last_index, entry_bytes, sha256 });
     }

@@ -1,5 +1,6 @@
 //! Searches for blocks, from the roots down to the pages of block locations.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_wire::Error;
@@ -58,6 +59,19 @@ impl SegmentIndex {
             }
             Ok(None)
         })
+    }
+
+    /// The segments that hold these offsets of a stream; `None` if the footers cannot tell.
+    pub(crate) fn segments_with(&self, stream_id: u64, offsets: Range<u64>) -> Option<Vec<u64>> {
+        let (mut segments, mut offset) = (Vec::new(), offsets.start);
+        while offset < offsets.end {
+            let found = self.last_where(stream_id, &|key| key.first_offset <= offset).ok()??;
+            let stream =
+                self.with_rebuilds(|| self.stream(found.page.footer, stream_id)).ok()??;
+            offset = Some(stream.end_offset).filter(|end| *end > offset)?;
+            segments.push(found.page.footer.number);
+        }
+        Some(segments)
     }
 
     /// The page that holds an offset, from the footers of single segments, without those that are

@@ -1,6 +1,7 @@
 //! Builds footers from complete segments, merges them, and rebuilds those that are missing or
 //! damaged.
 
+use std::io;
 use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
@@ -12,9 +13,10 @@ use super::footer_reader::{DamagedFooter, FooterReader, ReadAt};
 use super::segment_index::{SegmentIndex, lock};
 use crate::damage::SegmentDamage;
 use crate::disk::atomic_write::{Throttle, unthrottled, write_atomically};
+use crate::disk::replacement::remove_if_present;
 use crate::format::entry::{EntryLocation, EntryView};
 use crate::format::file_names;
-use crate::format::footer::{FooterId, FooterRoot};
+use crate::format::footer::{FooterId, FooterRoot, MAX_LEVEL};
 use crate::format::segment::SEGMENT_HEADER_BYTES;
 use crate::format::segment_summary::LogCursor;
 use crate::format::sequencer::SequencerPosition;
@@ -145,11 +147,14 @@ impl SegmentIndex {
             builder.add(view, location)?;
             visit(view, location)
         })?;
+        if completed && builder.has_expired_blocks && segment > self.indexed() {
+            lock(&self.unpacked).push_back(segment);
+        }
         let summary = self.summary(segment).filter(|_| completed);
         Ok(summary.map(|summary| builder.finish(&summary, self.identity.log_id)))
     }
 
-    fn sequencer_before(&self, segment: u64) -> SequencerPosition {
+    pub(crate) fn sequencer_before(&self, segment: u64) -> SequencerPosition {
         self.summary(segment - 1).map(|summary| summary.sequencer).unwrap_or_default()
     }
 
@@ -216,6 +221,34 @@ impl SegmentIndex {
                 false
             }
         }
+    }
+
+    /// Replaces a segment by calling `rename`. Its new footer comes first, because it is valid for
+    /// both files. The footers above it list removed subjects, so they are deleted.
+    pub(crate) fn replace_segment(
+        &self,
+        segment: u64,
+        footer: Option<&[u8]>,
+        rename: impl FnOnce() -> io::Result<()>,
+    ) -> io::Result<()> {
+        let _exclusive = (lock(&self.merging), lock(&self.rebuilding));
+        let (disk, id) = (self.files.disk(), FooterId::of_segment(segment));
+        let replace_footers = |bytes| {
+            self.remove_merged(id);
+            for level in (1..=MAX_LEVEL).rev() {
+                let number = segment.div_ceil(*FooterId { level, number: 1 }.segments().end());
+                let name = file_names::footer(level, number);
+                remove_if_present(disk, &name)?;
+                remove_if_present(disk, &file_names::unfinished(&name))?;
+            }
+            write_atomically(disk, &file_names::footer(0, segment), bytes, &mut unthrottled)?;
+            lock(&self.unwritten).remove(&segment);
+            self.forget_footer(id);
+            Ok(())
+        };
+        let replaced = footer.map_or(Ok(()), replace_footers).and_then(|()| rename());
+        self.forget_footer(id);
+        replaced
     }
 
     /// Merges the footers of the level below. The error names a damaged one; `None` if the

@@ -1,6 +1,6 @@
 //! The complete segments of a log, and which footers cover them.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
@@ -13,6 +13,7 @@ use crate::disk::DiskFile;
 use crate::disk::open_files::OpenFiles;
 use crate::errors::storage;
 use crate::format::checkpoint::CheckpointHeader;
+use crate::format::file_names;
 use crate::format::footer::{FooterId, MAX_LEVEL};
 use crate::format::segment::{LogIdentity, SEAL_BYTES, SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::format::segment_summary::SegmentSummary;
@@ -32,6 +33,10 @@ pub(crate) struct SegmentIndex {
     indexed: AtomicU64,
     /// Held while a reader rebuilds a footer.
     pub(super) rebuilding: Mutex<()>,
+    /// Held while footers are merged or replaced. It is taken before `rebuilding`.
+    pub(super) merging: Mutex<()>,
+    /// Newly indexed segments with expired blocks, which wait to be packed.
+    pub(crate) unpacked: Mutex<VecDeque<u64>>,
     /// The segments whose footers a search has tried to give an attribute list.
     pub(super) renewed: Mutex<BTreeSet<u64>>,
     /// Segments' footers that could not be written yet.
@@ -91,6 +96,8 @@ impl SegmentIndex {
             roots: RwLock::default(),
             indexed: AtomicU64::new(indexed),
             rebuilding: Mutex::default(),
+            merging: Mutex::default(),
+            unpacked: Mutex::default(),
             renewed: Mutex::default(),
             unwritten: Mutex::default(),
             damage: Mutex::default(),
@@ -102,12 +109,20 @@ impl SegmentIndex {
 
     /// The file of a segment. CORRUPTION if it was complete and is missing.
     pub(crate) fn segment_file(&self, segment: u64) -> Result<Arc<dyn DiskFile>, Error> {
-        self.files.segment(segment).map_err(|e| {
-            if e.kind() == io::ErrorKind::NotFound && self.summary(segment).is_some() {
-                return self.note_damage(SegmentDamage::missing(segment));
-            }
-            storage(format_args!("open segment {segment}"), &e)
-        })
+        self.files.segment(segment).map_err(|e| self.open_failed(segment, &e))
+    }
+
+    /// The same, but opened by name, in case an operator has replaced the file.
+    pub(crate) fn reopen_segment(&self, segment: u64) -> Result<Arc<dyn DiskFile>, Error> {
+        let opened = self.files.disk().open(&file_names::segment(segment));
+        opened.map_err(|e| self.open_failed(segment, &e))
+    }
+
+    fn open_failed(&self, segment: u64, error: &io::Error) -> Error {
+        if error.kind() == io::ErrorKind::NotFound && self.summary(segment).is_some() {
+            return self.note_damage(SegmentDamage::missing(segment));
+        }
+        storage(format_args!("open segment {segment}"), error)
     }
 
     /// Records and logs the first damage that stops a sequential read of a segment. Returns the
@@ -147,6 +162,10 @@ impl SegmentIndex {
 
     pub(crate) fn set_committed_end(&self, end: CommittedEnd) {
         *lock(&self.committed_end) = end;
+    }
+
+    pub(crate) fn committed_next_index(&self) -> u64 {
+        lock(&self.committed_end).next_index
     }
 
     /// `None` if nothing in the segment is known to be committed.

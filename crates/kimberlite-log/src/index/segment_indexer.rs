@@ -6,15 +6,15 @@
 
 use std::fmt;
 use std::ops::ControlFlow;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::{Duration, Instant};
 
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, ErrorCode};
 
 use super::backlog::Backlog;
 use super::checkpoint_files;
 use super::rebuild::SCAN_STEP_BYTES;
-use super::segment_index::SegmentIndex;
+use super::segment_index::{SegmentIndex, lock};
 use super::state_machine::{Database, StateMachine};
 use crate::disk::atomic_write::Throttle;
 use crate::errors::storage;
@@ -137,6 +137,48 @@ impl SegmentIndexer {
         if work.failed_at.is_some() {
             self.backlog.set_stalled(true);
         }
+    }
+
+    /// Makes sure that the complete segment with `position` has a footer and that a checkpoint
+    /// covers that position, and deletes the earlier checkpoints. Returns `false` if another thread
+    /// is still working towards that.
+    pub(crate) fn supersede_checkpoints(
+        &self,
+        position: u64,
+        throttle: Throttle<'_>,
+    ) -> Result<bool, Error> {
+        let (index, disk) = (&self.index, self.index.files.disk());
+        let is_covered = || {
+            index.indexed() >= index.segment_to_search(position)
+                && checkpoint_files::covers(disk, index.identity, position)
+        };
+        if !is_covered() {
+            let mut work = match self.work.try_lock() {
+                Ok(work) => work,
+                Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
+                Err(TryLockError::WouldBlock) => return Ok(false),
+            };
+            let indexed = self.run_all(&mut work, throttle);
+            let written = if is_covered() { Ok(true) } else { self.renew(&mut work, throttle) };
+            work.replica = None;
+            if !is_covered() {
+                indexed.and(written)?;
+                let detail = "cannot write the footer and checkpoint that compaction needs; check \
+                              the disk's free space";
+                return Err(Error::new(ErrorCode::Storage, detail));
+            }
+        }
+        let removed = checkpoint_files::remove_before(disk, position);
+        removed.map(|()| true).map_err(|e| storage("delete outdated checkpoints", &e))
+    }
+
+    /// Writes the checkpoint of the last indexed segment, which was skipped or has been lost.
+    fn renew(&self, work: &mut Work, throttle: Throttle<'_>) -> Result<bool, Error> {
+        let segment = self.index.indexed();
+        let replica = self.restore_replica(self.index.summary(segment).map_or(0, |s| s.last_index));
+        (work.last_checkpoint, work.replica) = (replica.index, Some(replica));
+        Ok(self.prepare_replica(work, segment + 1, throttle)?
+            && self.write_checkpoint(work, segment, throttle)?)
     }
 
     /// Returns `false` if the throttle has stopped the work or a file could not be written, like
@@ -321,6 +363,7 @@ impl SegmentIndexer {
 
     /// Merges footers into one of the next level.
     fn merge(&self, footer: FooterId, throttle: Throttle<'_>) -> Result<bool, Error> {
+        let _merging = lock(&self.index.merging);
         let merged = match self.index.merge(footer, throttle) {
             Err(damaged) => {
                 self.index.rebuild(damaged, false)?;

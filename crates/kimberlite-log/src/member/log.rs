@@ -22,7 +22,6 @@ use crate::options::LogOptions;
 use crate::reader::LogReader;
 use crate::recovery;
 use crate::space::available::LogSpace;
-use crate::space::segment::WritableSegment;
 use crate::uncommitted::UncommittedTail;
 use crate::writer::LogWriter;
 
@@ -132,7 +131,8 @@ impl MemberLog {
         // Recovery may have recorded a loss.
         let mut integrity = IntegrityFile::open(files.disk(), vote.term)?;
         integrity.reconcile(vote.term, recovered.cursor.next_index - 1)?;
-        let reader = LogReader::new(files.clone(), recovered.index.clone());
+        let reader = LogReader::new(files.clone(), recovered.index.clone())
+            .indexed_by(recovered.indexer.as_ref());
         let writer = LogWriter::new(files, options, lock, recovered);
         Ok((MemberLog { vote_file, integrity, writer, is_full: false }, reader))
     }
@@ -397,10 +397,7 @@ fn repair(writer: &mut LogWriter) -> Result<(), Error> {
 /// Makes a segment the active one, with space for frames of this length.
 fn allocate(writer: &mut LogWriter, segment: u64, frame_bytes: u64) -> Result<(), WriteError> {
     while writer.active.number < segment {
-        if writer.allocator.queued_mut(0).is_none() {
-            writer.allocator.add_segment(WritableSegment::size_for(0), false)?;
-        }
-        writer.start_next_segment()?;
+        writer.skip_to_next_segment()?;
     }
     writer.active.extend(frame_bytes)
 }

@@ -12,7 +12,9 @@ use kimberlite_wire::{Error, ErrorCode};
 use super::{LastSegment, ReadableLog, Recovery, checkpoint};
 use crate::damage::SegmentDamage;
 use crate::disk::open_files::OpenFiles;
+use crate::disk::packing::PackingDisk;
 use crate::disk::read_only::ReadOnlyDisk;
+use crate::disk::replacement::remove_if_present;
 use crate::disk::{Disk, DiskFile};
 use crate::entries::Entries;
 use crate::errors::{lock_failed, storage};
@@ -93,7 +95,7 @@ pub(crate) fn run(
     if log.early_end.is_some() {
         report.set_aside = recovery.files_after(&log)?;
         if !options.dry_run {
-            end_log(&**disk, &log.last, &report.set_aside)?;
+            end_log(disk, &log.last, &report.set_aside)?;
         }
     }
     Ok(report)
@@ -133,7 +135,7 @@ pub(crate) fn run_for_member(
     let set_aside = Recovery::new(&files, &options, listed, Some(member)).files_after(&log)?;
     let kept_as = Vec::from_iter(set_aside.iter().map(|file| &file.kept_as));
     tracing::error!(%damage, ?kept_as, "truncating the log to recover it from other members");
-    end_log(&**disk, &log.last, &set_aside).map(|()| true)
+    end_log(disk, &log.last, &set_aside).map(|()| true)
 }
 
 impl Recovery<'_> {
@@ -220,11 +222,14 @@ impl Recovery<'_> {
 }
 
 /// Sets the files aside. Bytes are zeroed only after a copy of them is durable.
-fn end_log(disk: &dyn Disk, last: &LastSegment, files: &[SetAsideFile]) -> Result<(), Error> {
-    let number = last.number;
+fn end_log(disk: &Arc<dyn Disk>, last: &LastSegment, files: &[SetAsideFile]) -> Result<(), Error> {
+    let (disk, number) = (&PackingDisk::new(disk.clone()), last.number);
     let file = disk.open(&file_names::segment(number));
     let file = file.map_err(|e| storage(format_args!("open segment {number}"), &e))?;
     file.lock().map_err(|e| lock_failed(&disk.description(), &e))?;
+    // Other removals may get the positions that it records.
+    let reset = remove_if_present(disk, file_names::COMPACTED).and_then(|()| disk.sync_names());
+    reset.map_err(|e| storage("reset the progress of compaction", &e))?;
     for SetAsideFile { name, kept_as, used_bytes } in files {
         let done = match used_bytes {
             0 => disk.rename(name, kept_as).and_then(|()| disk.sync_names()),

@@ -20,9 +20,10 @@ use super::{LastSegment, Recovery};
 use crate::damage::SegmentDamage;
 use crate::disk::DiskFile;
 use crate::errors::{lock_failed, storage};
+use crate::format::bytes::is_zero;
 use crate::format::segment::{FRAME_BYTES, FRAME_MAGIC, LogIdentity};
 use crate::integrity::IntegrityFile;
-use crate::scan::{FileWindow, is_zero};
+use crate::scan::FileWindow;
 use crate::space::repairs::{Repair, Repairs, SegmentRange};
 use crate::space::segment::WritableSegment;
 

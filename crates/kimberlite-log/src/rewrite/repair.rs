@@ -7,6 +7,7 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use super::remains::Remains;
 use super::segment_file::{Framing, SegmentFile};
+use crate::disk::packing::PackingDisk;
 use crate::disk::{Disk, DiskFile, DiskLock};
 use crate::encryption::probe::check_all_decrypted;
 use crate::errors::{lock_failed, storage};
@@ -72,6 +73,7 @@ impl LogRepair {
     /// Locks the folder of a single node or of a member. STORAGE if it is in use or has no log,
     /// CORRUPTION if nothing is left that says which log it is.
     pub fn open(disk: Arc<dyn Disk>) -> Result<LogRepair, Error> {
+        let disk: Arc<dyn Disk> = Arc::new(PackingDisk::new(disk));
         let folder = disk.description();
         if !list(&*disk)?.iter().any(|name| file_names::is_data(name)) {
             let detail = format!("there is no database in {folder}; check the path, or restore it");
@@ -205,10 +207,12 @@ impl LogRepair {
         let footer = self.footer(segment);
         let mut entries = self.merge(copy, &remains)?;
         let is_complete = segment <= self.last_complete || remains.seal.is_some();
+        let mut matches_digests = false;
         let may_lack_entries = if is_complete {
             let copy_goes_on = copy.last().is_some_and(|entry| entry.segment > segment);
             self.check_complete(&entries, footer.as_ref(), &remains, copy_goes_on)?;
-            if let Some(next) = copy.last().filter(|_| copy_goes_on && footer.is_none()) {
+            matches_digests = footer.map_or(Ok(false), |it| self.check_digests(&it, &entries))?;
+            if let Some(next) = copy.last().filter(|_| copy_goes_on && !matches_digests) {
                 self.check_next_entry(next)?;
             }
             false
@@ -219,7 +223,7 @@ impl LogRepair {
         let framing = if self.is_member { Framing::Member { committed } } else { Framing::Alone };
         let cursor = self.write(&entries, framing, is_complete)?;
         self.advance(cursor, remains.seal.map_or(0, |seal| seal.next_segment));
-        let (last_index, matches_digests) = (cursor.next_index - 1, footer.is_some());
+        let last_index = cursor.next_index - 1;
         Ok(RewrittenSegment { last_index, matches_digests, may_lack_entries })
     }
 
@@ -240,7 +244,7 @@ impl LogRepair {
             None if copy_goes_on => {}
             _ => return Err(self.missing_entry(last_index + 1)),
         }
-        footer.map_or(Ok(()), |footer| self.check_digests(footer, entries))
+        Ok(())
     }
 
     /// Without digests, only the entry after a segment shows that the histories have not parted
@@ -250,7 +254,7 @@ impl LogRepair {
         let remains = Remains::of(&file, next.segment, self.identity.salt);
         let is_final = !self.is_member || next.index <= remains.committed;
         match remains.entries.get(&next.index) {
-            Some(kept) if is_final && kept != next => {
+            Some(kept) if is_final && !kept.is_copy_of(next) => {
                 Err(self.other_history(self.cursor.next_index))
             }
             _ => Ok(()),
@@ -290,11 +294,14 @@ impl LogRepair {
             let fits = |entry: &LogEntry| {
                 entry.index == index
                     && entry.segment >= self.segment
-                    && kept.is_none_or(|kept| kept == entry)
+                    && kept.is_none_or(|kept| kept.is_copy_of(entry))
             };
             match copied.or(kept) {
                 Some(entry) if !fits(entry) => return Err(self.other_history(index)),
-                Some(entry) if entry.segment == self.segment => entries.push(entry.clone()),
+                Some(entry) if entry.segment == self.segment => {
+                    // The local entry has the removals of this log.
+                    entries.push(kept.unwrap_or(entry).clone());
+                }
                 _ => break,
             }
         }
@@ -311,11 +318,16 @@ impl LogRepair {
             .or(next.map(|next| next.first_index.saturating_sub(1)))
     }
 
-    fn check_digests(&self, footer: &FooterRoot, entries: &[LogEntry]) -> Result<(), Error> {
-        let (mut rest, mut bytes) = (entries, Vec::new());
+    /// Returns whether all entries could be compared, which compaction of either side prevents.
+    fn check_digests(&self, footer: &FooterRoot, entries: &[LogEntry]) -> Result<bool, Error> {
+        let (mut rest, mut bytes, mut is_complete) = (entries, Vec::new(), true);
         for digest in &footer.digests {
             let part;
             (part, rest) = rest.split_at(rest.partition_point(|e| e.index <= digest.last_index));
+            if digest.sha256 == [0; 32] || part.iter().any(LogEntry::is_compacted) {
+                is_complete = false;
+                continue;
+            }
             let mut sha256 = Sha256::new();
             for entry in part {
                 bytes.clear();
@@ -326,7 +338,10 @@ impl LogRepair {
                 return Err(self.other_history(part.first().map_or(0, |entry| entry.index)));
             }
         }
-        Ok(())
+        match entries.last().filter(|last| last.draft.timestamp_ns != footer.last_timestamp_ns) {
+            Some(last) => Err(self.other_history(last.index)),
+            None => Ok(is_complete),
+        }
     }
 
     fn missing_entry(&self, index: u64) -> Error {

@@ -8,12 +8,15 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use super::early_index::EarlyIndex;
 use super::segment_file::{Framing, SegmentFile};
+use crate::disk::packed_writer::PackedWriter;
+use crate::disk::packing::PackingDisk;
 use crate::disk::{Disk, DiskFile, DiskLock};
 use crate::encryption::probe::check_all_decrypted;
 use crate::errors::{lock_failed, storage};
 use crate::format::entry::{EntryDraft, EntryKind};
 use crate::format::file_names;
 use crate::format::log_entry::LogEntry;
+use crate::format::packed::CHUNK_BYTES;
 use crate::format::segment::{LogIdentity, SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::format::segment_summary::{LogCursor, SegmentSummary};
 use crate::index::state_machine::Database;
@@ -34,6 +37,8 @@ pub struct RestoredLog {
     disk: Arc<dyn Disk>,
     identity: LogIdentity,
     active: SegmentFile,
+    /// Whether the active segment has redacted or expired blocks.
+    is_sparse: bool,
     /// Syncs the previous segment while the next is written.
     syncing: Option<JoinHandle<io::Result<()>>>,
     /// Declared before the lock, so that its thread ends first.
@@ -48,6 +53,7 @@ impl RestoredLog {
         disk: Arc<dyn Disk>,
         database: Option<Arc<dyn Database>>,
     ) -> Result<RestoredLog, Error> {
+        let disk: Arc<dyn Disk> = Arc::new(PackingDisk::new(disk));
         let folder = disk.description();
         let lock = disk.lock().map_err(|e| lock_failed(&folder, &e))?;
         let listed = disk.list().map_err(|e| storage(format_args!("list {folder}"), &e))?;
@@ -58,7 +64,15 @@ impl RestoredLog {
         let identity = random_identity()?;
         let active = begin_segment(&*disk, identity, 1, LogCursor::START)?;
         let index = database.map(|database| EarlyIndex::new(disk.clone(), identity, database));
-        Ok(RestoredLog { disk, identity, active, syncing: None, index, _lock: lock })
+        Ok(RestoredLog {
+            disk,
+            identity,
+            active,
+            syncing: None,
+            is_sparse: false,
+            index,
+            _lock: lock,
+        })
     }
 
     /// Reopens the log of an interrupted restore, and discards everything after its intact prefix.
@@ -68,6 +82,7 @@ impl RestoredLog {
         database: Option<Arc<dyn Database>>,
         visit: &mut dyn FnMut(LogEntry) -> Result<(), Error>,
     ) -> Result<RestoredLog, Error> {
+        let disk: Arc<dyn Disk> = Arc::new(PackingDisk::new(disk));
         let folder = disk.description();
         let failed = |e| storage(format_args!("resume the restore in {folder}"), &e);
         check_all_decrypted(&*disk)?;
@@ -85,7 +100,15 @@ impl RestoredLog {
         if let Some(index) = &mut index {
             complete.into_iter().for_each(|summary| index.add(summary));
         }
-        Ok(RestoredLog { disk, identity, active, syncing: None, index, _lock: lock })
+        Ok(RestoredLog {
+            disk,
+            identity,
+            active,
+            syncing: None,
+            is_sparse: false,
+            index,
+            _lock: lock,
+        })
     }
 
     /// The id of the new log.
@@ -106,6 +129,9 @@ impl RestoredLog {
             }
             for next in current + 1..=*segment {
                 let complete = self.active.seal(true)?;
+                if std::mem::take(&mut self.is_sparse) {
+                    self.pack_active().map_err(|e| storage("pack a restored segment", &e))?;
+                }
                 self.start_sync(complete)?;
                 if let Some(index) = &mut self.index {
                     index.add(self.active.summary());
@@ -113,6 +139,7 @@ impl RestoredLog {
                 self.active =
                     begin_segment(&*self.disk, self.identity, next, self.active.cursor())?;
             }
+            self.is_sparse = self.is_sparse || run.iter().any(LogEntry::is_compacted);
             self.active.append(&run.iter().map(without_cluster).collect::<Vec<_>>())?;
         }
         Ok(())
@@ -125,6 +152,20 @@ impl RestoredLog {
         self.finish_sync()?;
         self.index = None;
         self.disk.sync_names().map_err(|e| storage("sync the restored folder", &e))
+    }
+
+    /// Without this, a restore would need space for all events that have ever expired.
+    fn pack_active(&self) -> io::Result<()> {
+        let (file, header) = open_segment(&*self.disk, self.active.number())?;
+        let (disk, end) = (PackingDisk::new(self.disk.clone()), self.active.summary().end);
+        let mut packed = PackedWriter::create(&disk, header, end, 0)?;
+        for start in (SEGMENT_HEADER_BYTES..end).step_by(CHUNK_BYTES) {
+            let mut bytes = vec![0; CHUNK_BYTES.min((end - start) as usize)];
+            let count = file.read_at(start, &mut bytes)?;
+            packed.push(&bytes[..count])?;
+        }
+        packed.finish()?;
+        packed.commit()
     }
 
     fn start_sync(&mut self, file: Arc<dyn DiskFile>) -> Result<(), Error> {

@@ -1,6 +1,7 @@
 //! Finds latent damage in committed data, remembers it across restarts, and repairs it in place.
 //!
-//! Committed bytes never change, so none of this synchronizes with the writer.
+//! The writer never changes committed bytes, and compaction leaves every frame valid and in place,
+//! so none of this synchronizes with them.
 
 mod layout;
 pub(crate) mod repair;

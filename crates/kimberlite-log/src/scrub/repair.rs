@@ -10,11 +10,13 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use super::layout::{PlacedEntry, Placement, encode_frames};
 use super::walk::{self, Gap};
+use crate::compaction::compactor::Compactor;
+use crate::compaction::edit;
 use crate::disk::DiskFile;
 use crate::errors::{corruption, storage};
 use crate::format::block_location::BlockLocation;
 use crate::format::bytes::padded;
-use crate::format::entry::{ENTRY_HEADER_BYTES, EntryHeader, EntryView};
+use crate::format::entry::{ENTRY_HEADER_BYTES, EntryHeader, EntryView, block_headers};
 use crate::format::file_names;
 use crate::format::log_entry::LogEntry;
 use crate::format::segment::{FRAME_BYTES, SEGMENT_HEADER_BYTES, Seal};
@@ -35,11 +37,17 @@ pub struct DamagedRange {
     extent: CommittedExtent,
     gap: Gap,
     entries: Vec<PlacedEntry>,
+    compactor: Option<Arc<Compactor>>,
 }
 
 impl DamagedRange {
     pub(super) fn new(index: Arc<SegmentIndex>, extent: CommittedExtent, gap: Gap) -> DamagedRange {
-        DamagedRange { index, extent, gap, entries: Vec::new() }
+        DamagedRange { index, extent, gap, entries: Vec::new(), compactor: None }
+    }
+
+    /// Applies the log's removals to the copies, so that the repair restores no removed event.
+    pub fn with_removals(self, compactor: Arc<Compactor>) -> DamagedRange {
+        DamagedRange { compactor: Some(compactor), ..self }
     }
 
     /// Collects the range's entries in order, from the local file where they are intact and
@@ -124,9 +132,16 @@ impl DamagedRange {
         let mut bytes = Vec::new();
         copy.encode(&mut bytes);
         let (entry, _) = EntryView::parse(&bytes).map_err(|_| mismatch())?;
+        let edited = self.apply_removals(&entry, locate)?;
+        // Compaction changes the checksums of the rows and of the header, but no other field.
+        let has_removals = self.compactor.as_ref().is_some_and(|c| c.removals.last_position() > 0);
+        let compared =
+            if has_removals || copy.is_compacted() { 8..64 } else { 0..ENTRY_HEADER_BYTES };
         let mut placement = match local {
             _ if copy.segment != self.extent.header.segment => return Err(mismatch()),
-            Some((at, old)) if old.starts_with(&bytes[..ENTRY_HEADER_BYTES]) => Placement::At(at),
+            Some((at, old)) if old.get(compared.clone()) == bytes.get(compared) => {
+                Placement::At(at)
+            }
             Some(_) => return Err(mismatch()),
             None => Placement::Free,
         };
@@ -147,7 +162,29 @@ impl DamagedRange {
             }
             within += block.block_len();
         }
-        Ok(PlacedEntry { bytes, placement })
+        Ok(PlacedEntry { bytes: edited.unwrap_or(bytes), placement })
+    }
+
+    /// The copy without the events that are removed here; `None` if it has none. Fails if it lacks
+    /// events that are still readable here.
+    fn apply_removals(
+        &self,
+        entry: &EntryView<'_>,
+        locate: LocateBlock<'_>,
+    ) -> Result<Option<Vec<u8>>, Error> {
+        let Some(removals) = self.compactor.as_ref().map(|c| &*c.removals) else { return Ok(None) };
+        for (at, block) in block_headers(entry.blocks()).filter(|(_, b)| b.is_compacted()) {
+            // The blocks of void entries expire without a removal.
+            if edit::is_ahead(&entry.blocks()[at..], removals)?
+                && let Ok(Some(found)) = locate(block.stream_id, block.first_offset)
+                && found.index == entry.header().index
+            {
+                return Err(self.error("the copy reflects a removal that is not applied here yet"));
+            }
+        }
+        let edited =
+            edit::apply(entry, &|stream_id, offsets| removals.of_block(stream_id, offsets));
+        edited.map_err(|block| self.error(&format!("in the copy, {}", block.error.detail)))
     }
 
     fn encode(&self) -> Option<Vec<u8>> {

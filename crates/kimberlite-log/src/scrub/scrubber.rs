@@ -345,6 +345,7 @@ fn replace_damage(
         known.segments.remove(&segment);
         if !before.ranges.is_empty() {
             known.has_changed = true;
+            known.healed += 1;
             tracing::warn!(file, "a damaged segment is intact again");
         }
     }

@@ -4,7 +4,7 @@ use std::io;
 
 use crate::disk::DiskFile;
 use crate::errors::is_disk_full;
-use crate::scan::is_zero;
+use crate::format::bytes::is_zero;
 
 /// How much is filled and synced at a time, because a commit may have to wait for it.
 pub(super) const FILL_STEP_BYTES: u64 = 512 << 10;

@@ -4,6 +4,8 @@ mod backlog;
 mod block_scan;
 mod checkpoints;
 mod common;
+mod compaction;
+mod compaction_repair;
 mod conversion;
 mod copies;
 mod crash;

@@ -8,6 +8,8 @@ mod value;
 
 pub use erased::{ERASED_FIELD, ERASED_TYPE, ErasedEvents, SALT_FIELD};
 pub use section::{AttributeSection, AttributeValues, SectionError};
-pub(crate) use section::{MAX_SECTION_BYTES_OF_ONE, stored_bytes, write_column};
+pub(crate) use section::{
+    MAX_SECTION_BYTES_OF_ONE, REPEATABLE_VALUES, put_value, stored_bytes, take_code, write_column,
+};
 pub use value::check_name;
 pub(crate) use value::check_value;

@@ -15,7 +15,7 @@ use crate::error::Error;
 const FIELD_HEADER_BYTES: usize = 5;
 const MAX_CODE_BYTES: usize = 3;
 /// How many values of a column can be referred to; each by one byte.
-const REPEATABLE_VALUES: usize = 64;
+pub(crate) const REPEATABLE_VALUES: usize = 64;
 
 /// The most that the attributes of one event may take, with room for fields of later versions.
 pub(crate) const MAX_SECTION_BYTES_OF_ONE: usize = 2 * limit::METADATA_BYTES as usize;
@@ -42,13 +42,7 @@ pub(crate) fn write_column<V: AsRef<[u8]>>(
             out.push(2 * earlier as u8 + 1);
             continue;
         }
-        let mut code = 2 * bytes.len();
-        while code >= 0x80 {
-            out.push(code as u8 | 0x80);
-            code >>= 7;
-        }
-        out.push(code as u8);
-        out.extend_from_slice(bytes);
+        put_value(out, bytes);
         has_any |= !bytes.is_empty();
         if !bytes.is_empty() && written.len() < max_written {
             written.push(value);
@@ -59,6 +53,30 @@ pub(crate) fn write_column<V: AsRef<[u8]>>(
     if !has_any {
         out.truncate(start);
     }
+}
+
+/// Appends a value after its code.
+#[inline]
+pub(crate) fn put_value(out: &mut Vec<u8>, bytes: &[u8]) {
+    let mut code = 2 * bytes.len();
+    while code >= 0x80 {
+        out.push(code as u8 | 0x80);
+        code >>= 7;
+    }
+    out.push(code as u8);
+    out.extend_from_slice(bytes);
+}
+
+/// Splits the next code off a column.
+#[inline(always)]
+pub(crate) fn take_code(bytes: &[u8]) -> Option<(usize, &[u8])> {
+    let low = |byte: &u8| usize::from(byte & 0x7f);
+    Some(match bytes {
+        [a @ ..0x80, rest @ ..] => (low(a), rest),
+        [a, b @ ..0x80, rest @ ..] => (low(a) | low(b) << 7, rest),
+        [a, b, c @ ..0x80, rest @ ..] => (low(a) | low(b) << 7 | low(c) << 14, rest),
+        _ => return None,
+    })
 }
 
 /// Why bytes are not attributes that this version can read.
@@ -216,13 +234,7 @@ impl<'a> Iterator for AttributeValues<'a> {
     #[inline(always)]
     fn next(&mut self) -> Option<&'a [u8]> {
         let left = self.left.checked_sub(1)?;
-        let low = |byte: &u8| usize::from(byte & 0x7f);
-        let (code, rest) = match self.rest {
-            [a @ ..0x80, rest @ ..] => (low(a), rest),
-            [a, b @ ..0x80, rest @ ..] => (low(a) | low(b) << 7, rest),
-            [a, b, c @ ..0x80, rest @ ..] => (low(a) | low(b) << 7 | low(c) << 14, rest),
-            _ => return None,
-        };
+        let (code, rest) = take_code(self.rest)?;
         let value = if code % 2 == 1 {
             // Only short values repeat, which bounds what few bytes can stand for.
             let value = self.written.get(code / 2).copied();

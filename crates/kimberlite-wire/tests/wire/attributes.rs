@@ -7,7 +7,7 @@ use kimberlite_wire::block::{
 use kimberlite_wire::*;
 use proptest::prelude::*;
 
-fn new_event() -> impl Strategy<Value = NewEvent> {
+pub fn new_event() -> impl Strategy<Value = NewEvent> {
     let text = |pattern| proptest::option::of(pattern);
     // More types than a column can refer to, and values whose codes have one to three bytes.
     let texts = (text("[a-j]{1,2}"), text("[a-zé]{1,100}"), text("[0-9]{1,3}"));
@@ -21,7 +21,10 @@ fn new_event() -> impl Strategy<Value = NewEvent> {
     })
 }
 
-fn unpacked<'a>(data: impl Iterator<Item = &'a [u8]>, of: AttributeSection<'a>) -> Vec<NewEvent> {
+pub fn unpacked<'a>(
+    data: impl Iterator<Item = &'a [u8]>,
+    of: AttributeSection<'a>,
+) -> Vec<NewEvent> {
     let mut columns = Attribute::ALL.map(|attribute| (attribute, of.column(attribute)));
     let unpack = |data: &[u8]| {
         let found = Attributes::from_stored(|wanted| {
@@ -37,7 +40,7 @@ fn unpacked<'a>(data: impl Iterator<Item = &'a [u8]>, of: AttributeSection<'a>) 
     data.map(unpack).collect()
 }
 
-fn block_of(body: &[u8], count: u32) -> Vec<u8> {
+pub fn block_of(body: &[u8], count: u32) -> Vec<u8> {
     let (content, body_crc) = (content_hash(body), crc32c::crc32c(body));
     let (tenant_id, stream_id, first_offset, timestamp_ns) = (1, 2, 0, 3);
     let draft =

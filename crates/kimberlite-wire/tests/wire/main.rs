@@ -13,6 +13,7 @@ mod protocol_page;
 mod row_batches;
 mod runs;
 mod simulation;
+mod stored_blocks;
 
 /// The number of random cases: KIMBERLITE_ROUNDS if set, else `long` with KIMBERLITE_LONG=1.
 /// These tests are the first to run, so they do not wait for kimberlite-testbed to compile.

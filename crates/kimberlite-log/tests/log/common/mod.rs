@@ -2,6 +2,7 @@
 
 pub mod counting;
 pub mod encrypted;
+pub mod removing;
 
 use std::sync::Arc;
 

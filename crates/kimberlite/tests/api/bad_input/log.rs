@@ -44,6 +44,10 @@ fn log() {
     let (mut writer, reader) = opened().expect("opens");
     commits(&mut table, &mut writer);
     reads(&mut table, &reader);
+    for position in [0, u64::MAX] {
+        let code = ErrorCode::InvalidArgument;
+        table.refused("LogWriter::roll", "no entry", code, &["from 1"], || writer.roll(position));
+    }
     lists(&mut table);
     encryption(&mut table);
     paths(&mut table);
@@ -69,6 +73,14 @@ fn log() {
             && !sequence.admit(EntryKind::Time, last, last, last)
     });
     table.finish(&[
+        ("CompactionStep::pause", "takes every duration"),
+        ("Compactor::new", "takes every log; the fuzz target `compaction` alters its files"),
+        ("Compactor::request", "takes every number"),
+        ("Compactor::run", "takes every function"),
+        ("Compactor::run_in_background", "takes every function"),
+        ("Compactor::set_rate", "takes every number"),
+        ("DamagedRange::with_removals", "takes every compactor"),
+        ("LogEntry::is_copy_of", "compares every entry"),
         ("EncryptedDisk::of", "takes every disk"),
         ("EncryptedDisk::set_rate", "takes every number"),
         ("EncryptedTemporaryFile::new", "takes every open file"),

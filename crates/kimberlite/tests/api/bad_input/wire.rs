@@ -384,6 +384,7 @@ fn blocks(table: &mut Table) {
     table.refused(decode, "a flipped bit", NO_CODE, &["header's checksum"], || {
         BlockHeader::decode(&changed(30))
     });
+    stored_blocks(table, &good);
     let parse = "block::BlockView::parse";
     table.refused(parse, "other bytes", NO_CODE, &["magic"], || BlockView::parse(b"xyz"));
     table.refused(parse, "a flipped bit", NO_CODE, &["body's checksum"], || {
@@ -651,4 +652,22 @@ fn sessions(table: &mut Table) {
         let call = one.connect(10, 0);
         done(&mut one, call).map_or(Ok(()), Err)
     });
+}
+
+fn stored_blocks(table: &mut Table, good: &[u8]) {
+    use kimberlite_wire::stored_block::StoredBlock;
+    table.refused("stored_block::StoredBlock::parse", "a part", NO_CODE, &["truncated"], || {
+        StoredBlock::parse(&good[..140])
+    });
+    let block = StoredBlock::parse(good).expect("a block");
+    table.holds("stored_block::StoredBlock::redacted", "unordered ranges", || {
+        block.redacted(&[1..u64::MAX, 0..2]).is_ok_and(|bytes| bytes.len() == good.len())
+    });
+    table.refused(
+        "stored_block::StoredBlock::tombstone",
+        "no events",
+        NO_CODE,
+        &["expired"],
+        || StoredBlock::parse(&block.expired())?.tombstone(&[]),
+    );
 }

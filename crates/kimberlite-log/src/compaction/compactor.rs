@@ -1,0 +1,349 @@
+//! Schedules the passes of an open log.
+
+use std::fmt;
+use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Mutex, Weak};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use kimberlite_wire::{Error, ErrorCode};
+
+use super::pass::Pass;
+use super::plan::Plan;
+use super::progress::Progress;
+use super::removals::Removals;
+use super::segment_copy::SegmentCopy;
+use crate::errors::read_only;
+use crate::index::segment_index::{SegmentIndex, lock};
+use crate::index::segment_indexer::SegmentIndexer;
+use crate::reader::LogReader;
+
+const DEFAULT_BYTES_PER_SECOND: u64 = 50_000_000;
+/// The pause while the writer completes a segment, or the indexer writes a checkpoint.
+const WAIT_PAUSE: Duration = Duration::from_millis(5);
+/// The pause after a failure doubles from the first to the second.
+const RETRY_PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(60)];
+/// A step that took longer was stalled, which says nothing about its cost.
+const MAX_STEP_TIME: Duration = Duration::from_secs(2);
+
+/// How far compaction has come.
+#[derive(Clone, Debug, Default)]
+pub struct CompactionStatus {
+    /// No file contains events that were removed at or before this position.
+    pub compacted_through: u64,
+    /// How much the current pass has processed.
+    pub done_bytes: u64,
+    /// The size of the segments in the current pass; 0 between passes.
+    pub total_bytes: u64,
+    /// The last failure, until a pass succeeds.
+    pub obstacle: Option<Error>,
+}
+
+/// The outcome of [`Compactor::step`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CompactionStep {
+    /// Nothing is due.
+    Idle,
+    /// The segment with this position must be completed first.
+    Roll(u64),
+    /// The segment indexer has to catch up first.
+    Waiting,
+    /// It has made progress, for which the rate limit allows this much time.
+    Worked(Duration),
+}
+
+impl CompactionStep {
+    /// How long to wait before the next step, given the time that this one took. A slow or busy
+    /// disk keeps at least half of its time for other work.
+    pub fn pause(self, elapsed: Duration) -> Duration {
+        match self {
+            CompactionStep::Worked(Duration::ZERO) => Duration::ZERO,
+            CompactionStep::Worked(allowed) => {
+                allowed.saturating_sub(elapsed).max(elapsed.min(MAX_STEP_TIME))
+            }
+            CompactionStep::Idle | CompactionStep::Roll(_) | CompactionStep::Waiting => WAIT_PAUSE,
+        }
+    }
+}
+
+/// Deletes removed events from the files of an open log, which must have only one compactor.
+pub struct Compactor {
+    index: Arc<SegmentIndex>,
+    indexer: Option<Weak<SegmentIndexer>>,
+    pub(crate) removals: Arc<dyn Removals>,
+    bytes_per_second: AtomicU64,
+    requested: AtomicU64,
+    /// The number of repairs when the segments were last checked for staleness.
+    checked_repairs: AtomicU64,
+    is_stopped: AtomicBool,
+    status: Mutex<CompactionStatus>,
+    /// Held during a step.
+    work: Mutex<Work>,
+    /// Dropping the sender stops the thread.
+    thread: Mutex<Option<(mpsc::Sender<()>, JoinHandle<()>)>>,
+}
+
+#[derive(Default)]
+struct Work {
+    progress: Progress,
+    /// The position of the next pass, while it waits for its segment and checkpoint.
+    target: Option<u64>,
+    pass: Option<Pass>,
+    /// The copy of a segment that arrived with expired blocks.
+    packing: Option<SegmentCopy>,
+}
+
+impl fmt::Debug for Compactor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Compactor").field(&self.status()).finish()
+    }
+}
+
+impl Compactor {
+    /// Reads the recorded progress and the headers of compacted segments. Writes nothing.
+    pub fn new(reader: &LogReader, removals: Arc<dyn Removals>) -> Compactor {
+        let index = reader.index().segments.clone();
+        let progress = Progress::read(&index).unwrap_or_default();
+        let compactor = Compactor {
+            index,
+            indexer: reader.indexer.clone(),
+            removals,
+            bytes_per_second: AtomicU64::new(DEFAULT_BYTES_PER_SECOND),
+            requested: AtomicU64::new(0),
+            checked_repairs: AtomicU64::new(0),
+            is_stopped: AtomicBool::new(false),
+            status: Mutex::default(),
+            work: Mutex::new(Work { progress, ..Work::default() }),
+            thread: Mutex::default(),
+        };
+        compactor.check_segments(&lock(&compactor.work).progress);
+        compactor
+    }
+
+    /// Limits how many bytes of segments it processes per second. The default is 50 million.
+    pub fn set_rate(&self, bytes_per_second: u64) {
+        self.bytes_per_second.store(bytes_per_second.max(1), Ordering::Relaxed);
+    }
+
+    /// Makes the removals up to a position due, including any that are applied only later.
+    pub fn request(&self, position: u64) {
+        self.requested.fetch_max(position, Ordering::SeqCst);
+    }
+
+    /// Its progress. It does not access the disk.
+    pub fn status(&self) -> CompactionStatus {
+        lock(&self.status).clone()
+    }
+
+    /// Whether a step would do anything. It does not access the disk.
+    pub fn has_work(&self) -> bool {
+        let has_unpacked = !lock(&self.index.unpacked).is_empty();
+        self.check_writable().is_ok() && (has_unpacked || self.is_due() || self.has_new_repairs())
+    }
+
+    fn is_due(&self) -> bool {
+        let through = lock(&self.status).compacted_through;
+        self.requested.load(Ordering::SeqCst) > through && self.removals.last_position() > through
+    }
+
+    fn has_new_repairs(&self) -> bool {
+        self.index.known_damage().changes() != self.checked_repairs.load(Ordering::SeqCst)
+    }
+
+    fn check_writable(&self) -> Result<(), Error> {
+        let is_closed = self.indexer.as_ref().is_some_and(|indexer| indexer.strong_count() == 0);
+        if is_closed || self.is_stopped.load(Ordering::SeqCst) {
+            return Err(Error::new(ErrorCode::Closed, "the database was closed during compaction"));
+        }
+        if self.index.files.disk().is_read_only() { Err(read_only()) } else { Ok(()) }
+    }
+
+    /// Publishes the progress. Stale segments and interrupted passes are due at once.
+    fn check_segments(&self, progress: &Progress) {
+        let repairs = self.index.known_damage().changes();
+        let is_clean = progress.stale(&self.index).is_empty();
+        self.request(progress.newest());
+        lock(&self.status).compacted_through = if is_clean { progress.through } else { 0 };
+        self.checked_repairs.store(repairs, Ordering::SeqCst);
+    }
+
+    /// Processes 64 KiB, or up to 1 MiB while the log is idle. After an error, the next step starts
+    /// a new attempt, which keeps the segments that are done.
+    pub fn step(&self) -> Result<CompactionStep, Error> {
+        let work = &mut *lock(&self.work);
+        self.check_writable()?;
+        let result = self.advance(work);
+        let (mut status, pass) = (lock(&self.status), work.pass.as_ref());
+        (status.done_bytes, status.total_bytes) =
+            pass.map_or((0, 0), |pass| (pass.done_bytes(), pass.total_bytes));
+        if let Some(error) = result.as_ref().err().or(pass.and_then(|pass| pass.failure.as_ref())) {
+            status.obstacle = Some(error.clone());
+        }
+        result
+    }
+
+    fn advance(&self, work: &mut Work) -> Result<CompactionStep, Error> {
+        if self.has_new_repairs() {
+            (work.pass, work.packing) = (None, None);
+            self.check_segments(&work.progress);
+        }
+        if work.pass.as_ref().is_none_or(Pass::is_between_segments) && self.pack_received(work) {
+            // It has to keep up with replication, and writes little.
+            return Ok(CompactionStep::Worked(Duration::ZERO));
+        }
+        let Some(mut pass) = work.pass.take() else { return self.begin_pass(work) };
+        if let Some(bytes) = pass.step(&mut work.progress) {
+            work.pass = Some(pass);
+            let seconds = bytes as f64 / self.bytes_per_second.load(Ordering::Relaxed) as f64;
+            return Ok(CompactionStep::Worked(Duration::from_secs_f64(seconds)));
+        }
+        if let Some(indexer) = self.indexer().filter(|indexer| indexer.has_work()) {
+            // The footers above the compacted segments must be merged again.
+            indexer.run(&mut || self.until_stopped());
+        }
+        pass.finish(&mut work.progress)?;
+        lock(&self.status).obstacle = None;
+        self.check_segments(&work.progress);
+        tracing::info!(position = work.progress.through, "removed events are deleted from disk");
+        Ok(CompactionStep::Worked(Duration::ZERO))
+    }
+
+    fn begin_pass(&self, work: &mut Work) -> Result<CompactionStep, Error> {
+        if !self.is_due() {
+            work.target = None;
+            return Ok(CompactionStep::Idle);
+        }
+        let position = work.target.unwrap_or_else(|| self.removals.last_position());
+        if position < work.progress.newest() {
+            // The log is not the one that the record describes, so nothing in it can be trusted.
+            work.progress = Progress::default();
+        }
+        work.target = Some(position);
+        if self.index.segment_to_search(position) > self.index.complete_count() {
+            return Ok(CompactionStep::Roll(position));
+        }
+        if let Some(indexer) = self.indexer()
+            && !indexer.supersede_checkpoints(position, &mut || self.until_stopped())?
+        {
+            return Ok(CompactionStep::Waiting);
+        }
+        work.target = None;
+        let plan = Plan::new(&self.index, &*self.removals, &work.progress, position)?;
+        work.pass = Some(Pass::new(self.index.clone(), plan));
+        Ok(CompactionStep::Worked(Duration::ZERO))
+    }
+
+    /// A new member would otherwise need space for all expired events until it has caught up.
+    /// Returns whether there was work.
+    fn pack_received(&self, work: &mut Work) -> bool {
+        let Some(segment) = lock(&self.index.unpacked).front().copied() else { return false };
+        let mut advance = || {
+            let is_packed =
+                || matches!(self.index.files.packing().packed_header(segment), Ok(Some(_)));
+            let mut copy = match work.packing.take() {
+                Some(copy) => copy,
+                None if is_packed() => return Ok(()),
+                None => SegmentCopy::rewrite(&self.index, segment, None)?,
+            };
+            copy.step(None)?;
+            if copy.is_at_end() {
+                return copy.commit();
+            }
+            work.packing = Some(copy);
+            Ok(())
+        };
+        if let Err(error) = advance() {
+            tracing::warn!(%error, "a segment stays unpacked until the next compaction");
+        }
+        if work.packing.is_none() {
+            lock(&self.index.unpacked).pop_front();
+        }
+        true
+    }
+
+    fn indexer(&self) -> Option<Arc<SegmentIndexer>> {
+        self.indexer.as_ref()?.upgrade()
+    }
+
+    fn until_stopped(&self) -> ControlFlow<()> {
+        match self.is_stopped.load(Ordering::SeqCst) {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
+        }
+    }
+
+    fn step_and_roll(
+        &self,
+        roll: &dyn Fn(u64) -> Result<(), Error>,
+    ) -> Result<CompactionStep, Error> {
+        let step = self.step()?;
+        if let CompactionStep::Roll(position) = step {
+            roll(position).inspect_err(|e| lock(&self.status).obstacle = Some(e.clone()))?;
+        }
+        Ok(step)
+    }
+
+    /// Compacts all applied removals, without a rate limit. `roll` must make the writer call
+    /// [`crate::LogWriter::roll`] with its argument, and need not wait for that.
+    pub fn run(&self, roll: &dyn Fn(u64) -> Result<(), Error>) -> Result<(), Error> {
+        let (position, mut previous) = (self.removals.last_position(), CompactionStep::Idle);
+        self.request(position);
+        while self.has_new_repairs() || self.status().compacted_through < position {
+            let step = self.step_and_roll(roll)?;
+            if step == previous && !matches!(step, CompactionStep::Worked(_)) {
+                thread::sleep(WAIT_PAUSE);
+            }
+            previous = step;
+        }
+        Ok(())
+    }
+
+    /// Does what is due in the thread `kimberlite-compact`, which retries after failures and exits
+    /// when nothing remains. Call it periodically. For `roll`, see [`Compactor::run`].
+    pub fn run_in_background(
+        self: &Arc<Compactor>,
+        roll: impl Fn(u64) -> Result<(), Error> + Send + 'static,
+    ) {
+        let mut running = lock(&self.thread);
+        if running.as_ref().is_some_and(|(_, thread)| !thread.is_finished()) || !self.has_work() {
+            return;
+        }
+        let (compactor, (stop, stopped)) = (self.clone(), mpsc::channel());
+        let thread = thread::Builder::new().name("kimberlite-compact".to_owned());
+        match thread.spawn(move || compactor.run_throttled(&roll, &stopped)) {
+            Ok(thread) => *running = Some((stop, thread)),
+            Err(error) => tracing::error!(%error, "cannot start the compaction thread"),
+        }
+    }
+
+    fn run_throttled(&self, roll: &dyn Fn(u64) -> Result<(), Error>, stopped: &mpsc::Receiver<()>) {
+        let (mut pause, mut retry) = (Duration::ZERO, Duration::ZERO);
+        while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) && self.has_work() {
+            let started = Instant::now();
+            pause = match self.step_and_roll(roll) {
+                Ok(step) => step.pause(started.elapsed()),
+                Err(error) if error.code == ErrorCode::Closed => return,
+                Err(error) => {
+                    tracing::warn!(%error, "compaction is incomplete and will be retried");
+                    retry = (retry * 2).clamp(RETRY_PAUSES[0], RETRY_PAUSES[1]);
+                    retry
+                }
+            };
+        }
+    }
+
+    /// Waits for the current step and ends all work. Call it before closing the log.
+    pub fn stop(&self) {
+        self.is_stopped.store(true, Ordering::SeqCst);
+        let running = lock(&self.thread).take();
+        if let Some((stop, thread)) = running {
+            drop(stop);
+            if thread.thread().id() != thread::current().id() && thread.join().is_err() {
+                tracing::error!("the compaction thread has panicked");
+            }
+        }
+        *lock(&self.work) = Work::default();
+    }
+}

@@ -1,0 +1,20 @@
+//! Compaction deletes erased and expired events from the files. No entry or block changes its
+//! position or length, so checkpoints, cursors and in-place repairs stay valid.
+//!
+//! A *pass* applies all removals up to one position:
+//!
+//! 1. The segment with that position is completed and indexed. Earlier checkpoints are deleted once
+//!    a later one exists, so recovery never resumes before a removal whose events are gone.
+//! 2. Each affected segment is validated and copied into a packed file, which is read back. Its
+//!    footers are replaced, and then a rename replaces the segment.
+//! 3. The file `.compacted` records each segment, and finally the position.
+//!
+//! Every step can be repeated. A segment that fails stays unchanged and does not delay the others.
+
+pub(crate) mod compactor;
+pub(crate) mod edit;
+mod pass;
+mod plan;
+mod progress;
+pub(crate) mod removals;
+mod segment_copy;

@@ -1,0 +1,118 @@
+//! Works through the segments of a plan.
+
+use std::sync::Arc;
+
+use kimberlite_wire::{Error, ErrorCode};
+
+use super::plan::{Plan, SegmentTask};
+use super::progress::Progress;
+use super::segment_copy::SegmentCopy;
+use crate::disk::replacement::remove_if_present;
+use crate::errors::storage;
+use crate::format::file_names;
+use crate::index::segment_index::SegmentIndex;
+
+#[derive(Debug)]
+pub(super) struct Pass {
+    index: Arc<SegmentIndex>,
+    plan: Plan,
+    /// The work on the plan's first segment.
+    copy: Option<SegmentCopy>,
+    finished_bytes: u64,
+    pub total_bytes: u64,
+    /// The error of the first segment that was skipped.
+    pub failure: Option<Error>,
+}
+
+impl Pass {
+    pub(super) fn new(index: Arc<SegmentIndex>, plan: Plan) -> Pass {
+        let summaries = plan.segments.keys().filter_map(|segment| index.summary(*segment));
+        let total_bytes = summaries.map(|summary| summary.end).sum();
+        Pass { index, plan, copy: None, finished_bytes: 0, total_bytes, failure: None }
+    }
+
+    pub(super) fn done_bytes(&self) -> u64 {
+        self.finished_bytes + self.copy.as_ref().map_or(0, |copy| copy.position)
+    }
+
+    pub(super) fn is_between_segments(&self) -> bool {
+        self.copy.is_none()
+    }
+
+    /// Returns the number of bytes that it has read, or `None` after the last segment.
+    pub(super) fn step(&mut self, progress: &mut Progress) -> Option<u64> {
+        let (&segment, &task) = self.plan.segments.first_key_value()?;
+        let bytes = self.advance(segment, task, progress).unwrap_or_else(|error| {
+            self.failure.get_or_insert(error);
+            0
+        });
+        if self.copy.is_none() && self.plan.segments.get(&segment) == Some(&task) {
+            self.plan.segments.remove(&segment);
+            self.finished_bytes += self.index.summary(segment).map_or(0, |summary| summary.end);
+        }
+        Some(bytes)
+    }
+
+    fn advance(
+        &mut self,
+        segment: u64,
+        task: SegmentTask,
+        progress: &mut Progress,
+    ) -> Result<u64, Error> {
+        let (index, plan) = (&self.index, Some(&self.plan));
+        let mut copy = match (self.copy.take(), task) {
+            (Some(copy), _) => copy,
+            (None, SegmentTask::Inspect) => SegmentCopy::inspect(index, segment)?,
+            (None, SegmentTask::Rewrite) => SegmentCopy::rewrite(index, segment, plan)?,
+        };
+        let bytes = copy.step(plan)?;
+        let is_unrecorded = copy.was_compacted && !progress.segments.contains_key(&segment);
+        if task == SegmentTask::Inspect && (copy.is_changed || is_unrecorded) {
+            self.plan.segments.insert(segment, SegmentTask::Rewrite);
+        } else if !copy.is_at_end() {
+            self.copy = Some(copy);
+        } else if task == SegmentTask::Rewrite {
+            if !self.plan.is_cumulative && progress.is_stale(index, segment) {
+                let detail = format!("segment {segment} was replaced during its compaction");
+                return Err(Error::new(ErrorCode::Storage, detail));
+            }
+            copy.commit()?;
+            progress.segments.insert(segment, self.plan.position);
+            progress.save(index)?;
+        }
+        Ok(bytes)
+    }
+
+    /// Records the pass as complete, unless a file may still contain removed events.
+    pub(super) fn finish(self, progress: &mut Progress) -> Result<(), Error> {
+        self.failure.map_or(Ok(()), Err)?;
+        let (disk, failed) = (self.index.files.disk(), |e| storage("remove outdated files", &e));
+        let listed = disk.list().map_err(failed)?;
+        for name in listed.iter().filter(|name| is_leftover(name, self.plan.position)) {
+            remove_if_present(disk, name).map_err(failed)?;
+        }
+        if let Some(name) = listed.iter().filter(|n| n.starts_with(file_names::SET_ASIDE)).min() {
+            let detail = format!(
+                "{name} in {} may contain removed events; delete the {}* files once you no longer \
+                 need them",
+                disk.description(),
+                file_names::SET_ASIDE
+            );
+            return Err(Error::new(ErrorCode::Storage, detail));
+        }
+        disk.sync_names().map_err(failed)?;
+        let complete = Progress { through: self.plan.position, ..progress.clone() };
+        complete.save(&self.index)?;
+        *progress = complete;
+        Ok(())
+    }
+}
+
+/// Whether an interrupted repair, compaction or earlier checkpoint has left this file behind.
+fn is_leftover(name: &str, position: u64) -> bool {
+    let checkpoint = name.split('.').next().and_then(file_names::checkpoint_index);
+    file_names::is_temporary(name)
+        && (name.starts_with(file_names::REPAIRED)
+            || [file_names::PACKING, file_names::UNPACKING].contains(&name)
+            || checkpoint.is_some_and(|index| index < position))
+}

@@ -1,0 +1,296 @@
+//! The disk through which a log sees its files. It wraps the user's disk, above any encryption.
+//!
+//! - A packed segment reads like the original. The first write to it, which only a repair makes,
+//!   unpacks the file.
+//! - Renaming a file over a segment or footer switches all open handles to it. No descriptor keeps
+//!   removed bytes alive, and each read sees either the old file or the new one.
+
+use std::collections::HashMap;
+use std::io;
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard, Weak};
+
+use super::packed_reader::{PackedReader, fill_invalid, probe};
+use super::replacement::Replacement;
+use super::{Disk, DiskFile, DiskLock, Preallocation};
+use crate::format::file_names::{self, RESERVE, SPARE, UNPACKING};
+use crate::format::packed::PackedHeader;
+
+/// How much is unpacked per sync, and how much is lost if the disk cannot read it.
+const UNPACK_BYTES: usize = 1 << 20;
+const PAGE_BYTES: usize = 4096;
+
+type Handles = HashMap<String, Vec<Weak<FileHandle>>>;
+
+/// Clones are the same disk.
+#[derive(Clone, Debug)]
+pub(crate) struct PackingDisk {
+    inner: Arc<dyn Disk>,
+    /// Held while a name is resolved or changed.
+    handles: Arc<Mutex<Handles>>,
+    unpacking: Arc<Mutex<()>>,
+}
+
+#[derive(Debug)]
+struct FileHandle {
+    disk: PackingDisk,
+    /// The segment as which it was opened or last replaced.
+    segment: OnceLock<u64>,
+    /// Held for reading during every operation.
+    stored: RwLock<StoredFile>,
+    is_locked: AtomicBool,
+}
+
+#[derive(Debug)]
+struct StoredFile {
+    file: Arc<dyn DiskFile>,
+    /// Unset until the header has been read.
+    packed: OnceLock<Option<PackedReader>>,
+    /// False if a failed rename has left the handle with a file that has no name.
+    is_named: bool,
+}
+
+impl StoredFile {
+    fn new(file: Arc<dyn DiskFile>, may_be_packed: bool, is_named: bool) -> StoredFile {
+        let packed = if may_be_packed { OnceLock::new() } else { OnceLock::from(None) };
+        StoredFile { file, packed, is_named }
+    }
+
+    fn packed(&self) -> Option<&PackedReader> {
+        if self.packed.get().is_none() {
+            // An unreadable header must not hide the rest of an ordinary segment.
+            let header = probe(&*self.file).ok()?;
+            let _ = self.packed.set(header.map(|it| PackedReader::new(self.file.clone(), it)));
+        }
+        self.packed.get()?.as_ref()
+    }
+}
+
+impl PackingDisk {
+    /// Wraps a disk, unless it is wrapped already.
+    pub(crate) fn new(inner: Arc<dyn Disk>) -> PackingDisk {
+        let same = inner.as_any().and_then(|disk| disk.downcast_ref()).cloned();
+        same.unwrap_or(PackingDisk { inner, handles: Arc::default(), unpacking: Arc::default() })
+    }
+
+    /// The header of a segment's file, if it is packed.
+    pub(crate) fn packed_header(&self, segment: u64) -> io::Result<Option<PackedHeader>> {
+        probe(&*self.inner.open_for_reading(&file_names::segment(segment))?)
+    }
+
+    fn handles(&self) -> MutexGuard<'_, Handles> {
+        self.handles.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn track(
+        &self,
+        name: &str,
+        open: impl FnOnce() -> io::Result<Arc<dyn DiskFile>>,
+    ) -> io::Result<Arc<dyn DiskFile>> {
+        if !is_tracked(name) {
+            return open();
+        }
+        let (mut handles, segment) = (self.handles(), file_names::segment_number(name));
+        let handle = Arc::new(FileHandle {
+            disk: self.clone(),
+            segment: segment.map(OnceLock::from).unwrap_or_default(),
+            stored: RwLock::new(StoredFile::new(open()?, segment.is_some(), true)),
+            is_locked: AtomicBool::new(false),
+        });
+        let open = handles.entry(name.to_owned()).or_default();
+        open.retain(|handle| handle.strong_count() > 0);
+        open.push(Arc::downgrade(&handle));
+        Ok(handle)
+    }
+
+    /// Some file systems on Windows cannot replace an open file, so the handles switch first.
+    fn replace(&self, from: &str, to: &str, handles: &[Arc<FileHandle>]) -> io::Result<()> {
+        let switch = |file: &Arc<dyn DiskFile>, is_named| {
+            handles.iter().for_each(|handle| handle.switch(to, file.clone(), is_named));
+        };
+        let new = self.inner.open(from)?;
+        switch(&new, false);
+        let renamed = self.inner.rename(from, to);
+        // A rename that reports an error may have happened.
+        switch(&if renamed.is_ok() { new } else { self.inner.open(to)? }, true);
+        renamed
+    }
+}
+
+/// Whether a file is a footer, or is or may become a segment.
+fn is_tracked(name: &str) -> bool {
+    [SPARE, RESERVE].contains(&name)
+        || file_names::segment_number(name).is_some()
+        || file_names::footer_number(name).is_some()
+}
+
+impl Disk for PackingDisk {
+    fn description(&self) -> String {
+        self.inner.description()
+    }
+
+    fn lock(&self) -> io::Result<Box<dyn DiskLock>> {
+        self.inner.lock()
+    }
+
+    fn list(&self) -> io::Result<Vec<String>> {
+        self.inner.list()
+    }
+
+    fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        self.track(name, || self.inner.open(name))
+    }
+
+    fn open_for_reading(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        self.track(name, || self.inner.open_for_reading(name))
+    }
+
+    fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        let file = self.inner.create(name)?;
+        self.track(name, || Ok(file))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        if !is_tracked(from) && !is_tracked(to) {
+            return self.inner.rename(from, to);
+        }
+        // Freeing the original's space is slow. A descriptor defers it until the lock is released.
+        let _original = cfg!(unix).then(|| self.inner.open_for_reading(to));
+        let mut handles = self.handles();
+        let open = Vec::from_iter(handles.get(to).into_iter().flatten().filter_map(Weak::upgrade));
+        if open.is_empty() { self.inner.rename(from, to) } else { self.replace(from, to, &open) }?;
+        if let Some(moved) = handles.remove(from) {
+            handles.entry(to.to_owned()).or_default().extend(moved);
+        }
+        Ok(())
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.inner.remove(name)?;
+        self.handles().remove(name);
+        Ok(())
+    }
+
+    fn sync_names(&self) -> io::Result<()> {
+        self.inner.sync_names()
+    }
+
+    fn free_bytes(&self) -> Option<u64> {
+        self.inner.free_bytes()
+    }
+
+    fn preallocation(&self) -> Preallocation {
+        self.inner.preallocation()
+    }
+
+    fn is_read_only(&self) -> bool {
+        self.inner.is_read_only()
+    }
+
+    fn as_any(&self) -> Option<&dyn std::any::Any> {
+        Some(self)
+    }
+}
+
+impl FileHandle {
+    fn stored(&self) -> RwLockReadGuard<'_, StoredFile> {
+        self.stored.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn switch(&self, name: &str, file: Arc<dyn DiskFile>, is_named: bool) {
+        let segment = file_names::segment_number(name).map(|n| self.segment.get_or_init(|| n));
+        let mut stored = self.stored.write().unwrap_or_else(PoisonError::into_inner);
+        let keeps_lock = !self.is_locked.load(Ordering::SeqCst) || file.lock().is_ok();
+        *stored = StoredFile::new(file, segment.is_some(), is_named && keeps_lock);
+    }
+
+    fn writable(&self) -> io::Result<RwLockReadGuard<'_, StoredFile>> {
+        let current = || Some(self.stored()).filter(|it| it.is_named && it.packed().is_none());
+        if let Some(stored) = current() {
+            return Ok(stored);
+        }
+        self.unpack()?;
+        current().ok_or_else(|| io::Error::other("the file was being replaced"))
+    }
+
+    /// Damage stays damage, and the rest of the segment keeps its bytes.
+    fn unpack(&self) -> io::Result<()> {
+        let _unpacking = self.disk.unpacking.lock().unwrap_or_else(PoisonError::into_inner);
+        let stored = self.stored();
+        let Some((packed, segment)) = stored.packed().zip(self.segment.get()) else {
+            return Ok(());
+        };
+        let plain = Replacement::create(Arc::new(self.disk.clone()), UNPACKING)?;
+        for start in (0..packed.header.len).step_by(UNPACK_BYTES) {
+            let mut bytes = vec![0; UNPACK_BYTES.min((packed.header.len - start) as usize)];
+            for (page, at) in bytes.chunks_mut(PAGE_BYTES).zip((start..).step_by(PAGE_BYTES)) {
+                if packed.read_at(at, page).is_err() {
+                    // Only a bad sector is given up, not a disk that is unavailable for a moment.
+                    probe(&*stored.file)?;
+                    packed.read_at(at, page).map_or_else(|_| fill_invalid(page), drop);
+                }
+            }
+            plain.write(start, &bytes)?;
+        }
+        drop(stored);
+        plain.commit(&file_names::segment(*segment))
+    }
+}
+
+impl DiskFile for FileHandle {
+    fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        let stored = self.stored();
+        match stored.packed() {
+            Some(packed) => packed.read_at(position, buffer),
+            None => stored.file.read_at(position, buffer),
+        }
+    }
+
+    fn is_damaged(&self, range: Range<u64>) -> io::Result<bool> {
+        let stored = self.stored();
+        match stored.packed() {
+            Some(packed) => stored.file.is_damaged(packed.stored_range(range)?),
+            None => stored.file.is_damaged(range),
+        }
+    }
+
+    fn write_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
+        self.writable()?.file.write_at(position, bytes)
+    }
+
+    fn write_parts_at(&self, position: u64, parts: &[&[u8]]) -> io::Result<()> {
+        self.writable()?.file.write_parts_at(position, parts)
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.stored().file.sync_data()
+    }
+
+    fn drop_cache(&self, range: Range<u64>) -> io::Result<()> {
+        let stored = self.stored();
+        match stored.packed() {
+            Some(packed) => stored.file.drop_cache(packed.stored_range(range)?),
+            None => stored.file.drop_cache(range),
+        }
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        let stored = self.stored();
+        stored.packed().map_or_else(|| stored.file.len(), PackedReader::len)
+    }
+
+    fn allocate(&self, len: u64) -> io::Result<()> {
+        self.writable()?.file.allocate(len)
+    }
+
+    fn lock(&self) -> io::Result<()> {
+        self.stored().file.lock().inspect(|()| self.is_locked.store(true, Ordering::SeqCst))
+    }
+
+    fn unlock(&self) {
+        let stored = self.stored();
+        self.is_locked.store(false, Ordering::SeqCst);
+        stored.file.unlock();
+    }
+}
