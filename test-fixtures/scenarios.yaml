@@ -1495,3 +1495,81 @@ scenarios:
       - signed_checkpoint: {since: "", expected_error: INVALID_ARGUMENT}
       - verify_proof: {proof: {file: proofs/visit.tlog-proof}, public_key: *key, origin: "", expected_error: INVALID_ARGUMENT}
       - prove: {stream: 0, offset: 0, expected_error: INVALID_ARGUMENT}
+
+  - name: erasure
+    doc: Erasing a subject leaves tombstones, spares held events, and can be repeated.
+    backends: [embedded, server, cluster]
+    setup:
+      - create_stream: {name: visits, data_class: NonPHI, save_stream_id: v}
+      - create_stream: {name: bills, data_class: NonPHI, save_stream_id: b}
+      - append: {stream: visits, events: [a, b, c], subjects: [p7, p9, p7]}
+      - append: {stream: bills, events: [d], subjects: [p7]}
+      - place_hold: {name: case, stream: bills}
+      - signed_checkpoint: {save_value: signed, save_first_line: origin}
+    steps:
+      - erase: {reference: r1, subject: p7, prefix: vi, dry_run: true, expected_erased: 2, expected_kept: 0, expected_proof: ""}
+      - read: {stream: visits, expected_events: [a, b, c]}
+      - erase:
+          {reference: r1, subject: p7, expected_erased: 2, expected_kept: 1, expected_shared: 0, expected_unsalted: 0,
+           expected_ranges: [[$v, 0, 1], [$v, 2, 3]], expected_kept_ranges: [[$b, 0, 1]], expected_truncated: false, save_proof: proof}
+      - read: {stream: visits, expected_events: ["", b, ""], expected_types: [kimberlite.erased, null, kimberlite.erased], expected_subjects: [null, p9, null]}
+      - query: {sql: "SELECT id FROM visits WHERE data IS NULL", expected_values: [[0], [2]]}
+      - verify: {stream: visits, expected_valid: true}
+      - verify_proof: {proof: $proof, public_key: *key, origin: $origin, expected_stream_name: _audit}
+      - verify_history: {checkpoint: $signed, public_key: *key, expected_erased: [[$v, 0, 1], [$v, 2, 3]], expected_unverifiable: []}
+      - release_hold: {name: case}
+      - erase: {reference: r1, subject: p7, expected_erased: 3, expected_erased_earlier: 2, expected_kept: 0, save_position: p}
+      - removal_status: {reference: r1, expected_is_backed_up: false, expected_position_at_least: $p+1}
+
+  - name: erasure_by_offset
+    doc: An empty selection never widens an erasure, and an embedded database compacts within the call.
+    backends: [embedded]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b, c]}
+    steps:
+      - erase: {reference: r, expected_error: INVALID_ARGUMENT}
+      - erase: {reference: r, stream: s, subject: "", expected_error: INVALID_ARGUMENT}
+      - erase: {reference: r, stream: s, offsets: [], expected_error: INVALID_ARGUMENT}
+      - erase: {reference: r, stream: s, offsets: [0, 2], expected_erased: 2, expected_shared: 1}
+      - read: {stream: s, expected_events: ["", b, ""]}
+      - removal_status: {compact: true, expected_is_removed: true, expected_members: [["", true, "", 0, 0]]}
+
+  - name: removal_permissions
+    doc: Erasure and expiry need allow_removal.
+    backends: [server]
+    setup:
+      - connect: {client: operator, token: operator}
+    steps:
+      - erase: {client: operator, reference: r, subject: p7, expected_error: PERMISSION_DENIED, expected_error_detail_contains: allow_removal}
+      - expire: {client: operator, expected_error: PERMISSION_DENIED}
+      - removal_status: {client: operator, expected_is_expiry_suspended: false}
+
+  - name: expiry
+    doc: Reads and subscriptions fail at expired events, unless they choose to skip them.
+    backends: [embedded, server, cluster]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI, save_stream_id: s}
+      - append: {stream: s, events: [a, b], types: [t, t]}
+      - set_policy: {stream: s, expire_after_ms: 1}
+      # The events reach that age while this waits for nothing.
+      - subscribe: {stream: s, from_offset: 2, subscription: live}
+      - next: {subscription: live, timeout_ms: 20, expected_count: 0}
+    steps:
+      - expire: {dry_run: true, expected_expired: 2}
+      - expire: {expected_expired: 2, expected_kept: 0, expected_ranges: [[$s, 0, 2]], expected_readers: []}
+      - append: {stream: s, events: [c], types: [t], expected_first_offset: 2}
+      - next: {subscription: live, expected_events: [c]}
+      - read: {stream: s, expected_error: REMOVED, expected_error_retryable: false}
+      - read_all: {stream: s, backwards: true, expected_error: REMOVED}
+      - read: {stream: s, skip_expired: true, expected_offsets: [2], expected_resume_offset: 3}
+      - read_all: {stream: s, skip_expired: true, expected_offsets: [2]}
+      - read_all: {stream: s, backwards: true, skip_expired: true, expected_offsets: [2]}
+      - read_filtered: {stream: s, with_types: [t], skip_expired: true, expected_offsets: [2]}
+      - subscribe: {stream: s, skip_expired: true}
+      - next: {expected_offsets: [2], expected_events: [c]}
+      - follow: {subscription: all, skip_expired: true}
+      - next: {subscription: all, expected_offsets: [2]}
+      - reader: {name: r, subscription: named, skip_expired: true}
+      - next: {subscription: named, expected_offsets: [2]}
+      - query: {sql: "SELECT kind, first_offset, end_offset FROM _removals", expected_values: [[expired, 0, 2]]}

@@ -83,6 +83,7 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "min_position",
             "backwards",
             "before_offset",
+            "skip_expired",
         ],
     ),
     (
@@ -95,9 +96,13 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "with_subjects",
             "backwards",
             "before_offset",
+            "skip_expired",
         ],
     ),
-    ("subscribe", &["stream", "from_offset", "subscription", "with_types", "with_subjects"]),
+    (
+        "subscribe",
+        &["stream", "from_offset", "subscription", "with_types", "with_subjects", "skip_expired"],
+    ),
     ("take", &["subscription", "wanted"]),
     ("next", &["subscription", "wanted"]),
     ("query", &["sql", "params", "times", "at_position", "at_timestamp_ns", "min_position"]),
@@ -140,6 +145,7 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "with_subjects",
             "backwards",
             "before_offset",
+            "skip_expired",
         ],
     ),
     (
@@ -154,6 +160,7 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "from_now",
             "from_stream",
             "from_offset",
+            "skip_expired",
         ],
     ),
     ("place", &["subscription"]),
@@ -168,6 +175,7 @@ const OPERATIONS: &[(&str, &[&str])] = &[
             "with_subjects",
             "from_position",
             "from_now",
+            "skip_expired",
         ],
     ),
     ("commit", &["subscription", "event"]),
@@ -246,6 +254,7 @@ impl<'a> Arguments<'a> {
         (read.max_events, read.max_bytes) = (self.u64(limit, 1000)?, self.u64("max_bytes", 0)?);
         (read.backwards, read.filter) = (self.0["backwards"] == true, self.filter()?);
         read.before_offset = self.optional("before_offset")?;
+        read.skip_expired = self.0["skip_expired"] == true;
         Ok(read)
     }
 

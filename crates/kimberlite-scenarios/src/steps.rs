@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use kimberlite_client::blocking::{Client, Subscription};
 use kimberlite_client::{
     AppendKey, AppendOptions, At, ClientOptions, Config, DataClass, Error, ErrorCode, EventBatch,
-    Page, Place, ReaderInfo, Stop, StreamId, StreamInfo, SubjectCondition, SubscriptionState,
-    Transaction, Value, block_on, from_cloud_events, to_cloud_event,
+    Page, Place, ReaderInfo, Stop, StreamId, StreamInfo, SubjectCondition, SubscribeOptions,
+    SubscriptionState, Transaction, Value, block_on, from_cloud_events, to_cloud_event,
 };
 use serde_json::{Map, Value as Json, json};
 
@@ -270,17 +270,13 @@ impl ScenarioState {
     }
 
     fn follow(&mut self, a: &Arguments<'_>, is_named: bool) -> Result<Json> {
-        let (client, filter) = (self.client(a)?, a.filter()?.unwrap_or_default());
-        let (position, options) = (a.start_position()?, a.options()?);
-        let subscription = if is_named {
-            client.reader(a.text("name", ""), position, filter, &options)?
-        } else {
-            let StreamId(stream_id) = self.stream_of(a, a.0.get("from_stream"))?;
-            let offset = a.u64("from_offset", 0)?;
-            client.follow(Place { position, stream_id, offset }, filter, &options)?
-        };
-        self.subscriptions.insert(a.text("subscription", "sub").to_string(), subscription);
-        Ok(json!({}))
+        let position = a.start_position()?;
+        if is_named {
+            return self.open(a, SubscribeOptions::reader(a.text("name", ""), position));
+        }
+        let StreamId(stream_id) = self.stream_of(a, a.0.get("from_stream"))?;
+        let offset = a.u64("from_offset", 0)?;
+        self.open(a, SubscribeOptions::all_streams(Place { position, stream_id, offset }))
     }
 
     fn read(&self, a: &Arguments<'_>, is_filtered: bool) -> Result<Json> {
@@ -324,12 +320,15 @@ impl ScenarioState {
     }
 
     fn subscribe(&mut self, a: &Arguments<'_>) -> Result<Json> {
-        let from = a.u64("from_offset", 0)?;
-        let (client, stream, options) = (self.client(a)?, self.stream(a)?, a.options()?);
-        let subscription = match a.filter()? {
-            Some(filter) => client.subscribe_filtered(stream, from, filter, &options)?,
-            None => client.subscribe(stream, from, &options)?,
-        };
+        self.open(a, SubscribeOptions::stream(self.stream(a)?, a.u64("from_offset", 0)?))
+    }
+
+    fn open(&mut self, a: &Arguments<'_>, start: SubscribeOptions) -> Result<Json> {
+        let mut subscribe = start.skip_expired(a.0["skip_expired"] == true);
+        if let Some(filter) = a.filter()? {
+            subscribe = subscribe.filter(filter);
+        }
+        let subscription = self.client(a)?.subscribe_with(subscribe, &a.options()?)?;
         self.subscriptions.insert(a.text("subscription", "sub").to_string(), subscription);
         Ok(json!({}))
     }

@@ -142,7 +142,10 @@ fn setup(tenants: Vec<u64>, data_dir: Option<PathBuf>) -> Setup {
         token("auditor", "auditor", Some(tenants.clone())),
         token("stranger", "writer", Some(vec![STRANGERS_TENANT])),
     ];
-    let settings = vec![("signing", json!({ "key_file": fixture(SIGNING_KEY) }))];
+    let settings = vec![
+        ("signing", json!({ "key_file": fixture(SIGNING_KEY) })),
+        ("removal", json!({ "enabled": true })),
+    ];
     Setup { tokens, tenants, data_dir, certificate: None, settings }
 }
 

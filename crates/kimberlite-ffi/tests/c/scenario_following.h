@@ -43,7 +43,8 @@ static KmbError follow(const cJSON *a, const char *name) {
                    number(a, "from_offset", 0)};
   if (cJSON_IsTrue(argument(a, "from_now"))) from.position = KMB_FROM_NOW;
   KmbSubscribeOptions options = {.size = sizeof options,
-                                 .flags = KMB_SUBSCRIBE_ALL_STREAMS,
+                                 .flags = KMB_SUBSCRIBE_ALL_STREAMS |
+                                          flag(a, "skip_expired", KMB_SUBSCRIBE_SKIP_EXPIRED),
                                  .from = &from,
                                  .filter = &filter.raw,
                                  .name = name,

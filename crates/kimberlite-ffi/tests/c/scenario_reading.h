@@ -12,6 +12,7 @@ static const char *const states[] = {"CatchingUp", "CaughtUp", "Disconnected", "
 static KmbReadOptions read_options(const cJSON *a, const char *limit, const KmbFilter *filter) {
   return (KmbReadOptions){.size = sizeof(KmbReadOptions),
                           .flags = flag(a, "backwards", KMB_READ_BACKWARDS) |
+                                   flag(a, "skip_expired", KMB_READ_SKIP_EXPIRED) |
                                    flag(a, "before_offset", KMB_READ_BEFORE_OFFSET),
                           .from_offset = number(a, "from_offset", 0),
                           .before_offset = number(a, "before_offset", 0),
@@ -68,6 +69,7 @@ static KmbError op_subscribe(const cJSON *a, cJSON *result) {
   KmbCallOptions call = call_of(a);
   Filter filter = filter_of(a);
   KmbSubscribeOptions options = {.size = sizeof options,
+                                 .flags = flag(a, "skip_expired", KMB_SUBSCRIBE_SKIP_EXPIRED),
                                  .stream_id = stream_of(a),
                                  .from_offset = number(a, "from_offset", 0),
                                  .filter = has_filter(a) ? &filter.raw : NULL};

@@ -426,10 +426,12 @@ static const struct {
      " stream events types subjects event_ids times metadata expected_offset producer_id sequence"
      " idempotent condition_subjects condition_offsets "},
     {"read", op_read,
-     " stream from_offset max_events max_bytes min_position backwards before_offset "},
+     " stream from_offset max_events max_bytes min_position backwards before_offset skip_expired "},
     {"read_all", op_read_all,
-     " stream from_offset page_events with_types with_subjects backwards before_offset "},
-    {"subscribe", op_subscribe, " stream from_offset subscription with_types with_subjects "},
+     " stream from_offset page_events with_types with_subjects backwards before_offset"
+     " skip_expired "},
+    {"subscribe", op_subscribe,
+     " stream from_offset subscription with_types with_subjects skip_expired "},
     {"take", op_take, " subscription wanted "},
     {"next", op_next, " subscription wanted "},
     {"acting_for", op_acting_for, " user purpose as "},
@@ -438,13 +440,15 @@ static const struct {
      " producer_id sequence event_ids"
      " idempotent condition_subjects condition_offsets condition_streams "},
     {"read_filtered", op_read_filtered,
-     " stream from_offset max_events with_types with_subjects backwards before_offset "},
+     " stream from_offset max_events with_types with_subjects backwards before_offset"
+     " skip_expired "},
     {"follow", op_follow,
      " subscription prefix data_classes with_types with_subjects from_position from_now"
-     " from_stream from_offset "},
+     " from_stream from_offset skip_expired "},
     {"place", op_place, " subscription "},
     {"reader", op_reader,
-     " name subscription prefix data_classes with_types with_subjects from_position from_now "},
+     " name subscription prefix data_classes with_types with_subjects from_position from_now"
+     " skip_expired "},
     {"commit", op_commit, " subscription event "},
     {"list_readers", op_list_readers, " "},
     {"delete_reader", op_delete_reader, " name "},

@@ -104,6 +104,7 @@ pub const SHOWN_BY_ARGUMENT: &[(&str, &str, &str)] = &[
     ("append", "idempotent", "append_if"),
     ("read", "backwards", "read_backwards"),
     ("reader", "prefix", "check_reader"),
+    ("follow", "skip_expired", "follow_retained"),
 ];
 
 /// Every operation except the administrative calls.
@@ -181,6 +182,7 @@ pub const OPERATIONS: &[Shape] = &[
             ("min_position", Number),
             ("backwards", Bool),
             ("before_offset", Number),
+            ("skip_expired", Bool),
         ],
         results: &[
             ("count", Number),
@@ -207,6 +209,7 @@ pub const OPERATIONS: &[Shape] = &[
             ("with_subjects", TEXTS),
             ("backwards", Bool),
             ("before_offset", Number),
+            ("skip_expired", Bool),
         ],
         results: SOURCED_PAGE,
     },
@@ -219,6 +222,7 @@ pub const OPERATIONS: &[Shape] = &[
             ("subscription", Text),
             ("with_types", TEXTS),
             ("with_subjects", TEXTS),
+            ("skip_expired", Bool),
         ],
         results: &[],
     },
@@ -350,6 +354,7 @@ pub const OPERATIONS: &[Shape] = &[
             ("with_subjects", TEXTS),
             ("backwards", Bool),
             ("before_offset", Number),
+            ("skip_expired", Bool),
         ],
         results: SOURCED_PAGE,
     },
@@ -366,6 +371,7 @@ pub const OPERATIONS: &[Shape] = &[
             ("from_now", Bool),
             ("from_stream", Stream),
             ("from_offset", Number),
+            ("skip_expired", Bool),
         ],
         results: &[],
     },
@@ -387,6 +393,7 @@ pub const OPERATIONS: &[Shape] = &[
             ("with_subjects", TEXTS),
             ("from_position", Number),
             ("from_now", Bool),
+            ("skip_expired", Bool),
         ],
         results: &[],
     },
