@@ -356,9 +356,19 @@ struct ArrowArrayStream {
 #define KMB_READ_BEFORE_OFFSET 2
 
 /**
+ * KmbReadOptions flag: skips expired events instead of failing with REMOVED.
+ */
+#define KMB_READ_SKIP_EXPIRED 4
+
+/**
  * KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
  */
 #define KMB_SUBSCRIBE_ALL_STREAMS 1
+
+/**
+ * KmbSubscribeOptions flag: skips expired events instead of failing with REMOVED.
+ */
+#define KMB_SUBSCRIBE_SKIP_EXPIRED 2
 
 /**
  * kmb_subscription_poll flag: the caller still has undelivered events.
@@ -460,8 +470,8 @@ struct ArrowArrayStream {
 #define KMB_FIELD_BYTES 1
 
 /**
- * Replaces the retention policy of a stream, a name prefix or, if neither is given, the whole
- * tenant.
+ * Sets the retention policy of a stream, a name prefix or, if neither is given, the whole tenant.
+ * Omitted settings stay unchanged; a call without any setting removes the policy.
  */
 #define KMB_INVOKE_SET_POLICY 6
 
@@ -489,7 +499,7 @@ struct ArrowArrayStream {
 
 /**
  * Verifies in this process that the tenant's history extends a signed checkpoint, and lists
- * erasures. Reads every signed event; the timeout applies to each read.
+ * removals. Reads every signed event; the timeout applies to each read.
  */
 #define KMB_INVOKE_VERIFY_HISTORY 3
 
@@ -502,6 +512,23 @@ struct ArrowArrayStream {
  * Verifies a signed checkpoint without a database.
  */
 #define KMB_INVOKE_VERIFY_CHECKPOINT 5
+
+/**
+ * Permanently erases the events that match all given options, unless a hold or retention period
+ * protects them. Requires a subject or a stream. Repeating a call finishes its work.
+ */
+#define KMB_INVOKE_ERASE 9
+
+/**
+ * Permanently removes the events that are due under the tenant's policies, and resumes automatic
+ * expiry if it was suspended.
+ */
+#define KMB_INVOKE_EXPIRE 10
+
+/**
+ * Reports whether removed events have left the files of every member.
+ */
+#define KMB_INVOKE_REMOVAL_STATUS 11
 
 /**
  * Bytes in one event.
@@ -646,6 +673,11 @@ struct ArrowArrayStream {
  * The longest retention period: 200 years.
  */
 #define KMB_LIMIT_KEEP_FOR_DAYS 73050
+
+/**
+ * Ranges in one list of an erase or expire result. The table `_removals` has all of them.
+ */
+#define KMB_LIMIT_REMOVAL_RANGES 32768
 
 /**
  * Addresses per client.
@@ -1453,7 +1485,7 @@ typedef struct {
    */
   uint32_t size;
   /**
-   * A combination of KMB_READ_BACKWARDS and KMB_READ_BEFORE_OFFSET.
+   * A combination of KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET and KMB_READ_SKIP_EXPIRED.
    */
   uint32_t flags;
   /**
@@ -1584,7 +1616,7 @@ typedef struct {
    */
   uint32_t size;
   /**
-   * 0 or KMB_SUBSCRIBE_ALL_STREAMS.
+   * A combination of KMB_SUBSCRIBE_ALL_STREAMS and KMB_SUBSCRIBE_SKIP_EXPIRED.
    */
   uint32_t flags;
   /**
@@ -1900,6 +1932,11 @@ typedef struct {
  * A legal hold or retention policy forbids this change.
  */
 #define KMB_ERR_RETAINED 34
+
+/**
+ * The events have expired or were erased.
+ */
+#define KMB_ERR_REMOVED 35
 
 /**
  * A signed 64-bit integer.

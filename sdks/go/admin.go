@@ -20,10 +20,18 @@ type SetPolicyOptions struct {
 	Locked bool
 	// Validates the policy and counts its streams without changing anything.
 	DryRun bool
+	// How long after their commit events expire.
+	ExpireAfter time.Duration
+	// Expires a stream's events only when all of them are due. Requires an expiry period.
+	WholeStream bool
+	// Lets different subjects and appends share blocks although removal is enabled.
+	PackBlocks bool
+	// Clears the settings that this call omits.
+	Replace bool
 }
 
-// SetPolicy replaces the retention policy of a stream, a name prefix or, if neither is given, the
-// whole tenant.
+// SetPolicy sets the retention policy of a stream, a name prefix or, if neither is given, the whole
+// tenant. Omitted settings stay unchanged; a call without any setting removes the policy.
 func (c *Client) SetPolicy(
 	ctx context.Context,
 	options SetPolicyOptions,
@@ -43,6 +51,18 @@ func (c *Client) SetPolicy(
 	}
 	if options.DryRun {
 		args.putFlag("dry_run", options.DryRun)
+	}
+	if options.ExpireAfter != 0 {
+		args.putDuration("expire_after_ms", options.ExpireAfter)
+	}
+	if options.WholeStream {
+		args.putFlag("whole_stream", options.WholeStream)
+	}
+	if options.PackBlocks {
+		args.putFlag("pack_blocks", options.PackBlocks)
+	}
+	if options.Replace {
+		args.putFlag("replace", options.Replace)
 	}
 	r, err := c.invoke(ctx, 6, args)
 	if err != nil {
@@ -146,7 +166,7 @@ func (c *Client) Prove(
 }
 
 // VerifyHistory verifies in this process that the tenant's history extends a signed checkpoint, and
-// lists erasures. Reads every signed event; the timeout applies to each read.
+// lists removals. Reads every signed event; the timeout applies to each read.
 //
 // checkpoint: a signed checkpoint that was stored outside the database.
 //
@@ -215,6 +235,116 @@ func VerifyCheckpoint(
 	return readVerifiedCheckpoint(r), nil
 }
 
+// EraseOptions are the options of [Client.Erase].
+type EraseOptions struct {
+	_ keyed
+	// Erases only events with exactly this subject. Set it with [Ptr].
+	Subject *string
+	// Erases only events of this stream. Set it with [Ptr].
+	Stream *StreamID
+	// Searches only streams whose names start with this prefix. Set it with [Ptr].
+	Prefix *string
+	// Erases only the events at these offsets of the stream. Set it with [Ptr].
+	Offsets *[]Offset
+	// Reports the result without erasing anything.
+	DryRun bool
+}
+
+// Erase permanently erases the events that match all given options, unless a hold or retention
+// period protects them. Requires a subject or a stream. Repeating a call finishes its work.
+//
+// reference: identifies the request, such as a ticket number. It is kept permanently, so it must
+// not name a person.
+func (c *Client) Erase(
+	ctx context.Context,
+	reference string,
+	options EraseOptions,
+) (ErasureReceipt, error) {
+	var args record
+	args.putText("reference", reference)
+	if options.Subject != nil {
+		args.putText("subject", *options.Subject)
+	}
+	if options.Stream != nil {
+		args.putNumber("stream", uint64(*options.Stream))
+	}
+	if options.Prefix != nil {
+		args.putText("prefix", *options.Prefix)
+	}
+	if options.Offsets != nil {
+		var offsetsList record
+		for _, element := range *options.Offsets {
+			offsetsList.putNumber("", uint64(element))
+		}
+		args.putText("offsets", string(offsetsList))
+	}
+	if options.DryRun {
+		args.putFlag("dry_run", options.DryRun)
+	}
+	r, err := c.invoke(ctx, 9, args)
+	if err != nil {
+		return ErasureReceipt{}, err
+	}
+	return readErasureReceipt(r), nil
+}
+
+// ExpireOptions are the options of [Client.Expire].
+type ExpireOptions struct {
+	_ keyed
+	// Removes all events of this deleted tenant instead, except its audit trail. Set it with [Ptr].
+	DeletedTenant *uint64
+	// Reports the result without removing anything.
+	DryRun bool
+}
+
+// Expire permanently removes the events that are due under the tenant's policies, and resumes
+// automatic expiry if it was suspended.
+func (c *Client) Expire(
+	ctx context.Context,
+	options ExpireOptions,
+) (ExpireResult, error) {
+	var args record
+	if options.DeletedTenant != nil {
+		args.putNumber("deleted_tenant", uint64(*options.DeletedTenant))
+	}
+	if options.DryRun {
+		args.putFlag("dry_run", options.DryRun)
+	}
+	r, err := c.invoke(ctx, 10, args)
+	if err != nil {
+		return ExpireResult{}, err
+	}
+	return readExpireResult(r), nil
+}
+
+// RemovalStatusOptions are the options of [Client.RemovalStatus].
+type RemovalStatusOptions struct {
+	_ keyed
+	// Reports on this erasure instead of all removals. Set it with [Ptr].
+	Reference *string
+	// Starts pending compaction on every member, without waiting for it.
+	Compact bool
+}
+
+// RemovalStatus reports whether removed events have left the files of every member.
+func (c *Client) RemovalStatus(
+	ctx context.Context,
+	options RemovalStatusOptions,
+) (RemovalStatus, error) {
+	var args record
+	if options.Reference != nil {
+		args.putText("reference", *options.Reference)
+	}
+	if options.Compact {
+		args.putFlag("compact", options.Compact)
+	}
+	r, err := c.invoke(ctx, 11, args)
+	if err != nil {
+		return RemovalStatus{}, err
+	}
+	return readRemovalStatus(r), nil
+}
+
 // SetPolicyResult is the result of setting a retention policy.
 type SetPolicyResult struct {
 	_ keyed
@@ -222,11 +352,14 @@ type SetPolicyResult struct {
 	Streams uint64
 	// The position that the result reflects.
 	Position Position
+	// In a dry run, the number of events in those streams that would already be due.
+	Expiring uint64
 }
 
 func readSetPolicyResult(r record) (result SetPolicyResult) {
 	result.Streams = r.number()
 	result.Position = Position(r.number())
+	result.Expiring = r.number()
 	return result
 }
 
@@ -300,6 +433,8 @@ type HistoryReport struct {
 	// Covered events that your role may not read, or whose block an erasure rewrote after the
 	// signed checkpoint. They could have been altered.
 	Unverifiable []EventRange
+	// All expired events, including those that expired since the signed checkpoint.
+	Expired []EventRange
 }
 
 func readHistoryReport(r record) (result HistoryReport) {
@@ -315,6 +450,9 @@ func readHistoryReport(r record) (result HistoryReport) {
 		return readEventRange(r.data())
 	})
 	result.Unverifiable = readList(r.data(), func(r *record) EventRange {
+		return readEventRange(r.data())
+	})
+	result.Expired = readList(r.data(), func(r *record) EventRange {
 		return readEventRange(r.data())
 	})
 	return result
@@ -397,5 +535,137 @@ func readVerifiedCheckpoint(r record) (result VerifiedCheckpoint) {
 	result.Size = r.number()
 	result.Root = r.data()
 	result.Witnesses = r.number()
+	return result
+}
+
+// ErasureReceipt is the result of an erasure. Check whether any events were kept.
+type ErasureReceipt struct {
+	_ keyed
+	// The number of events erased under this reference, including by earlier calls.
+	Erased uint64
+	// How many of those were erased by earlier calls, whose selection may have differed.
+	ErasedEarlier uint64
+	// The number of selected events that a hold or retention period protects.
+	Kept uint64
+	// The number of other events in rewritten blocks. Their original hashes no longer cover them.
+	Shared uint64
+	// The number of erased events whose blocks had no salt, so that the remaining hashes can
+	// confirm a guess.
+	Unsalted uint64
+	// The number of audit records that contain the subject. They are not erased.
+	AuditRecords uint64
+	// The erased events.
+	Ranges []EventRange
+	// The protected events.
+	KeptRanges []EventRange
+	// Whether a list omits ranges because of the `removal_ranges` limit. The counts are complete.
+	Truncated bool
+	// The position up to which events were searched.
+	Position Position
+	// A proof of the erasure's closing audit record. Empty in a dry run, or if the database has no
+	// signing key.
+	Proof string
+}
+
+func readErasureReceipt(r record) (result ErasureReceipt) {
+	result.Erased = r.number()
+	result.ErasedEarlier = r.number()
+	result.Kept = r.number()
+	result.Shared = r.number()
+	result.Unsalted = r.number()
+	result.AuditRecords = r.number()
+	result.Ranges = readList(r.data(), func(r *record) EventRange {
+		return readEventRange(r.data())
+	})
+	result.KeptRanges = readList(r.data(), func(r *record) EventRange {
+		return readEventRange(r.data())
+	})
+	result.Truncated = r.number() != 0
+	result.Position = Position(r.number())
+	result.Proof = string(r.data())
+	return result
+}
+
+// ExpireResult is the result of an expiry.
+type ExpireResult struct {
+	_ keyed
+	// The number of events that expired.
+	Expired uint64
+	// The size of their data and attributes.
+	Bytes uint64
+	// The number of events that were due, but that a hold or retention period keeps.
+	Kept uint64
+	// The expired events, one range per stream.
+	Ranges []EventRange
+	// Whether the list omits ranges because of the `removal_ranges` limit. The counts are complete.
+	Truncated bool
+	// The named readers that have not reached the end of the expired events.
+	Readers []string
+	// The position that the result reflects.
+	Position Position
+}
+
+func readExpireResult(r record) (result ExpireResult) {
+	result.Expired = r.number()
+	result.Bytes = r.number()
+	result.Kept = r.number()
+	result.Ranges = readList(r.data(), func(r *record) EventRange {
+		return readEventRange(r.data())
+	})
+	result.Truncated = r.number() != 0
+	result.Readers = readList(r.data(), func(r *record) string {
+		return string(r.data())
+	})
+	result.Position = Position(r.number())
+	return result
+}
+
+// MemberRemoval is whether a removal has reached the files of one member.
+type MemberRemoval struct {
+	_ keyed
+	// The member's cluster address; empty for a single node.
+	Name string
+	// Whether its files no longer contain the removed events.
+	IsRemoved bool
+	// What prevents its compaction; empty if nothing is known to.
+	Obstacle string
+	// The progress of its running compaction.
+	DoneBytes uint64
+	// The size of its running compaction; 0 if none is running.
+	TotalBytes uint64
+}
+
+func readMemberRemoval(r record) (result MemberRemoval) {
+	result.Name = string(r.data())
+	result.IsRemoved = r.number() != 0
+	result.Obstacle = string(r.data())
+	result.DoneBytes = r.number()
+	result.TotalBytes = r.number()
+	return result
+}
+
+// RemovalStatus is whether removed events have left the files of every member.
+type RemovalStatus struct {
+	_ keyed
+	// Whether no member's files contain the events.
+	IsRemoved bool
+	// The state of each member.
+	Members []MemberRemoval
+	// Whether a backup has reported to the responding server that it has the removal's records.
+	IsBackedUp bool
+	// Whether a restore or a jump in time has suspended the tenant's automatic expiry.
+	IsExpirySuspended bool
+	// The position of the newest removal concerned; 0 if there is none.
+	Position Position
+}
+
+func readRemovalStatus(r record) (result RemovalStatus) {
+	result.IsRemoved = r.number() != 0
+	result.Members = readList(r.data(), func(r *record) MemberRemoval {
+		return readMemberRemoval(r.data())
+	})
+	result.IsBackedUp = r.number() != 0
+	result.IsExpirySuspended = r.number() != 0
+	result.Position = Position(r.number())
 	return result
 }

@@ -159,6 +159,10 @@ const (
 	// ErrRetained: A legal hold or retention policy forbids this change. Release the hold, or wait
 	// until the retention period ends. A locked period cannot be shortened.
 	ErrRetained ErrorCode = 34
+	// ErrRemoved: The events have expired or were erased. Read from the first retained offset,
+	// given in the error detail, or set skip_expired. To verify a stream with removals, use
+	// verify_history.
+	ErrRemoved ErrorCode = 35
 )
 
 // text gives an error's name in the contract and what it means.
@@ -232,6 +236,8 @@ func (c ErrorCode) text() (name, message string) {
 		return "PROOF_INVALID", "A proof or signed checkpoint is invalid, or the history contradicts it."
 	case ErrRetained:
 		return "RETAINED", "A legal hold or retention policy forbids this change."
+	case ErrRemoved:
+		return "REMOVED", "The events have expired or were erased."
 	}
 	return ErrUnknown.text()
 }
@@ -298,6 +304,8 @@ const (
 	LimitRetentionRules = 65536
 	// The longest retention period: 200 years.
 	LimitKeepForDays = 73050
+	// Ranges in one list of an erase or expire result. The table `_removals` has all of them.
+	LimitRemovalRanges = 32768
 	// Addresses per client.
 	LimitAddresses = 64
 	// Concurrent requests per connection; more fail with OVERLOADED.

@@ -365,6 +365,15 @@ impl Client {
         block_on(self.inner.copy_log(request, options))
     }
 
+    /// See [`crate::Client::copy_removals`].
+    pub fn copy_removals(
+        &self,
+        after_position: u64,
+        options: &CallOptions,
+    ) -> Result<Vec<crate::RemovalRecord>, Error> {
+        block_on(self.inner.copy_removals(after_position, options))
+    }
+
     /// See [`crate::Client::cluster_status`].
     pub fn cluster_status(&self, options: &CallOptions) -> Result<ClusterStatusResponse, Error> {
         block_on(self.inner.cluster_status(options))

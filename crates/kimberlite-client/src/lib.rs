@@ -52,8 +52,8 @@ pub use kimberlite_wire::rows::{RowBatch, ValueRef};
 pub use kimberlite_wire::{
     AppendKey, AsEvent, Attribute, Attributes, ClientOptions, ClusterChange, ClusterStatusResponse,
     Column, CopyLogRequest, CopyLogResponse, DataClass, DeliveryAction, Error, ErrorCode,
-    EventBatch, EventFilter, MemberStatus, NewEvent, Place, ReaderInfo, Role, StreamAppend,
-    StreamInfo, StreamOffset, SubjectCondition, SubscriptionState, Value, ValueType,
+    EventBatch, EventFilter, MemberStatus, NewEvent, Place, ReaderInfo, RemovalRecord, Role,
+    StreamAppend, StreamInfo, StreamOffset, SubjectCondition, SubscriptionState, Value, ValueType,
     VerifyResponse, constant, limit,
 };
 pub use log_subscriber::LogSubscriber;

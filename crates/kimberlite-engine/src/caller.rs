@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kimberlite_wire::{Actor, Error, Origin, Role, constant};
+use kimberlite_wire::{Actor, Error, ErrorCode, Origin, Role, constant};
 
 /// The principal of whoever opens an embedded database.
 pub const LOCAL_PRINCIPAL: &str = "local";
@@ -18,6 +18,7 @@ pub struct Caller {
     role: Role,
     admin_of_all: bool,
     knows_attributes: bool,
+    knows_removal: bool,
     requires_actor: bool,
     allows_removal: bool,
     /// The person of one request, and the caller of the connection on which it came.
@@ -32,6 +33,7 @@ impl Caller {
             role,
             admin_of_all,
             knows_attributes: true,
+            knows_removal: true,
             requires_actor: false,
             allows_removal: false,
             acting: None,
@@ -42,7 +44,18 @@ impl Caller {
     /// would take for damage.
     pub fn speaking(&self, protocol_version: u16) -> Caller {
         let knows_attributes = protocol_version >= constant::ATTRIBUTES_PROTOCOL_VERSION.into();
-        Caller { knows_attributes, ..self.clone() }
+        let knows_removal = protocol_version >= constant::LEDGER_PROTOCOL_VERSION.into();
+        Caller { knows_attributes, knows_removal, ..self.clone() }
+    }
+
+    /// Returns a function that replaces error codes which the caller's protocol version lacks.
+    pub(crate) fn error_translation(&self) -> Option<fn(Error) -> Error> {
+        (!self.knows_removal).then_some(|error| match error.code {
+            ErrorCode::Removed => {
+                Error::new(ErrorCode::OffsetOutOfRange, error.detail).with_value(error.value)
+            }
+            _ => error,
+        })
     }
 
     /// The same caller, who may then read and write events only on behalf of a person.

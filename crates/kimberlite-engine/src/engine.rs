@@ -10,7 +10,10 @@ use kimberlite_log::{
     StateMachine,
 };
 use kimberlite_proof::Signer;
-use kimberlite_wire::{Error, ErrorCode, Operation, Origin, Request, Role, SentTwice};
+use kimberlite_wire::{
+    Error, ErrorCode, FollowRequest, FollowRetainedRequest, Operation, Origin, Request, Role,
+    SentTwice,
+};
 
 use crate::audit::{AdminAct, Attempt};
 use crate::caller::{Caller, LOCAL_PRINCIPAL};
@@ -25,8 +28,9 @@ use crate::permissions;
 use crate::pool::QueryPool;
 use crate::query::{self, QueryPath};
 use crate::queue::{Deadline, ReaderChange, RetentionChange, WriteOperation};
-use crate::read::{self, BackupProgress, BlockLoader, Damage, LogReads, ReadPath};
-use crate::response::{BoxFuture, EngineResponse, ready};
+use crate::read::{self, BackupProgress, BlockLoader, Damage, LogReads, LogRole, ReadPath};
+use crate::removal::{self, RemovalPath};
+use crate::response::{BoxFuture, EngineResponse, ready, translating};
 use crate::state::{AppliedState, EngineStateMachine};
 use crate::stats::{CommitStats, Load};
 use crate::sync::thread::{JoinHandle, current};
@@ -61,6 +65,7 @@ struct EngineInner {
     lookups: Arc<LookupQueue>,
     reads: Arc<ReadPath>,
     ledgers: Arc<LedgerPath>,
+    removals: Arc<RemovalPath>,
     log_reads: Arc<LogReads>,
     scrubber: Arc<Scrubber>,
     queries: Arc<QueryPath>,
@@ -81,6 +86,7 @@ impl EngineInner {
         let mut commit_thread = lock(&self.commit_thread);
         // First, because the commit thread releases the directory.
         self.scrubber.stop();
+        self.removals.close();
         self.writes.queue.close();
         self.reads.applied.close();
         self.reads.pool.close();
@@ -128,7 +134,13 @@ impl Engine {
         let pool = QueryPool::new(options.query_threads, options.query_slow_threads);
         let scrubber = Arc::new(Scrubber::from(&log));
         let log_reads = Arc::new(LogReads::new(log_id, log.clone(), options.clock.clone()));
-        let reads = Arc::new(ReadPath { applied, audit, loader: BlockLoader::new(log), pool });
+        let role = match (options.read_only, applied.may_lag) {
+            (true, _) => LogRole::ReadOnly,
+            (false, true) => LogRole::Member,
+            (false, false) => LogRole::Owner,
+        };
+        let loader = BlockLoader::new(log.clone(), role);
+        let reads = Arc::new(ReadPath { applied, audit, loader, pool });
         let queries = Arc::new(QueryPath::new(options, &reads, &writes, &clock));
         let lookups = Arc::new(LookupQueue::new(&reads, &writes));
         let ledgers = Arc::new(LedgerPath {
@@ -150,6 +162,7 @@ impl Engine {
             writes,
             lookups,
             reads,
+            removals: Arc::new(RemovalPath::new(&ledgers, log, options.clock.clone())),
             ledgers,
             log_reads,
             scrubber,
@@ -163,6 +176,10 @@ impl Engine {
 
     pub(crate) fn writes(&self) -> &WritePath {
         &self.inner.writes
+    }
+
+    pub(crate) fn removals(&self) -> &Arc<RemovalPath> {
+        &self.inner.removals
     }
 
     pub(crate) fn read_paths(&self) -> (Arc<ReadPath>, Arc<LogReads>) {
@@ -373,7 +390,10 @@ impl Engine {
         may_block: bool,
     ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
         let attempt = Attempt::of(&request);
-        let response = self.dispatch(caller, request, payload, timeout, may_block);
+        let mut response = self.dispatch(caller, request, payload, timeout, may_block);
+        if let Some(translate) = caller.error_translation() {
+            response = translating(response, translate);
+        }
         // A read-only database refuses every write, whoever asks for it.
         let is_futile =
             self.inner.is_read_only && attempt.operation.sent_twice() != SentTwice::Read;
@@ -423,6 +443,10 @@ impl Engine {
             return ready(Err(error));
         }
         let change_reader = |change| write(checks::change_reader(applied, caller, change));
+        let removals = || self.removals().clone();
+        let follow = |request, as_operation| {
+            ready(read::follow(reads.clone(), caller.clone(), request, as_operation))
+        };
         let retain = |change| write(change_retention(applied, caller, change));
         match request {
             Request::Transact(request) => {
@@ -438,6 +462,24 @@ impl Engine {
             Request::DeleteReader(request) => {
                 change_reader(ReaderChange::Delete { name: request.name })
             }
+            Request::Erase(request) => {
+                Box::pin(removal::erase(removals(), caller.clone(), request, deadline))
+            }
+            Request::Expire(request) => {
+                Box::pin(removal::expire(removals(), caller.clone(), request, deadline))
+            }
+            Request::RemovalStatus(request) => {
+                let (caller, backup) = (caller.clone(), self.backup_progress());
+                Box::pin(removal::removal_status(removals(), caller, request, backup, deadline))
+            }
+            Request::CopyRemovals(request) => {
+                let after = request.after_position;
+                Box::pin(removal::copy_removals(removals(), caller.clone(), after, deadline))
+            }
+            Request::SetPolicy(request) if request.dry_run => {
+                let request = (request.clone(), retain(RetentionChange::SetPolicy(request)));
+                Box::pin(removal::preview_policy(removals(), caller.clone(), request, deadline))
+            }
             Request::SetPolicy(request) => retain(RetentionChange::SetPolicy(request)),
             Request::PlaceHold(request) => retain(RetentionChange::PlaceHold(request)),
             Request::ReleaseHold(request) => retain(RetentionChange::ReleaseHold(request)),
@@ -449,7 +491,11 @@ impl Engine {
                 Box::pin(read::read_backwards(reads.clone(), caller.clone(), request, deadline))
             }
             Request::CheckReader(request) => ready(read::check_reader(reads, caller, &request)),
-            Request::Follow(request) => ready(read::follow(reads.clone(), caller.clone(), request)),
+            Request::Follow(request) => follow(request, Operation::Follow),
+            Request::FollowRetained(FollowRetainedRequest { stream_id, from, filter, .. }) => {
+                let request = FollowRequest { stream_id, from, filter, credit_bytes: 0 };
+                follow(request, Operation::FollowRetained)
+            }
             Request::Append(request) => write(checks::append(applied, caller, &request, payload)),
             Request::CreateStream(request) => {
                 write(checks::create_stream(applied, caller, request))
@@ -509,8 +555,8 @@ impl Engine {
     ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
         let wait = Some(Duration::from_millis(request.1.wait_ms));
         let wait = Deadline::after(wait, &self.inner.writes.queue);
-        let (paths, is_encrypted) = (self.read_paths(), self.is_encrypted());
-        Box::pin(read::read_log(paths, caller.clone(), request, is_encrypted, wait, deadline))
+        let files = (self.is_encrypted(), self.compacted_through());
+        Box::pin(read::read_log(self.read_paths(), caller.clone(), request, files, wait, deadline))
     }
 
     /// Only a leader knows the leases, so on a member the request passes the committer first.

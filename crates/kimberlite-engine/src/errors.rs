@@ -13,3 +13,13 @@ pub(crate) fn overloaded(detail: impl Into<String>, retry_after_ms: u32) -> Erro
     error.retry_after_ms = retry_after_ms;
     error
 }
+
+/// The error of a member that has received compacted blocks, but not yet their ledger records.
+pub(crate) fn removal_pending() -> Error {
+    Error::new(ErrorCode::ClusterUnavailable, "this member is still catching up with a removal")
+}
+
+/// A retryable error for an operation that a removal has overtaken.
+pub(crate) fn removed_meanwhile(stream: &str) -> Error {
+    overloaded(format!("events of stream {stream:?} were removed during the call; try again"), 1)
+}

@@ -4,9 +4,9 @@
 //! them, writes them to the log in groups, applies them and responds once they are durable. Reads
 //! look at the applied state alone and take no part in that.
 //!
-//! Each folder uses only those after it: `query`, `conditional`, `ledger`, `read`, `pool`,
-//! `commit`, `audit`, `queue`, `sql`, `state`. `engine.rs` stands above them all, and [`member`]
-//! above that.
+//! Each folder uses only those after it: `query`, `removal`, `conditional`, `ledger`, `read`,
+//! `pool`, `commit`, `audit`, `queue`, `sql`, `state`. `engine.rs` stands above them all, and
+//! [`member`] above that.
 #![deny(unsafe_code)]
 
 mod audit;
@@ -15,6 +15,7 @@ mod clock;
 mod commit;
 mod conditional;
 mod engine;
+mod engine_removal;
 #[cfg(all(test, shuttle))]
 mod engine_schedules;
 mod errors;
@@ -31,6 +32,7 @@ mod query;
 mod queue;
 mod read;
 mod released;
+mod removal;
 mod replica;
 mod response;
 #[cfg(all(test, shuttle))]
@@ -56,6 +58,7 @@ pub use read::damage::{Damage, DamagedPlace};
 pub use read::log_entries::BackupProgress;
 #[allow(deprecated)]
 pub use released::{Answer, Session, blocking};
+pub use removal::{RemovalSettings, RemovalStats};
 pub use response::{BoxFuture, EngineResponse, PayloadStream};
 pub use state::chains::ChainCheck;
 pub use stats::{CommitStats, Histogram, Load};

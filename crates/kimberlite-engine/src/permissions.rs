@@ -7,7 +7,7 @@ use kimberlite_wire::{Error, ErrorCode, Operation, Role};
 
 use crate::caller::{Caller, LOCAL_PRINCIPAL};
 use crate::sql::TableRead;
-use crate::state::{Catalogue, TenantState, stream_names, tenant_not_found};
+use crate::state::{AppliedState, Catalogue, TenantState, stream_names, tenant_not_found};
 
 /// Whether the caller may run the operation on its own tenant.
 pub(crate) fn check(
@@ -28,7 +28,7 @@ pub(crate) fn check_actor(caller: &Caller, operation: Operation) -> Result<(), E
     use Operation::{ClaimReader, Follow, Query, Read, ReadFiltered, ReadLog, Subscribe};
     let concerns_events = operation.has_events()
         || matches!(operation, Read | ReadFiltered | Operation::ReadBackwards | Subscribe | Follow)
-        || operation == Operation::Prove
+        || matches!(operation, Operation::Prove | Operation::FollowRetained | Operation::Erase)
         || matches!(operation, Query | ReadLog | Operation::CopyLog | ClaimReader);
     if !concerns_events || !caller.requires_actor() || caller.actor().is_some() {
         return Ok(());
@@ -110,6 +110,7 @@ pub(crate) fn check_tables(
 fn can_concern_audit(operation: Operation) -> bool {
     matches!(operation, Operation::Query | Operation::StreamInfo | Operation::Verify)
         || matches!(operation, Operation::SignLedger | Operation::Prove | Operation::ReadLedger)
+        || operation == Operation::RemovalStatus
 }
 
 /// Whether the caller may create this tenant.
@@ -140,6 +141,18 @@ pub(crate) fn check_deletions(are_allowed: bool, tenant_id: u64) -> Result<(), E
     let detail = format!(
         "tenant {tenant_id} was not deleted, because the server's configuration has \
          allow_delete_tenant = false; its operator can change that and restart it"
+    );
+    Err(Error::new(ErrorCode::PermissionDenied, detail))
+}
+
+/// Whether the database lets anybody remove events.
+pub(crate) fn check_removal_enabled(applied: &AppliedState, what: &str) -> Result<(), Error> {
+    if applied.is_removal_enabled() {
+        return Ok(());
+    }
+    let detail = format!(
+        "{what} needs removal, which is disabled or unavailable in a read-only database; set \
+         enabled = true in the [removal] section of every server and restart it"
     );
     Err(Error::new(ErrorCode::PermissionDenied, detail))
 }

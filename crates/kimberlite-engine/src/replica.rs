@@ -58,6 +58,7 @@ impl Replica {
         from: &VerifyResponse,
     ) -> Result<(VerifyResponse, bool), Error> {
         self.reads.applied.check_open()?;
+        self.reads.applied.check_complete()?;
         let stream = self.stream(stream_id).ok_or_else(|| {
             Error::new(ErrorCode::StreamNotFound, format!("stream {stream_id} does not exist"))
         })?;

@@ -112,6 +112,9 @@ pub const KMB_ERR_PROOF_INVALID: KmbError = 33;
 /// A legal hold or retention policy forbids this change.
 pub const KMB_ERR_RETAINED: KmbError = 34;
 
+/// The events have expired or were erased.
+pub const KMB_ERR_REMOVED: KmbError = 35;
+
 /// Protected health information: every read and query is audited.
 pub const KMB_DATA_CLASS_PHI: u8 = 0;
 
@@ -300,8 +303,14 @@ pub const KMB_READ_BACKWARDS: u32 = 1;
 /// KmbReadOptions flag: before_offset is set.
 pub const KMB_READ_BEFORE_OFFSET: u32 = 2;
 
+/// KmbReadOptions flag: skips expired events instead of failing with REMOVED.
+pub const KMB_READ_SKIP_EXPIRED: u32 = 4;
+
 /// KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
 pub const KMB_SUBSCRIBE_ALL_STREAMS: u32 = 1;
+
+/// KmbSubscribeOptions flag: skips expired events instead of failing with REMOVED.
+pub const KMB_SUBSCRIBE_SKIP_EXPIRED: u32 = 2;
 
 /// kmb_subscription_poll flag: the caller still has undelivered events.
 pub const KMB_POLL_BUFFERED: u32 = 1;
@@ -372,8 +381,8 @@ pub const KMB_FIELD_NUMBER: u8 = 0;
 /// The kind of a record's field that is a string, bytes, a list or a nested record.
 pub const KMB_FIELD_BYTES: u8 = 1;
 
-/// Replaces the retention policy of a stream, a name prefix or, if neither is given, the whole
-/// tenant.
+/// Sets the retention policy of a stream, a name prefix or, if neither is given, the whole tenant.
+/// Omitted settings stay unchanged; a call without any setting removes the policy.
 pub const KMB_INVOKE_SET_POLICY: u32 = 6;
 
 /// Places a legal hold on a stream, a subject or, if neither is given, the whole tenant. Held
@@ -391,7 +400,7 @@ pub const KMB_INVOKE_SIGNED_CHECKPOINT: u32 = 1;
 pub const KMB_INVOKE_PROVE: u32 = 2;
 
 /// Verifies in this process that the tenant's history extends a signed checkpoint, and lists
-/// erasures. Reads every signed event; the timeout applies to each read.
+/// removals. Reads every signed event; the timeout applies to each read.
 pub const KMB_INVOKE_VERIFY_HISTORY: u32 = 3;
 
 /// Verifies a proof without a database, and returns its event.
@@ -399,6 +408,17 @@ pub const KMB_INVOKE_VERIFY_PROOF: u32 = 4;
 
 /// Verifies a signed checkpoint without a database.
 pub const KMB_INVOKE_VERIFY_CHECKPOINT: u32 = 5;
+
+/// Permanently erases the events that match all given options, unless a hold or retention period
+/// protects them. Requires a subject or a stream. Repeating a call finishes its work.
+pub const KMB_INVOKE_ERASE: u32 = 9;
+
+/// Permanently removes the events that are due under the tenant's policies, and resumes automatic
+/// expiry if it was suspended.
+pub const KMB_INVOKE_EXPIRE: u32 = 10;
+
+/// Reports whether removed events have left the files of every member.
+pub const KMB_INVOKE_REMOVAL_STATUS: u32 = 11;
 
 /// Bytes in one event.
 pub const KMB_LIMIT_EVENT_BYTES: u64 = 8388608;
@@ -487,6 +507,9 @@ pub const KMB_LIMIT_RETENTION_RULES: u64 = 65536;
 
 /// The longest retention period: 200 years.
 pub const KMB_LIMIT_KEEP_FOR_DAYS: u64 = 73050;
+
+/// Ranges in one list of an erase or expire result. The table `_removals` has all of them.
+pub const KMB_LIMIT_REMOVAL_RANGES: u64 = 32768;
 
 /// Addresses per client.
 pub const KMB_LIMIT_ADDRESSES: u64 = 64;

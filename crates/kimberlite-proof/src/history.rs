@@ -9,7 +9,7 @@ use kimberlite_wire::{DataClass, Error};
 
 use crate::checkpoint::Checkpoint;
 use crate::policies::LockedPolicies;
-use crate::record::{Erase, Head, LedgerRecord};
+use crate::record::{Erase, Expire, Head, LedgerRecord};
 use crate::stream_history::StreamHistory;
 use crate::text::invalid;
 use crate::tree::{Frontier, leaf_hash};
@@ -47,6 +47,8 @@ pub struct HistoryReport {
     pub rewritten: Vec<EventRange>,
     /// Covered events that were unreadable, or whose block was rewritten after the checkpoint.
     pub unverifiable: Vec<EventRange>,
+    /// All recorded expiries, ordered by stream.
+    pub expired: Vec<EventRange>,
 }
 
 /// What a [`HistoryVerifier`] needs next.
@@ -63,7 +65,7 @@ pub enum HistoryInput {
 }
 
 /// Checks a ledger and its streams in one pass. Memory grows with the number of streams, policies
-/// and erased blocks, but not with the number of events or heads.
+/// and removals, but not with the number of events or heads.
 ///
 /// Supply what [`needs`](Self::needs) names. Read the end of the ledger after the last block, so
 /// that concurrent erasures have their records. Nothing is verified until
@@ -171,6 +173,16 @@ impl HistoryVerifier {
         self.check_head()
     }
 
+    /// States that the needed events have expired, up to the stream's first retained offset.
+    pub fn skip_expired(&mut self, first_offset: u64) -> Result<(), Error> {
+        let at = self.pending_stream().ok_or_else(unexpected_input)?;
+        if first_offset <= self.streams[at].reached.next_offset {
+            return Err(self.missing());
+        }
+        self.streams[at].skip_to(first_offset);
+        self.check_head()
+    }
+
     /// States that the caller may not read the stream. It will be reported as unverifiable.
     pub fn skip_stream(&mut self) -> Result<(), Error> {
         let head = self.pending.ok_or_else(unexpected_input)?;
@@ -200,7 +212,7 @@ impl HistoryVerifier {
         let mut report = HistoryReport { origin, checkpoint_size, ..HistoryReport::default() };
         let mut policies = LockedPolicies::default();
         // A heap sorts with much less WebAssembly code than a slice does.
-        let mut erased = BinaryHeap::new();
+        let (mut erased, mut expired) = (BinaryHeap::new(), BinaryHeap::new());
         for (index, change) in std::mem::take(&mut self.changes) {
             match change {
                 LedgerRecord::Policy(policy) => policies.apply(index, &policy)?,
@@ -209,12 +221,18 @@ impl HistoryVerifier {
                     let ranges = erase.ranges.iter();
                     erased.extend(ranges.map(|r| [erase.stream_id, r.first_offset, r.end_offset]));
                 }
+                LedgerRecord::Expire(expire) => {
+                    self.check_expiry(&expire, &policies, now_ns)?;
+                    expired.push([expire.stream_id, 0, expire.end_offset]);
+                }
                 LedgerRecord::Restore(_) => report.restores += u64::from(index >= checkpoint_size),
                 LedgerRecord::Head(_) => {}
             }
         }
-        for [stream_id, first_offset, end_offset] in erased.into_sorted_vec() {
-            push_range(&mut report.erased, stream_id, &(first_offset..end_offset));
+        for (ranges, list) in [(erased, &mut report.erased), (expired, &mut report.expired)] {
+            for [stream_id, first_offset, end_offset] in ranges.into_sorted_vec() {
+                push_range(list, stream_id, &(first_offset..end_offset));
+            }
         }
         self.streams.iter().try_for_each(|stream| report.add_stream(stream))?;
         Ok(report)
@@ -244,7 +262,7 @@ impl HistoryVerifier {
             }
             stream.reached = Head { genesis: stream.reached.genesis, ..head };
         }
-        if stream.reached != head {
+        if !stream.add_expired_head(&head) && stream.reached != head {
             let what = "the events before it were rewritten; they do not match the ledger";
             return Err(stream.invalid(head.next_offset, what));
         }
@@ -268,6 +286,21 @@ impl HistoryVerifier {
             return Err(checkpoint.not_extended(self.next_index));
         }
         Ok(())
+    }
+
+    fn check_expiry(
+        &mut self,
+        expire: &Expire,
+        policies: &LockedPolicies,
+        now_ns: u64,
+    ) -> Result<(), Error> {
+        let Some(at) = self.stream_indexes.get(&expire.stream_id) else { return Ok(()) };
+        let stream = &mut self.streams[*at];
+        let keep_for_ms =
+            policies.keep_for_ms(expire.stream_id, stream.name.as_deref().unwrap_or(""));
+        stream.add_expiry(self.tenant_id, expire, |timestamp_ns| {
+            now_ns.saturating_sub(timestamp_ns) / 1_000_000 < keep_for_ms
+        })
     }
 
     fn check_erasure(
@@ -298,7 +331,14 @@ impl HistoryReport {
             push_range(&mut self.unverifiable, stream_id, &(0..stream.signed_offset));
             return Ok(());
         }
-        self.events += stream.signed_offset;
+        let mut retained = stream.signed_offset;
+        for gap in &stream.gaps {
+            if !gap.is_recorded {
+                return Err(stream.invalid(gap.offsets.start, "the event expired without a record"));
+            }
+            retained -= gap.offsets.end.min(stream.signed_offset).saturating_sub(gap.offsets.start);
+        }
+        self.events += retained;
         for block in &stream.changed {
             if let Some(range) = block.unrecorded.first() {
                 return Err(stream.invalid(range.start, "the event was erased without a record"));

@@ -26,6 +26,6 @@ pub use history::{EventRange, HistoryInput, HistoryReport, HistoryVerifier};
 pub use keys::PublicKey;
 pub use kimberlite_wire::sha256::Hash;
 pub use record::reference_hash;
-pub use record::{Erase, ErasedRange, Head, LedgerRecord, Policy, Restore, SharedBlock};
+pub use record::{Erase, ErasedRange, Expire, Head, LedgerRecord, Policy, Restore, SharedBlock};
 #[cfg(not(target_family = "wasm"))]
 pub use signer::Signer;

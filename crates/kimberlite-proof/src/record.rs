@@ -1,5 +1,6 @@
 //! The records of a tenant's ledger. Each has exactly one encoding, which is a leaf of the tree.
 
+use kimberlite_wire::block::BlockHeader;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::sha256::Hash;
 use kimberlite_wire::{Error, ErrorCode};
@@ -10,6 +11,7 @@ const HEAD: u8 = 1;
 const POLICY: u8 = 2;
 const ERASE: u8 = 3;
 const RESTORE: u8 = 4;
+const EXPIRE: u8 = 5;
 
 /// One record of a ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,6 +24,8 @@ pub enum LedgerRecord {
     Erase(Erase),
     /// A restore from a backup.
     Restore(Restore),
+    /// An expiry in one stream.
+    Expire(Expire),
 }
 
 /// The state of a stream's hash chain after one block.
@@ -52,6 +56,10 @@ pub struct Policy {
     pub locked: bool,
     /// Whether events of different subjects may share a block.
     pub pack_blocks: bool,
+    /// How long after their commit events expire; 0 for never.
+    pub expire_after_ms: u64,
+    /// Whether a stream's events expire only when all of them are due.
+    pub whole_stream: bool,
 }
 
 /// The events that one erasure removed from one stream.
@@ -67,6 +75,80 @@ pub struct Erase {
     pub ranges: Vec<ErasedRange>,
     /// The affected blocks that still contain other events, in ascending order.
     pub shared: Vec<SharedBlock>,
+    /// The number of events that remain in those blocks.
+    pub survivors: u64,
+    /// The number of erased events whose blocks had no salt.
+    pub unsalted: u64,
+}
+
+impl Erase {
+    /// Whether it only states that a request is complete. Its stream is then the request's, or 0.
+    pub fn is_closing(&self) -> bool {
+        self.ranges.is_empty()
+    }
+}
+
+/// The oldest blocks of a stream have expired. The record has the chain inputs of the last one.
+/// For a deleted tenant, `genesis` and `previous` are zero.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Expire {
+    /// The stream.
+    pub stream_id: u64,
+    /// See [`Head::genesis`].
+    pub genesis: Hash,
+    /// The first offset that had not expired before.
+    pub first_offset: u64,
+    /// The first retained offset.
+    pub end_offset: u64,
+    /// The chain hash after the last expired block.
+    pub chain: Hash,
+    /// The chain hash before that block.
+    pub previous: Hash,
+    /// The block's commit time.
+    pub timestamp_ns: u64,
+    /// The block's number of events.
+    pub count: u32,
+    /// The block's content hash.
+    pub content: Hash,
+}
+
+impl Expire {
+    /// The record for the events from `first_offset` to the end of a block.
+    pub fn new(genesis: Hash, first_offset: u64, previous: Hash, last: &BlockHeader) -> Expire {
+        let BlockHeader { stream_id, chain, timestamp_ns, count, content, .. } = *last;
+        let end_offset = last.end_offset();
+        Expire {
+            stream_id,
+            genesis,
+            first_offset,
+            end_offset,
+            chain,
+            previous,
+            timestamp_ns,
+            count,
+            content,
+        }
+    }
+
+    /// Whether the chain inputs produce the chain hash, which then vouches for the commit time.
+    pub fn is_consistent(&self, tenant_id: u64) -> bool {
+        let Expire { stream_id, chain, timestamp_ns, count, content, .. } = *self;
+        let first_offset = self.end_offset.saturating_sub(count.into());
+        let last = BlockHeader {
+            flags: 0,
+            body_len: 0,
+            body_crc: 0,
+            key_id: 0,
+            count,
+            tenant_id,
+            stream_id,
+            first_offset,
+            timestamp_ns,
+            content,
+            chain,
+        };
+        last.chain_after(&self.previous) == chain
+    }
 }
 
 /// Consecutive erased events.
@@ -122,11 +204,47 @@ macro_rules! fields {
 pub(crate) use fields;
 
 fields!(Head: stream_id, genesis, next_offset, timestamp_ns, chain);
-fields!(Policy: stream_id, prefix, keep_for_ms, locked, pack_blocks);
-fields!(Erase: reference, stream_id, genesis, ranges, shared);
+fields!(Erase: reference, stream_id, genesis, ranges, shared, survivors, unsalted);
+fields!(Expire:
+    stream_id, genesis, first_offset, end_offset, chain, previous, timestamp_ns, count, content);
 fields!(ErasedRange: first_offset, end_offset, chain);
 fields!(SharedBlock: first_offset, chain, body_hash);
 fields!(Restore: previous_log_id, tree_size);
+
+/// The expiry settings are present only if events expire.
+impl Field for Policy {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.prefix.put(out);
+        self.keep_for_ms.put(out);
+        self.locked.put(out);
+        self.pack_blocks.put(out);
+        if self.expire_after_ms > 0 {
+            self.expire_after_ms.put(out);
+            self.whole_stream.put(out);
+        }
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<Policy, DecodeError> {
+        let policy = Policy {
+            stream_id: Field::take(reader)?,
+            prefix: Field::take(reader)?,
+            keep_for_ms: Field::take(reader)?,
+            locked: Field::take(reader)?,
+            pack_blocks: Field::take(reader)?,
+            ..Policy::default()
+        };
+        if reader.is_empty() {
+            return Ok(policy);
+        }
+        match (u64::take(reader)?, bool::take(reader)?) {
+            (0, _) => Err(DecodeError::new("has an empty expiry period")),
+            (expire_after_ms, whole_stream) => {
+                Ok(Policy { expire_after_ms, whole_stream, ..policy })
+            }
+        }
+    }
+}
 
 impl LedgerRecord {
     /// The canonical encoding.
@@ -142,6 +260,7 @@ impl LedgerRecord {
             LedgerRecord::Policy(policy) => tagged(POLICY, policy),
             LedgerRecord::Erase(erase) => tagged(ERASE, erase),
             LedgerRecord::Restore(restore) => tagged(RESTORE, restore),
+            LedgerRecord::Expire(expire) => tagged(EXPIRE, expire),
         }
     }
 
@@ -156,6 +275,7 @@ impl LedgerRecord {
             POLICY => Field::take(reader).map(LedgerRecord::Policy),
             ERASE => Field::take(reader).map(LedgerRecord::Erase),
             RESTORE => Field::take(reader).map(LedgerRecord::Restore),
+            EXPIRE => Field::take(reader).map(LedgerRecord::Expire),
             _ => {
                 let detail = format!("ledger record type {tag} is unknown; upgrade Kimberlite");
                 return Err(Error::new(ErrorCode::VersionMismatch, detail));
@@ -167,6 +287,9 @@ impl LedgerRecord {
     fn is_valid(&self) -> bool {
         match self {
             LedgerRecord::Head(_) | LedgerRecord::Restore(_) => true,
+            LedgerRecord::Expire(Expire { first_offset, end_offset, count, .. }) => {
+                (1..=end_offset.saturating_sub(*first_offset)).contains(&u64::from(*count))
+            }
             LedgerRecord::Policy(policy) => policy.stream_id == 0 || policy.prefix.is_empty(),
             LedgerRecord::Erase(Erase { ranges, shared, .. }) => {
                 ranges.iter().all(|range| range.first_offset < range.end_offset)

@@ -1,12 +1,12 @@
-//! One stream during a history verification: its chain, and the erasures that it shows.
+//! One stream during a history verification: its chain, and the removals that it shows.
 
 use std::ops::Range;
 
 use kimberlite_wire::Error;
-use kimberlite_wire::block::{BlockView, content_hash};
+use kimberlite_wire::block::{BlockHeader, BlockView, content_hash};
 use kimberlite_wire::sha256::Hash;
 
-use crate::record::{Erase, Head};
+use crate::record::{Erase, Expire, Head};
 use crate::text::invalid;
 use crate::tombstone;
 
@@ -18,6 +18,19 @@ pub(crate) struct StreamHistory {
     /// The offset after the last event that the signed checkpoint covers.
     pub(crate) signed_offset: u64,
     pub(crate) changed: Vec<ChangedBlock>,
+    pub(crate) gaps: Vec<ExpiredGap>,
+}
+
+/// Events that the database reports as expired, which need an expire record.
+pub(crate) struct ExpiredGap {
+    pub(crate) offsets: Range<u64>,
+    /// The newest commit time among the heads that it contains.
+    newest_ns: u64,
+    /// The chain hash of a head at its end.
+    chain: Option<Hash>,
+    /// The following block, which only the record can link to the chain.
+    next: Option<BlockHeader>,
+    pub(crate) is_recorded: bool,
 }
 
 /// A block whose body no longer matches its content hash, and which needs an erase record.
@@ -36,7 +49,7 @@ pub(crate) struct ChangedBlock {
 impl StreamHistory {
     pub(crate) fn new(head: &Head, name: Option<String>) -> StreamHistory {
         let reached = Head { next_offset: 0, timestamp_ns: 0, chain: head.genesis, ..*head };
-        StreamHistory { name, reached, signed_offset: 0, changed: Vec::new() }
+        StreamHistory { name, reached, signed_offset: 0, changed: Vec::new(), gaps: Vec::new() }
     }
 
     pub(crate) fn invalid(&self, offset: u64, what: &str) -> Error {
@@ -50,8 +63,10 @@ impl StreamHistory {
         let (header, Head { stream_id, next_offset, .. }) = (&block.header, self.reached);
         let altered = || self.invalid(next_offset, "the block was altered");
         let place = (header.tenant_id, header.stream_id, header.first_offset);
-        let (timestamp_ns, chain) = (header.timestamp_ns, header.chain_after(&self.reached.chain));
-        if place != (tenant_id, stream_id, next_offset) || chain != header.chain {
+        let BlockHeader { timestamp_ns, chain, .. } = *header;
+        let follows_gap = self.gaps.last().is_some_and(|gap| gap.offsets.end == next_offset);
+        let is_linked = follows_gap || header.chain_after(&self.reached.chain) == chain;
+        if place != (tenant_id, stream_id, next_offset) || !is_linked {
             return Err(altered());
         }
         let body_hash = content_hash(block.body());
@@ -69,9 +84,63 @@ impl StreamHistory {
                 body_record: None,
             });
         }
+        if let Some(gap) = self.gaps.last_mut().filter(|_| follows_gap) {
+            gap.next = Some(*header);
+        }
         self.reached =
             Head { next_offset: block.end_offset(), timestamp_ns, chain, ..self.reached };
         Ok(())
+    }
+
+    /// Continues at a later offset, because the events before it have expired.
+    pub(crate) fn skip_to(&mut self, offset: u64) {
+        let offsets = std::mem::replace(&mut self.reached.next_offset, offset)..offset;
+        self.gaps.push(ExpiredGap {
+            offsets,
+            newest_ns: 0,
+            chain: None,
+            next: None,
+            is_recorded: false,
+        });
+    }
+
+    /// Accepts a head whose block has expired; `false` for any other.
+    pub(crate) fn add_expired_head(&mut self, head: &Head) -> bool {
+        let Some(gap) = self.gaps.last_mut() else { return false };
+        if head.genesis != self.reached.genesis
+            || head.next_offset <= gap.offsets.start.max(self.signed_offset)
+            || head.next_offset > gap.offsets.end
+        {
+            return false;
+        }
+        gap.newest_ns = gap.newest_ns.max(head.timestamp_ns);
+        head.next_offset < gap.offsets.end || *gap.chain.get_or_insert(head.chain) == head.chain
+    }
+
+    /// Matches a record with the gap that it ends, if any. `is_retained` takes a commit time.
+    pub(crate) fn add_expiry(
+        &mut self,
+        tenant_id: u64,
+        expire: &Expire,
+        is_retained: impl Fn(u64) -> bool,
+    ) -> Result<(), Error> {
+        let Some(gap) = self.gaps.iter_mut().find(|gap| gap.offsets.end == expire.end_offset)
+        else {
+            return Ok(());
+        };
+        gap.is_recorded = true;
+        let is_linked = expire.genesis == self.reached.genesis
+            && expire.is_consistent(tenant_id)
+            && gap.chain.is_none_or(|chain| chain == expire.chain)
+            && gap.next.is_none_or(|next| next.chain_after(&expire.chain) == next.chain);
+        let what = if !is_linked {
+            "the expire record does not match the hash chain"
+        } else if is_retained(gap.newest_ns.max(expire.timestamp_ns)) {
+            "the event expired, but by this computer's clock a locked policy still retains it"
+        } else {
+            return Ok(());
+        };
+        Err(self.invalid(expire.end_offset - 1, what))
     }
 
     /// Matches the record at `index` with the changed blocks. `is_retained` takes a commit time.

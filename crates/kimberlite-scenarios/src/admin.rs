@@ -11,7 +11,20 @@ use crate::values::{hex, integer};
 
 /// The calls and their arguments.
 pub const CALLS: &[(&str, &[&str])] = &[
-    ("set_policy", &["stream", "prefix", "keep_for_ms", "locked", "dry_run"]),
+    (
+        "set_policy",
+        &[
+            "stream",
+            "prefix",
+            "keep_for_ms",
+            "locked",
+            "dry_run",
+            "expire_after_ms",
+            "whole_stream",
+            "pack_blocks",
+            "replace",
+        ],
+    ),
     ("place_hold", &["name", "stream", "subject"]),
     ("release_hold", &["name"]),
     ("signed_checkpoint", &["since"]),
@@ -19,6 +32,9 @@ pub const CALLS: &[(&str, &[&str])] = &[
     ("verify_history", &["checkpoint", "public_key"]),
     ("verify_proof", &["proof", "public_key", "origin"]),
     ("verify_checkpoint", &["checkpoint", "public_key", "origin"]),
+    ("erase", &["reference", "subject", "stream", "prefix", "offsets", "dry_run"]),
+    ("expire", &["deleted_tenant", "dry_run"]),
+    ("removal_status", &["reference", "compact"]),
 ];
 
 pub fn run(
@@ -46,8 +62,21 @@ pub fn run(
             if a.0.get("dry_run").is_some() {
                 options = options.dry_run(a.0["dry_run"] == true);
             }
+            if a.0.get("expire_after_ms").is_some() {
+                options = options
+                    .expire_after(std::time::Duration::from_millis(a.u64("expire_after_ms", 0)?));
+            }
+            if a.0.get("whole_stream").is_some() {
+                options = options.whole_stream(a.0["whole_stream"] == true);
+            }
+            if a.0.get("pack_blocks").is_some() {
+                options = options.pack_blocks(a.0["pack_blocks"] == true);
+            }
+            if a.0.get("replace").is_some() {
+                options = options.replace(a.0["replace"] == true);
+            }
             let result = client.set_policy(&options, &a.options()?)?;
-            Ok(named(&["streams", "position"], &result.to_json()))
+            Ok(named(&["streams", "position", "expiring"], &result.to_json()))
         }
         "place_hold" => {
             let mut options = kimberlite_client::PlaceHoldOptions::default();
@@ -92,6 +121,7 @@ pub fn run(
                     "erased",
                     "rewritten",
                     "unverifiable",
+                    "expired",
                 ],
                 &result.to_json(),
             ))
@@ -131,6 +161,75 @@ pub fn run(
                 a.text("origin", ""),
             )?;
             Ok(named(&["origin", "size", "root", "witnesses"], &result.to_json()))
+        }
+        "erase" => {
+            let mut options = kimberlite_client::EraseOptions::default();
+            if a.0.get("subject").is_some() {
+                options = options.subject(a.text("subject", ""));
+            }
+            if a.0.get("stream").is_some() {
+                options = options.stream(stream("stream")?);
+            }
+            if a.0.get("prefix").is_some() {
+                options = options.prefix(a.text("prefix", ""));
+            }
+            if a.0.get("offsets").is_some() {
+                options = options.offsets(
+                    a.list("offsets")
+                        .iter()
+                        .map(|n| a.number(n))
+                        .collect::<Result<Vec<_>>>()?
+                        .as_slice(),
+                );
+            }
+            if a.0.get("dry_run").is_some() {
+                options = options.dry_run(a.0["dry_run"] == true);
+            }
+            let result = client.erase(a.text("reference", ""), &options, &a.options()?)?;
+            Ok(named(
+                &[
+                    "erased",
+                    "erased_earlier",
+                    "kept",
+                    "shared",
+                    "unsalted",
+                    "audit_records",
+                    "ranges",
+                    "kept_ranges",
+                    "truncated",
+                    "position",
+                    "proof",
+                ],
+                &result.to_json(),
+            ))
+        }
+        "expire" => {
+            let mut options = kimberlite_client::ExpireOptions::default();
+            if a.0.get("deleted_tenant").is_some() {
+                options = options.deleted_tenant(a.u64("deleted_tenant", 0)?);
+            }
+            if a.0.get("dry_run").is_some() {
+                options = options.dry_run(a.0["dry_run"] == true);
+            }
+            let result = client.expire(&options, &a.options()?)?;
+            Ok(named(
+                &["expired", "bytes", "kept", "ranges", "truncated", "readers", "position"],
+                &result.to_json(),
+            ))
+        }
+        "removal_status" => {
+            let mut options = kimberlite_client::RemovalStatusOptions::default();
+            if a.0.get("reference").is_some() {
+                options = options.reference(a.text("reference", ""));
+            }
+            if a.0.get("compact").is_some() {
+                options = options.compact(a.0["compact"] == true);
+            }
+            let result = client.removal_status(&options, &a.options()?)?;
+            Ok(named(
+                &["is_removed", "members", "is_backed_up", "is_expiry_suspended", "position"],
+                &result.to_json(),
+            ))
         }
         _ => Err(format!("unknown operation {name}").into()),
     }
@@ -182,7 +281,7 @@ impl ToJson for Vec<u8> {
 
 impl ToJson for kimberlite_client::SetPolicyResult {
     fn to_json(&self) -> Json {
-        Json::from([self.streams.to_json(), self.position.to_json()])
+        Json::from([self.streams.to_json(), self.position.to_json(), self.expiring.to_json()])
     }
 }
 
@@ -219,6 +318,7 @@ impl ToJson for kimberlite_client::HistoryReport {
             self.erased.to_json(),
             self.rewritten.to_json(),
             self.unverifiable.to_json(),
+            self.expired.to_json(),
         ])
     }
 }
@@ -253,6 +353,62 @@ impl ToJson for kimberlite_client::VerifiedCheckpoint {
             self.size.to_json(),
             self.root.to_json(),
             self.witnesses.to_json(),
+        ])
+    }
+}
+
+impl ToJson for kimberlite_client::ErasureReceipt {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.erased.to_json(),
+            self.erased_earlier.to_json(),
+            self.kept.to_json(),
+            self.shared.to_json(),
+            self.unsalted.to_json(),
+            self.audit_records.to_json(),
+            self.ranges.to_json(),
+            self.kept_ranges.to_json(),
+            self.truncated.to_json(),
+            self.position.to_json(),
+            self.proof.to_json(),
+        ])
+    }
+}
+
+impl ToJson for kimberlite_client::ExpireResult {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.expired.to_json(),
+            self.bytes.to_json(),
+            self.kept.to_json(),
+            self.ranges.to_json(),
+            self.truncated.to_json(),
+            self.readers.to_json(),
+            self.position.to_json(),
+        ])
+    }
+}
+
+impl ToJson for kimberlite_client::MemberRemoval {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.name.to_json(),
+            self.is_removed.to_json(),
+            self.obstacle.to_json(),
+            self.done_bytes.to_json(),
+            self.total_bytes.to_json(),
+        ])
+    }
+}
+
+impl ToJson for kimberlite_client::RemovalStatus {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.is_removed.to_json(),
+            self.members.to_json(),
+            self.is_backed_up.to_json(),
+            self.is_expiry_suspended.to_json(),
+            self.position.to_json(),
         ])
     }
 }

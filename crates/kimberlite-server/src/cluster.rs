@@ -90,12 +90,14 @@ impl Cluster {
         };
         let tokens: BTreeSet<String> = config.tokens.iter().map(describe).collect();
         let deletions = if self.allows_deletions { "" } else { " no deletions" };
+        let removal = if self.member.engine().is_removal_enabled() { " removal" } else { "" };
         let identify = |token: &TokenConfig| (describe(token), token.hash.fingerprint());
         let hashes: BTreeSet<_> = config.tokens.iter().map(identify).collect();
         // The order of the signing keys does not matter to verifiers.
         let keys = String::from_iter(BTreeSet::from_iter(self.member.engine().public_keys()));
         self.member.set_token_digest(digest(&format!("{hashes:?}{keys}")));
-        self.member.set_config_digest(digest(&format!("{tenants:?} {tokens:?}{deletions}")));
+        self.member
+            .set_config_digest(digest(&format!("{tenants:?} {tokens:?}{deletions}{removal}")));
         self.tenants.send_replace(tenants);
     }
 

@@ -59,8 +59,8 @@ mod truncate;
 
 pub use config::{
     AdminConfig, AuditConfig, ClusterConfig, ConfigText, EncryptionConfig, LimitsConfig, LogConfig,
-    LogFormat, Purpose, QueryConfig, ServerConfig, ServerSettings, SigningConfig, StorageConfig,
-    TEMPLATE, TlsConfig, TokenConfig, parse_role,
+    LogFormat, Purpose, QueryConfig, RemovalConfig, ServerConfig, ServerSettings, SigningConfig,
+    StorageConfig, TEMPLATE, TlsConfig, TokenConfig, parse_role,
 };
 pub use log_output::{LogOutput, log_panics};
 pub use server::Server;

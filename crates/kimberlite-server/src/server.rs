@@ -86,6 +86,7 @@ impl Server {
             }
         };
         set_signing_keys(&engine, signing_keys);
+        engine.configure_removal(config.removal.settings())?;
         cluster.iter().for_each(|cluster| cluster.configure(&config));
         let shared = SharedState::new(&config, engine, cluster, credentials, runtimes.threads());
         runtimes.first().spawn(shared.clone().serve_cluster());
@@ -259,7 +260,8 @@ impl Server {
     /// The options of this configuration that have changed since startup but that a reload does not
     /// apply, each with its section.
     pub fn changes_left_out(&self, config: &ServerConfig) -> Vec<String> {
-        ServerSettings::from(config.clone()).differences(&self.started_with)
+        ServerSettings { base: config.clone(), ..self.started_with.clone() }
+            .differences(&self.started_with)
     }
 }
 

@@ -25,8 +25,12 @@ pub mod constant {
     pub const READ_BACKWARDS: u32 = 1;
     /// KmbReadOptions flag: before_offset is set.
     pub const READ_BEFORE_OFFSET: u32 = 2;
+    /// KmbReadOptions flag: skips expired events instead of failing with REMOVED.
+    pub const READ_SKIP_EXPIRED: u32 = 4;
     /// KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
     pub const SUBSCRIBE_ALL_STREAMS: u32 = 1;
+    /// KmbSubscribeOptions flag: skips expired events instead of failing with REMOVED.
+    pub const SUBSCRIBE_SKIP_EXPIRED: u32 = 2;
     /// kmb_subscription_poll flag: the caller still has undelivered events.
     pub const POLL_BUFFERED: u32 = 1;
     /// kmb_stream_create flag: rejects an existing stream whose name differs in case.
@@ -159,6 +163,8 @@ pub mod limit {
     pub const RETENTION_RULES: u64 = 65536;
     /// The longest retention period: 200 years.
     pub const KEEP_FOR_DAYS: u64 = 73050;
+    /// Ranges in one list of an erase or expire result. The table `_removals` has all of them.
+    pub const REMOVAL_RANGES: u64 = 32768;
     /// Addresses per client.
     pub const ADDRESSES: u64 = 64;
     /// Concurrent requests per connection; more fail with OVERLOADED.
@@ -890,11 +896,13 @@ pub enum ErrorCode {
     ProofInvalid = 33,
     /// A legal hold or retention policy forbids this change. Release the hold, or wait until the retention period ends. A locked period cannot be shortened.
     Retained = 34,
+    /// The events have expired or were erased. Read from the first retained offset, given in the error detail, or set skip_expired. To verify a stream with removals, use verify_history.
+    Removed = 35,
 }
 
 impl ErrorCode {
     /// Every error, in the contract's order.
-    pub const ALL: [ErrorCode; 35] = [
+    pub const ALL: [ErrorCode; 36] = [
         ErrorCode::Ok,
         ErrorCode::NullPointer,
         ErrorCode::InvalidUtf8,
@@ -930,6 +938,7 @@ impl ErrorCode {
         ErrorCode::KeyUnavailable,
         ErrorCode::ProofInvalid,
         ErrorCode::Retained,
+        ErrorCode::Removed,
     ];
 
     /// The error with this number, if this version knows it.
@@ -970,6 +979,7 @@ impl ErrorCode {
             32 => Some(ErrorCode::KeyUnavailable),
             33 => Some(ErrorCode::ProofInvalid),
             34 => Some(ErrorCode::Retained),
+            35 => Some(ErrorCode::Removed),
             _ => None,
         }
     }
@@ -1017,6 +1027,7 @@ impl ErrorCode {
             ErrorCode::KeyUnavailable => "KEY_UNAVAILABLE",
             ErrorCode::ProofInvalid => "PROOF_INVALID",
             ErrorCode::Retained => "RETAINED",
+            ErrorCode::Removed => "REMOVED",
         }
     }
 
@@ -1072,6 +1083,7 @@ impl ErrorCode {
                 "A proof or signed checkpoint is invalid, or the history contradicts it."
             }
             ErrorCode::Retained => "A legal hold or retention policy forbids this change.",
+            ErrorCode::Removed => "The events have expired or were erased.",
         }
     }
 
@@ -1153,6 +1165,9 @@ impl ErrorCode {
             ErrorCode::Retained => {
                 "Release the hold, or wait until the retention period ends. A locked period cannot be shortened."
             }
+            ErrorCode::Removed => {
+                "Read from the first retained offset, given in the error detail, or set skip_expired. To verify a stream with removals, use verify_history."
+            }
         }
     }
 
@@ -1194,6 +1209,7 @@ impl ErrorCode {
             ErrorCode::KeyUnavailable => false,
             ErrorCode::ProofInvalid => false,
             ErrorCode::Retained => false,
+            ErrorCode::Removed => false,
         }
     }
 }
@@ -1266,8 +1282,18 @@ pub enum Operation {
     PlaceHold = 31,
     /// Releases a legal hold. Needs `allow_removal`.
     ReleaseHold = 32,
+    /// Erases a subject's events, a stream's events, or events at given offsets. Needs `allow_removal`.
+    Erase = 33,
+    /// Removes the events that are due under the tenant's policies, and resumes suspended expiry. Needs `allow_removal`.
+    Expire = 34,
+    /// Reports whether removed events have left each member's files. Auditors may also call it.
+    RemovalStatus = 35,
     /// Like `read_log`, but also reports how a backup must protect the entries. `read_log` fails with VERSION_MISMATCH if there is something to report.
     CopyLog = 36,
+    /// Reads the removal records of all tenants, for a backup. Requires the admin role on all tenants.
+    CopyRemovals = 37,
+    /// Like `follow`, but skips expired events instead of failing with REMOVED.
+    FollowRetained = 38,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1285,7 +1311,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 33] = [
+    pub const ALL: [Operation; 38] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1318,7 +1344,12 @@ impl Operation {
         Operation::SetPolicy,
         Operation::PlaceHold,
         Operation::ReleaseHold,
+        Operation::Erase,
+        Operation::Expire,
+        Operation::RemovalStatus,
         Operation::CopyLog,
+        Operation::CopyRemovals,
+        Operation::FollowRetained,
     ];
 
     /// The operation with this number, if there is one.
@@ -1356,7 +1387,12 @@ impl Operation {
             30 => Some(Operation::SetPolicy),
             31 => Some(Operation::PlaceHold),
             32 => Some(Operation::ReleaseHold),
+            33 => Some(Operation::Erase),
+            34 => Some(Operation::Expire),
+            35 => Some(Operation::RemovalStatus),
             36 => Some(Operation::CopyLog),
+            37 => Some(Operation::CopyRemovals),
+            38 => Some(Operation::FollowRetained),
             _ => None,
         }
     }
@@ -1401,7 +1437,12 @@ impl Operation {
             Operation::SetPolicy => "set_policy",
             Operation::PlaceHold => "place_hold",
             Operation::ReleaseHold => "release_hold",
+            Operation::Erase => "erase",
+            Operation::Expire => "expire",
+            Operation::RemovalStatus => "removal_status",
             Operation::CopyLog => "copy_log",
+            Operation::CopyRemovals => "copy_removals",
+            Operation::FollowRetained => "follow_retained",
         }
     }
 
@@ -1440,7 +1481,12 @@ impl Operation {
             Operation::SetPolicy => Role::Admin,
             Operation::PlaceHold => Role::Admin,
             Operation::ReleaseHold => Role::Admin,
+            Operation::Erase => Role::Admin,
+            Operation::Expire => Role::Admin,
+            Operation::RemovalStatus => Role::Admin,
             Operation::CopyLog => Role::Admin,
+            Operation::CopyRemovals => Role::Admin,
+            Operation::FollowRetained => Role::Reader,
         }
     }
 
@@ -1479,7 +1525,12 @@ impl Operation {
             Operation::SetPolicy => SentTwice::Same,
             Operation::PlaceHold => SentTwice::Same,
             Operation::ReleaseHold => SentTwice::Same,
+            Operation::Erase => SentTwice::Same,
+            Operation::Expire => SentTwice::Same,
+            Operation::RemovalStatus => SentTwice::Read,
             Operation::CopyLog => SentTwice::Read,
+            Operation::CopyRemovals => SentTwice::Read,
+            Operation::FollowRetained => SentTwice::Read,
         }
     }
 }

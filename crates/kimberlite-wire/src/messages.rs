@@ -463,6 +463,141 @@ impl Field for MemberStatus {
     }
 }
 
+/// Consecutive events of one stream.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct OffsetRange {
+    /// The stream.
+    pub stream_id: u64,
+    /// The first event's offset.
+    pub first_offset: u64,
+    /// The offset after the last event.
+    pub end_offset: u64,
+}
+
+impl OffsetRange {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.first_offset.put(out);
+        self.end_offset.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<OffsetRange, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(OffsetRange {
+            stream_id: reader.required("stream_id")?,
+            first_offset: reader.required("first_offset")?,
+            end_offset: reader.required("end_offset")?,
+        })
+    }
+}
+
+impl Field for OffsetRange {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<OffsetRange, DecodeError> {
+        OffsetRange::decode(reader.take_bytes()?)
+    }
+}
+
+/// Whether a removal has reached the files of one member.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct MemberCompaction {
+    /// The member's cluster address; empty for a single node.
+    pub name: String,
+    /// Whether its files no longer contain the removed events.
+    pub is_removed: bool,
+    /// What prevents its compaction; empty if nothing is known to.
+    pub obstacle: String,
+    /// The progress of its running compaction.
+    pub done_bytes: u64,
+    /// The size of its running compaction; 0 if none is running.
+    pub total_bytes: u64,
+}
+
+impl MemberCompaction {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.name.put(out);
+        self.is_removed.put(out);
+        self.obstacle.put(out);
+        self.done_bytes.put(out);
+        self.total_bytes.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<MemberCompaction, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(MemberCompaction {
+            name: reader.required("name")?,
+            is_removed: reader.required("is_removed")?,
+            obstacle: reader.required("obstacle")?,
+            done_bytes: reader.required("done_bytes")?,
+            total_bytes: reader.required("total_bytes")?,
+        })
+    }
+}
+
+impl Field for MemberCompaction {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<MemberCompaction, DecodeError> {
+        MemberCompaction::decode(reader.take_bytes()?)
+    }
+}
+
+/// An `erase` or `expire` record of a ledger.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RemovalRecord {
+    /// The ledger's tenant.
+    pub tenant_id: u64,
+    /// The record's position.
+    pub position: u64,
+    /// Its commit time, in nanoseconds since the Unix epoch.
+    pub timestamp_ns: u64,
+    /// The encoded record.
+    pub record: Vec<u8>,
+}
+
+impl RemovalRecord {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.tenant_id.put(out);
+        self.position.put(out);
+        self.timestamp_ns.put(out);
+        self.record.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<RemovalRecord, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(RemovalRecord {
+            tenant_id: reader.required("tenant_id")?,
+            position: reader.required("position")?,
+            timestamp_ns: reader.required("timestamp_ns")?,
+            record: reader.required("record")?,
+        })
+    }
+}
+
+impl Field for RemovalRecord {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<RemovalRecord, DecodeError> {
+        RemovalRecord::decode(reader.take_bytes()?)
+    }
+}
+
 /// The body of an error frame.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ErrorBody {
@@ -470,7 +605,7 @@ pub struct ErrorBody {
     pub code: u32,
     /// The field or limit concerned, what was wrong, and what to do.
     pub detail: String,
-    /// Depends on the error: the actual next offset (OFFSET_MISMATCH, OFFSET_OUT_OF_RANGE), the byte offset in the statement (QUERY_SYNTAX) or the limit (LIMIT_EXCEEDED); otherwise 0.
+    /// Depends on the error: the actual next offset (OFFSET_MISMATCH, OFFSET_OUT_OF_RANGE), the first retained offset (REMOVED), the byte offset in the statement (QUERY_SYNTAX) or the limit (LIMIT_EXCEEDED); otherwise 0.
     pub value: u64,
     /// For a retryable error, how long to wait before retrying.
     pub retry_after_ms: u32,
@@ -1953,6 +2088,8 @@ pub struct ReadBackwardsRequest {
     pub min_position: u64,
     /// Allows any member to respond, possibly with stale data.
     pub stale: bool,
+    /// Ends at the first retained event instead of failing with REMOVED.
+    pub skip_expired: bool,
 }
 
 impl ReadBackwardsRequest {
@@ -1965,6 +2102,7 @@ impl ReadBackwardsRequest {
         self.max_bytes.put(out);
         self.min_position.put(out);
         self.stale.put(out);
+        self.skip_expired.put(out);
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
@@ -1979,6 +2117,7 @@ impl ReadBackwardsRequest {
             max_bytes: reader.field("max_bytes")?,
             min_position: reader.field("min_position")?,
             stale: reader.field("stale")?,
+            skip_expired: reader.field("skip_expired")?,
         })
     }
 }
@@ -2360,6 +2499,18 @@ pub struct SetPolicyRequest {
     pub locked: bool,
     /// Validates the policy without changing anything.
     pub dry_run: bool,
+    /// How long after their commit events expire; 0 for never.
+    pub expire_after_ms: u64,
+    /// Expires a stream's events only when all of them are due.
+    pub whole_stream: bool,
+    /// Lets different subjects and appends share blocks although removal is enabled.
+    pub pack_blocks: bool,
+    /// Leaves the scope's keep_for_ms and locked unchanged.
+    pub preserve_keep_for: bool,
+    /// Leaves the scope's expire_after_ms and whole_stream unchanged.
+    pub preserve_expire_after: bool,
+    /// Leaves the scope's pack_blocks unchanged.
+    pub preserve_pack_blocks: bool,
 }
 
 impl SetPolicyRequest {
@@ -2370,6 +2521,12 @@ impl SetPolicyRequest {
         self.keep_for_ms.put(out);
         self.locked.put(out);
         self.dry_run.put(out);
+        self.expire_after_ms.put(out);
+        self.whole_stream.put(out);
+        self.pack_blocks.put(out);
+        self.preserve_keep_for.put(out);
+        self.preserve_expire_after.put(out);
+        self.preserve_pack_blocks.put(out);
     }
 
     /// Reads a body. Fields that an older peer did not send take their default; bytes
@@ -2382,6 +2539,12 @@ impl SetPolicyRequest {
             keep_for_ms: reader.field("keep_for_ms")?,
             locked: reader.field("locked")?,
             dry_run: reader.field("dry_run")?,
+            expire_after_ms: reader.field("expire_after_ms")?,
+            whole_stream: reader.field("whole_stream")?,
+            pack_blocks: reader.field("pack_blocks")?,
+            preserve_keep_for: reader.field("preserve_keep_for")?,
+            preserve_expire_after: reader.field("preserve_expire_after")?,
+            preserve_pack_blocks: reader.field("preserve_pack_blocks")?,
         })
     }
 }
@@ -2393,6 +2556,8 @@ pub struct SetPolicyResponse {
     pub streams: u64,
     /// The position that the response reflects.
     pub position: u64,
+    /// In a dry run, the number of events in those streams that would already be due.
+    pub expiring: u64,
 }
 
 impl SetPolicyResponse {
@@ -2400,6 +2565,7 @@ impl SetPolicyResponse {
     pub fn encode(&self, out: &mut Vec<u8>) {
         self.streams.put(out);
         self.position.put(out);
+        self.expiring.put(out);
     }
 
     /// Reads a body. Every field of the first version must be there; bytes
@@ -2409,6 +2575,7 @@ impl SetPolicyResponse {
         Ok(SetPolicyResponse {
             streams: reader.required("streams")?,
             position: reader.required("position")?,
+            expiring: reader.required("expiring")?,
         })
     }
 }
@@ -2519,6 +2686,252 @@ impl ReleaseHoldResponse {
     }
 }
 
+/// Erases a subject's events, a stream's events, or events at given offsets. Needs `allow_removal`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct EraseRequest {
+    /// Identifies the request. It is kept permanently.
+    pub reference: String,
+    /// The exact subject; empty for any.
+    pub subject: String,
+    /// The stream; 0 for all streams with the prefix, which requires a subject.
+    pub stream_id: u64,
+    /// The start of stream names, ignoring ASCII case.
+    pub prefix: String,
+    /// Offsets in the stream; empty for any.
+    pub offsets: Vec<u64>,
+    /// Reports the result without erasing anything.
+    pub dry_run: bool,
+}
+
+impl EraseRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.reference.put(out);
+        self.subject.put(out);
+        self.stream_id.put(out);
+        self.prefix.put(out);
+        self.offsets.put(out);
+        self.dry_run.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<EraseRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(EraseRequest {
+            reference: reader.field("reference")?,
+            subject: reader.field("subject")?,
+            stream_id: reader.field("stream_id")?,
+            prefix: reader.field("prefix")?,
+            offsets: reader.field("offsets")?,
+            dry_run: reader.field("dry_run")?,
+        })
+    }
+}
+
+/// The answer to [`EraseRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct EraseResponse {
+    /// The number of events erased under this reference, including by earlier calls.
+    pub erased: u64,
+    /// How many of those were erased by earlier calls, whose selection may have differed.
+    pub erased_earlier: u64,
+    /// The number of selected events that a hold or retention period protects.
+    pub kept: u64,
+    /// The number of other events in rewritten blocks. Their original hashes no longer cover them.
+    pub shared: u64,
+    /// The number of erased events whose blocks had no salt, so that the remaining hashes can confirm a guess.
+    pub unsalted: u64,
+    /// The number of audit records that contain the subject. They are not erased.
+    pub audit_records: u64,
+    /// The erased events.
+    pub ranges: Vec<OffsetRange>,
+    /// The protected events.
+    pub kept_ranges: Vec<OffsetRange>,
+    /// Whether a list omits ranges because of the `removal_ranges` limit. The counts are complete.
+    pub truncated: bool,
+    /// The position up to which events were searched.
+    pub position: u64,
+    /// The stream with the closing audit record, if `prove` can prove it; otherwise 0.
+    pub audit_stream_id: u64,
+    /// The offset of that record.
+    pub audit_offset: u64,
+}
+
+impl EraseResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.erased.put(out);
+        self.erased_earlier.put(out);
+        self.kept.put(out);
+        self.shared.put(out);
+        self.unsalted.put(out);
+        self.audit_records.put(out);
+        self.ranges.put(out);
+        self.kept_ranges.put(out);
+        self.truncated.put(out);
+        self.position.put(out);
+        self.audit_stream_id.put(out);
+        self.audit_offset.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<EraseResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(EraseResponse {
+            erased: reader.required("erased")?,
+            erased_earlier: reader.required("erased_earlier")?,
+            kept: reader.required("kept")?,
+            shared: reader.required("shared")?,
+            unsalted: reader.required("unsalted")?,
+            audit_records: reader.required("audit_records")?,
+            ranges: reader.required("ranges")?,
+            kept_ranges: reader.required("kept_ranges")?,
+            truncated: reader.required("truncated")?,
+            position: reader.required("position")?,
+            audit_stream_id: reader.required("audit_stream_id")?,
+            audit_offset: reader.required("audit_offset")?,
+        })
+    }
+}
+
+/// Removes the events that are due under the tenant's policies, and resumes suspended expiry. Needs `allow_removal`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ExpireRequest {
+    /// If not 0, removes all events of this deleted tenant instead.
+    pub deleted_tenant: u64,
+    /// Reports the result without removing anything.
+    pub dry_run: bool,
+}
+
+impl ExpireRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.deleted_tenant.put(out);
+        self.dry_run.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ExpireRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ExpireRequest {
+            deleted_tenant: reader.field("deleted_tenant")?,
+            dry_run: reader.field("dry_run")?,
+        })
+    }
+}
+
+/// The answer to [`ExpireRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ExpireResponse {
+    /// The number of events that expired.
+    pub expired: u64,
+    /// The size of their data and attributes.
+    pub bytes: u64,
+    /// The number of events that were due, but that a hold or retention period keeps.
+    pub kept: u64,
+    /// The expired events, one range per stream.
+    pub ranges: Vec<OffsetRange>,
+    /// Whether the list omits ranges because of the `removal_ranges` limit. The counts are complete.
+    pub truncated: bool,
+    /// The named readers that have not reached the end of the expired events.
+    pub readers: Vec<String>,
+    /// The position that the response reflects.
+    pub position: u64,
+}
+
+impl ExpireResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.expired.put(out);
+        self.bytes.put(out);
+        self.kept.put(out);
+        self.ranges.put(out);
+        self.truncated.put(out);
+        self.readers.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<ExpireResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(ExpireResponse {
+            expired: reader.required("expired")?,
+            bytes: reader.required("bytes")?,
+            kept: reader.required("kept")?,
+            ranges: reader.required("ranges")?,
+            truncated: reader.required("truncated")?,
+            readers: reader.required("readers")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
+/// Reports whether removed events have left each member's files. Auditors may also call it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RemovalStatusRequest {
+    /// An erasure's reference; empty for all removals in the database.
+    pub reference: String,
+    /// Starts pending compaction without waiting for it. Needs `allow_removal`.
+    pub compact: bool,
+}
+
+impl RemovalStatusRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.reference.put(out);
+        self.compact.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<RemovalStatusRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(RemovalStatusRequest {
+            reference: reader.field("reference")?,
+            compact: reader.field("compact")?,
+        })
+    }
+}
+
+/// The answer to [`RemovalStatusRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RemovalStatusResponse {
+    /// The state of each member.
+    pub members: Vec<MemberCompaction>,
+    /// Whether a backup has reported to the responding server that it has the removal's records.
+    pub is_backed_up: bool,
+    /// Whether a restore or a jump in time has suspended the tenant's automatic expiry.
+    pub is_expiry_suspended: bool,
+    /// The position of the newest removal concerned; 0 if there is none.
+    pub position: u64,
+}
+
+impl RemovalStatusResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.members.put(out);
+        self.is_backed_up.put(out);
+        self.is_expiry_suspended.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<RemovalStatusResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(RemovalStatusResponse {
+            members: reader.required("members")?,
+            is_backed_up: reader.required("is_backed_up")?,
+            is_expiry_suspended: reader.required("is_expiry_suspended")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
 /// Like `read_log`, but also reports how a backup must protect the entries. `read_log` fails with VERSION_MISMATCH if there is something to report.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CopyLogRequest {
@@ -2559,6 +2972,10 @@ pub struct CopyLogResponse {
     pub position: u64,
     /// Whether the server encrypts its data directory. The entries are returned decrypted.
     pub is_encrypted: bool,
+    /// The position of the newest removal after the entries were read; 0 if there is none.
+    pub last_removal: u64,
+    /// The server had compacted all removals up to this position before it read the entries.
+    pub compacted_through: u64,
 }
 
 impl CopyLogResponse {
@@ -2567,6 +2984,8 @@ impl CopyLogResponse {
         self.log_id.put(out);
         self.position.put(out);
         self.is_encrypted.put(out);
+        self.last_removal.put(out);
+        self.compacted_through.put(out);
     }
 
     /// Reads a body. Every field of the first version must be there; bytes
@@ -2577,6 +2996,112 @@ impl CopyLogResponse {
             log_id: reader.required("log_id")?,
             position: reader.required("position")?,
             is_encrypted: reader.required("is_encrypted")?,
+            last_removal: reader.required("last_removal")?,
+            compacted_through: reader.required("compacted_through")?,
+        })
+    }
+}
+
+/// Reads the removal records of all tenants, for a backup. Requires the admin role on all tenants.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CopyRemovalsRequest {
+    /// Reads only records with a later position.
+    pub after_position: u64,
+}
+
+impl CopyRemovalsRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.after_position.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<CopyRemovalsRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(CopyRemovalsRequest { after_position: reader.field("after_position")? })
+    }
+}
+
+/// The answer to [`CopyRemovalsRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CopyRemovalsResponse {
+    /// All records of the next positions, in order; empty at the end.
+    pub records: Vec<RemovalRecord>,
+}
+
+impl CopyRemovalsResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.records.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<CopyRemovalsResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(CopyRemovalsResponse { records: reader.required("records")? })
+    }
+}
+
+/// Like `follow`, but skips expired events instead of failing with REMOVED.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct FollowRetainedRequest {
+    /// As in `follow`.
+    pub stream_id: u64,
+    /// As in `follow`.
+    pub from: Place,
+    /// As in `follow`.
+    pub filter: EventFilter,
+    /// As in `follow`.
+    pub credit_bytes: u32,
+}
+
+impl FollowRetainedRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.from.put(out);
+        self.filter.put(out);
+        self.credit_bytes.put(out);
+    }
+
+    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<FollowRetainedRequest, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(FollowRetainedRequest {
+            stream_id: reader.field("stream_id")?,
+            from: reader.field("from")?,
+            filter: reader.field("filter")?,
+            credit_bytes: reader.field("credit_bytes")?,
+        })
+    }
+}
+
+/// The answer to [`FollowRetainedRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct FollowRetainedResponse {
+    /// As in `follow`.
+    pub next_offset: u64,
+    /// As in `follow`.
+    pub position: u64,
+}
+
+impl FollowRetainedResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.next_offset.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field of the first version must be there; bytes
+    /// that a newer peer added are passed over.
+    pub fn decode(body: &[u8]) -> Result<FollowRetainedResponse, DecodeError> {
+        let reader = &mut Reader::new(body);
+        Ok(FollowRetainedResponse {
+            next_offset: reader.required("next_offset")?,
+            position: reader.required("position")?,
         })
     }
 }
@@ -2648,8 +3173,18 @@ pub enum Request {
     PlaceHold(PlaceHoldRequest),
     /// Releases a legal hold. Needs `allow_removal`.
     ReleaseHold(ReleaseHoldRequest),
+    /// Erases a subject's events, a stream's events, or events at given offsets. Needs `allow_removal`.
+    Erase(EraseRequest),
+    /// Removes the events that are due under the tenant's policies, and resumes suspended expiry. Needs `allow_removal`.
+    Expire(ExpireRequest),
+    /// Reports whether removed events have left each member's files. Auditors may also call it.
+    RemovalStatus(RemovalStatusRequest),
     /// Like `read_log`, but also reports how a backup must protect the entries. `read_log` fails with VERSION_MISMATCH if there is something to report.
     CopyLog(CopyLogRequest),
+    /// Reads the removal records of all tenants, for a backup. Requires the admin role on all tenants.
+    CopyRemovals(CopyRemovalsRequest),
+    /// Like `follow`, but skips expired events instead of failing with REMOVED.
+    FollowRetained(FollowRetainedRequest),
 }
 
 impl Request {
@@ -2688,7 +3223,12 @@ impl Request {
             Request::SetPolicy(_) => Operation::SetPolicy,
             Request::PlaceHold(_) => Operation::PlaceHold,
             Request::ReleaseHold(_) => Operation::ReleaseHold,
+            Request::Erase(_) => Operation::Erase,
+            Request::Expire(_) => Operation::Expire,
+            Request::RemovalStatus(_) => Operation::RemovalStatus,
             Request::CopyLog(_) => Operation::CopyLog,
+            Request::CopyRemovals(_) => Operation::CopyRemovals,
+            Request::FollowRetained(_) => Operation::FollowRetained,
         }
     }
 
@@ -2727,7 +3267,12 @@ impl Request {
             Request::SetPolicy(body) => body.encode(out),
             Request::PlaceHold(body) => body.encode(out),
             Request::ReleaseHold(body) => body.encode(out),
+            Request::Erase(body) => body.encode(out),
+            Request::Expire(body) => body.encode(out),
+            Request::RemovalStatus(body) => body.encode(out),
             Request::CopyLog(body) => body.encode(out),
+            Request::CopyRemovals(body) => body.encode(out),
+            Request::FollowRetained(body) => body.encode(out),
         }
     }
 
@@ -2766,7 +3311,14 @@ impl Request {
             Operation::SetPolicy => Request::SetPolicy(SetPolicyRequest::decode(body)?),
             Operation::PlaceHold => Request::PlaceHold(PlaceHoldRequest::decode(body)?),
             Operation::ReleaseHold => Request::ReleaseHold(ReleaseHoldRequest::decode(body)?),
+            Operation::Erase => Request::Erase(EraseRequest::decode(body)?),
+            Operation::Expire => Request::Expire(ExpireRequest::decode(body)?),
+            Operation::RemovalStatus => Request::RemovalStatus(RemovalStatusRequest::decode(body)?),
             Operation::CopyLog => Request::CopyLog(CopyLogRequest::decode(body)?),
+            Operation::CopyRemovals => Request::CopyRemovals(CopyRemovalsRequest::decode(body)?),
+            Operation::FollowRetained => {
+                Request::FollowRetained(FollowRetainedRequest::decode(body)?)
+            }
         })
     }
 }
@@ -2838,8 +3390,18 @@ pub enum Response {
     PlaceHold(PlaceHoldResponse),
     /// Releases a legal hold. Needs `allow_removal`.
     ReleaseHold(ReleaseHoldResponse),
+    /// Erases a subject's events, a stream's events, or events at given offsets. Needs `allow_removal`.
+    Erase(EraseResponse),
+    /// Removes the events that are due under the tenant's policies, and resumes suspended expiry. Needs `allow_removal`.
+    Expire(ExpireResponse),
+    /// Reports whether removed events have left each member's files. Auditors may also call it.
+    RemovalStatus(RemovalStatusResponse),
     /// Like `read_log`, but also reports how a backup must protect the entries. `read_log` fails with VERSION_MISMATCH if there is something to report.
     CopyLog(CopyLogResponse),
+    /// Reads the removal records of all tenants, for a backup. Requires the admin role on all tenants.
+    CopyRemovals(CopyRemovalsResponse),
+    /// Like `follow`, but skips expired events instead of failing with REMOVED.
+    FollowRetained(FollowRetainedResponse),
 }
 
 impl Response {
@@ -2878,7 +3440,12 @@ impl Response {
             Response::SetPolicy(_) => Operation::SetPolicy,
             Response::PlaceHold(_) => Operation::PlaceHold,
             Response::ReleaseHold(_) => Operation::ReleaseHold,
+            Response::Erase(_) => Operation::Erase,
+            Response::Expire(_) => Operation::Expire,
+            Response::RemovalStatus(_) => Operation::RemovalStatus,
             Response::CopyLog(_) => Operation::CopyLog,
+            Response::CopyRemovals(_) => Operation::CopyRemovals,
+            Response::FollowRetained(_) => Operation::FollowRetained,
         }
     }
 
@@ -2917,7 +3484,12 @@ impl Response {
             Response::SetPolicy(body) => body.encode(out),
             Response::PlaceHold(body) => body.encode(out),
             Response::ReleaseHold(body) => body.encode(out),
+            Response::Erase(body) => body.encode(out),
+            Response::Expire(body) => body.encode(out),
+            Response::RemovalStatus(body) => body.encode(out),
             Response::CopyLog(body) => body.encode(out),
+            Response::CopyRemovals(body) => body.encode(out),
+            Response::FollowRetained(body) => body.encode(out),
         }
     }
 
@@ -2962,7 +3534,16 @@ impl Response {
             Operation::SetPolicy => Response::SetPolicy(SetPolicyResponse::decode(body)?),
             Operation::PlaceHold => Response::PlaceHold(PlaceHoldResponse::decode(body)?),
             Operation::ReleaseHold => Response::ReleaseHold(ReleaseHoldResponse::decode(body)?),
+            Operation::Erase => Response::Erase(EraseResponse::decode(body)?),
+            Operation::Expire => Response::Expire(ExpireResponse::decode(body)?),
+            Operation::RemovalStatus => {
+                Response::RemovalStatus(RemovalStatusResponse::decode(body)?)
+            }
             Operation::CopyLog => Response::CopyLog(CopyLogResponse::decode(body)?),
+            Operation::CopyRemovals => Response::CopyRemovals(CopyRemovalsResponse::decode(body)?),
+            Operation::FollowRetained => {
+                Response::FollowRetained(FollowRetainedResponse::decode(body)?)
+            }
         })
     }
 }

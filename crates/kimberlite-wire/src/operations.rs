@@ -16,7 +16,7 @@ impl Operation {
 
     /// Whether its response goes on until it is cancelled.
     pub const fn is_endless(self) -> bool {
-        matches!(self, Operation::Subscribe | Operation::Follow)
+        matches!(self, Operation::Subscribe | Operation::Follow | Operation::FollowRetained)
     }
 }
 
@@ -26,6 +26,7 @@ impl Request {
         let bytes = match self {
             Request::Subscribe(subscribe) => subscribe.credit_bytes,
             Request::Follow(follow) => follow.credit_bytes,
+            Request::FollowRetained(follow) => follow.credit_bytes,
             _ => 0,
         };
         if bytes == 0 { None } else { Some(bytes as u64) }

@@ -4,16 +4,17 @@
 
 use kimberlite_client::Error;
 pub use kimberlite_client::{
-    EventRange, HistoryReport, PlaceHoldOptions, PlaceHoldResult, ProvenEvent, ReleaseHoldResult,
-    SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions, VerifiedCheckpoint,
-    verify_checkpoint, verify_proof,
+    EraseOptions, ErasureReceipt, EventRange, ExpireOptions, ExpireResult, HistoryReport,
+    MemberRemoval, PlaceHoldOptions, PlaceHoldResult, ProvenEvent, ReleaseHoldResult,
+    RemovalStatus, RemovalStatusOptions, SetPolicyOptions, SetPolicyResult,
+    SignedCheckpointOptions, VerifiedCheckpoint, verify_checkpoint, verify_proof,
 };
 
 use crate::client::Client;
 
 impl Client {
-    /// Replaces the retention policy of a stream, a name prefix or, if neither is given, the whole
-    /// tenant.
+    /// Sets the retention policy of a stream, a name prefix or, if neither is given, the whole
+    /// tenant. Omitted settings stay unchanged; a call without any setting removes the policy.
     pub async fn set_policy(&self, options: &SetPolicyOptions) -> Result<SetPolicyResult, Error> {
         self.as_core().set_policy(options, &self.options).await
     }
@@ -60,7 +61,7 @@ impl Client {
     }
 
     /// Verifies in this process that the tenant's history extends a signed checkpoint, and lists
-    /// erasures. Reads every signed event; the timeout applies to each read.
+    /// removals. Reads every signed event; the timeout applies to each read.
     ///
     /// `checkpoint`: A signed checkpoint that was stored outside the database.
     ///
@@ -72,6 +73,33 @@ impl Client {
         public_key: &str,
     ) -> Result<HistoryReport, Error> {
         self.as_core().verify_history(checkpoint, public_key, &self.options).await
+    }
+
+    /// Permanently erases the events that match all given options, unless a hold or retention
+    /// period protects them. Requires a subject or a stream. Repeating a call finishes its work.
+    ///
+    /// `reference`: Identifies the request, such as a ticket number. It is kept permanently, so it
+    /// must not name a person.
+    pub async fn erase(
+        &self,
+        reference: &str,
+        options: &EraseOptions,
+    ) -> Result<ErasureReceipt, Error> {
+        self.as_core().erase(reference, options, &self.options).await
+    }
+
+    /// Permanently removes the events that are due under the tenant's policies, and resumes
+    /// automatic expiry if it was suspended.
+    pub async fn expire(&self, options: &ExpireOptions) -> Result<ExpireResult, Error> {
+        self.as_core().expire(options, &self.options).await
+    }
+
+    /// Reports whether removed events have left the files of every member.
+    pub async fn removal_status(
+        &self,
+        options: &RemovalStatusOptions,
+    ) -> Result<RemovalStatus, Error> {
+        self.as_core().removal_status(options, &self.options).await
     }
 }
 
@@ -125,6 +153,28 @@ mod blocking {
             public_key: &str,
         ) -> Result<HistoryReport, Error> {
             block_on(self.to_async().verify_history(checkpoint, public_key))
+        }
+
+        /// See [`crate::Client::erase`].
+        pub fn erase(
+            &self,
+            reference: &str,
+            options: &EraseOptions,
+        ) -> Result<ErasureReceipt, Error> {
+            block_on(self.to_async().erase(reference, options))
+        }
+
+        /// See [`crate::Client::expire`].
+        pub fn expire(&self, options: &ExpireOptions) -> Result<ExpireResult, Error> {
+            block_on(self.to_async().expire(options))
+        }
+
+        /// See [`crate::Client::removal_status`].
+        pub fn removal_status(
+            &self,
+            options: &RemovalStatusOptions,
+        ) -> Result<RemovalStatus, Error> {
+            block_on(self.to_async().removal_status(options))
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Kimberlite is an event database that never changes what it has stored: append-only streams,
+//! Kimberlite is an event database with a tamper-evident history: append-only streams,
 //! exactly-once appends, live subscriptions, SQL over the whole history and as of any moment, and a
 //! hash chain that proves nothing was altered.
 //!

@@ -14,7 +14,7 @@
 namespace scenario {
 
 inline const std::map<std::string, std::vector<std::string>> admin_calls = {
-    {"set_policy", { "stream", "prefix", "keep_for_ms", "locked", "dry_run" }},
+    {"set_policy", { "stream", "prefix", "keep_for_ms", "locked", "dry_run", "expire_after_ms", "whole_stream", "pack_blocks", "replace" }},
     {"place_hold", { "name", "stream", "subject" }},
     {"release_hold", { "name" }},
     {"signed_checkpoint", { "since" }},
@@ -22,6 +22,9 @@ inline const std::map<std::string, std::vector<std::string>> admin_calls = {
     {"verify_history", { "checkpoint", "public_key" }},
     {"verify_proof", { "proof", "public_key", "origin" }},
     {"verify_checkpoint", { "checkpoint", "public_key", "origin" }},
+    {"erase", { "reference", "subject", "stream", "prefix", "offsets", "dry_run" }},
+    {"expire", { "deleted_tenant", "dry_run" }},
+    {"removal_status", { "reference", "compact" }},
 };
 
 inline Json fields_of(const std::string &text) {
@@ -32,6 +35,7 @@ inline Json fields_of(const kimberlite::SetPolicyResult &r) {
   Json fields = Json::array();
   fields.push_back(integer(r.streams));
   fields.push_back(integer(r.position));
+  fields.push_back(integer(r.expiring));
   return fields;
 }
 
@@ -70,6 +74,8 @@ inline Json fields_of(const kimberlite::HistoryReport &r) {
   for (const auto &e : r.rewritten) fields.back().push_back(fields_of(e));
   fields.push_back(Json::array());
   for (const auto &e : r.unverifiable) fields.back().push_back(fields_of(e));
+  fields.push_back(Json::array());
+  for (const auto &e : r.expired) fields.back().push_back(fields_of(e));
   return fields;
 }
 
@@ -103,6 +109,59 @@ inline Json fields_of(const kimberlite::VerifiedCheckpoint &r) {
   return fields;
 }
 
+inline Json fields_of(const kimberlite::ErasureReceipt &r) {
+  Json fields = Json::array();
+  fields.push_back(integer(r.erased));
+  fields.push_back(integer(r.erased_earlier));
+  fields.push_back(integer(r.kept));
+  fields.push_back(integer(r.shared));
+  fields.push_back(integer(r.unsalted));
+  fields.push_back(integer(r.audit_records));
+  fields.push_back(Json::array());
+  for (const auto &e : r.ranges) fields.back().push_back(fields_of(e));
+  fields.push_back(Json::array());
+  for (const auto &e : r.kept_ranges) fields.back().push_back(fields_of(e));
+  fields.push_back(r.truncated);
+  fields.push_back(integer(r.position));
+  fields.push_back(r.proof);
+  return fields;
+}
+
+inline Json fields_of(const kimberlite::ExpireResult &r) {
+  Json fields = Json::array();
+  fields.push_back(integer(r.expired));
+  fields.push_back(integer(r.bytes));
+  fields.push_back(integer(r.kept));
+  fields.push_back(Json::array());
+  for (const auto &e : r.ranges) fields.back().push_back(fields_of(e));
+  fields.push_back(r.truncated);
+  fields.push_back(Json::array());
+  for (const auto &e : r.readers) fields.back().push_back(e);
+  fields.push_back(integer(r.position));
+  return fields;
+}
+
+inline Json fields_of(const kimberlite::MemberRemoval &r) {
+  Json fields = Json::array();
+  fields.push_back(r.name);
+  fields.push_back(r.is_removed);
+  fields.push_back(r.obstacle);
+  fields.push_back(integer(r.done_bytes));
+  fields.push_back(integer(r.total_bytes));
+  return fields;
+}
+
+inline Json fields_of(const kimberlite::RemovalStatus &r) {
+  Json fields = Json::array();
+  fields.push_back(r.is_removed);
+  fields.push_back(Json::array());
+  for (const auto &e : r.members) fields.back().push_back(fields_of(e));
+  fields.push_back(r.is_backed_up);
+  fields.push_back(r.is_expiry_suspended);
+  fields.push_back(integer(r.position));
+  return fields;
+}
+
 inline Json named(const Json &fields, std::initializer_list<const char *> names) {
   Json result = Json::object();
   for (const char *name : names) result.emplace(name, fields.at(result.size()));
@@ -120,8 +179,12 @@ inline Json run_admin(const std::string &call, const Json &given, kimberlite::Cl
     if (given.contains("keep_for_ms")) options.keep_for = std::chrono::milliseconds(signed_of(given.at("keep_for_ms")));
     if (given.contains("locked")) options.locked = given.at("locked").get<bool>();
     if (given.contains("dry_run")) options.dry_run = given.at("dry_run").get<bool>();
+    if (given.contains("expire_after_ms")) options.expire_after = std::chrono::milliseconds(signed_of(given.at("expire_after_ms")));
+    if (given.contains("whole_stream")) options.whole_stream = given.at("whole_stream").get<bool>();
+    if (given.contains("pack_blocks")) options.pack_blocks = given.at("pack_blocks").get<bool>();
+    if (given.contains("replace")) options.replace = given.at("replace").get<bool>();
     const auto result = client.set_policy(options);
-    return named(fields_of(result), { "streams", "position" });
+    return named(fields_of(result), { "streams", "position", "expiring" });
   }
   if (call == "place_hold") {
     kimberlite::PlaceHoldOptions options;
@@ -154,7 +217,7 @@ inline Json run_admin(const std::string &call, const Json &given, kimberlite::Cl
     kimberlite::CallOptions options;
     options.timeout = timeout;
     const auto result = client.verify_history(given.at("checkpoint").get<std::string>(), given.at("public_key").get<std::string>(), options);
-    return named(fields_of(result), { "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable" });
+    return named(fields_of(result), { "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable", "expired" });
   }
   if (call == "verify_proof") {
     const auto result = kimberlite::verify_proof(given.at("proof").get<std::string>(), given.at("public_key").get<std::string>(), given.at("origin").get<std::string>());
@@ -163,6 +226,33 @@ inline Json run_admin(const std::string &call, const Json &given, kimberlite::Cl
   if (call == "verify_checkpoint") {
     const auto result = kimberlite::verify_checkpoint(given.at("checkpoint").get<std::string>(), given.at("public_key").get<std::string>(), given.at("origin").get<std::string>());
     return named(fields_of(result), { "origin", "size", "root", "witnesses" });
+  }
+  if (call == "erase") {
+    kimberlite::EraseOptions options;
+    options.timeout = timeout;
+    if (given.contains("subject")) options.subject = given.at("subject").get<std::string>();
+    if (given.contains("stream")) options.stream = stream_of(given.at("stream"));
+    if (given.contains("prefix")) options.prefix = given.at("prefix").get<std::string>();
+    if (given.contains("offsets")) options.offsets = given.at("offsets").get<std::vector<kimberlite::Offset>>();
+    if (given.contains("dry_run")) options.dry_run = given.at("dry_run").get<bool>();
+    const auto result = client.erase(given.at("reference").get<std::string>(), options);
+    return named(fields_of(result), { "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof" });
+  }
+  if (call == "expire") {
+    kimberlite::ExpireOptions options;
+    options.timeout = timeout;
+    if (given.contains("deleted_tenant")) options.deleted_tenant = unsigned_of(given.at("deleted_tenant"));
+    if (given.contains("dry_run")) options.dry_run = given.at("dry_run").get<bool>();
+    const auto result = client.expire(options);
+    return named(fields_of(result), { "expired", "bytes", "kept", "ranges", "truncated", "readers", "position" });
+  }
+  if (call == "removal_status") {
+    kimberlite::RemovalStatusOptions options;
+    options.timeout = timeout;
+    if (given.contains("reference")) options.reference = given.at("reference").get<std::string>();
+    if (given.contains("compact")) options.compact = given.at("compact").get<bool>();
+    const auto result = client.removal_status(options);
+    return named(fields_of(result), { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position" });
   }
   throw Mistake("there is no operation " + call);
 }

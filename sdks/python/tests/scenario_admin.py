@@ -30,6 +30,10 @@ class AdminOperations(Operations):
         keep_for_ms: Json = None,
         locked: Json = None,
         dry_run: Json = None,
+        expire_after_ms: Json = None,
+        whole_stream: Json = None,
+        pack_blocks: Json = None,
+        replace: Json = None,
         client: str = "main",
         timeout_ms: int | None = None,
     ) -> dict[str, Json]:
@@ -44,8 +48,16 @@ class AdminOperations(Operations):
             given["locked"] = plain(locked)
         if dry_run is not None:
             given["dry_run"] = plain(dry_run)
+        if expire_after_ms is not None:
+            given["expire_after"] = datetime.timedelta(milliseconds=plain(expire_after_ms))
+        if whole_stream is not None:
+            given["whole_stream"] = plain(whole_stream)
+        if pack_blocks is not None:
+            given["pack_blocks"] = plain(pack_blocks)
+        if replace is not None:
+            given["replace"] = plain(replace)
         result = await self.of(self.clients[client].set_policy(**given))
-        return _named(result, "streams", "position")
+        return _named(result, "streams", "position", "expiring")
 
     async def op_place_hold(
         self,
@@ -117,7 +129,7 @@ class AdminOperations(Operations):
         if public_key is not None:
             given["public_key"] = plain(public_key)
         result = await self.of(self.clients[client].verify_history(**given))
-        return _named(result, "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable")
+        return _named(result, "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable", "expired")
 
     async def op_verify_proof(
         self,
@@ -154,3 +166,60 @@ class AdminOperations(Operations):
             given["origin"] = plain(origin)
         result = await self.of(kimberlite.verify_checkpoint(**given))
         return _named(result, "origin", "size", "root", "witnesses")
+
+    async def op_erase(
+        self,
+        reference: Json,
+        subject: Json = None,
+        stream: Json = None,
+        prefix: Json = None,
+        offsets: Json = None,
+        dry_run: Json = None,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if reference is not None:
+            given["reference"] = plain(reference)
+        if subject is not None:
+            given["subject"] = plain(subject)
+        if stream is not None:
+            given["stream"] = self.stream(stream)
+        if prefix is not None:
+            given["prefix"] = plain(prefix)
+        if offsets is not None:
+            given["offsets"] = plain(offsets)
+        if dry_run is not None:
+            given["dry_run"] = plain(dry_run)
+        result = await self.of(self.clients[client].erase(**given))
+        return _named(result, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof")
+
+    async def op_expire(
+        self,
+        deleted_tenant: Json = None,
+        dry_run: Json = None,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if deleted_tenant is not None:
+            given["deleted_tenant"] = plain(deleted_tenant)
+        if dry_run is not None:
+            given["dry_run"] = plain(dry_run)
+        result = await self.of(self.clients[client].expire(**given))
+        return _named(result, "expired", "bytes", "kept", "ranges", "truncated", "readers", "position")
+
+    async def op_removal_status(
+        self,
+        reference: Json = None,
+        compact: Json = None,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if reference is not None:
+            given["reference"] = plain(reference)
+        if compact is not None:
+            given["compact"] = plain(compact)
+        result = await self.of(self.clients[client].removal_status(**given))
+        return _named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position")

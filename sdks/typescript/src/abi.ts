@@ -29,6 +29,7 @@ import {
   QueryExecutionError,
   QuerySyntaxError,
   ReaderTakenError,
+  RemovedError,
   RetainedError,
   StorageError,
   StreamExistsError,
@@ -63,8 +64,14 @@ export const READ_BACKWARDS = 1;
 /** KmbReadOptions flag: before_offset is set. */
 export const READ_BEFORE_OFFSET = 2;
 
+/** KmbReadOptions flag: skips expired events instead of failing with REMOVED. */
+export const READ_SKIP_EXPIRED = 4;
+
 /** KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter. */
 export const SUBSCRIBE_ALL_STREAMS = 1;
+
+/** KmbSubscribeOptions flag: skips expired events instead of failing with REMOVED. */
+export const SUBSCRIBE_SKIP_EXPIRED = 2;
 
 /** kmb_subscription_poll flag: the caller still has undelivered events. */
 export const POLL_BUFFERED = 1;
@@ -269,6 +276,7 @@ export const ERROR_CLASSES: ReadonlyMap<number, ErrorClass> = new Map<number, Er
   [32, KeyUnavailableError],
   [33, ProofInvalidError],
   [34, RetainedError],
+  [35, RemovedError],
 ]);
 
 /** Each option's name in the contract. */

@@ -32,6 +32,22 @@ export interface SetPolicyOptions extends CallOptions {
    * Validates the policy and counts its streams without changing anything.
    */
   dryRun?: boolean | undefined;
+  /**
+   * How long after their commit events expire. In milliseconds.
+   */
+  expireAfterMs?: number | undefined;
+  /**
+   * Expires a stream's events only when all of them are due. Requires an expiry period.
+   */
+  wholeStream?: boolean | undefined;
+  /**
+   * Lets different subjects and appends share blocks although removal is enabled.
+   */
+  packBlocks?: boolean | undefined;
+  /**
+   * Clears the settings that this call omits.
+   */
+  replace?: boolean | undefined;
 }
 
 /** The options of {@link Client.placeHold}. */
@@ -54,6 +70,56 @@ export interface SignedCheckpointOptions extends CallOptions {
   since?: string | undefined;
 }
 
+/** The options of {@link Client.erase}. */
+export interface EraseOptions extends CallOptions {
+  /**
+   * Erases only events with exactly this subject. It may be omitted, but not `undefined`.
+   */
+  subject?: string;
+  /**
+   * Erases only events of this stream. It may be omitted, but not `undefined`.
+   */
+  stream?: StreamId;
+  /**
+   * Searches only streams whose names start with this prefix. It may be omitted, but not
+   * `undefined`.
+   */
+  prefix?: string;
+  /**
+   * Erases only the events at these offsets of the stream. It may be omitted, but not `undefined`.
+   */
+  offsets?: readonly (number | bigint)[];
+  /**
+   * Reports the result without erasing anything.
+   */
+  dryRun?: boolean | undefined;
+}
+
+/** The options of {@link Client.expire}. */
+export interface ExpireOptions extends CallOptions {
+  /**
+   * Removes all events of this deleted tenant instead, except its audit trail. It may be omitted,
+   * but not `undefined`.
+   */
+  deletedTenant?: number;
+  /**
+   * Reports the result without removing anything.
+   */
+  dryRun?: boolean | undefined;
+}
+
+/** The options of {@link Client.removalStatus}. */
+export interface RemovalStatusOptions extends CallOptions {
+  /**
+   * Reports on this erasure instead of all removals.
+   */
+  reference?: string | undefined;
+  /**
+   * Starts pending compaction on every member, without waiting for it.
+   */
+  compact?: boolean | undefined;
+}
+
 /**
  * The result of setting a retention policy.
  */
@@ -66,12 +132,17 @@ export interface SetPolicyResult {
    * The position that the result reflects.
    */
   readonly position: Position;
+  /**
+   * In a dry run, the number of events in those streams that would already be due.
+   */
+  readonly expiring: number;
 }
 
 function readSetPolicyResult(r: RecordReader): SetPolicyResult {
   return withJson({
     streams: r.number(),
     position: r.number(),
+    expiring: r.number(),
   });
 }
 
@@ -181,6 +252,10 @@ export interface HistoryReport {
    * checkpoint. They could have been altered.
    */
   readonly unverifiable: readonly EventRange[];
+  /**
+   * All expired events, including those that expired since the signed checkpoint.
+   */
+  readonly expired: readonly EventRange[];
 }
 
 function readHistoryReport(r: RecordReader): HistoryReport {
@@ -193,6 +268,7 @@ function readHistoryReport(r: RecordReader): HistoryReport {
     erased: r.nested().elements((r) => readEventRange(r.nested())),
     rewritten: r.nested().elements((r) => readEventRange(r.nested())),
     unverifiable: r.nested().elements((r) => readEventRange(r.nested())),
+    expired: r.nested().elements((r) => readEventRange(r.nested())),
   });
 }
 
@@ -320,6 +396,192 @@ function readVerifiedCheckpoint(r: RecordReader): VerifiedCheckpoint {
 }
 
 /**
+ * The result of an erasure. Check whether any events were kept.
+ */
+export interface ErasureReceipt {
+  /**
+   * The number of events erased under this reference, including by earlier calls.
+   */
+  readonly erased: number;
+  /**
+   * How many of those were erased by earlier calls, whose selection may have differed.
+   */
+  readonly erasedEarlier: number;
+  /**
+   * The number of selected events that a hold or retention period protects.
+   */
+  readonly kept: number;
+  /**
+   * The number of other events in rewritten blocks. Their original hashes no longer cover them.
+   */
+  readonly shared: number;
+  /**
+   * The number of erased events whose blocks had no salt, so that the remaining hashes can confirm
+   * a guess.
+   */
+  readonly unsalted: number;
+  /**
+   * The number of audit records that contain the subject. They are not erased.
+   */
+  readonly auditRecords: number;
+  /**
+   * The erased events.
+   */
+  readonly ranges: readonly EventRange[];
+  /**
+   * The protected events.
+   */
+  readonly keptRanges: readonly EventRange[];
+  /**
+   * Whether a list omits ranges because of the `removal_ranges` limit. The counts are complete.
+   */
+  readonly truncated: boolean;
+  /**
+   * The position up to which events were searched.
+   */
+  readonly position: Position;
+  /**
+   * A proof of the erasure's closing audit record. Empty in a dry run, or if the database has no
+   * signing key.
+   */
+  readonly proof: string;
+}
+
+function readErasureReceipt(r: RecordReader): ErasureReceipt {
+  return withJson({
+    erased: r.number(),
+    erasedEarlier: r.number(),
+    kept: r.number(),
+    shared: r.number(),
+    unsalted: r.number(),
+    auditRecords: r.number(),
+    ranges: r.nested().elements((r) => readEventRange(r.nested())),
+    keptRanges: r.nested().elements((r) => readEventRange(r.nested())),
+    truncated: r.number() === 1,
+    position: r.number(),
+    proof: r.text(),
+  });
+}
+
+/**
+ * The result of an expiry.
+ */
+export interface ExpireResult {
+  /**
+   * The number of events that expired.
+   */
+  readonly expired: number;
+  /**
+   * The size of their data and attributes.
+   */
+  readonly bytes: number;
+  /**
+   * The number of events that were due, but that a hold or retention period keeps.
+   */
+  readonly kept: number;
+  /**
+   * The expired events, one range per stream.
+   */
+  readonly ranges: readonly EventRange[];
+  /**
+   * Whether the list omits ranges because of the `removal_ranges` limit. The counts are complete.
+   */
+  readonly truncated: boolean;
+  /**
+   * The named readers that have not reached the end of the expired events.
+   */
+  readonly readers: readonly string[];
+  /**
+   * The position that the result reflects.
+   */
+  readonly position: Position;
+}
+
+function readExpireResult(r: RecordReader): ExpireResult {
+  return withJson({
+    expired: r.number(),
+    bytes: r.number(),
+    kept: r.number(),
+    ranges: r.nested().elements((r) => readEventRange(r.nested())),
+    truncated: r.number() === 1,
+    readers: r.nested().elements((r) => r.text()),
+    position: r.number(),
+  });
+}
+
+/**
+ * Whether a removal has reached the files of one member.
+ */
+export interface MemberRemoval {
+  /**
+   * The member's cluster address; empty for a single node.
+   */
+  readonly name: string;
+  /**
+   * Whether its files no longer contain the removed events.
+   */
+  readonly isRemoved: boolean;
+  /**
+   * What prevents its compaction; empty if nothing is known to.
+   */
+  readonly obstacle: string;
+  /**
+   * The progress of its running compaction.
+   */
+  readonly doneBytes: number;
+  /**
+   * The size of its running compaction; 0 if none is running.
+   */
+  readonly totalBytes: number;
+}
+
+function readMemberRemoval(r: RecordReader): MemberRemoval {
+  return withJson({
+    name: r.text(),
+    isRemoved: r.number() === 1,
+    obstacle: r.text(),
+    doneBytes: r.number(),
+    totalBytes: r.number(),
+  });
+}
+
+/**
+ * Whether removed events have left the files of every member.
+ */
+export interface RemovalStatus {
+  /**
+   * Whether no member's files contain the events.
+   */
+  readonly isRemoved: boolean;
+  /**
+   * The state of each member.
+   */
+  readonly members: readonly MemberRemoval[];
+  /**
+   * Whether a backup has reported to the responding server that it has the removal's records.
+   */
+  readonly isBackedUp: boolean;
+  /**
+   * Whether a restore or a jump in time has suspended the tenant's automatic expiry.
+   */
+  readonly isExpirySuspended: boolean;
+  /**
+   * The position of the newest removal concerned; 0 if there is none.
+   */
+  readonly position: Position;
+}
+
+function readRemovalStatus(r: RecordReader): RemovalStatus {
+  return withJson({
+    isRemoved: r.number() === 1,
+    members: r.nested().elements((r) => readMemberRemoval(r.nested())),
+    isBackedUp: r.number() === 1,
+    isExpirySuspended: r.number() === 1,
+    position: r.number(),
+  });
+}
+
+/**
  * Verifies a proof without a database, and returns its event. With `@kimberlite/wasm`, connect or
  * `await loadModule()` first.
  * @param proof The text of the proof.
@@ -367,13 +629,13 @@ export abstract class AdminMethods extends CompatibilityMethods {
   protected abstract [INVOKE](call: Invocation, options: CallOptions): Promise<RecordReader>;
 
   /**
-   * Replaces the retention policy of a stream, a name prefix or, if neither is given, the whole
-   * tenant.
+   * Sets the retention policy of a stream, a name prefix or, if neither is given, the whole tenant.
+   * Omitted settings stay unchanged; a call without any setting removes the policy.
    */
   async setPolicy(
     options: SetPolicyOptions = {},
   ): Promise<SetPolicyResult> {
-    checkKnown(options, 'options', ['stream', 'prefix', 'keepForMs', 'locked', 'dryRun', ...OPTIONS.call]);
+    checkKnown(options, 'options', ['stream', 'prefix', 'keepForMs', 'locked', 'dryRun', 'expireAfterMs', 'wholeStream', 'packBlocks', 'replace', ...OPTIONS.call]);
     const call = new Invocation(6);
     if ('stream' in options) {
       call.number('stream', options.stream);
@@ -389,6 +651,18 @@ export abstract class AdminMethods extends CompatibilityMethods {
     }
     if (options.dryRun !== undefined) {
       call.flag('dry_run', options.dryRun, 'dryRun');
+    }
+    if (options.expireAfterMs !== undefined) {
+      call.number('expire_after_ms', options.expireAfterMs, 'expireAfterMs');
+    }
+    if (options.wholeStream !== undefined) {
+      call.flag('whole_stream', options.wholeStream, 'wholeStream');
+    }
+    if (options.packBlocks !== undefined) {
+      call.flag('pack_blocks', options.packBlocks, 'packBlocks');
+    }
+    if (options.replace !== undefined) {
+      call.flag('replace', options.replace);
     }
     const result = await this[INVOKE](call, options);
     return readSetPolicyResult(result);
@@ -467,7 +741,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
 
   /**
    * Verifies in this process that the tenant's history extends a signed checkpoint, and lists
-   * erasures. Reads every signed event; the timeout applies to each read.
+   * removals. Reads every signed event; the timeout applies to each read.
    * @param checkpoint A signed checkpoint that was stored outside the database.
    * @param publicKey The database's public key. Further lines may add alternative keys, and
    * witnesses that must have cosigned.
@@ -483,5 +757,74 @@ export abstract class AdminMethods extends CompatibilityMethods {
     call.text('public_key', publicKey, 'publicKey');
     const result = await this[INVOKE](call, options);
     return readHistoryReport(result);
+  }
+
+  /**
+   * Permanently erases the events that match all given options, unless a hold or retention period
+   * protects them. Requires a subject or a stream. Repeating a call finishes its work.
+   * @param reference Identifies the request, such as a ticket number. It is kept permanently, so it
+   * must not name a person.
+   */
+  async erase(
+    reference: string,
+    options: EraseOptions = {},
+  ): Promise<ErasureReceipt> {
+    checkKnown(options, 'options', ['subject', 'stream', 'prefix', 'offsets', 'dryRun', ...OPTIONS.call]);
+    const call = new Invocation(9);
+    call.text('reference', reference);
+    if ('subject' in options) {
+      call.text('subject', options.subject);
+    }
+    if ('stream' in options) {
+      call.number('stream', options.stream);
+    }
+    if ('prefix' in options) {
+      call.text('prefix', options.prefix);
+    }
+    if ('offsets' in options) {
+      call.numbers('offsets', options.offsets);
+    }
+    if (options.dryRun !== undefined) {
+      call.flag('dry_run', options.dryRun, 'dryRun');
+    }
+    const result = await this[INVOKE](call, options);
+    return readErasureReceipt(result);
+  }
+
+  /**
+   * Permanently removes the events that are due under the tenant's policies, and resumes automatic
+   * expiry if it was suspended.
+   */
+  async expire(
+    options: ExpireOptions = {},
+  ): Promise<ExpireResult> {
+    checkKnown(options, 'options', ['deletedTenant', 'dryRun', ...OPTIONS.call]);
+    const call = new Invocation(10);
+    if ('deletedTenant' in options) {
+      call.number('deleted_tenant', options.deletedTenant, 'deletedTenant');
+    }
+    if (options.dryRun !== undefined) {
+      call.flag('dry_run', options.dryRun, 'dryRun');
+    }
+    const result = await this[INVOKE](call, options);
+    return readExpireResult(result);
+  }
+
+  /**
+   * Reports whether removed events have left the files of every member.
+   */
+  async removalStatus(
+    options: RemovalStatusOptions = {},
+  ): Promise<RemovalStatus> {
+    checkKnown(options, 'options', ['reference', 'compact', ...OPTIONS.call]);
+    const call = new Invocation(11);
+    if (options.reference !== undefined) {
+      call.text('reference', options.reference);
+    }
+    if (options.compact !== undefined) {
+      call.flag('compact', options.compact);
+    }
+    const result = await this[INVOKE](call, options);
+    return readRemovalStatus(result);
   }
 }

@@ -704,6 +704,24 @@ export class RetainedError extends KimberliteError {
   }
 }
 
+/** The events have expired or were erased. Read from the first retained offset, given in the error detail, or set skip_expired. To verify a stream with removals, use verify_history. */
+export class RemovedError extends KimberliteError {
+  declare readonly code: 'REMOVED';
+
+  /** Made by the library, and by tests. */
+  constructor(detail = '', facts: ErrorFacts = {}) {
+    const kind = {
+      name: 'RemovedError',
+      code: 'REMOVED',
+      number: 35,
+      meaning: "The events have expired or were erased.",
+      retryable: false,
+      helpUrl: `${ERROR_PAGES}REMOVED.html`,
+    };
+    super(kind, detail, facts);
+  }
+}
+
 /** The name of an error in the contract. */
 export type ErrorCode =
   | 'NULL_POINTER'
@@ -739,7 +757,8 @@ export type ErrorCode =
   | 'EVENT_ID_CONFLICT'
   | 'KEY_UNAVAILABLE'
   | 'PROOF_INVALID'
-  | 'RETAINED';
+  | 'RETAINED'
+  | 'REMOVED';
 
 /** The limits of the contract. */
 export const Limit = {
@@ -799,6 +818,8 @@ export const Limit = {
   RETENTION_RULES: 65536,
   /** The longest retention period: 200 years. */
   KEEP_FOR_DAYS: 73050,
+  /** Ranges in one list of an erase or expire result. The table `_removals` has all of them. */
+  REMOVAL_RANGES: 32768,
   /** Addresses per client. */
   ADDRESSES: 64,
   /** Concurrent requests per connection; more fail with OVERLOADED. */

@@ -24,6 +24,9 @@ pub async fn invoke(
         1 => Box::pin(signed_checkpoint(client, record, call)).await,
         2 => Box::pin(prove(client, record, call)).await,
         3 => Box::pin(verify_history(client, record, call)).await,
+        9 => Box::pin(erase(client, record, call)).await,
+        10 => Box::pin(expire(client, record, call)).await,
+        11 => Box::pin(removal_status(client, record, call)).await,
         _ => invoke_offline(number, record),
     }
 }
@@ -33,7 +36,7 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
     match number {
         4 => verify_proof(record),
         5 => verify_checkpoint(record),
-        _ if [6, 7, 8, 1, 2, 3].contains(&number) => {
+        _ if [6, 7, 8, 1, 2, 3, 9, 10, 11].contains(&number) => {
             Err(Error::invalid(format!("call {number} needs a client")))
         }
         _ => {
@@ -43,14 +46,30 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
 }
 
 async fn set_policy(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
-    let given =
-        Arguments::parse(record, &["stream", "prefix", "keep_for_ms", "locked", "dry_run"])?;
+    let given = Arguments::parse(
+        record,
+        &[
+            "stream",
+            "prefix",
+            "keep_for_ms",
+            "locked",
+            "dry_run",
+            "expire_after_ms",
+            "whole_stream",
+            "pack_blocks",
+            "replace",
+        ],
+    )?;
     let options = SetPolicyOptions {
         stream: given.optional("stream")?,
         prefix: given.optional("prefix")?,
         keep_for: given.optional("keep_for_ms")?,
         locked: given.optional("locked")?.unwrap_or(false),
         dry_run: given.optional("dry_run")?.unwrap_or(false),
+        expire_after: given.optional("expire_after_ms")?,
+        whole_stream: given.optional("whole_stream")?.unwrap_or(false),
+        pack_blocks: given.optional("pack_blocks")?.unwrap_or(false),
+        replace: given.optional("replace")?.unwrap_or(false),
     };
     let result = client.set_policy(&options, call).await?;
     result.to_record()
@@ -125,9 +144,54 @@ fn verify_checkpoint(record: &[u8]) -> Result<Vec<u8>, Error> {
     result.to_record()
 }
 
+async fn erase(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(
+        record,
+        &["reference", "subject", "stream", "prefix", "offsets", "dry_run"],
+    )?;
+    let reference: String = given.required("reference")?;
+    let options = EraseOptions {
+        subject: given.optional("subject")?,
+        stream: given.optional("stream")?,
+        prefix: given.optional("prefix")?,
+        offsets: given.optional("offsets")?,
+        dry_run: given.optional("dry_run")?.unwrap_or(false),
+    };
+    let result = client.erase(&reference, &options, call).await?;
+    result.to_record()
+}
+
+async fn expire(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["deleted_tenant", "dry_run"])?;
+    let options = ExpireOptions {
+        deleted_tenant: given.optional("deleted_tenant")?,
+        dry_run: given.optional("dry_run")?.unwrap_or(false),
+    };
+    let result = client.expire(&options, call).await?;
+    result.to_record()
+}
+
+async fn removal_status(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["reference", "compact"])?;
+    let options = RemovalStatusOptions {
+        reference: given.optional("reference")?,
+        compact: given.optional("compact")?.unwrap_or(false),
+    };
+    let result = client.removal_status(&options, call).await?;
+    result.to_record()
+}
+
 impl ToRecord for SetPolicyResult {
     fn to_record(&self) -> Result<Vec<u8>, Error> {
-        record_of(&[("streams", &self.streams), ("position", &self.position)])
+        record_of(&[
+            ("streams", &self.streams),
+            ("position", &self.position),
+            ("expiring", &self.expiring),
+        ])
     }
 }
 
@@ -164,6 +228,7 @@ impl ToRecord for HistoryReport {
             ("erased", &self.erased),
             ("rewritten", &self.rewritten),
             ("unverifiable", &self.unverifiable),
+            ("expired", &self.expired),
         ])
     }
 }
@@ -198,6 +263,62 @@ impl ToRecord for VerifiedCheckpoint {
             ("size", &self.size),
             ("root", &self.root),
             ("witnesses", &self.witnesses),
+        ])
+    }
+}
+
+impl ToRecord for ErasureReceipt {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("erased", &self.erased),
+            ("erased_earlier", &self.erased_earlier),
+            ("kept", &self.kept),
+            ("shared", &self.shared),
+            ("unsalted", &self.unsalted),
+            ("audit_records", &self.audit_records),
+            ("ranges", &self.ranges),
+            ("kept_ranges", &self.kept_ranges),
+            ("truncated", &self.truncated),
+            ("position", &self.position),
+            ("proof", &self.proof),
+        ])
+    }
+}
+
+impl ToRecord for ExpireResult {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("expired", &self.expired),
+            ("bytes", &self.bytes),
+            ("kept", &self.kept),
+            ("ranges", &self.ranges),
+            ("truncated", &self.truncated),
+            ("readers", &self.readers),
+            ("position", &self.position),
+        ])
+    }
+}
+
+impl ToRecord for MemberRemoval {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("name", &self.name),
+            ("is_removed", &self.is_removed),
+            ("obstacle", &self.obstacle),
+            ("done_bytes", &self.done_bytes),
+            ("total_bytes", &self.total_bytes),
+        ])
+    }
+}
+
+impl ToRecord for RemovalStatus {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("is_removed", &self.is_removed),
+            ("members", &self.members),
+            ("is_backed_up", &self.is_backed_up),
+            ("is_expiry_suspended", &self.is_expiry_suspended),
+            ("position", &self.position),
         ])
     }
 }

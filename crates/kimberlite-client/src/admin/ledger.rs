@@ -113,11 +113,12 @@ pub(super) async fn read_history(
                     ErrorCode::PermissionDenied if !error.detail.contains("require_actor") => {
                         verifier.skip_stream()?;
                     }
+                    ErrorCode::Removed => verifier.skip_expired(error.value)?,
                     _ => return Err(error),
                 }
             }
         }
-        // A block that was read after this page can show an erasure that the page lacks.
+        // A block that was read after this page can show a removal that the page lacks.
         if index >= page.size && !has_read_streams {
             return Ok(());
         }

@@ -44,8 +44,8 @@ pub fn verify_checkpoint(
 }
 
 impl Client {
-    /// Replaces the retention policy of a stream, a name prefix or, if neither is given, the whole
-    /// tenant.
+    /// Sets the retention policy of a stream, a name prefix or, if neither is given, the whole
+    /// tenant. Omitted settings stay unchanged; a call without any setting removes the policy.
     pub async fn set_policy(
         &self,
         options: &SetPolicyOptions,
@@ -121,7 +121,7 @@ impl Client {
     }
 
     /// Verifies in this process that the tenant's history extends a signed checkpoint, and lists
-    /// erasures. Reads every signed event; the timeout applies to each read.
+    /// removals. Reads every signed event; the timeout applies to each read.
     ///
     /// `checkpoint`: A signed checkpoint that was stored outside the database.
     ///
@@ -136,6 +136,55 @@ impl Client {
         checkpoint.check("checkpoint")?;
         public_key.check("public_key")?;
         super::proofs::verify_history(self, checkpoint, public_key, call).await
+    }
+
+    /// Permanently erases the events that match all given options, unless a hold or retention
+    /// period protects them. Requires a subject or a stream. Repeating a call finishes its work.
+    ///
+    /// `reference`: Identifies the request, such as a ticket number. It is kept permanently, so it
+    /// must not name a person.
+    pub async fn erase(
+        &self,
+        reference: &str,
+        options: &EraseOptions,
+        call: &CallOptions,
+    ) -> Result<ErasureReceipt, Error> {
+        reference.check("reference")?;
+        if let Some(value) = &options.subject {
+            value.check("subject")?;
+        }
+        if let Some(value) = &options.stream {
+            value.check("stream")?;
+        }
+        if let Some(value) = &options.prefix {
+            value.check("prefix")?;
+        }
+        if let Some(value) = &options.offsets {
+            value.check("offsets")?;
+        }
+        super::removal::erase(self, reference, options, call).await
+    }
+
+    /// Permanently removes the events that are due under the tenant's policies, and resumes
+    /// automatic expiry if it was suspended.
+    pub async fn expire(
+        &self,
+        options: &ExpireOptions,
+        call: &CallOptions,
+    ) -> Result<ExpireResult, Error> {
+        super::removal::expire(self, options, call).await
+    }
+
+    /// Reports whether removed events have left the files of every member.
+    pub async fn removal_status(
+        &self,
+        options: &RemovalStatusOptions,
+        call: &CallOptions,
+    ) -> Result<RemovalStatus, Error> {
+        if let Some(value) = &options.reference {
+            value.check("reference")?;
+        }
+        super::removal::removal_status(self, options, call).await
     }
 }
 
@@ -201,6 +250,34 @@ mod blocking {
             call: &CallOptions,
         ) -> Result<HistoryReport, Error> {
             block_on(self.to_async().verify_history(checkpoint, public_key, call))
+        }
+
+        /// See [`crate::Client::erase`].
+        pub fn erase(
+            &self,
+            reference: &str,
+            options: &EraseOptions,
+            call: &CallOptions,
+        ) -> Result<ErasureReceipt, Error> {
+            block_on(self.to_async().erase(reference, options, call))
+        }
+
+        /// See [`crate::Client::expire`].
+        pub fn expire(
+            &self,
+            options: &ExpireOptions,
+            call: &CallOptions,
+        ) -> Result<ExpireResult, Error> {
+            block_on(self.to_async().expire(options, call))
+        }
+
+        /// See [`crate::Client::removal_status`].
+        pub fn removal_status(
+            &self,
+            options: &RemovalStatusOptions,
+            call: &CallOptions,
+        ) -> Result<RemovalStatus, Error> {
+            block_on(self.to_async().removal_status(options, call))
         }
     }
 }

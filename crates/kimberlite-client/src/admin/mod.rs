@@ -5,6 +5,7 @@ pub(crate) mod dispatch;
 mod ledger;
 mod methods;
 mod proofs;
+mod removal;
 mod retention;
 mod types;
 mod values;

@@ -145,6 +145,7 @@ pub(super) async fn verify_history(
         events: report.events,
         restores: report.restores,
         erased: ranges(&report.erased),
+        expired: ranges(&report.expired),
         rewritten: ranges(&report.rewritten),
         unverifiable: ranges(&report.unverifiable),
     })

@@ -17,17 +17,27 @@ pub(super) async fn set_policy(
     options: &SetPolicyOptions,
     call: &CallOptions,
 ) -> Result<SetPolicyResult, Error> {
+    let has_setting = options.keep_for.or(options.expire_after).is_some() || options.pack_blocks;
+    let merges = has_setting && !options.replace;
     let request = SetPolicyRequest {
         stream_id: options.stream.map_or(0, u64::from),
         prefix: options.prefix.clone().unwrap_or_default(),
         keep_for_ms: milliseconds("keep_for_ms", options.keep_for.unwrap_or_default())?,
         locked: options.locked,
         dry_run: options.dry_run,
+        expire_after_ms: milliseconds("expire_after_ms", options.expire_after.unwrap_or_default())?,
+        whole_stream: options.whole_stream,
+        pack_blocks: options.pack_blocks,
+        preserve_keep_for: merges && options.keep_for.is_none(),
+        preserve_expire_after: merges && options.expire_after.is_none(),
+        preserve_pack_blocks: merges && !options.pack_blocks,
     };
     match client.request(Request::SetPolicy(request), call).await? {
-        Response::SetPolicy(body) => {
-            Ok(SetPolicyResult { streams: body.streams, position: body.position })
-        }
+        Response::SetPolicy(body) => Ok(SetPolicyResult {
+            streams: body.streams,
+            expiring: body.expiring,
+            position: body.position,
+        }),
         other => Err(unexpected_response(&other)),
     }
 }

@@ -16,6 +16,14 @@ pub struct SetPolicyOptions {
     pub locked: bool,
     /// Validates the policy and counts its streams without changing anything.
     pub dry_run: bool,
+    /// How long after their commit events expire.
+    pub expire_after: Option<std::time::Duration>,
+    /// Expires a stream's events only when all of them are due. Requires an expiry period.
+    pub whole_stream: bool,
+    /// Lets different subjects and appends share blocks although removal is enabled.
+    pub pack_blocks: bool,
+    /// Clears the settings that this call omits.
+    pub replace: bool,
 }
 
 impl SetPolicyOptions {
@@ -51,6 +59,34 @@ impl SetPolicyOptions {
     #[must_use]
     pub fn dry_run(mut self, dry_run: bool) -> Self {
         self.dry_run = dry_run;
+        self
+    }
+
+    /// How long after their commit events expire.
+    #[must_use]
+    pub fn expire_after(mut self, expire_after: std::time::Duration) -> Self {
+        self.expire_after = Some(expire_after);
+        self
+    }
+
+    /// Expires a stream's events only when all of them are due. Requires an expiry period.
+    #[must_use]
+    pub fn whole_stream(mut self, whole_stream: bool) -> Self {
+        self.whole_stream = whole_stream;
+        self
+    }
+
+    /// Lets different subjects and appends share blocks although removal is enabled.
+    #[must_use]
+    pub fn pack_blocks(mut self, pack_blocks: bool) -> Self {
+        self.pack_blocks = pack_blocks;
+        self
+    }
+
+    /// Clears the settings that this call omits.
+    #[must_use]
+    pub fn replace(mut self, replace: bool) -> Self {
+        self.replace = replace;
         self
     }
 }
@@ -98,6 +134,111 @@ impl SignedCheckpointOptions {
     }
 }
 
+/// The options of [`Client::erase`](crate::Client::erase).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EraseOptions {
+    /// Erases only events with exactly this subject.
+    pub subject: Option<String>,
+    /// Erases only events of this stream.
+    pub stream: Option<crate::types::StreamId>,
+    /// Searches only streams whose names start with this prefix.
+    pub prefix: Option<String>,
+    /// Erases only the events at these offsets of the stream.
+    pub offsets: Option<Vec<u64>>,
+    /// Reports the result without erasing anything.
+    pub dry_run: bool,
+}
+
+impl EraseOptions {
+    /// Erases only events with exactly this subject.
+    #[must_use]
+    pub fn subject(mut self, subject: impl Into<String>) -> Self {
+        self.subject = Some(subject.into());
+        self
+    }
+
+    /// Erases only events of this stream.
+    #[must_use]
+    pub fn stream(mut self, stream: crate::types::StreamId) -> Self {
+        self.stream = Some(stream);
+        self
+    }
+
+    /// Searches only streams whose names start with this prefix.
+    #[must_use]
+    pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
+        self.prefix = Some(prefix.into());
+        self
+    }
+
+    /// Erases only the events at these offsets of the stream.
+    #[must_use]
+    pub fn offsets(mut self, offsets: impl Into<Vec<u64>>) -> Self {
+        self.offsets = Some(offsets.into());
+        self
+    }
+
+    /// Reports the result without erasing anything.
+    #[must_use]
+    pub fn dry_run(mut self, dry_run: bool) -> Self {
+        self.dry_run = dry_run;
+        self
+    }
+}
+
+/// The options of [`Client::expire`](crate::Client::expire).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ExpireOptions {
+    /// Removes all events of this deleted tenant instead, except its audit trail.
+    pub deleted_tenant: Option<u64>,
+    /// Reports the result without removing anything.
+    pub dry_run: bool,
+}
+
+impl ExpireOptions {
+    /// Removes all events of this deleted tenant instead, except its audit trail.
+    #[must_use]
+    pub fn deleted_tenant(mut self, deleted_tenant: u64) -> Self {
+        self.deleted_tenant = Some(deleted_tenant);
+        self
+    }
+
+    /// Reports the result without removing anything.
+    #[must_use]
+    pub fn dry_run(mut self, dry_run: bool) -> Self {
+        self.dry_run = dry_run;
+        self
+    }
+}
+
+/// The options of [`Client::removal_status`](crate::Client::removal_status).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RemovalStatusOptions {
+    /// Reports on this erasure instead of all removals.
+    pub reference: Option<String>,
+    /// Starts pending compaction on every member, without waiting for it.
+    pub compact: bool,
+}
+
+impl RemovalStatusOptions {
+    /// Reports on this erasure instead of all removals.
+    #[must_use]
+    pub fn reference(mut self, reference: impl Into<String>) -> Self {
+        self.reference = Some(reference.into());
+        self
+    }
+
+    /// Starts pending compaction on every member, without waiting for it.
+    #[must_use]
+    pub fn compact(mut self, compact: bool) -> Self {
+        self.compact = compact;
+        self
+    }
+}
+
 /// The result of setting a retention policy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -106,6 +247,8 @@ pub struct SetPolicyResult {
     pub streams: u64,
     /// The position that the result reflects.
     pub position: u64,
+    /// In a dry run, the number of events in those streams that would already be due.
+    pub expiring: u64,
 }
 
 /// The result of placing a legal hold.
@@ -162,6 +305,8 @@ pub struct HistoryReport {
     /// Covered events that your role may not read, or whose block an erasure rewrote after the
     /// signed checkpoint. They could have been altered.
     pub unverifiable: Vec<EventRange>,
+    /// All expired events, including those that expired since the signed checkpoint.
+    pub expired: Vec<EventRange>,
 }
 
 /// The event in a valid proof. The signature covers every field. Absent strings are empty.
@@ -251,4 +396,87 @@ impl std::fmt::Debug for VerifiedCheckpoint {
             .field("witnesses", &self.witnesses)
             .finish()
     }
+}
+
+/// The result of an erasure. Check whether any events were kept.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ErasureReceipt {
+    /// The number of events erased under this reference, including by earlier calls.
+    pub erased: u64,
+    /// How many of those were erased by earlier calls, whose selection may have differed.
+    pub erased_earlier: u64,
+    /// The number of selected events that a hold or retention period protects.
+    pub kept: u64,
+    /// The number of other events in rewritten blocks. Their original hashes no longer cover them.
+    pub shared: u64,
+    /// The number of erased events whose blocks had no salt, so that the remaining hashes can
+    /// confirm a guess.
+    pub unsalted: u64,
+    /// The number of audit records that contain the subject. They are not erased.
+    pub audit_records: u64,
+    /// The erased events.
+    pub ranges: Vec<EventRange>,
+    /// The protected events.
+    pub kept_ranges: Vec<EventRange>,
+    /// Whether a list omits ranges because of the `removal_ranges` limit. The counts are complete.
+    pub truncated: bool,
+    /// The position up to which events were searched.
+    pub position: u64,
+    /// A proof of the erasure's closing audit record. Empty in a dry run, or if the database has no
+    /// signing key.
+    pub proof: String,
+}
+
+/// The result of an expiry.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ExpireResult {
+    /// The number of events that expired.
+    pub expired: u64,
+    /// The size of their data and attributes.
+    pub bytes: u64,
+    /// The number of events that were due, but that a hold or retention period keeps.
+    pub kept: u64,
+    /// The expired events, one range per stream.
+    pub ranges: Vec<EventRange>,
+    /// Whether the list omits ranges because of the `removal_ranges` limit. The counts are
+    /// complete.
+    pub truncated: bool,
+    /// The named readers that have not reached the end of the expired events.
+    pub readers: Vec<String>,
+    /// The position that the result reflects.
+    pub position: u64,
+}
+
+/// Whether a removal has reached the files of one member.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberRemoval {
+    /// The member's cluster address; empty for a single node.
+    pub name: String,
+    /// Whether its files no longer contain the removed events.
+    pub is_removed: bool,
+    /// What prevents its compaction; empty if nothing is known to.
+    pub obstacle: String,
+    /// The progress of its running compaction.
+    pub done_bytes: u64,
+    /// The size of its running compaction; 0 if none is running.
+    pub total_bytes: u64,
+}
+
+/// Whether removed events have left the files of every member.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RemovalStatus {
+    /// Whether no member's files contain the events.
+    pub is_removed: bool,
+    /// The state of each member.
+    pub members: Vec<MemberRemoval>,
+    /// Whether a backup has reported to the responding server that it has the removal's records.
+    pub is_backed_up: bool,
+    /// Whether a restore or a jump in time has suspended the tenant's automatic expiry.
+    pub is_expiry_suspended: bool,
+    /// The position of the newest removal concerned; 0 if there is none.
+    pub position: u64,
 }

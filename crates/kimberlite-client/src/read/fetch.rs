@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use kimberlite_wire::runs::RunView;
 use kimberlite_wire::{
-    Error, Place, ReadBackwardsRequest, ReadFilteredRequest, Request, Response, limit,
+    Error, ErrorCode, Place, ReadBackwardsRequest, ReadFilteredRequest, Request, Response, limit,
 };
 
 use super::options::ReadOptions;
@@ -12,6 +12,9 @@ use super::run_assembler::RunAssembler;
 use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::types::{StreamId, unexpected_response};
+
+/// How often one read continues after an expiry.
+const MAX_SKIPS: usize = 8;
 
 pub(crate) async fn fetch_page(
     backend: &Backend,
@@ -25,10 +28,27 @@ pub(crate) async fn fetch_page(
     if !read.backwards && read.before_offset.is_some() {
         return Err(Error::invalid("before_offset requires backwards"));
     }
-    if !read.is_plain() {
-        return read_runs(backend, stream, read, call).await;
+    let mut from_offset = read.from_offset;
+    for _ in 0..MAX_SKIPS {
+        let page = match read.is_plain() {
+            true => {
+                Page::read(backend, stream, from_offset, read.max_events, read.max_bytes, call)
+                    .await
+            }
+            false => {
+                read_runs(backend, stream, &ReadOptions { from_offset, ..read.clone() }, call).await
+            }
+        };
+        match page {
+            Err(e)
+                if e.code == ErrorCode::Removed && read.skip_expired && e.value > from_offset =>
+            {
+                from_offset = e.value
+            }
+            other => return other,
+        }
     }
-    Page::read(backend, stream, read.from_offset, read.max_events, read.max_bytes, call).await
+    Err(Error::new(ErrorCode::Overloaded, "the stream keeps expiring during the read; try again"))
 }
 
 async fn read_runs(
@@ -84,6 +104,7 @@ fn request(
         true => Request::ReadBackwards(ReadBackwardsRequest {
             stream_id,
             before_offset,
+            skip_expired: options.skip_expired,
             filter,
             max_events,
             max_bytes,

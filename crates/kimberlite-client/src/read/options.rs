@@ -18,6 +18,8 @@ pub struct ReadOptions {
     pub max_bytes: u64,
     /// The types and subjects to match. With any filter, pages also report each event's writer.
     pub filter: Option<EventFilter>,
+    /// Skips expired events instead of failing with REMOVED.
+    pub skip_expired: bool,
 }
 
 impl Default for ReadOptions {
@@ -29,6 +31,7 @@ impl Default for ReadOptions {
             max_events: 1_000,
             max_bytes: 0,
             filter: None,
+            skip_expired: false,
         }
     }
 }
@@ -57,6 +60,11 @@ impl ReadOptions {
     /// Reads only the events that match a filter.
     pub fn filter(self, filter: EventFilter) -> ReadOptions {
         ReadOptions { filter: Some(filter), ..self }
+    }
+
+    /// Skips expired events instead of failing with REMOVED.
+    pub fn skip_expired(self, skip_expired: bool) -> ReadOptions {
+        ReadOptions { skip_expired, ..self }
     }
 
     /// Whether the response consists of whole blocks.

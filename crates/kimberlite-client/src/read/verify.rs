@@ -29,7 +29,8 @@ pub fn genesis_of(tenant_id: u64, stream: &StreamInfo) -> Result<VerifiedHead, E
 
 /// Proves stored blocks that continue what was proven before: every content hash, every link of the
 /// chain, and that there is no gap. Blocks that end at or before the proven offset are skipped.
-/// CORRUPTION names the first offset that is wrong, also as the error's value.
+/// CORRUPTION names the first offset that is wrong, also as the error's value. REMOVED at a
+/// block with erased events, which only the ledger can vouch for.
 pub fn verify_blocks(proven: VerifiedHead, blocks: &[u8]) -> Result<VerifiedHead, Error> {
     let mut verifier = ChainVerifier::new(proven.head, proven.next_offset);
     let mut rest = blocks;
@@ -43,11 +44,23 @@ pub fn verify_blocks(proven: VerifiedHead, blocks: &[u8]) -> Result<VerifiedHead
             .map_err(|e| corrupt(&e))?
             .ok_or_else(|| corrupt(&"it is cut short"))?;
         if block.end_offset() > proven.next_offset {
+            check_not_erased(&block)?;
             verifier.check(&block).map_err(|e| corrupt(&e))?;
         }
         rest = &rest[len..];
     }
     Ok(VerifiedHead { head: *verifier.head(), next_offset: verifier.next_offset() })
+}
+
+fn check_not_erased(block: &BlockView<'_>) -> Result<(), Error> {
+    let Some(offset) = block.erased().and_then(|erased| erased.offsets().next()) else {
+        return Ok(());
+    };
+    let detail = format!(
+        "the event at offset {offset} was erased, so its block does not match its hash; use \
+         verify_history, which checks erasures against the ledger"
+    );
+    Err(Error::new(ErrorCode::Removed, detail).with_value(offset))
 }
 
 /// Verifies a stream's chain block by block, up to the end that the database named before.
@@ -90,6 +103,7 @@ impl ChainWalk {
         match blocks {
             Ok(blocks) => {
                 for block in blocks.iter() {
+                    block.iter().try_for_each(check_not_erased)?;
                     if !block.is_ok_and(|block| self.continues_with(&block)) {
                         self.first_bad_offset = Some(self.chain.next_offset());
                         return Ok(());

@@ -4,7 +4,8 @@ use bytes::Bytes;
 use kimberlite_wire::block::{BlockView, Hash};
 use kimberlite_wire::constant::FROM_NOW;
 use kimberlite_wire::{
-    Error, ErrorCode, EventFilter, FollowRequest, Place, Request, Response, SubscribeRequest,
+    Error, ErrorCode, EventFilter, FollowRequest, FollowRetainedRequest, Place, Request, Response,
+    SubscribeRequest,
 };
 
 use crate::read::block_assembler::BlockAssembler;
@@ -25,6 +26,9 @@ pub(crate) trait Feed: Send {
 
     /// The place after all that it has received. Within one stream its position is 0.
     fn place(&self) -> Place;
+
+    /// Adapts the request after REMOVED with this first retained offset; `false` if that is final.
+    fn pass_expired(&mut self, first_offset: u64) -> bool;
 
     /// Completes a page with all that it has received.
     fn finish(&self, page: PageBuilder) -> PageBuilder {
@@ -49,6 +53,7 @@ impl BlockIdentity {
 pub(crate) struct BlockFeed {
     stream: StreamId,
     next_offset: u64,
+    skip_expired: bool,
     blocks: BlockAssembler,
     last_block: Option<BlockIdentity>,
     /// The block with which the response must begin, because it was received before.
@@ -56,9 +61,9 @@ pub(crate) struct BlockFeed {
 }
 
 impl BlockFeed {
-    pub(crate) fn new(stream: StreamId, next_offset: u64) -> BlockFeed {
+    pub(crate) fn new(stream: StreamId, next_offset: u64, skip_expired: bool) -> BlockFeed {
         let blocks = BlockAssembler::default();
-        BlockFeed { stream, next_offset, blocks, last_block: None, expected: None }
+        BlockFeed { stream, next_offset, blocks, skip_expired, last_block: None, expected: None }
     }
 }
 
@@ -87,6 +92,18 @@ impl Feed for BlockFeed {
         })
     }
 
+    fn pass_expired(&mut self, first_offset: u64) -> bool {
+        // If only the repeated block has expired, nothing was missed.
+        let has_repeated = self.last_block.take().is_some();
+        if first_offset <= self.next_offset {
+            return has_repeated;
+        }
+        if self.skip_expired {
+            self.next_offset = first_offset;
+        }
+        self.skip_expired
+    }
+
     fn place(&self) -> Place {
         Place { position: 0, stream_id: self.stream.0, offset: self.next_offset }
     }
@@ -107,29 +124,60 @@ pub(crate) struct RunFeed {
     stream_id: u64,
     filter: EventFilter,
     runs: RunAssembler,
+    skip_expired: bool,
+    /// Until then it uses `follow`, which servers of every release have.
+    has_met_expired: bool,
 }
 
 impl RunFeed {
-    pub(crate) fn new(stream_id: u64, from: Place, filter: EventFilter) -> RunFeed {
-        RunFeed { stream_id, filter, runs: RunAssembler::new(stream_id, from) }
+    pub(crate) fn new(
+        stream_id: u64,
+        from: Place,
+        filter: EventFilter,
+        skip_expired: bool,
+    ) -> RunFeed {
+        RunFeed {
+            stream_id,
+            filter,
+            runs: RunAssembler::new(stream_id, from),
+            skip_expired,
+            has_met_expired: false,
+        }
     }
 }
 
 impl Feed for RunFeed {
     fn request(&self, credit_bytes: u32) -> Request {
         let (stream_id, filter) = (self.stream_id, self.filter.clone());
-        Request::Follow(FollowRequest { stream_id, from: self.place(), filter, credit_bytes })
+        let from = self.place();
+        match self.has_met_expired {
+            false => Request::Follow(FollowRequest { stream_id, from, filter, credit_bytes }),
+            true => Request::FollowRetained(FollowRetainedRequest {
+                stream_id,
+                from,
+                filter,
+                credit_bytes,
+            }),
+        }
+    }
+
+    fn pass_expired(&mut self, _: u64) -> bool {
+        self.skip_expired && !std::mem::replace(&mut self.has_met_expired, true)
     }
 
     fn opened(&mut self, body: &Response) -> Result<Place, Error> {
-        let Response::Follow(opened) = body else { return Err(unexpected_response(body)) };
-        let now = Place::before(opened.position.saturating_add(1));
+        let (offset, position) = match body {
+            Response::Follow(opened) => (opened.next_offset, opened.position),
+            Response::FollowRetained(opened) => (opened.next_offset, opened.position),
+            other => return Err(unexpected_response(other)),
+        };
+        let now = Place::before(position.saturating_add(1));
         let from = match self.place() {
             Place { position: FROM_NOW, .. } => now,
             place => place,
         };
         self.runs = RunAssembler::new(self.stream_id, from);
-        Ok(if self.stream_id == 0 { now } else { Place { offset: opened.next_offset, ..from } })
+        Ok(if self.stream_id == 0 { now } else { Place { offset, ..from } })
     }
 
     fn receive(&mut self, chunk: &Bytes, page: &mut PageBuilder) -> Result<(), Error> {

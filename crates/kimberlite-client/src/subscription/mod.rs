@@ -43,7 +43,7 @@ impl Subscription {
         call: &CallOptions,
     ) -> Result<Subscription, Error> {
         options.check()?;
-        let SubscribeOptions { stream, mut from, filter, name } = options;
+        let SubscribeOptions { stream, mut from, filter, name, skip_expired } = options;
         let is_plain = stream.is_some() && filter.is_none();
         let (stream, filter) = (stream.unwrap_or(StreamId(0)), filter.unwrap_or_default());
         let mut guard = None;
@@ -54,8 +54,8 @@ impl Subscription {
             (guard, from) = (Some(held), place);
         }
         let feed: Box<dyn Feed> = match is_plain {
-            true => Box::new(BlockFeed::new(stream, from.offset)),
-            false => Box::new(RunFeed::new(stream.0, from, filter)),
+            true => Box::new(BlockFeed::new(stream, from.offset, skip_expired)),
+            false => Box::new(RunFeed::new(stream.0, from, filter, skip_expired)),
         };
         let lease = guard.as_ref().map(|guard| Arc::downgrade(&guard.lease));
         let mut receiver = SubscriptionReceiver::new(Arc::clone(backend), feed, guard, *call);

@@ -11,6 +11,7 @@ pub struct SubscribeOptions {
     pub(super) from: Place,
     pub(super) filter: Option<EventFilter>,
     pub(super) name: Option<String>,
+    pub(super) skip_expired: bool,
 }
 
 impl SubscribeOptions {
@@ -23,7 +24,13 @@ impl SubscribeOptions {
     /// All of the tenant's streams, starting at a place or a position: 0 for all events, or
     /// [`FROM_NOW`](crate::constant::FROM_NOW) for new ones.
     pub fn all_streams(from: impl Into<Place>) -> SubscribeOptions {
-        SubscribeOptions { stream: None, from: from.into(), filter: None, name: None }
+        SubscribeOptions {
+            stream: None,
+            from: from.into(),
+            filter: None,
+            name: None,
+            skip_expired: false,
+        }
     }
 
     /// A named reader, which resumes after its last commit. A new one starts at `from_position`.
@@ -34,6 +41,11 @@ impl SubscribeOptions {
     /// Delivers only the events that match a filter.
     pub fn filter(self, filter: EventFilter) -> SubscribeOptions {
         SubscribeOptions { filter: Some(filter), ..self }
+    }
+
+    /// Skips expired events instead of failing with REMOVED.
+    pub fn skip_expired(self, skip_expired: bool) -> SubscribeOptions {
+        SubscribeOptions { skip_expired, ..self }
     }
 
     pub(super) fn check(&self) -> Result<(), Error> {

@@ -88,15 +88,20 @@ impl SubscriptionReceiver {
         }
     }
 
-    /// Waits for the first response. Any failure is final.
+    /// Waits for the first response. Any failure is final, except an expiry that it may skip.
     pub(super) fn poll_opened(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Error>> {
-        let ReceiverState::Opening(opening) = &mut self.state else {
-            return Poll::Ready(Ok(()));
-        };
-        opening.as_mut().poll(context).map(|opened| {
-            let (body, response) = opened?;
-            self.opened(body, response)
-        })
+        while let ReceiverState::Opening(opening) = &mut self.state {
+            match std::task::ready!(opening.as_mut().poll(context)) {
+                Ok((body, response)) => self.opened(body, response)?,
+                Err(e) if self.passes_expired(&e) => self.resume(&e),
+                Err(e) => return Poll::Ready(Err(e)),
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    fn passes_expired(&mut self, error: &Error) -> bool {
+        error.code == ErrorCode::Removed && self.feed.pass_expired(error.value)
     }
 
     fn opened(&mut self, body: Response, response: ResponseStream) -> Result<(), Error> {
@@ -221,7 +226,7 @@ impl SubscriptionReceiver {
                 ReceiverState::Failed(e) => Err(e.clone()),
             };
             match polled {
-                Err(e) if is_temporary(&e) => self.resume(&e),
+                Err(e) if is_temporary(&e) || self.passes_expired(&e) => self.resume(&e),
                 page_or_error => return Poll::Ready(page_or_error),
             }
         }

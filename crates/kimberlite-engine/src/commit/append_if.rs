@@ -64,6 +64,10 @@ impl CommitGroup<'_> {
                 );
                 return Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(next_offset));
             }
+            // An expired event may have had the subject.
+            if let Some(stream) = self.catalogue.stream(stream_id) {
+                stream.check_retained(since_offset)?;
+            }
             if let Some(offset) = self.find_subject(&tails, guard)? {
                 let matched = MatchedEvent { stream_id, offset, index };
                 *lock(&guards.matched) = Some(matched);

@@ -1,19 +1,75 @@
 //! Bodies of blocks: which batches of events are split, and which are joined.
 
-use kimberlite_wire::block::{BLOCK_BODY_BYTES, BlockWriter};
-use kimberlite_wire::{EventBatch, limit};
+use kimberlite_wire::block::{BLOCK_BODY_BYTES, BlockWriter, block_len, content_hash};
+use kimberlite_wire::{Attribute, EventBatch, limit};
 
+use super::salts;
 use crate::caller::Caller;
-use crate::queue::{AppendEvents, BlockBody, StreamEvents};
+use crate::queue::{AppendEvents, BlockBodies, BlockBody, StreamEvents};
+use crate::state::AppliedState;
 
 /// Batches of up to this many bytes may share a block with others.
 const SMALL_BATCH_BYTES: usize = 16 << 10;
 /// The longest body, in bytes, of a block that batches share.
 pub(super) const SHARED_BODY_BYTES: usize = 64 << 10;
 
+/// What separate blocks may add to a request, which keeps entries well below the log's limit. Only
+/// a writer with a name of hundreds of bytes can reach it.
+const MAX_OVERHEAD_BYTES: usize = 64 << 20;
+
 const _: () = assert!(limit::BATCH_EVENTS * 4 <= BLOCK_BODY_BYTES as u64);
 
-/// The events of a caller, as the committer takes them.
+/// Chooses the block layout of one append, and adds its overhead to `request_bytes`.
+pub(super) fn lay_out(
+    applied: &AppliedState,
+    caller: &Caller,
+    (stream_id, expected_offset): (u64, u64),
+    batch: EventBatch,
+    request_bytes: &mut usize,
+) -> StreamEvents {
+    if !applied.is_removal_enabled() || packs_blocks(applied, stream_id) {
+        return stream_events(caller, stream_id, expected_offset, batch);
+    }
+    let trailer = salts::trailer(caller.origin());
+    let (mut blocks, mut last) = (0, None);
+    for subject in batch.attributes().column(Attribute::Subject).into_iter().flatten() {
+        blocks += usize::from(last.replace(subject) != Some(subject));
+    }
+    // Each block repeats the five-byte header of every column.
+    let repeated = trailer.len() + 5 * Attribute::ALL.len();
+    let overhead = blocks.max(1) * block_len(repeated);
+    if *request_bytes + overhead > limit::BATCH_BYTES as usize + MAX_OVERHEAD_BYTES {
+        return stream_events(caller, stream_id, expected_offset, batch);
+    }
+    *request_bytes += overhead;
+    let bytes = Vec::with_capacity(batch.stored_bytes() + blocks.max(1) * repeated);
+    let bodies = BlockBodies { events: batch, bytes, blocks: Vec::with_capacity(blocks) };
+    let events = AppendEvents::Separate(Box::new(separate(bodies, &trailer)));
+    StreamEvents { stream_id, expected_offset, events, writer: Some(BlockWriter::Field(trailer)) }
+}
+
+fn packs_blocks(applied: &AppliedState, stream_id: u64) -> bool {
+    let catalogue = applied.catalogue();
+    let Some(identity) = catalogue.stream(stream_id).map(|s| &s.identity) else { return false };
+    catalogue.tenant(identity.tenant_id).is_some_and(|tenant| {
+        tenant.retention.policies_of(stream_id, &identity.name).iter().any(|p| p.pack_blocks)
+    })
+}
+
+/// Writes and hashes a salted body for each run of events with the same subject.
+fn separate(mut bodies: BlockBodies, trailer: &[u8]) -> BlockBodies {
+    let (BlockBodies { events, bytes, blocks }, mut start) = (&mut bodies, 0);
+    events.split_by_subject(BLOCK_BODY_BYTES - trailer.len(), bytes, |bytes, count| {
+        let trailer_at = bytes.len();
+        bytes.extend_from_slice(trailer);
+        salts::draw(&mut bytes[trailer_at..]);
+        let body = &bytes[std::mem::replace(&mut start, bytes.len())..];
+        blocks.push((bytes.len(), count, (content_hash(body), crc32c::crc32c(body))));
+    });
+    bodies
+}
+
+/// The events of a caller in the dense layout, in which subjects and appends share blocks.
 pub(super) fn stream_events(
     caller: &Caller,
     stream_id: u64,
@@ -22,7 +78,7 @@ pub(super) fn stream_events(
 ) -> StreamEvents {
     // Events that are only bytes stay readable for clients of version 1, which a field would end.
     let has_field = !batch.attributes().is_empty() || caller.actor().is_some();
-    let writer = has_field.then(|| BlockWriter::Field(caller.origin().field()));
+    let writer = has_field.then(|| BlockWriter::Field(salts::trailer(caller.origin())));
     let events = prepare_events(batch, writer.as_ref().unwrap_or(&BlockWriter::Number(0)));
     StreamEvents { stream_id, expected_offset, events, writer }
 }
@@ -34,8 +90,9 @@ fn prepare_events(batch: EventBatch, writer: &BlockWriter) -> AppendEvents {
         return AppendEvents::Small(batch);
     }
     let bodies = batch.split(BLOCK_BODY_BYTES - writer.body_bytes()).into_iter().map(|events| {
+        let writer = salts::salted(writer);
         let digests = writer.digests(events.payload(), events.crc());
-        BlockBody { events, digests }
+        BlockBody { events, digests, writer }
     });
     AppendEvents::Bodies(bodies.collect())
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kimberlite_wire::attributes::check_name;
+use kimberlite_wire::attributes::{ERASED_TYPE, check_name};
 use kimberlite_wire::{
     AppendKey, AppendRequest, Attribute, CreateStreamRequest, DataClass, Error, ErrorCode,
     EventBatch, Operation, TransactRequest,
@@ -43,11 +43,12 @@ pub(crate) fn append(
     check_caller(applied, caller, Operation::Append)?;
     let AppendRequest { stream_id, producer_id, sequence, acked_below, .. } = *request;
     let numbers = (AppendKey { producer_id, sequence }, acked_below);
-    let (checked, batch) = events(caller, numbers, request.count, payload, request.payload_crc)?;
-    Ok(WriteOperation::Append(AppendOperation {
-        request: EventsRequest { stream_id, ..checked },
-        append: bodies::stream_events(caller, stream_id, request.expected_offset, batch),
-    }))
+    let (mut checked, batch) =
+        events(caller, numbers, request.count, payload, request.payload_crc)?;
+    let target = (stream_id, request.expected_offset);
+    let append = bodies::lay_out(applied, caller, target, batch, &mut checked.payload_len);
+    let request = EventsRequest { stream_id, ..checked };
+    Ok(WriteOperation::Append(AppendOperation { request, append }))
 }
 
 pub(crate) fn transact(
@@ -57,11 +58,12 @@ pub(crate) fn transact(
     payload: Bytes,
 ) -> Result<WriteOperation, Error> {
     check_caller(applied, caller, Operation::Transact)?;
-    Ok(WriteOperation::Transact(transaction(caller, request, payload)?.0))
+    Ok(WriteOperation::Transact(transaction(applied, caller, request, payload)?.0))
 }
 
 /// Also returns the events of each append.
 pub(crate) fn transaction(
+    applied: &AppliedState,
     caller: &Arc<Caller>,
     request: &TransactRequest,
     payload: Bytes,
@@ -79,7 +81,8 @@ pub(crate) fn transaction(
         // The same events for other streams are no repeat.
         checked.digest = crc32c::crc32c_append(checked.digest, &append.stream_id.to_le_bytes());
         checked.digest = crc32c::crc32c_append(checked.digest, &append.count.to_le_bytes());
-        bodies::stream_events(caller, append.stream_id, append.expected_offset, batch)
+        let target = (append.stream_id, append.expected_offset);
+        bodies::lay_out(applied, caller, target, batch, &mut checked.payload_len)
     });
     let (appends, unchanged) = (appends.collect(), request.unchanged.clone());
     Ok((Transaction { request: checked, appends, unchanged }, batches))
@@ -101,6 +104,7 @@ fn events(
     }
     let batch = EventBatch::from_wire(count, payload, payload_crc)?;
     check_metadata(&batch)?;
+    check_types(&batch)?;
     let request = EventsRequest {
         caller: caller.clone(),
         stream_id: 0,
@@ -112,6 +116,17 @@ fn events(
         payload_len: batch.stored_bytes(),
     };
     Ok((request, batch))
+}
+
+/// Readers recognize tombstones by their type.
+fn check_types(batch: &EventBatch) -> Result<(), Error> {
+    let Some(mut types) = batch.attributes().column(Attribute::Type) else { return Ok(()) };
+    match types.position(|value| value == ERASED_TYPE.as_bytes()) {
+        Some(index) => Err(Error::invalid(format!(
+            "event {index}'s type is {ERASED_TYPE}, which is reserved for erased events"
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// SQL and every SDK take stored metadata for a JSON object.

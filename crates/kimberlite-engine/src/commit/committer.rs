@@ -113,6 +113,11 @@ impl Committer {
         })
     }
 
+    /// See [`LogWriter::roll`].
+    pub(super) fn roll(&mut self, position: u64) -> Result<(), Error> {
+        self.writer.roll(position)
+    }
+
     /// When maintenance is due next.
     fn wake_at(&self) -> Option<Instant> {
         self.decider.audit.next_end().into_iter().chain([self.decider.next_expiry]).min()

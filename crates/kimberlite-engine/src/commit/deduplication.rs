@@ -184,8 +184,8 @@ fn check_sequence(
         return Err(Error::limit(&what, outstanding, limit::OUTSTANDING_APPENDS));
     }
     let is_same = |outcome: &AppendOutcome| {
-        let earlier = (outcome.stream_id, outcome.count, outcome.digest);
-        earlier == (append.stream_id, append.count, append.digest)
+        (outcome.stream_id, outcome.count) == (append.stream_id, append.count)
+            && [0, append.digest].contains(&outcome.digest)
     };
     if outcome.is_some_and(|outcome| !is_same(outcome)) {
         let detail = format!(

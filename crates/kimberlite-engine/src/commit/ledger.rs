@@ -9,7 +9,7 @@ use super::sequencer::CommitGroup;
 use super::staged::StagedStream;
 use crate::queue::AppendEvents;
 use crate::state::stream_names::LEDGER_STREAM;
-use crate::state::{Command, RecordKey};
+use crate::state::{Command, REMOVAL_TYPE, RecordKey};
 
 impl CommitGroup<'_> {
     /// Adds records to the ledger of an existing or deleted tenant, creating the ledger on first
@@ -81,5 +81,8 @@ fn to_event(record: &LedgerRecord) -> Result<NewEvent, Error> {
     // Once committed, a record that cannot be decoded would make the log unreadable.
     LedgerRecord::decode(&event.data).map_err(|e| Error::new(ErrorCode::Internal, e.detail))?;
     event.subject = RecordKey::of(record).map(RecordKey::subject);
+    if matches!(record, LedgerRecord::Erase(_) | LedgerRecord::Expire(_)) {
+        event.event_type = Some(REMOVAL_TYPE.to_string());
+    }
     Ok(event)
 }

@@ -71,6 +71,12 @@ impl MemberCommitter {
         self.decider.machine.history_digest
     }
 
+    /// Whether every applied block that was compacted has its ledger record. Until then, the
+    /// history digest can differ from that of other members.
+    pub fn is_complete(&self) -> bool {
+        self.decider.machine.applied.catalogue().removals.is_complete()
+    }
+
     /// Whether the log has entries that members of format 1 cannot apply.
     pub fn has_format_2(&self) -> bool {
         self.decider.machine.has_format_2

@@ -16,6 +16,7 @@ use super::staged_retention::StagedRetention;
 use crate::audit::records::encode_record;
 use crate::caller::Caller;
 use crate::clock::format_utc;
+use crate::permissions;
 use crate::queue::{RetentionChange, WriteOperation};
 use crate::state::{AppliedState, Command, Hold, Policy, PolicyScope, Retention};
 
@@ -30,6 +31,9 @@ pub(crate) fn change_retention(
             check_caller(applied, caller, Operation::SetPolicy)?;
             caller.check_removal(Operation::SetPolicy)?;
             check_policy(request)?;
+            if request.expire_after_ms > 0 {
+                permissions::check_removal_enabled(applied, "expire_after")?;
+            }
         }
         RetentionChange::PlaceHold(request) => {
             check_caller(applied, caller, Operation::PlaceHold)?;
@@ -54,9 +58,15 @@ fn check_policy(request: &SetPolicyRequest) -> Result<(), Error> {
             return Err(Error::invalid("the policy has both a stream and a prefix; give only one"));
         }
     }
-    let days = request.keep_for_ms.div_ceil(86_400_000);
-    if days > limit::KEEP_FOR_DAYS {
-        return Err(Error::limit("keep_for in days", days, limit::KEEP_FOR_DAYS));
+    for (name, ms) in [("keep_for", request.keep_for_ms), ("expire_after", request.expire_after_ms)]
+    {
+        let days = ms.div_ceil(86_400_000);
+        if days > limit::KEEP_FOR_DAYS {
+            return Err(Error::limit(&format!("{name} in days"), days, limit::KEEP_FOR_DAYS));
+        }
+    }
+    if request.whole_stream && request.expire_after_ms == 0 {
+        return Err(Error::invalid("whole_stream is set, but expire_after is 0; give the period"));
     }
     if request.locked && request.keep_for_ms == 0 {
         return Err(Error::invalid("locked is set, but keep_for is 0; give the period to lock"));
@@ -75,7 +85,7 @@ impl CommitGroup<'_> {
             RetentionChange::SetPolicy(request) => {
                 let streams = self.set_policy(caller, request)?;
                 let position = self.decided_position();
-                Response::SetPolicy(SetPolicyResponse { streams, position })
+                Response::SetPolicy(SetPolicyResponse { streams, position, expiring: 0 })
             }
             RetentionChange::PlaceHold(request) => {
                 let created = self.place_hold(caller, request)?;
@@ -112,11 +122,12 @@ impl CommitGroup<'_> {
 
     /// Returns the number of existing streams in the policy's scope.
     fn set_policy(&mut self, caller: &Caller, request: &SetPolicyRequest) -> Result<u64, Error> {
-        let SetPolicyRequest { stream_id, keep_for_ms, locked, .. } = *request;
+        let stream_id = request.stream_id;
         let (tenant_id, scope) = (caller.tenant_id(), PolicyScope::new(stream_id, &request.prefix));
         let streams = self.count_streams(tenant_id, &scope)?;
         let old = self.staged_retention(tenant_id).policy(&scope);
-        let new = Policy { keep_for_ms, locked };
+        let new = old.changed_by(request);
+        let Policy { keep_for_ms, locked, expire_after_ms, whole_stream, pack_blocks } = new;
         if old.locked && (!locked || keep_for_ms < old.keep_for_ms) {
             let detail = format!(
                 "the policy is locked with a keep_for of {}; it can only be replaced by a locked \
@@ -142,10 +153,20 @@ impl CommitGroup<'_> {
             "scope": { "stream_id": stream_id, "prefix": prefix },
             "keep_for_ms": keep_for_ms,
             "locked": locked,
+            "expire_after_ms": expire_after_ms,
+            "whole_stream": whole_stream,
+            "pack_blocks": pack_blocks,
         });
         let audit = encode_record(caller.origin(), fields)?;
-        let record =
-            kimberlite_proof::Policy { stream_id, prefix, keep_for_ms, locked, pack_blocks: false };
+        let record = kimberlite_proof::Policy {
+            stream_id,
+            prefix,
+            keep_for_ms,
+            locked,
+            pack_blocks,
+            expire_after_ms,
+            whole_stream,
+        };
         self.ledger(tenant_id, &[LedgerRecord::Policy(record)])?;
         self.audit(tenant_id, &audit)?;
         let staged = self.staged_retention(tenant_id);
@@ -155,6 +176,9 @@ impl CommitGroup<'_> {
     }
 
     fn count_streams(&self, tenant_id: u64, scope: &PolicyScope) -> Result<u64, Error> {
+        if self.catalogue.audit(tenant_id).is_ok_and(|s| s.identity.stream_id == scope.stream_id) {
+            return Ok(1);
+        }
         if scope.stream_id != 0 {
             return self.catalogue.client_stream(tenant_id, scope.stream_id).map(|_| 1);
         }

@@ -163,6 +163,7 @@ impl<'a> CommitGroup<'a> {
             WriteOperation::LedgerRestore { tenant_id, previous_log_id } => {
                 self.add_restore(*tenant_id, *previous_log_id).map(|()| None)
             }
+            WriteOperation::Removal { tenant_id, change } => self.remove(*tenant_id, change),
             WriteOperation::PassTime { timestamp_ns } => {
                 self.check_space()?;
                 self.pass_time(*timestamp_ns);
@@ -205,6 +206,7 @@ impl<'a> CommitGroup<'a> {
         stream.set_writer(writer, &mut self.sink);
         match events {
             AppendEvents::Small(batch) => stream.push_small(batch, &mut self.sink),
+            AppendEvents::Separate(bodies) => stream.push_separate(bodies, &mut self.sink),
             AppendEvents::Bodies(bodies) => {
                 for body in bodies {
                     stream.push_body(body, &mut self.sink);
@@ -271,7 +273,7 @@ impl<'a> CommitGroup<'a> {
         index
     }
 
-    fn pass_time(&mut self, timestamp_ns: u64) {
+    pub(super) fn pass_time(&mut self, timestamp_ns: u64) {
         // Even if the group's time is past it already, the log must say so before anybody relies on
         // it.
         self.finish_append_entry();

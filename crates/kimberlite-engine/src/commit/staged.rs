@@ -6,10 +6,10 @@ use std::collections::{HashMap, HashSet};
 use kimberlite_wire::block::{BlockDraft, BlockWriter, Hash, write_block_by};
 use kimberlite_wire::{DataClass, EventBatch};
 
-use super::bodies;
 use super::staged_retention::StagedRetention;
 use super::staged_values::StagedValues;
-use crate::queue::BlockBody;
+use super::{bodies, salts};
+use crate::queue::{BlockBodies, BlockBody};
 use crate::state::{AppendOutcome, ReaderRecord};
 
 /// The end of a stream, as the group has left it so far.
@@ -75,11 +75,23 @@ impl StagedStream {
 
     /// Writes a block whose body was hashed before.
     pub(super) fn push_body(&mut self, body: &BlockBody, sink: &mut BlockSink) {
-        let BlockBody { events, digests } = body;
+        let BlockBody { events, digests, writer } = body;
         self.flush(sink);
         let first_offset = self.next_offset;
         self.advance(events);
-        self.write(first_offset, events.count(), *digests, events.payload(), sink);
+        self.write(first_offset, events.count(), *digests, events.payload(), writer, sink);
+    }
+
+    /// Writes blocks whose bodies already end with their salts and writer.
+    pub(super) fn push_separate(&mut self, bodies: &BlockBodies, sink: &mut BlockSink) {
+        self.flush(sink);
+        let (mut first_offset, mut start) = (self.next_offset, 0);
+        self.advance(&bodies.events);
+        for &(end, count, digests) in &bodies.blocks {
+            let body = &bodies.bytes[start..end];
+            self.write(first_offset, count, digests, body, &BlockWriter::Number(0), sink);
+            (first_offset, start) = (first_offset + u64::from(count), end);
+        }
     }
 
     fn advance(&mut self, batch: &EventBatch) {
@@ -92,22 +104,32 @@ impl StagedStream {
 
     /// Writes the block of the small batches that wait.
     pub(super) fn flush(&mut self, sink: &mut BlockSink) {
+        if self.waiting.is_empty() {
+            return;
+        }
+        let writer = &salts::salted(&self.writer);
         let waiting = std::mem::take(&mut self.waiting);
         let count = std::mem::take(&mut self.waiting_count);
         self.waiting_bytes = 0;
         let first_offset = self.next_offset - u64::from(count);
         match waiting.as_slice() {
-            [] => {}
             [only] => {
                 let body = only.payload();
-                self.write(first_offset, count, self.writer.digests(body, only.crc()), body, sink);
+                self.write(
+                    first_offset,
+                    count,
+                    writer.digests(body, only.crc()),
+                    body,
+                    writer,
+                    sink,
+                );
             }
             several => {
                 let mut body = std::mem::take(&mut sink.joined);
                 body.clear();
                 EventBatch::join(several, &mut body);
                 let crc = crc32c::crc32c(&body);
-                self.write(first_offset, count, self.writer.digests(&body, crc), &body, sink);
+                self.write(first_offset, count, writer.digests(&body, crc), &body, writer, sink);
                 sink.joined = body;
             }
         }
@@ -122,6 +144,7 @@ impl StagedStream {
         count: u32,
         (content, body_crc): (Hash, u32),
         body: &[u8],
+        writer: &BlockWriter,
         sink: &mut BlockSink,
     ) {
         let draft = BlockDraft {
@@ -133,7 +156,7 @@ impl StagedStream {
             content,
             body_crc,
         };
-        self.head = write_block_by(&mut sink.blocks, &self.head, &draft, body, &self.writer);
+        self.head = write_block_by(&mut sink.blocks, &self.head, &draft, body, writer);
         sink.block_count += 1;
     }
 }
@@ -205,6 +228,8 @@ pub(super) struct StagedChanges {
     /// By tenant and name; `None` for one that the group deletes.
     pub(super) readers: HashMap<(u64, String), Option<ReaderRecord>>,
     pub(super) retention: HashMap<u64, StagedRetention>,
+    /// The tenants for which the group adds removal records.
+    pub(super) removing: HashSet<u64>,
     pub(super) last_stream_id: u64,
     pub(super) last_producer_id: u64,
 }

@@ -82,6 +82,11 @@ impl WritePath {
         response
     }
 
+    /// On a single node, completes the segment that contains a position. Blocks between two groups.
+    pub(crate) fn roll(&self, position: u64) -> Result<(), Error> {
+        lock(&self.committer).as_mut().ok_or_else(errors::closed)?.roll(position)
+    }
+
     /// A job that is not queued yet, and its response.
     pub(crate) fn new_job(
         &self,

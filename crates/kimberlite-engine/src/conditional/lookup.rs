@@ -2,9 +2,10 @@
 
 use kimberlite_log::{AttributeFilter, BlockLocation};
 use kimberlite_wire::block::BlockView;
-use kimberlite_wire::{Attribute, Error};
+use kimberlite_wire::{Attribute, Error, ErrorCode};
 
 use crate::caller::Caller;
+use crate::errors;
 use crate::queue::{SubjectGuard, WriteGuards};
 use crate::read::ReadPath;
 use crate::state::{Stream, ValueHash, column_values, parse_block};
@@ -32,12 +33,21 @@ pub(super) fn step(
             })?;
             blocks.reverse();
         }
+        let first_offset = stream.first_offset();
+        for expired in blocks.drain(..blocks.partition_point(|b| b.first_offset < first_offset)) {
+            ids.resize(ids.len() + expired.count as usize, ValueHash::ABSENT);
+        }
         visit_blocks(reads, &stream, &blocks, |view| {
             ids.extend(ValueHash::of_column(view.attributes(), key.1, view.header.count)?);
             Ok(())
         })?;
         // A window that is not full starts at a block boundary.
-        lock(&reads.applied.tails).load(key, offsets.end, &ids);
+        let mut tails = lock(&reads.applied.tails);
+        tails.load(key, offsets.end, &ids);
+        // A removal may have been applied since the blocks were read.
+        let read = offsets.end - ids.len() as u64..offsets.end;
+        tails.forget(guard.stream_id, read.start..stream.first_offset().min(read.end));
+        stream.erased(read).into_iter().for_each(|erased| tails.forget(guard.stream_id, erased));
         return Ok(());
     }
     match guards.subjects.iter_mut().find(|guard| !guard.unsearched.is_empty()) {
@@ -49,6 +59,8 @@ pub(super) fn step(
 
 /// One step of a search for the subject's newest event.
 fn search(reads: &ReadPath, stream: &Stream, guard: &mut SubjectGuard) -> Result<(), Error> {
+    // The committer rejects a condition that reaches expired events.
+    guard.unsearched.start = guard.unsearched.start.max(stream.first_offset());
     let subject = guard.condition.subject.as_bytes();
     let filter = AttributeFilter::new(&[] as &[&[u8]], &[subject]);
     let candidates =
@@ -79,6 +91,9 @@ pub(super) fn visit_blocks(
     mut visit: impl FnMut(BlockView<'_>) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let bytes = reads.loader.load_checked(stream, blocks).or_else(|error| {
+        if error.code == ErrorCode::Removed {
+            return Err(errors::removed_meanwhile(&stream.identity.name));
+        }
         // Only the failure of a single block is located and recorded for repair.
         for block in blocks.iter().filter(|_| blocks.len() > 1) {
             reads.loader.load_checked(stream, &[*block])?;
@@ -97,7 +112,7 @@ pub(super) fn visit_blocks(
             ));
         }
         visit(view)?;
-        start += block.len();
+        start += view.header.block_len();
     }
     Ok(())
 }

@@ -40,7 +40,7 @@ pub(crate) fn append_if(
         count,
         payload_crc,
     };
-    let (mut write, batches) = checks::transaction(caller, &plain, payload)?;
+    let (mut write, batches) = checks::transaction(&reads.applied, caller, &plain, payload)?;
     if !is_transaction {
         // These match a plain append's, so that a retry by key works with either operation.
         (write.request.stream_id, write.request.digest) = (stream_id, payload_crc);

@@ -8,6 +8,7 @@ use kimberlite_proof::Head;
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
 use kimberlite_wire::{Error, ErrorCode};
 
+use crate::errors;
 use crate::read::BlockLoader;
 use crate::state::{CachedPage, Catalogue, Ledger, Stream, StreamChanges};
 use crate::sync::Ordering;
@@ -46,6 +47,11 @@ impl HeadSearch {
         })
     }
 
+    /// Restricts the search to `_audit`.
+    pub(super) fn audit_only(self) -> HeadSearch {
+        HeadSearch { changes: None, ..self }
+    }
+
     pub(super) fn is_done(&self) -> bool {
         self.pending.is_empty() && self.changes.is_none()
     }
@@ -64,6 +70,7 @@ impl HeadSearch {
         while let Some(stream) = self.pending.front() {
             let end = stream.end_at(loader.index(), self.position)?;
             let (mut from, mut page) = (self.ledger.covered(stream.identity.stream_id), None);
+            from = from.max(stream.first_offset());
             while from < end {
                 if heads.len() == STEP_HEADS {
                     return Ok(heads);
@@ -105,7 +112,7 @@ fn next_head(
 }
 
 /// Loads and checks a block's header without its body.
-pub(super) fn load_header(
+pub(crate) fn load_header(
     loader: &BlockLoader,
     stream: &Stream,
     block: &BlockLocation,
@@ -119,6 +126,13 @@ pub(super) fn load_header(
         .ok()
         .filter(|h| (h.stream_id, h.first_offset, h.count, h.timestamp_ns) == expected)
         .ok_or_else(|| damage.note(block, stream_id, "the block's header is invalid"))
+        .and_then(|header| match header.is_expired() {
+            false => Ok(header),
+            true if block.first_offset < stream.first_offset() => {
+                Err(errors::removed_meanwhile(&stream.identity.name))
+            }
+            true => Err(damage.note(block, stream_id, "the block expired without a ledger record")),
+        })
 }
 
 pub(super) fn missing_block(stream: &Stream, offset: u64) -> Error {

@@ -41,6 +41,7 @@ impl LedgerPath {
                           use the writable database";
             return Err(Error::new(ErrorCode::PermissionDenied, detail));
         }
+        self.reads.applied.check_complete()?;
         let keys = lock(&self.keys).clone();
         let Some(first) = keys.first() else {
             let detail = "the database has no signing key; create one with `kimberlite key new \

@@ -5,23 +5,24 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::BlockLocation;
-use kimberlite_proof::{LedgerRecord, SharedBlock, tree};
-use kimberlite_wire::block::{BlockHeader, Hash, content_hash};
+use kimberlite_proof::{LedgerRecord, tree};
+use kimberlite_wire::block::{BLOCK_FLAG_ATTRIBUTES, BlockHeader, Hash, content_hash};
 use kimberlite_wire::{
     DataClass, Error, ErrorCode, Operation, ProveRequest, ProveResponse, Response,
 };
 
 use super::heads::{BLOCKS_PER_HEAD, load_header, missing_block};
 use super::ledger_path::{LedgerPath, TenantSigner};
-use super::records::{covering_head, find_record};
+use super::records::covering_head;
 use super::tree::{TreeReader, altered};
 use crate::audit::Delivery;
 use crate::caller::Caller;
+use crate::errors;
 use crate::permissions;
 use crate::queue::Deadline;
 use crate::read::{BlockLoader, block_payload, stream_access};
 use crate::response::{EngineResponse, OperationResult};
-use crate::state::{Catalogue, Ledger, RecordKey, Stream, parse_block};
+use crate::state::{Catalogue, Ledger, Stream, decode_record, parse_block};
 
 pub(crate) async fn prove(
     path: Arc<LedgerPath>,
@@ -38,6 +39,11 @@ pub(crate) async fn prove(
     if offset >= next_offset {
         let detail = format!("offset is {offset}, but stream {stream_id} has {next_offset} events");
         return Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(next_offset));
+    }
+    stream.check_retained(offset)?;
+    if stream.has_removed(offset..offset + 1) {
+        let detail = format!("offset {offset} of stream {:?} was erased", stream.identity.name);
+        return Err(Error::new(ErrorCode::Removed, detail).with_value(stream.first_offset()));
     }
     let ledger = path.ledger(caller.tenant_id()).ok_or_else(|| not_covered(&stream, offset))?;
     let (size, loader) = (path.tree_size(&ledger, tree_size)?, reads.loader.clone());
@@ -91,9 +97,12 @@ impl Prover {
         let block = self.block_at(self.offset)?;
         let bytes = loader.load_checked(stream, &[block])?;
         let view = parse_block(&bytes)?;
-        let previous = match block.first_offset.checked_sub(1) {
-            Some(before) => load_header(loader, stream, &self.block_at(before)?)?.chain,
-            None => stream.identity.genesis(),
+        let previous = match stream.chain_start() {
+            (first_offset, chain) if first_offset == block.first_offset => chain,
+            (first_offset, _) if first_offset > block.first_offset => {
+                return Err(errors::removed_meanwhile(&stream.identity.name));
+            }
+            _ => load_header(loader, stream, &self.block_at(block.first_offset - 1)?)?.chain,
         };
         if view.header.chain_after(&previous) != view.header.chain {
             return Err(self.broken_chain());
@@ -102,7 +111,7 @@ impl Prover {
         let first_index = ledger.stream.end_at(loader.index(), block.index)?;
         let Anchor { index, record, headers } = match content_hash(view.body()) {
             hash if hash == view.header.content => self.head(&view.header, first_index)?,
-            hash => self.erasure(&view.header, hash, first_index)?,
+            hash => self.erasure(&view.header, hash)?,
         };
         let (record, mut hashes) = (record.encode(), TreeReader::new(loader, ledger));
         let mut subtree = |level, index| hashes.subtree(level, index);
@@ -143,7 +152,10 @@ impl Prover {
             let header = load_header(loader, stream, next)?;
             chain = header.chain_after(&chain);
             // The caller does not receive these blocks, and a checksum would reveal a short event.
-            headers.extend(BlockHeader { body_crc: 0, ..header }.encode());
+            headers.extend(
+                BlockHeader { body_crc: 0, flags: header.flags & BLOCK_FLAG_ATTRIBUTES, ..header }
+                    .encode(),
+            );
         }
         if chain != head.chain {
             return Err(self.broken_chain());
@@ -152,21 +164,22 @@ impl Prover {
     }
 
     /// Anchors a block whose body no longer matches its hash at the erasure that rewrote it.
-    fn erasure(&self, block: &BlockHeader, body_hash: Hash, first: u64) -> Result<Anchor, Error> {
+    fn erasure(&self, block: &BlockHeader, body_hash: Hash) -> Result<Anchor, Error> {
         let Prover { loader, ledger, stream, offset, .. } = self;
-        let BlockHeader { stream_id, first_offset, chain, .. } = *block;
-        let (key, indexes) = (RecordKey::Erasures(stream_id), first..ledger.stream.head().0);
-        let found = find_record(loader, ledger, key, indexes, |index, record| {
-            let LedgerRecord::Erase(erase) = &record else { return None };
-            if erase.ranges.iter().any(|r| (r.first_offset..r.end_offset).contains(offset)) {
-                let detail = format!("offset {offset} of stream {stream_id} was erased");
-                return Some(Err(Error::new(ErrorCode::OffsetOutOfRange, detail)));
-            }
-            let vouches = erase.shared.contains(&SharedBlock { first_offset, chain, body_hash });
-            vouches.then(|| Ok(Anchor { index, record, headers: Vec::new() }))
-        });
-        let anchor = found?.ok_or_else(|| self.broken_chain())??;
-        if anchor.index < self.size { Ok(anchor) } else { Err(not_covered(stream, *offset)) }
+        let recorded = stream.removed().and_then(|r| r.shared.get(&block.first_offset).copied());
+        let (index, hash) = recorded.ok_or_else(|| self.broken_chain())?;
+        if index >= self.size {
+            return Err(not_covered(stream, *offset));
+        }
+        if hash != body_hash {
+            return Err(self.broken_chain());
+        }
+        let found = loader.find_blocks(&ledger.stream, &mut None, index..index + 1, 0)?;
+        let bytes = loader.load_checked(&ledger.stream, &found)?;
+        let records = parse_block(&bytes)?;
+        let encoded = records.event(index.wrapping_sub(records.header.first_offset) as usize);
+        let record = decode_record(index, encoded.ok_or_else(|| altered(index))?)?;
+        Ok(Anchor { index, record, headers: Vec::new() })
     }
 
     fn broken_chain(&self) -> Error {

@@ -48,7 +48,7 @@ pub(crate) fn read_ledger(
 
 /// Passes the records with a key to `pick`, in order and with their indexes, until it returns a
 /// value.
-pub(super) fn find_record<T>(
+fn find_record<T>(
     loader: &BlockLoader,
     ledger: &Ledger,
     key: RecordKey,

@@ -13,7 +13,6 @@ use super::tree::TreeReader;
 use crate::caller::Caller;
 use crate::queue::{Deadline, WriteOperation};
 use crate::response::{EngineResponse, OperationResult};
-use crate::state::Ledger;
 use crate::sync::Ordering;
 
 /// Completes the TIMEOUT message.
@@ -34,7 +33,9 @@ pub(crate) async fn sign(
     let ledger = path.ledger(tenant_id).ok_or_else(|| beyond_ledger(request.tree_size, 0))?;
     let position = reads.applied.position();
     if request.tree_size == 0 {
-        cover(&path, &caller, &ledger, position, &mut deadline).await?;
+        let search = HeadSearch::new(&reads.applied.catalogue(), ledger.clone(), position)?;
+        cover(&path, &caller, search, &mut deadline).await?;
+        ledger.covered_position.fetch_max(position, Ordering::SeqCst);
     }
     let (size, loader) = (path.tree_size(&ledger, request.tree_size)?, reads.loader.clone());
     let signed = reads.on(&reads.pool, &caller, move |_| {
@@ -49,17 +50,30 @@ pub(crate) async fn sign(
     Ok(EngineResponse::new(Response::SignLedger(deadline.bound(ACTIVITY, signed).await?)))
 }
 
-/// Commits heads for all events up to a position. The ledger itself records the progress, so a
+/// Makes the tenant's audit records provable. Returns `false` if the database cannot sign.
+pub(crate) async fn cover_audit(
+    path: &LedgerPath,
+    caller: &Caller,
+    deadline: &mut Deadline,
+) -> Result<bool, Error> {
+    let (applied, tenant_id) = (&path.reads.applied, caller.tenant_id());
+    let (Ok(_), Some(ledger)) = (path.signer(tenant_id), path.ledger(tenant_id)) else {
+        return Ok(false);
+    };
+    let search = HeadSearch::new(&applied.catalogue(), ledger, applied.position())?;
+    cover(path, caller, search.audit_only(), deadline).await.map(|()| true)
+}
+
+/// Commits the heads that a search finds. The ledger itself records the progress, so a
 /// retry on any leader does only the remaining work.
 async fn cover(
     path: &LedgerPath,
     caller: &Caller,
-    ledger: &Arc<Ledger>,
-    position: u64,
+    mut search: HeadSearch,
     deadline: &mut Deadline,
 ) -> Result<(), Error> {
     let reads = &path.reads;
-    let mut search = HeadSearch::new(&reads.applied.catalogue(), ledger.clone(), position)?;
+
     while !search.is_done() {
         let loader = reads.loader.clone();
         let step = reads.on(&reads.pool, caller, move |_| Ok((search.step(&loader)?, search)));
@@ -69,7 +83,6 @@ async fn cover(
         }
         search = rest;
     }
-    ledger.covered_position.fetch_max(position, Ordering::SeqCst);
     Ok(())
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Instant;
 
-use kimberlite_proof::Head;
+use kimberlite_proof::{Head, LedgerRecord};
 use kimberlite_wire::block::{BlockWriter, Hash};
 use kimberlite_wire::{
     AppendKey, ClaimReaderRequest, CommitReaderRequest, DataClass, Error, EventBatch,
@@ -78,6 +78,10 @@ pub(crate) enum WriteOperation {
         tenant_id: u64,
         previous_log_id: [u8; 16],
     },
+    Removal {
+        tenant_id: u64,
+        change: RemovalChange,
+    },
     /// Makes every later entry have a later timestamp than this one.
     PassTime {
         timestamp_ns: u64,
@@ -92,6 +96,30 @@ pub(crate) enum RetentionChange {
     SetPolicy(SetPolicyRequest),
     PlaceHold(PlaceHoldRequest),
     ReleaseHold(ReleaseHoldRequest),
+}
+
+/// A step of an erasure or expiry.
+#[derive(Debug)]
+pub(crate) enum RemovalChange {
+    /// Logs the current time. Unlike `PassTime`, it also confirms that this member leads.
+    Begin,
+    /// Ends a suspension of expiry, with an audit record.
+    Resume(EventBatch),
+    Record(RemovalBatch),
+}
+
+/// Ledger records and their audit record, which get an entry of their own.
+#[derive(Debug)]
+pub(crate) struct RemovalBatch {
+    /// The records are rejected if the tenant's rules or removals changed after this position.
+    pub(crate) valid_at: u64,
+    /// They are also rejected unless these streams still have these next offsets.
+    pub(crate) unchanged: Vec<StreamOffset>,
+    pub(crate) records: Vec<LedgerRecord>,
+    /// The approximate stored size of the records.
+    pub(crate) bytes: usize,
+    pub(crate) audit_tenant_id: u64,
+    pub(crate) audit: EventBatch,
 }
 
 /// What is asked about a named reader.
@@ -151,12 +179,15 @@ pub(crate) enum AppendEvents {
     Small(EventBatch),
     /// The bodies of blocks of their own.
     Bodies(Vec<BlockBody>),
+    /// Blocks that each have one subject.
+    Separate(Box<BlockBodies>),
 }
 
 impl AppendEvents {
     pub(crate) fn count(&self) -> u32 {
         match self {
             AppendEvents::Small(batch) => batch.count(),
+            AppendEvents::Separate(bodies) => bodies.events.count(),
             AppendEvents::Bodies(bodies) => bodies.iter().map(|body| body.events.count()).sum(),
         }
     }
@@ -167,6 +198,17 @@ impl AppendEvents {
 pub(crate) struct BlockBody {
     pub(crate) events: EventBatch,
     pub(crate) digests: (Hash, u32),
+    /// The writer with this block's salt.
+    pub(crate) writer: BlockWriter,
+}
+
+/// The complete bodies of an append's blocks, in one buffer.
+#[derive(Debug)]
+pub(crate) struct BlockBodies {
+    pub(crate) events: EventBatch,
+    pub(crate) bytes: Vec<u8>,
+    /// The end of each body in `bytes`, its number of events, and its digests.
+    pub(crate) blocks: Vec<(usize, u32, (Hash, u32))>,
 }
 
 /// The response of an operation whose entries are durable; `None` for those that have none.
@@ -243,6 +285,9 @@ impl CommitJob {
                 WriteOperation::AppendIf(write, guards) => {
                     write.request.payload_len + guards.bytes()
                 }
+                WriteOperation::Removal { change: RemovalChange::Record(batch), .. } => {
+                    batch.bytes + batch.audit.payload().len()
+                }
                 WriteOperation::LedgerHeads { heads, .. } => heads.len() * HEAD_BYTES,
                 other => other.events_request().map_or(0, |request| request.payload_len),
             }
@@ -263,6 +308,7 @@ impl CommitJob {
             WriteOperation::Audit { spares_reserve: false, .. }
                 | WriteOperation::PassTime { .. }
                 | WriteOperation::Retention { .. }
+                | WriteOperation::Removal { .. }
                 | WriteOperation::DeleteTenant { .. }
                 | WriteOperation::ExpireProducers
         )

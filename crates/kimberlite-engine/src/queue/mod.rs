@@ -13,6 +13,7 @@ pub(crate) use self::commit_queue::{CommitQueue, Wakeup};
 pub(crate) use self::deadline::Deadline;
 pub(crate) use self::guards::{IdGuard, MatchedEvent, SubjectGuard, WriteGuards};
 pub(crate) use self::job::{
-    AppendEvents, AppendOperation, BlockBody, CommitJob, CommitResult, EventsRequest, ReaderChange,
-    ReplyTo, RetentionChange, StreamEvents, Transaction, WriteOperation,
+    AppendEvents, AppendOperation, BlockBodies, BlockBody, CommitJob, CommitResult, EventsRequest,
+    ReaderChange, RemovalBatch, RemovalChange, ReplyTo, RetentionChange, StreamEvents, Transaction,
+    WriteOperation,
 };

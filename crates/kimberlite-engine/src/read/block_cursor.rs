@@ -8,7 +8,9 @@ use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::loader::{BlockLoader, check_padding};
+use super::tombstones::may_be_compacted;
 use crate::caller::Caller;
+use crate::errors;
 use crate::state::{CachedPage, Stream};
 
 /// A position in a stream's blocks.
@@ -25,6 +27,8 @@ pub(super) struct BlockCursor {
     returned_crc: u32,
     /// Whether the receiver can read blocks with attributes.
     knows_attributes: bool,
+    /// What remains of a chunk that tombstones have made too long. It ends before `next`.
+    unsent: Bytes,
 }
 
 /// Bytes, and the offset after the blocks to which they belong.
@@ -42,7 +46,16 @@ impl BlockCursor {
     ) -> BlockCursor {
         let (cached_page, returned, returned_crc) = (None, 0, 0);
         let (next, knows_attributes) = (from_offset, caller.knows_attributes());
-        BlockCursor { stream, loader, cached_page, next, returned, returned_crc, knows_attributes }
+        BlockCursor {
+            stream,
+            loader,
+            cached_page,
+            next,
+            returned,
+            returned_crc,
+            knows_attributes,
+            unsent: Bytes::new(),
+        }
     }
 
     pub(super) fn stream(&self) -> &Arc<Stream> {
@@ -50,26 +63,34 @@ impl BlockCursor {
     }
 
     pub(super) fn is_between_blocks(&self) -> bool {
-        self.returned == 0
+        self.returned == 0 && self.unsent.is_empty()
     }
 
     /// Whether there are events left before the offset `end`.
     pub(super) fn is_before(&self, end: u64) -> bool {
-        self.next < end
+        self.next < end || !self.unsent.is_empty()
     }
 
     /// The next bytes, at most `max_bytes`, of the blocks that begin before the offset `end`;
     /// `None` after the last of them.
     pub(super) fn next(&mut self, end: u64, max_bytes: usize) -> Result<Option<BlockChunk>, Error> {
         let max_bytes = max_bytes.max(1);
+        if !self.unsent.is_empty() {
+            return Ok(Some(self.next_unsent(max_bytes)));
+        }
+        if self.next < end {
+            self.stream.check_retained(self.next)?;
+        }
         let range = self.next..end;
         let blocks =
             self.loader.find_blocks(&self.stream, &mut self.cached_page, range, max_bytes)?;
         let (Some(first), Some(last)) = (blocks.first(), blocks.last()) else {
             return Ok(None);
         };
-        if self.returned > 0 || first.len() > max_bytes {
-            return self.next_part(first, max_bytes).map(Some);
+        if (self.returned > 0 || first.len() > max_bytes)
+            && let Some(part) = self.next_part(first, max_bytes)?
+        {
+            return Ok(Some(part));
         }
         let mut end_offset = last.end_offset();
         let mut bytes = match self.loader.load_checked(&self.stream, &blocks) {
@@ -87,8 +108,16 @@ impl BlockCursor {
             bytes.truncate(at);
             end_offset = offset;
         }
-        self.next = end_offset;
-        Ok(Some(BlockChunk { bytes, end_offset }))
+        (self.next, self.unsent) = (end_offset, bytes);
+        Ok(Some(self.next_unsent(max_bytes)))
+    }
+
+    fn next_unsent(&mut self, max_bytes: usize) -> BlockChunk {
+        let bytes = match self.unsent.len() <= max_bytes {
+            true => std::mem::take(&mut self.unsent),
+            false => self.unsent.split_to(max_bytes),
+        };
+        BlockChunk { bytes, end_offset: self.next }
     }
 
     /// Where in these bytes the first block begins that the receiver cannot read, and its offset.
@@ -115,8 +144,12 @@ impl BlockCursor {
         Error::new(ErrorCode::VersionMismatch, detail)
     }
 
-    /// The next part of a block that is larger than one chunk.
-    fn next_part(&mut self, block: &BlockLocation, max_bytes: usize) -> Result<BlockChunk, Error> {
+    /// The next part of a block that is larger than one chunk; `None` if it needs a tombstone.
+    fn next_part(
+        &mut self,
+        block: &BlockLocation,
+        max_bytes: usize,
+    ) -> Result<Option<BlockChunk>, Error> {
         let (first_offset, end_offset) = (block.first_offset, block.end_offset());
         if self.returned == 0 && !self.knows_attributes {
             let header = self.loader.load_part(block, 0..BLOCK_HEADER_BYTES).unwrap_or_default();
@@ -126,11 +159,21 @@ impl BlockCursor {
         let bytes = self.loader.load_part(block, self.returned..part_end).map_err(|error| {
             self.loader.damage().note_unreadable(block, self.stream.identity.stream_id, error)
         })?;
+        // Checked after the read, because compaction follows the change of state.
+        let is_removed = self.stream.has_removed(first_offset..end_offset);
+        if self.returned == 0
+            && (is_removed || part_end < BLOCK_HEADER_BYTES || may_be_compacted(&bytes))
+        {
+            return Ok(None);
+        }
+        if is_removed {
+            return Err(errors::removed_meanwhile(&self.stream.identity.name));
+        }
         let is_last = part_end == block.len();
         self.check_part(block, &bytes, is_last)?;
         self.next = if is_last { end_offset } else { first_offset };
         self.returned = if is_last { 0 } else { part_end };
-        Ok(BlockChunk { bytes, end_offset })
+        Ok(Some(BlockChunk { bytes, end_offset }))
     }
 
     /// Checks a block that is returned in parts, with its last one. The receiver checks it as well,
@@ -156,7 +199,7 @@ impl BlockCursor {
         let crc = std::mem::take(&mut self.returned_crc);
         let header = self.loader.load_part(block, 0..BLOCK_HEADER_BYTES)?;
         let is_intact = BlockHeader::decode(&header).is_ok_and(|header| header.body_crc == crc);
-        if !is_intact {
+        if !is_intact && !self.stream.has_removed(block.first_offset..block.end_offset()) {
             let stream_id = self.stream.identity.stream_id;
             self.loader.damage().note(block, stream_id, "the checksum does not match");
         }

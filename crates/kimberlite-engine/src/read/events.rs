@@ -90,7 +90,8 @@ fn delivery(
     let (from, max_bytes) = (request.from_offset, read_bytes(request.max_bytes));
     let mut end = from.saturating_add(request.max_events).min(range.end_offset);
     let mut sent = range.first_offset..range.end_offset;
-    if range.block_bytes > max_bytes {
+    // Tombstones are shorter than the stored events, so the whole range may fit a page.
+    if range.block_bytes > max_bytes && !stream.has_removed(sent.clone()) {
         end = page_end(stream, loader, from..end, max_bytes).unwrap_or(end);
         // Repeats share a record by their requested offsets, so those must determine the blocks.
         stream.walk(loader.index(), &mut None, end - 1, end, |block| {
@@ -149,6 +150,7 @@ pub(crate) fn read_range(
 ) -> Result<ReadRange, Error> {
     let next_offset = stream.end_at(loader.index(), position)?;
     check_offset(stream, request.from_offset, next_offset)?;
+    stream.check_retained(request.from_offset)?;
     let max_bytes = read_bytes(request.max_bytes);
     let from_offset = request.from_offset;
     let last_offset = from_offset.saturating_add(request.max_events);

@@ -6,10 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kimberlite_log::{BlockLocation, LogIndex, LogReader};
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader, hide_writer_number};
+use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::buffers::BufferPool;
 use super::damage::Damage;
+use super::tombstones::{is_recorded, may_be_compacted};
+use crate::errors;
 use crate::sql::PartialReads;
 use crate::state::{CachedPage, Stream};
 
@@ -19,20 +22,29 @@ const MAX_GAP_BYTES: u32 = 4 << 10;
 /// How far around an offset damage is looked for; as much as a statement reads at a time.
 const SEARCHED_BYTES: usize = 256 << 10;
 
+/// Determines whether a log's files can be ahead of the applied state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LogRole {
+    Owner,
+    Member,
+    ReadOnly,
+}
+
 /// Loads blocks of any stream. Clones are cheap.
 #[derive(Clone, Debug)]
 pub(crate) struct BlockLoader {
     pub(super) log: LogReader,
     pub(super) buffers: Arc<BufferPool>,
     damage: Arc<Damage>,
-    pub(super) partial_reads: Arc<PartialReads>,
+    pub(crate) partial_reads: Arc<PartialReads>,
+    pub(super) role: LogRole,
 }
 
 impl BlockLoader {
-    pub(crate) fn new(log: LogReader) -> BlockLoader {
+    pub(crate) fn new(log: LogReader, role: LogRole) -> BlockLoader {
         let damage = Arc::new(Damage::new(log.clone()));
         let partial_reads = Arc::new(PartialReads::new(log.clone()));
-        BlockLoader { damage, partial_reads, log, buffers: Arc::default() }
+        BlockLoader { damage, partial_reads, log, role, buffers: Arc::default() }
     }
 
     /// The damage that was found so far.
@@ -76,7 +88,68 @@ impl BlockLoader {
             }
             return Err(Error::new(ErrorCode::Corruption, why).with_value(block.first_offset));
         }
-        Ok(bytes)
+        self.with_tombstones(stream, blocks, bytes)
+    }
+
+    /// Replaces the loaded blocks that have erased events, which changes their lengths.
+    pub(super) fn with_tombstones(
+        &self,
+        stream: &Stream,
+        blocks: &[BlockLocation],
+        stored: Bytes,
+    ) -> Result<Bytes, Error> {
+        let (mut visible, mut copied, mut at) = (Vec::new(), 0, 0);
+        for block in blocks {
+            let end = at + block.len();
+            if let Some(tombstone) = self.tombstone(stream, block, &stored[at..end])? {
+                visible.extend_from_slice(&stored[copied..at]);
+                visible.extend_from_slice(&tombstone);
+                copied = end;
+            }
+            at = end;
+        }
+        if copied == 0 {
+            return Ok(stored);
+        }
+        visible.extend_from_slice(&stored[copied..]);
+        Ok(visible.into())
+    }
+
+    /// What readers get instead of a stored block, if it has erased events. REMOVED if compaction
+    /// has emptied it after its expiry.
+    #[inline]
+    pub(super) fn tombstone(
+        &self,
+        stream: &Stream,
+        block: &BlockLocation,
+        stored: &[u8],
+    ) -> Result<Option<Vec<u8>>, Error> {
+        let erased = stream.erased(block.first_offset..block.end_offset());
+        if erased.is_empty() && !may_be_compacted(stored) {
+            return Ok(None);
+        }
+        let damaged = |why| self.damage.note(block, stream.identity.stream_id, why);
+        let parsed = StoredBlock::parse(stored).map_err(|error| match Error::from(error) {
+            error if error.code == ErrorCode::VersionMismatch => error,
+            _ => damaged("the checksum does not match"),
+        })?;
+        if !is_recorded(stream, &parsed) {
+            stream.check_retained(block.first_offset)?;
+            return Err(self
+                .unrecorded()
+                .unwrap_or_else(|| damaged("events were removed without a ledger record")));
+        }
+        Ok(Some(parsed.tombstone(&erased)?))
+    }
+
+    /// The error for a compacted block without a record, unless that can only be damage.
+    pub(super) fn unrecorded(&self) -> Option<Error> {
+        let detail = "the database was compacted after it was opened read-only; reopen it";
+        match self.role {
+            LogRole::Owner => None,
+            LogRole::Member => Some(errors::removal_pending()),
+            LogRole::ReadOnly => Some(Error::new(ErrorCode::Storage, detail)),
+        }
     }
 
     /// Looks for damage at or near the offset at which a statement failed, and records it. False if
@@ -90,13 +163,13 @@ impl BlockLoader {
         loads.any(|loaded| loaded.is_err_and(|error| error.code == ErrorCode::Corruption))
     }
 
-    /// Loads whole blocks one after the other, without checking them.
+    /// Loads whole blocks one after the other as they are stored, without checking them.
     pub(crate) fn load(&self, blocks: &[BlockLocation]) -> Result<Bytes, Error> {
         let bytes = blocks.iter().map(BlockLocation::len).sum();
         self.buffers.fill(bytes, |buffer| self.fill(blocks, buffer))
     }
 
-    /// Loads a part of one block, as readers get it.
+    /// Loads a part of one stored block, without its writer number.
     pub(crate) fn load_part(
         &self,
         block: &BlockLocation,

@@ -85,7 +85,7 @@ pub(crate) async fn read_log(
     (reads, log): (Arc<ReadPath>, Arc<LogReads>),
     caller: Arc<Caller>,
     (operation, request): (Operation, CopyLogRequest),
-    is_encrypted: bool,
+    (is_encrypted, compacted_through): (bool, u64),
     mut wait: Deadline,
     mut deadline: Deadline,
 ) -> OperationResult {
@@ -121,6 +121,13 @@ pub(crate) async fn read_log(
         let recorded = reads.audit.log_access(&caller, &tenants, positions, from_ns);
         deadline.bound("the audit records of a read of the log", recorded).await?;
     }
+    if reads.applied.may_lag {
+        reads.applied.check_complete()?;
+    }
+    let last_removal = reads.applied.catalogue().removals.last_position;
+    if operation == Operation::ReadLog && last_removal > 0 {
+        return Err(outdated("has removed events", "restore them"));
+    }
     // Only a backup waits, and only after it has stored what it got: its other reads run ahead of
     // its writes, which may fail.
     if wait_ms > 0 && from_index <= position + 1 {
@@ -129,7 +136,13 @@ pub(crate) async fn read_log(
     let log_id = log.log_id;
     let body = match operation {
         Operation::ReadLog => Response::ReadLog(ReadLogResponse { log_id, position }),
-        _ => Response::CopyLog(CopyLogResponse { log_id, position, is_encrypted }),
+        _ => Response::CopyLog(CopyLogResponse {
+            log_id,
+            position,
+            is_encrypted,
+            last_removal,
+            compacted_through,
+        }),
     };
     let payload = EntriesPayload { entries: entries.into_iter(), encoded: Bytes::new() };
     Ok(EngineResponse::streaming(body, Box::new(payload)))

@@ -2,7 +2,7 @@
 //!
 //! The engine calls one function for each operation; queries get their snapshots here. Invariant:
 //! reads see applied entries only, take no part in commits, and return bodies as they are stored
-//! unless a filter picks from them.
+//! unless a filter picks from them or events were erased.
 
 mod block_cursor;
 mod buffers;
@@ -15,8 +15,10 @@ pub(crate) mod log_entries;
 mod named_readers;
 mod page_end;
 mod read_path;
+mod removal_records;
 mod snapshot;
 mod subscription;
+mod tombstones;
 mod transactions;
 mod verification;
 
@@ -25,10 +27,13 @@ pub(crate) use self::damage::Damage;
 pub(crate) use self::events::{block_payload, read_events, read_range, stream_access};
 pub(crate) use self::filtered::{follow, read_backwards, read_filtered};
 pub(crate) use self::loader::BlockLoader;
+pub(crate) use self::loader::LogRole;
 pub(crate) use self::log_entries::{BackupProgress, LogReads, as_copy_log, read_log};
 pub(crate) use self::named_readers::{check_reader, list_readers};
 pub(crate) use self::read_path::ReadPath;
+pub(crate) use self::removal_records::{LoggedRemoval, visit_removals};
 pub(crate) use self::snapshot::{AsOf, TenantSnapshot};
 pub(crate) use self::subscription::subscribe;
+pub(crate) use self::tombstones::{is_authentic, tombstone_hash};
 pub(crate) use self::transactions::with_first_offsets;
 pub(crate) use self::verification::{verify, verify_part};

@@ -89,6 +89,7 @@ impl LagMoment {
             }
             let (from, end) =
                 (stream.offset_at(index, info.place)?, stream.end_at(index, self.position)?);
+            let from = from.max(stream.first_offset());
             info.lag_events += end.saturating_sub(from);
             stream.walk(index, &mut None, from, end, |block| {
                 oldest_ns = oldest_ns.min(block.timestamp_ns);

@@ -28,6 +28,9 @@ impl ReadPath {
     /// Whether the engine is open and the caller may run this operation on its own tenant.
     pub(crate) fn check(&self, caller: &Caller, operation: Operation) -> Result<(), Error> {
         self.applied.check_open()?;
+        if self.applied.may_lag {
+            self.applied.check_complete()?;
+        }
         permissions::check(&self.applied.catalogue(), caller, operation)
     }
 

@@ -1,24 +1,31 @@
 //! One consistent view of a tenant's streams: what was visible at a position.
 
+use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use kimberlite_log::{AttributeFilter, BlockLocation, Candidates};
+use kimberlite_proof::LedgerRecord;
+use kimberlite_wire::attributes::ERASED_TYPE;
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
 use kimberlite_wire::{DataClass, Error, ErrorCode, Role, StreamInfo};
 
 use super::loader::BlockLoader;
 use super::read_path::ReadPath;
+use super::removal_records::visit_removals;
 use crate::caller::Caller;
 use crate::clock::format_utc;
 use crate::permissions;
 use crate::sql::{
     AuditedStreams, EventTable, HoldRow, NameRange, PartialReads, PolicyRow, PositionedTable,
-    RetentionRows, Snapshot, StreamDirectory, TableRead,
+    RemovalRow, RetentionRows, Snapshot, StreamDirectory, TableRead,
 };
 use crate::state::{AppliedState, CachedPage, Stream};
 use crate::sync::{Mutex, lock};
+
+/// About how many rows of `_removals` are loaded at a time.
+const REMOVAL_ROWS: usize = 4_096;
 
 /// What a snapshot was requested as of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,7 +78,8 @@ impl TenantSnapshot {
         let count = stream.end_at(self.loader.index(), self.position)?;
         let (stream, loader) = (stream.clone(), self.loader.clone());
         let (applied, cached_page) = (self.applied.clone(), Mutex::new(None));
-        Ok(Arc::new(StreamSnapshot { stream, applied, loader, count, cached_page }))
+        let first_id = stream.first_offset().min(count);
+        Ok(Arc::new(StreamSnapshot { stream, first_id, applied, loader, count, cached_page }))
     }
 
     /// Whether any of its streams holds health data.
@@ -123,7 +131,13 @@ impl TenantSnapshot {
     pub(crate) fn info(&self, stream: &Stream) -> Result<StreamInfo, Error> {
         let (mut info, last) = stream.info_at(self.loader.index(), self.position)?;
         if let Some(last) = last {
-            info.head = self.head(&last)?;
+            let (stored, (first_offset, chain)) = (self.head(&last)?, stream.chain_start());
+            // Of the expired blocks, only the last keeps its hash.
+            info.head = match last.end_offset().cmp(&first_offset) {
+                Ordering::Less => [0; 32],
+                Ordering::Equal => chain,
+                Ordering::Greater => stored,
+            };
         }
         Ok(info)
     }
@@ -200,6 +214,42 @@ impl Snapshot for TenantSnapshot {
         Ok(RetentionRows { holds: holds.collect(), policies: policies.collect() })
     }
 
+    fn first_offset(&self, stream_id: u64) -> u64 {
+        self.applied.catalogue().stream(stream_id).map_or(0, |stream| stream.first_offset())
+    }
+
+    fn removals(&self, positions: Range<u64>) -> Result<Vec<RemovalRow>, Error> {
+        let (mut rows, ledger) =
+            (Vec::<RemovalRow>::new(), self.applied.catalogue().ledger(self.tenant_id).cloned());
+        let Some(ledger) = ledger else { return Ok(rows) };
+        let positions = positions.start..positions.end.min(self.position + 1);
+        visit_removals(&self.loader, &ledger, positions, None, |removal| {
+            let (position, timestamp_ns) = (removal.position, removal.timestamp_ns);
+            if rows.len() >= REMOVAL_ROWS && rows.last().is_some_and(|r| r.position < position) {
+                return false;
+            }
+            let reference = match &removal.record {
+                LedgerRecord::Erase(erase) => Some(erase.reference),
+                _ => None,
+            };
+            // A record has at most 2^16 ranges.
+            for (id, (stream_id, offsets)) in (removal.index << 16..).zip(removal.ranges()) {
+                let stream = self.applied.catalogue().stream(stream_id).cloned();
+                rows.push(RemovalRow {
+                    id,
+                    position,
+                    timestamp_ns,
+                    stream,
+                    stream_id,
+                    offsets,
+                    reference,
+                });
+            }
+            true
+        })?;
+        Ok(rows)
+    }
+
     fn directory(&self) -> Result<Option<Arc<dyn StreamDirectory>>, Error> {
         permissions::check_streams(&self.applied.catalogue(), self.tenant_id, self.role)?;
         Ok(Some(Arc::new(self.clone())))
@@ -230,6 +280,9 @@ impl StreamDirectory for TenantSnapshot {
         filter: &AttributeFilter,
         may_continue: &dyn Fn() -> bool,
     ) -> Option<Vec<u64>> {
+        if filter.has_type(ERASED_TYPE.as_bytes()) {
+            return None;
+        }
         self.loader.index().candidate_streams(stream_ids, filter, self.position, may_continue)
     }
 
@@ -251,11 +304,12 @@ impl StreamDirectory for TenantSnapshot {
     }
 }
 
-/// The first `count` events of a stream.
+/// The events of a stream from `first_id` to `count`.
 struct StreamSnapshot {
     stream: Arc<Stream>,
     applied: Arc<AppliedState>,
     loader: BlockLoader,
+    first_id: u64,
     count: u64,
     cached_page: Mutex<CachedPage>,
 }
@@ -273,8 +327,17 @@ impl EventTable for StreamSnapshot {
         self.count
     }
 
+    fn first_id(&self) -> u64 {
+        self.first_id
+    }
+
+    fn has_removed(&self, ids: Range<u64>) -> bool {
+        self.stream.has_removed(ids)
+    }
+
     fn first_id_at_or_after(&self, timestamp_ns: u64) -> Result<u64, Error> {
-        self.stream.first_at_or_after(self.loader.index(), timestamp_ns, self.count)
+        let found = self.stream.first_at_or_after(self.loader.index(), timestamp_ns, self.count)?;
+        Ok(found.max(self.first_id))
     }
 
     fn load(&self, id: u64, max_bytes: usize, backwards: bool) -> Result<(Bytes, usize), Error> {
@@ -284,13 +347,15 @@ impl EventTable for StreamSnapshot {
             return Err(Error::new(ErrorCode::Internal, detail));
         }
         let (stream, mut cached_page) = (&self.stream, lock(&self.cached_page).clone());
-        let locations = if backwards {
+        let mut locations = if backwards {
             self.loader.find_blocks_back(stream, &mut cached_page, id, max_bytes)?
         } else {
             self.loader.find_blocks(stream, &mut cached_page, id..self.count, max_bytes)?
         };
         *lock(&self.cached_page) = cached_page;
-        Ok((self.loader.load(&locations)?, locations.len()))
+        locations.drain(..locations.partition_point(|block| block.first_offset < self.first_id));
+        let stored = self.loader.load(&locations)?;
+        Ok((self.loader.with_tombstones(stream, &locations, stored)?, locations.len()))
     }
 
     fn partial_reads(&self) -> Option<Arc<PartialReads>> {

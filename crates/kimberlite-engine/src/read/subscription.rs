@@ -31,6 +31,7 @@ pub(crate) async fn subscribe(
     let position = reads.applied.position();
     let next_offset = stream.end_at(reads.loader.index(), position)?;
     check_offset(&stream, request.from_offset, next_offset)?;
+    stream.check_retained(request.from_offset)?;
     // Blocks are sent whole, so the first one may begin before the requested offset.
     let (from, sent_from) =
         (request.from_offset, block_start(&stream, &reads.loader, request.from_offset)?);

@@ -1,19 +1,21 @@
-//! The operation `verify`: checks a stream's hash chain from its start.
+//! The operation `verify`: checks a stream's hash chain from its first retained event.
 
 use std::sync::Arc;
 
 use kimberlite_log::BlockLocation;
-use kimberlite_wire::block::{BlockView, ChainVerifier};
+use kimberlite_wire::block::ChainVerifier;
 use kimberlite_wire::constant::NO_OFFSET;
+use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{
     DataClass, Error, ErrorCode, Operation, Response, VerifyRequest, VerifyResponse,
 };
 
 use super::catalogue::visible_stream;
 use super::events::stream_access;
-use super::loader::BlockLoader;
+use super::loader::{BlockLoader, LogRole};
 use super::log_entries::LogReads;
 use super::read_path::ReadPath;
+use super::tombstones::{is_authentic, is_recorded};
 use crate::audit::Delivery;
 use crate::caller::Caller;
 use crate::errors;
@@ -116,6 +118,13 @@ fn check_part(
     let mut cached_page = None;
     for _ in 0..PART_CHUNKS {
         stream.check_alive()?;
+        let (first_offset, head) = stream.chain_start();
+        if first_offset > end {
+            return Err(errors::removed_meanwhile(&stream.identity.name));
+        }
+        if first_offset > checked.chain.next_offset() {
+            checked.chain = ChainVerifier::new(head, first_offset);
+        }
         let offsets = checked.chain.next_offset()..end;
         let blocks = loader.find_blocks(stream, &mut cached_page, offsets, CHUNK_BYTES)?;
         if blocks.is_empty() {
@@ -161,9 +170,18 @@ fn check_blocks(
     for block in blocks {
         let (loaded, after) = rest.split_at(block.len());
         rest = after;
-        let view = BlockView::parse(loaded).ok().flatten().map(|(view, _)| view);
-        if !view.as_ref().is_some_and(|view| belongs_to(stream, view) && chain.check(view).is_ok())
-        {
+        // The next chunk continues after an expiry that has overtaken this one.
+        if chain.next_offset() < stream.first_offset() {
+            return Ok(None);
+        }
+        let view = StoredBlock::parse(loaded).ok();
+        if !view.as_ref().is_some_and(|view| advance(chain, stream, view)) {
+            if loader.role == LogRole::ReadOnly
+                && view.as_ref().is_some_and(|view| !is_recorded(stream, view))
+                && let Some(error) = loader.unrecorded()
+            {
+                return Err(error);
+            }
             let why = "it does not match its checksum or the stream's hash chain";
             loader.damage().note_block(block, stream_id, why, view.map(|_| loaded));
             return Ok(Some(block.first_offset));
@@ -172,8 +190,15 @@ fn check_blocks(
     Ok(None)
 }
 
-fn belongs_to(stream: &Stream, block: &BlockView<'_>) -> bool {
-    let identity = &stream.identity;
-    let expected = (identity.tenant_id, identity.stream_id);
-    (block.header.tenant_id, block.header.stream_id) == expected
+/// Advances the chain if the block continues it.
+fn advance(chain: &mut ChainVerifier, stream: &Stream, block: &StoredBlock<'_>) -> bool {
+    let (identity, header) = (&stream.identity, &block.header);
+    let expected = (identity.tenant_id, identity.stream_id, chain.next_offset());
+    let is_next = (header.tenant_id, header.stream_id, header.first_offset) == expected
+        && header.chain_after(chain.head()) == header.chain
+        && is_authentic(stream, block);
+    if is_next {
+        *chain = ChainVerifier::new(header.chain, header.end_offset());
+    }
+    is_next
 }

@@ -26,7 +26,9 @@ pub(crate) use resources::shared_memory::QueryMemory;
 pub use resources::shared_memory::SharedMemory;
 pub use resources::temporary_space::TemporarySpace;
 pub use snapshot::{AuditedStreams, EventTable, RetentionRows, Snapshot, TableRead};
-pub(crate) use snapshot::{HoldRow, NameRange, PolicyRow, PositionedTable, StreamDirectory};
+pub(crate) use snapshot::{
+    HoldRow, NameRange, PolicyRow, PositionedTable, RemovalRow, StreamDirectory,
+};
 pub(crate) use statement::cache::StatementCache;
 pub(crate) use statement::conditions::EventScope;
 pub use statement::prepared::{PreparedStatement, prepare};

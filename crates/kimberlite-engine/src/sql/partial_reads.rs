@@ -3,7 +3,7 @@
 //! A block has a single checksum, so the first lookup reads all of it. That read leaves an outline
 //! in a bounded cache: the block's layout, and a checksum for each page of the verified bytes.
 //! Later lookups read single pages and verify them against the outline. The cache holds no event
-//! data, and committed blocks never change or move.
+//! data. Blocks never move, and those with removed events are always read whole.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -106,6 +106,11 @@ impl PartialReads {
 
     fn cache(&self) -> MutexGuard<'_, OutlineCache> {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Drops all checksums, which could confirm a guess of removed data.
+    pub(crate) fn clear(&self) {
+        *self.cache() = OutlineCache::default();
     }
 
     pub(crate) fn remember(&self, block: &BlockLocation, outline: BlockOutline) {

@@ -8,7 +8,7 @@ use kimberlite_log::{AttributeFilter, BlockLocation, Candidates};
 use kimberlite_wire::{DataClass, Error, StreamInfo};
 
 use super::partial_reads::PartialReads;
-use crate::state::{Hold, Policy};
+use crate::state::{Hold, Policy, Stream};
 
 /// One consistent view of a tenant's streams, which never changes.
 pub trait Snapshot: Send + Sync {
@@ -39,6 +39,30 @@ pub trait Snapshot: Send + Sync {
     fn retention(&self) -> Result<RetentionRows, Error> {
         Ok(RetentionRows::default())
     }
+
+    /// A stream's first offset that has not expired.
+    #[doc(hidden)]
+    fn first_offset(&self, _stream_id: u64) -> u64 {
+        0
+    }
+
+    /// The rows of `_removals` at the first of these positions that have any.
+    #[doc(hidden)]
+    fn removals(&self, _positions: Range<u64>) -> Result<Vec<RemovalRow>, Error> {
+        Ok(Vec::new())
+    }
+}
+
+/// A range of removed events.
+pub struct RemovalRow {
+    pub(crate) id: u64,
+    pub(crate) position: u64,
+    pub(crate) timestamp_ns: u64,
+    pub(crate) stream: Option<Arc<Stream>>,
+    pub(crate) stream_id: u64,
+    pub(crate) offsets: Range<u64>,
+    /// `None` for an expiry.
+    pub(crate) reference: Option<[u8; 32]>,
 }
 
 /// A tenant's holds and policies, with the names of their streams.
@@ -77,6 +101,18 @@ pub trait EventTable: Send + Sync {
 
     /// How many events the snapshot has: their ids are `0..count`.
     fn count(&self) -> u64;
+
+    /// The events before this id have expired, and are not rows of the table.
+    #[doc(hidden)]
+    fn first_id(&self) -> u64 {
+        0
+    }
+
+    /// Whether any of these events has been removed by now.
+    #[doc(hidden)]
+    fn has_removed(&self, _ids: Range<u64>) -> bool {
+        false
+    }
 
     /// The first id whose timestamp is at or after `timestamp_ns`; `count` if there is none.
     fn first_id_at_or_after(&self, timestamp_ns: u64) -> Result<u64, Error>;

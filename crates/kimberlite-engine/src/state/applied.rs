@@ -11,7 +11,9 @@ use super::recent_times::RecentTimes;
 use super::stream::Stream;
 use super::tail_cache::TailCache;
 use crate::errors;
-use crate::sync::{AtomicBool, AtomicU64, Mutex, Ordering, RwLock, RwLockReadGuard, lock};
+use crate::sync::{
+    AtomicBool, AtomicU64, Mutex, Ordering, RwLock, RwLockReadGuard, RwLockWriteGuard, lock,
+};
 use crate::waiters::Waiters;
 
 /// OFFSET_OUT_OF_RANGE if a position from which to go on is beyond the one after the newest.
@@ -40,6 +42,8 @@ pub(crate) struct AppliedState {
     failure: OnceLock<Error>,
     /// Whether other members of a cluster may have applied more.
     pub(crate) may_lag: bool,
+    /// A local setting, which governs only what this engine decides.
+    pub(crate) removal_enabled: AtomicBool,
 }
 
 impl AppliedState {
@@ -54,6 +58,7 @@ impl AppliedState {
             closed: AtomicBool::new(false),
             failure: OnceLock::new(),
             may_lag: false,
+            removal_enabled: AtomicBool::new(false),
         }
     }
 
@@ -65,6 +70,27 @@ impl AppliedState {
     pub(crate) fn catalogue(&self) -> RwLockReadGuard<'_, Catalogue> {
         // Only the committer writes, and a panic there stops the engine for good.
         self.catalogue.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn catalogue_mut(&self) -> RwLockWriteGuard<'_, Catalogue> {
+        self.catalogue.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn is_removal_enabled(&self) -> bool {
+        self.removal_enabled.load(Ordering::Relaxed)
+    }
+
+    /// Fails while applied blocks await their removal records.
+    pub(crate) fn check_complete(&self) -> Result<(), Error> {
+        match self.catalogue().removals.is_complete() {
+            true => Ok(()),
+            false if self.may_lag => Err(errors::removal_pending()),
+            false => {
+                let detail = "the log has removed events but ends before their ledger records; \
+                              restore a backup that includes the removal";
+                Err(Error::new(ErrorCode::Corruption, detail))
+            }
+        }
     }
 
     /// The newest applied position. Everything up to it is visible; later entries may be visible in

@@ -92,7 +92,7 @@ impl Stream {
     }
 
     /// The bytes of all events before an offset at which a block begins.
-    pub(super) fn data_bytes_before(&self, index: &LogIndex, offset: u64) -> Result<u64, Error> {
+    pub(crate) fn data_bytes_before(&self, index: &LogIndex, offset: u64) -> Result<u64, Error> {
         // The index counts up to the first block in memory.
         let (first, in_memory) = {
             let blocks = self.blocks();

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use kimberlite_log::{AttributeFilter, BlockLocation, Candidates, LogIndex, WindowMatches};
+use kimberlite_wire::attributes::ERASED_TYPE;
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::stream::Stream;
@@ -52,7 +53,10 @@ impl SearchStep<'_> {
         if self.offsets.is_empty() {
             return Ok(Candidates { blocks: Vec::new(), rest: self.offsets.clone() });
         }
-        if self.filter.allows_all() {
+        // The index does not list tombstones.
+        let has_removed = self.stream.has_removed(self.offsets.clone());
+        if self.filter.allows_all() || (has_removed && self.filter.has_type(ERASED_TYPE.as_bytes()))
+        {
             return self.unfiltered();
         }
         if let Some(found) = self.in_window() {

@@ -8,6 +8,7 @@ use kimberlite_wire::{DataClass, Error, ErrorCode};
 use super::ledger::Ledger;
 use super::named_reader::{NamedReader, ReaderRecord};
 use super::principals::Principals;
+use super::removals::{RemovalState, RemovedEvents};
 use super::retention::Retention;
 use super::stream::{Stream, StreamIdentity};
 use super::stream_changes::StreamChanges;
@@ -22,6 +23,7 @@ pub(crate) struct Catalogue {
     ledgers: BTreeMap<u64, Arc<Ledger>>,
     last_stream_id: u64,
     pub(crate) principals: Principals,
+    pub(crate) removals: RemovalState,
 }
 
 /// The state of a tenant's number that was used.
@@ -285,6 +287,25 @@ impl Catalogue {
             return Err(Error::new(ErrorCode::Corruption, detail));
         };
         Ok(Arc::make_mut(&mut tenant.retention))
+    }
+
+    /// Changes the removed events of an existing or deleted stream.
+    pub(super) fn change_removed(
+        &mut self,
+        stream_id: u64,
+        change: impl FnOnce(&mut RemovedEvents),
+    ) {
+        let removed = self.removals.change(stream_id, change);
+        if let Some(stream) = self.streams.get(&stream_id) {
+            stream.removed.get_or_init(|| removed.clone());
+        }
+    }
+
+    /// Suspends what depends on the clock, if the tenant exists and has policies.
+    pub(super) fn suspend_expiry(&mut self, tenant_id: u64) {
+        if let Ok(retention) = self.retention_mut(tenant_id) {
+            retention.is_suspended |= retention.has_periods();
+        }
     }
 
     /// The largest id may have been that of a deleted stream.

@@ -14,6 +14,8 @@ struct Section {
 const SECTIONS: &[Section] = &[
     Section { tag: 1, encode: encode_retention, decode: decode_retention },
     Section { tag: 2, encode: encode_ledgers, decode: decode_ledgers },
+    Section { tag: 3, encode: encode_expiry, decode: decode_expiry },
+    Section { tag: 4, encode: encode_removals, decode: decode_removals },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
@@ -73,6 +75,41 @@ fn decode_retention(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Resul
         let retention = catalogue.retention_mut(u64::take(reader)?);
         *retention.map_err(|_| DecodeError::new("has holds or policies of an unknown tenant"))? =
             Field::take(reader)?;
+    }
+    Ok(())
+}
+
+fn encode_expiry(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    for tenant_id in catalogue.tenant_ids() {
+        if let Some(tenant) = catalogue.tenant(tenant_id).filter(|t| t.retention.changed_at > 0) {
+            tenant_id.put(out);
+            tenant.retention.put_expiry(out);
+        }
+    }
+}
+
+fn decode_expiry(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    while !reader.is_empty() {
+        let retention = catalogue.retention_mut(u64::take(reader)?);
+        retention
+            .map_err(|_| DecodeError::new("has policies of an unknown tenant"))?
+            .take_expiry(reader)?;
+    }
+    Ok(())
+}
+
+fn encode_removals(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    if !catalogue.removals.is_empty() {
+        catalogue.removals.put(out);
+    }
+}
+
+fn decode_removals(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    catalogue.removals = Field::take(reader)?;
+    for (stream_id, removed) in &catalogue.removals.streams {
+        if let Some(stream) = catalogue.stream(*stream_id) {
+            stream.removed.get_or_init(|| removed.clone());
+        }
     }
     Ok(())
 }

@@ -26,6 +26,8 @@ pub(crate) enum Command {
     CreateStream { tenant_id: u64, stream_id: u64, name: String, data_class: DataClass },
     /// Creates the ledger of an existing or deleted tenant.
     CreateLedger { tenant_id: u64, stream_id: u64 },
+    /// Ends the suspension of a tenant's automatic expiry.
+    ResumeExpiry { tenant_id: u64 },
     /// Lets a principal of a tenant append with this producer id.
     OpenProducer { producer_id: u64, tenant_id: u64, principal: String },
     /// Forgets these producers and the outcomes of their appends.
@@ -48,6 +50,10 @@ impl Command {
             }
             Command::DeleteTenant { tenant_id } => {
                 2u8.put(out_ref);
+                tenant_id.put(out_ref);
+            }
+            Command::ResumeExpiry { tenant_id } => {
+                10u8.put(out_ref);
                 tenant_id.put(out_ref);
             }
             Command::SetHold { tenant_id, name, hold } => {
@@ -144,6 +150,7 @@ impl Command {
                 tenant_id: u64::take(reader)?,
                 stream_id: u64::take(reader)?,
             },
+            10 => Command::ResumeExpiry { tenant_id: u64::take(reader)? },
             11 | 12 => Command::SetHold {
                 tenant_id: u64::take(reader)?,
                 name: String::take(reader)?,

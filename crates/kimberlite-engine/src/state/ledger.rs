@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kimberlite_proof::{LedgerRecord, tree};
+use kimberlite_proof::{Hash, LedgerRecord, tree};
 use kimberlite_wire::Error;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
@@ -30,21 +30,24 @@ pub(crate) struct LedgerState {
     pub(crate) restored_from: [u8; 16],
 }
 
+/// The event type of `erase` and `expire` records, by which the index finds them.
+pub(crate) const REMOVAL_TYPE: &str = "removal";
+
 /// Selects records through the attribute index, which lists them by subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RecordKey {
     /// The heads of a stream.
     Heads(u64),
-    /// The erasures in a stream.
-    Erasures(u64),
+    /// The erasures with this reference hash.
+    Erasures(Hash),
 }
 
 impl RecordKey {
     pub(crate) fn of(record: &LedgerRecord) -> Option<RecordKey> {
         match record {
             LedgerRecord::Head(head) => Some(RecordKey::Heads(head.stream_id)),
-            LedgerRecord::Erase(erase) => Some(RecordKey::Erasures(erase.stream_id)),
-            LedgerRecord::Policy(_) | LedgerRecord::Restore(_) => None,
+            LedgerRecord::Erase(erase) => Some(RecordKey::Erasures(erase.reference)),
+            LedgerRecord::Policy(_) | LedgerRecord::Restore(_) | LedgerRecord::Expire(_) => None,
         }
     }
 
@@ -52,7 +55,9 @@ impl RecordKey {
     pub(crate) fn subject(self) -> String {
         match self {
             RecordKey::Heads(stream_id) => stream_id.to_string(),
-            RecordKey::Erasures(stream_id) => format!("erase/{stream_id}"),
+            RecordKey::Erasures(hash) => {
+                format!("erase/{:x}", u64::from_be_bytes(std::array::from_fn(|at| hash[at])))
+            }
         }
     }
 }
@@ -83,7 +88,7 @@ impl Ledger {
         self.state().covered.get(&stream_id).copied().unwrap_or(0)
     }
 
-    /// Adds the records of the block at the start of `bytes`. Returns its policies and erasures.
+    /// Adds the records of the block at the start of `bytes`. Returns all except heads.
     pub(super) fn apply(&self, bytes: &[u8], position: u64) -> Result<Vec<AppliedRecord>, Error> {
         let (block, mut state, mut others) = (parse_block(bytes)?, self.state(), Vec::new());
         let (tenant_id, timestamp_ns) = (block.header.tenant_id, block.header.timestamp_ns);
@@ -92,8 +97,10 @@ impl Ledger {
                 LedgerRecord::Head(head) => {
                     state.covered.insert(head.stream_id, head.next_offset);
                 }
-                LedgerRecord::Restore(restore) => state.restored_from = restore.previous_log_id,
                 record => {
+                    if let LedgerRecord::Restore(restore) = &record {
+                        state.restored_from = restore.previous_log_id;
+                    }
                     others.push(AppliedRecord { tenant_id, index, position, timestamp_ns, record });
                 }
             }

@@ -3,20 +3,22 @@
 use std::sync::{Arc, PoisonError};
 
 use kimberlite_log::{EntryKind, RequestRow, SequencerPosition};
-use kimberlite_proof::LedgerRecord;
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
+use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::applied::AppliedState;
 use super::cluster_history::ClusterHistory;
 use super::command::Command;
-use super::ledger::AppliedRecord;
 use super::producers::Producers;
-use super::retention::{Policy, PolicyScope};
+use super::retention::DAY_NS;
 use super::stream::{Stream, StreamIdentity};
 use super::stream_changes::StreamChanges;
 use super::stream_names::LEDGER_STREAM;
 use crate::sync::lock;
+
+/// After a longer gap between two entries, the clock is not trusted to remove events.
+const MAX_TIME_GAP_NS: u64 = 7 * DAY_NS;
 
 /// An entry from the log, at recovery or just committed.
 pub(crate) struct EntryToApply<'a, R> {
@@ -100,6 +102,10 @@ impl EngineStateMachine {
         }
         times.push(index, timestamp_ns, entry.segment);
         drop(times);
+        if timestamp_ns - last_ns > MAX_TIME_GAP_NS {
+            let mut catalogue = self.applied.catalogue_mut();
+            catalogue.tenant_ids().into_iter().for_each(|id| catalogue.suspend_expiry(id));
+        }
         if let Some(cluster) = &mut self.cluster {
             cluster.note_term(entry.term, index);
             if entry.kind == EntryKind::Membership {
@@ -152,7 +158,7 @@ impl EngineStateMachine {
         }
         let catalogue = self.applied.catalogue();
         let mut tails = lock(&self.applied.tails);
-        let (mut at, mut records) = (0, Vec::new());
+        let (mut at, mut records, mut compacted) = (0, Vec::new(), Vec::new());
         while entry.blocks.len() - at >= BLOCK_HEADER_BYTES {
             let header = BlockHeader::decode(&entry.blocks[at..])?;
             self.has_attributes |= header.has_attributes();
@@ -169,6 +175,9 @@ impl EngineStateMachine {
                 by_segment.entry(entry.segment).or_default().push(stream.clone());
             }
             tails.add_block(&header, &entry.blocks[at..]);
+            if header.is_compacted() {
+                compacted.push(StoredBlock::parse(&entry.blocks[at..])?);
+            }
             self.history_digest ^= digest ^ stream.digest();
             if stream.is_ledger()
                 && let Some(ledger) = catalogue.ledger(stream.identity.tenant_id)
@@ -190,27 +199,16 @@ impl EngineStateMachine {
             at = (at + header.block_len()).min(entry.blocks.len());
         }
         drop((tails, catalogue));
-        records.into_iter().try_for_each(|record| self.apply_ledger_record(record))
-    }
-
-    /// Applies a policy or an erasure, before its entry becomes visible. No lock is held.
-    fn apply_ledger_record(&mut self, applied: AppliedRecord) -> Result<(), Error> {
-        let AppliedRecord { tenant_id, index, position, timestamp_ns, record } = applied;
-        tracing::trace!(tenant_id, index, position, timestamp_ns, ?record, "a ledger record");
-        if let LedgerRecord::Policy(record) = record {
-            let scope = PolicyScope::new(record.stream_id, &record.prefix);
-            let policy = Policy { keep_for_ms: record.keep_for_ms, locked: record.locked };
-            let mut catalogue =
-                self.applied.catalogue.write().unwrap_or_else(PoisonError::into_inner);
-            catalogue.retention_mut(tenant_id)?.set_policy(scope, policy, position);
+        if !compacted.is_empty() {
+            self.note_compacted(&compacted);
         }
-        Ok(())
+        if records.is_empty() { Ok(()) } else { self.apply_records(records) }
     }
 
     fn apply_command(&mut self, body: &[u8], index: u64, timestamp_ns: u64) -> Result<(), Error> {
         let command = Command::decode(body)?;
         self.has_format_2 |= Command::is_format_2(body);
-        let mut catalogue = self.applied.catalogue.write().unwrap_or_else(PoisonError::into_inner);
+        let mut catalogue = self.applied.catalogue_mut();
         match command {
             Command::CreateTenant { tenant_id, audit_stream_id } => {
                 catalogue.create_tenant(tenant_id, audit_stream_id, timestamp_ns, index);
@@ -246,6 +244,9 @@ impl EngineStateMachine {
             }
             Command::SetHold { tenant_id, name, hold } => {
                 catalogue.retention_mut(tenant_id)?.set_hold(name, hold, index);
+            }
+            Command::ResumeExpiry { tenant_id } => {
+                catalogue.retention_mut(tenant_id)?.is_suspended = false;
             }
             Command::ExpireProducers { producer_ids } => self.producers.expire(&producer_ids),
             Command::NumberPrincipal { principal } => catalogue.principals.add(&principal),

@@ -4,6 +4,7 @@
 //! state changes only by applying committed entries, at recovery as while the database runs.
 
 mod applied;
+mod apply_records;
 mod block_lookup;
 mod block_search;
 mod catalogue;
@@ -17,10 +18,12 @@ mod ledger;
 mod ledger_tree;
 mod machine;
 mod named_reader;
+mod offset_set;
 mod principals;
 mod producers;
 mod recent_blocks;
 mod recent_times;
+mod removals;
 mod retention;
 mod stream;
 mod stream_changes;
@@ -37,14 +40,15 @@ pub(crate) use self::catalogue::{
 pub use self::cluster_history::ClusterHistory;
 pub(crate) use self::cluster_history::SINGLE_NODE_TERM;
 pub(crate) use self::command::Command;
-pub(crate) use self::ledger::{Ledger, RecordKey, decode_record};
+pub(crate) use self::ledger::{Ledger, REMOVAL_TYPE, RecordKey, decode_record};
 pub(crate) use self::ledger_tree::{TILE_LEAVES, TILE_LEVEL};
 pub(crate) use self::machine::{EngineStateMachine, EntryToApply};
 pub(crate) use self::named_reader::{FilterDigests, ReaderRecord};
+pub(crate) use self::offset_set::OffsetSet;
 pub(crate) use self::producers::{AppendOutcome, Producers};
 #[cfg(test)]
 pub(crate) use self::producers::{IDLE_EXPIRY, SETTLING_TIME};
-pub(crate) use self::retention::{Hold, Policy, PolicyScope, Retention};
+pub(crate) use self::retention::{DAY_NS, Hold, NANOS_PER_MILLI, Policy, PolicyScope, Retention};
 pub(crate) use self::stream::{Stream, StreamIdentity};
 pub(crate) use self::stream_changes::StreamChanges;
 pub(crate) use self::tail_cache::{TailCache, parse_block};

@@ -22,6 +22,7 @@ pub(crate) struct AppendOutcome {
     pub(crate) position: u64,
     pub(crate) timestamp_ns: u64,
     pub(crate) count: u32,
+    /// The payload's checksum; 0 after a removal.
     pub(crate) digest: u32,
 }
 
@@ -162,6 +163,12 @@ impl Producers {
                 }
             }
         }
+    }
+
+    /// Clears the checksums of a tenant's appends, which could confirm a guess of removed data.
+    pub(super) fn forget_digests(&mut self, tenant_id: u64) {
+        let own = self.producers.values_mut().filter(|producer| producer.tenant_id == tenant_id);
+        own.flat_map(|producer| &mut producer.outcomes).for_each(|(_, outcome)| outcome.digest = 0);
     }
 
     /// Forgets the producers of a deleted tenant.

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use kimberlite_wire::SetPolicyRequest;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
-use super::stream_names::fold;
+use super::stream_names::{AUDIT_STREAM, fold};
 
-const NANOS_PER_MILLI: u64 = 1_000_000;
+pub(crate) const NANOS_PER_MILLI: u64 = 1_000_000;
+pub(crate) const DAY_NS: u64 = 86_400_000 * NANOS_PER_MILLI;
 
 /// Protects the events that match both its stream and its subject.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +41,25 @@ impl PolicyScope {
 pub(crate) struct Policy {
     pub(crate) keep_for_ms: u64,
     pub(crate) locked: bool,
+    pub(crate) expire_after_ms: u64,
+    pub(crate) whole_stream: bool,
+    pub(crate) pack_blocks: bool,
+}
+
+impl Policy {
+    pub(crate) fn changed_by(mut self, request: &SetPolicyRequest) -> Policy {
+        if !request.preserve_keep_for {
+            (self.keep_for_ms, self.locked) = (request.keep_for_ms, request.locked);
+        }
+        if !request.preserve_expire_after {
+            self.expire_after_ms = request.expire_after_ms;
+            self.whole_stream = request.whole_stream;
+        }
+        if !request.preserve_pack_blocks {
+            self.pack_blocks = request.pack_blocks;
+        }
+        self
+    }
 }
 
 /// The rules that protect a tenant's events from removal.
@@ -48,6 +69,11 @@ pub(crate) struct Retention {
     pub(crate) policies: BTreeMap<PolicyScope, Policy>,
     /// The position of the last change; 0 if there was none.
     pub(crate) changed_at: u64,
+    /// Set by a restore or a jump in time, until an explicit `expire`.
+    pub(crate) is_suspended: bool,
+    /// When the policies of scopes last changed, for at least a day. This includes removed policies,
+    /// which can expose a stream to a shorter period.
+    changed_ns: BTreeMap<PolicyScope, u64>,
 }
 
 impl Retention {
@@ -70,14 +96,67 @@ impl Retention {
 
     /// The policies that apply to a stream, the most specific first.
     pub(crate) fn policies_of(&self, stream_id: u64, name: &str) -> Vec<Policy> {
-        let own = self.policies.get(&PolicyScope::new(stream_id, ""));
-        let (mut found, mut scope) = (Vec::from_iter(own.copied()), PolicyScope::new(0, name));
-        loop {
-            found.extend(self.policies.get(&scope));
-            if scope.prefix.pop().is_none() {
-                return found;
+        matching(&self.policies, stream_id, name)
+    }
+
+    pub(crate) fn has_periods(&self) -> bool {
+        self.policies.values().any(|policy| policy.keep_for_ms > 0 || policy.expire_after_ms > 0)
+    }
+
+    /// The most specific policy with an expiry period. Only its own applies to `_audit`.
+    pub(crate) fn expiry_of(&self, stream_id: u64, name: &str) -> Option<Policy> {
+        let expires = |policy: &Policy| policy.expire_after_ms > 0;
+        match name {
+            AUDIT_STREAM => {
+                self.policies.get(&PolicyScope::new(stream_id, "")).copied().filter(expires)
             }
+            _ => self.policies_of(stream_id, name).into_iter().find(expires),
         }
+    }
+
+    pub(super) fn note_change(&mut self, scope: PolicyScope, now_ns: u64) {
+        // Pruning at powers of two keeps a series of changes linear.
+        if self.changed_ns.len().is_power_of_two() {
+            self.changed_ns.retain(|_, then_ns| now_ns.saturating_sub(*then_ns) < DAY_NS);
+        }
+        self.changed_ns.insert(scope, now_ns);
+    }
+
+    /// Whether a stream's policies have been unchanged for a day, as automatic expiry requires.
+    pub(crate) fn is_settled(&self, stream_id: u64, name: &str, now_ns: u64) -> bool {
+        let changes = matching(&self.changed_ns, stream_id, name);
+        changes.into_iter().all(|then_ns| now_ns.saturating_sub(then_ns) >= DAY_NS)
+    }
+
+    /// Encodes what the [`Field`] encoding omits, for a checkpoint section of its own.
+    pub(super) fn put_expiry(&self, out: &mut Vec<u8>) {
+        self.is_suspended.put(out);
+        for policy in self.policies.values() {
+            policy.expire_after_ms.put(out);
+            policy.whole_stream.put(out);
+            policy.pack_blocks.put(out);
+        }
+        (self.changed_ns.len() as u64).put(out);
+        for (scope, then_ns) in &self.changed_ns {
+            scope.stream_id.put(out);
+            scope.prefix.put(out);
+            then_ns.put(out);
+        }
+    }
+
+    pub(super) fn take_expiry(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+        self.is_suspended = bool::take(reader)?;
+        for policy in self.policies.values_mut() {
+            policy.expire_after_ms = u64::take(reader)?;
+            policy.whole_stream = bool::take(reader)?;
+            policy.pack_blocks = bool::take(reader)?;
+        }
+        for _ in 0..u64::take(reader)? {
+            let scope =
+                PolicyScope { stream_id: u64::take(reader)?, prefix: String::take(reader)? };
+            self.changed_ns.insert(scope, u64::take(reader)?);
+        }
+        Ok(())
     }
 
     /// How long a stream's events must be kept after their commit. The longest period applies, so
@@ -85,6 +164,21 @@ impl Retention {
     pub(crate) fn keep_for_ns(&self, stream_id: u64, name: &str) -> u64 {
         let periods = self.policies_of(stream_id, name).into_iter().map(|p| p.keep_for_ms);
         periods.max().unwrap_or(0).saturating_mul(NANOS_PER_MILLI)
+    }
+}
+
+/// The values of the scopes that contain a stream, the most specific first.
+fn matching<T: Copy>(scopes: &BTreeMap<PolicyScope, T>, stream_id: u64, name: &str) -> Vec<T> {
+    if scopes.is_empty() {
+        return Vec::new();
+    }
+    let own = scopes.get(&PolicyScope::new(stream_id, ""));
+    let (mut found, mut scope) = (Vec::from_iter(own.copied()), PolicyScope::new(0, name));
+    loop {
+        found.extend(scopes.get(&scope));
+        if scope.prefix.pop().is_none() {
+            return found;
+        }
     }
 }
 
@@ -131,7 +225,11 @@ impl Field for Retention {
         for _ in 0..u64::take(reader)? {
             retention.policies.insert(
                 PolicyScope { stream_id: u64::take(reader)?, prefix: String::take(reader)? },
-                Policy { keep_for_ms: u64::take(reader)?, locked: bool::take(reader)? },
+                Policy {
+                    keep_for_ms: u64::take(reader)?,
+                    locked: bool::take(reader)?,
+                    ..Policy::default()
+                },
             );
         }
         Ok(retention)

@@ -1,6 +1,7 @@
 //! A stream: its identity, its end, its recent blocks, and the tasks that wait for more.
 
-use std::sync::PoisonError;
+use std::ops::Range;
+use std::sync::{Arc, OnceLock, PoisonError};
 
 use kimberlite_log::BlockLocation;
 use kimberlite_proof::Head;
@@ -8,8 +9,11 @@ use kimberlite_wire::block::{self, BlockHeader, Hash};
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::recent_blocks::RecentBlocks;
+use super::removals::RemovedEvents;
 use super::stream_names::{AUDIT_STREAM, LEDGER_STREAM};
-use crate::sync::{AtomicBool, Ordering, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use crate::sync::{
+    AtomicBool, Mutex, MutexGuard, Ordering, RwLock, RwLockReadGuard, RwLockWriteGuard, lock,
+};
 use crate::waiters::Waiters;
 
 /// What never changes about a stream.
@@ -37,6 +41,8 @@ pub(crate) struct Stream {
     /// Woken after blocks were added, and when the stream is deleted.
     pub(crate) waiters: Waiters,
     deleted: AtomicBool,
+    /// Set by the first removal, so that reads of other streams take no lock.
+    pub(super) removed: OnceLock<Arc<Mutex<RemovedEvents>>>,
 }
 
 /// A stream's end, and its blocks in segments that the log's index does not cover yet.
@@ -73,6 +79,7 @@ impl Stream {
             blocks: RwLock::new(blocks),
             waiters: Waiters::default(),
             deleted: AtomicBool::new(false),
+            removed: OnceLock::new(),
         }
     }
 
@@ -176,6 +183,63 @@ impl Stream {
     /// The commit time of its last block; 0 without blocks.
     pub(crate) fn last_timestamp_ns(&self) -> u64 {
         self.blocks().last_timestamp_ns
+    }
+
+    /// Its removed events, if it has any. The committer waits while this is held.
+    #[inline]
+    pub(crate) fn removed(&self) -> Option<MutexGuard<'_, RemovedEvents>> {
+        self.removed.get().map(|removed| lock(removed))
+    }
+
+    /// The first offset that has not expired.
+    #[inline]
+    pub(crate) fn first_offset(&self) -> u64 {
+        self.removed().map_or(0, |removed| removed.first_offset)
+    }
+
+    /// The first retained offset, and the chain hash before it.
+    pub(crate) fn chain_start(&self) -> (u64, Hash) {
+        let start = self.removed().map(|removed| (removed.first_offset, removed.chain));
+        start.filter(|(offset, _)| *offset > 0).unwrap_or_else(|| (0, self.identity.genesis()))
+    }
+
+    /// The end of the expired blocks that still await their record; 0 if there are none.
+    pub(crate) fn emptied_below(&self) -> u64 {
+        let last = self.removed().and_then(|r| r.unrecorded_expired.within(0..u64::MAX).last());
+        last.map_or(0, |range| range.end)
+    }
+
+    /// The erased offsets within a range.
+    #[inline]
+    pub(crate) fn erased(&self, offsets: Range<u64>) -> Vec<Range<u64>> {
+        self.removed().map_or_else(Vec::new, |removed| removed.erased.within(offsets).collect())
+    }
+
+    /// Whether any of these events was erased or has expired.
+    pub(crate) fn has_removed(&self, offsets: Range<u64>) -> bool {
+        self.removed().is_some_and(|removed| {
+            offsets.start < removed.first_offset || removed.erased.within(offsets).next().is_some()
+        })
+    }
+
+    /// REMOVED if the event at this offset has expired.
+    pub(crate) fn check_retained(&self, offset: u64) -> Result<(), Error> {
+        let (first, name) = (self.first_offset(), &self.identity.name);
+        if offset >= first {
+            return Ok(());
+        }
+        let detail = format!(
+            "offset {offset} of stream {name:?} has expired; the first retained offset is {first}"
+        );
+        Err(Error::new(ErrorCode::Removed, detail).with_value(first))
+    }
+
+    /// Sets the chain hash if the stream ends at this offset. Compacted blocks have lost theirs.
+    pub(super) fn restore_head(&self, next_offset: u64, chain: Hash) {
+        let mut blocks = self.blocks_mut();
+        if blocks.next_offset == next_offset && blocks.head == Hash::default() {
+            blocks.head = chain;
+        }
     }
 
     /// Ends the stream, whose tenant was deleted.

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
 use kimberlite_wire::block::{BlockHeader, BlockView};
+use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{Attribute, Error, ErrorCode, limit};
 
 use super::value_window::{ValueHash, ValueWindow};
@@ -75,11 +76,13 @@ impl Tail {
         header: &BlockHeader,
         bytes: &[u8],
     ) -> Result<(), Error> {
-        if !header.has_attributes() {
+        if !header.has_attributes() || header.is_expired() {
             (0..header.count).for_each(|_| self.window.push(ValueHash::ABSENT));
             return Ok(());
         }
-        let section = parse_block(bytes)?.attributes();
+        let tombstone =
+            header.is_redacted().then(|| StoredBlock::parse(bytes)?.tombstone(&[])).transpose()?;
+        let section = parse_block(tombstone.as_deref().unwrap_or(bytes))?.attributes();
         for hash in ValueHash::of_column(section, attribute, header.count)? {
             if let Some(watched) = self.watched.get_mut(&hash) {
                 watched.newest = Some(self.window.end());
@@ -199,6 +202,16 @@ impl TailCache {
             }
             self.bytes += tail.window.bytes();
             self.evict();
+        }
+    }
+
+    /// Forgets the ids and subjects of removed events. A pending condition that has seen one of
+    /// them still fails.
+    pub(crate) fn forget(&mut self, stream_id: u64, offsets: Range<u64>) {
+        for attribute in [Attribute::EventId, Attribute::Subject] {
+            if let Some(tail) = self.tails.get_mut(&(stream_id, attribute)) {
+                tail.window.forget(&offsets);
+            }
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::hash::{BuildHasher, Hasher, RandomState};
+use std::ops::Range;
 use std::sync::LazyLock;
 
 use kimberlite_wire::attributes::AttributeSection;
@@ -121,6 +122,13 @@ impl ValueWindow {
             self.reserve();
             self.slots.push_front(Slot { hash, previous: 0 });
             self.start -= 1;
+        }
+    }
+
+    /// Forgets the values of these events. Their slots stay in the buckets' chains.
+    pub(super) fn forget(&mut self, offsets: &Range<u64>) {
+        for offset in offsets.start.max(self.start)..offsets.end.min(self.end()) {
+            self.slots[(offset - self.start) as usize].hash = ValueHash::ABSENT;
         }
     }
 

@@ -8,7 +8,10 @@ use kimberlite_wire::{Error, Place};
 use super::filter::{KmbFilter, KmbPlace, read_filter, read_place};
 use crate::boundary::arguments::{null, text};
 use crate::boundary::sized::read_sized;
-use crate::generated::{KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_SUBSCRIBE_ALL_STREAMS};
+use crate::generated::{
+    KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED, KMB_SUBSCRIBE_ALL_STREAMS,
+    KMB_SUBSCRIBE_SKIP_EXPIRED,
+};
 
 /// Selects the events of a read. Zero the struct and set size and max_events. A NULL pointer
 /// selects the first 1,000 events. It is copied before the call returns.
@@ -17,7 +20,7 @@ use crate::generated::{KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_SUBSCRIBE
 pub struct KmbReadOptions {
     /// The size of this struct, which later versions may extend.
     pub size: u32,
-    /// A combination of KMB_READ_BACKWARDS and KMB_READ_BEFORE_OFFSET.
+    /// A combination of KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET and KMB_READ_SKIP_EXPIRED.
     pub flags: u32,
     /// The first offset of a forward read.
     pub from_offset: u64,
@@ -38,7 +41,7 @@ pub struct KmbReadOptions {
 pub struct KmbSubscribeOptions {
     /// The size of this struct, which later versions may extend.
     pub size: u32,
-    /// 0 or KMB_SUBSCRIBE_ALL_STREAMS.
+    /// A combination of KMB_SUBSCRIBE_ALL_STREAMS and KMB_SUBSCRIBE_SKIP_EXPIRED.
     pub flags: u32,
     /// For one stream: its id.
     pub stream_id: u64,
@@ -62,7 +65,9 @@ pub(super) unsafe fn read_selection(options: *const KmbReadOptions) -> Result<Re
         return Ok(ReadOptions::default());
     }
     // SAFETY: guaranteed by the caller.
-    let options = unsafe { read_sized(options, KMB_READ_BACKWARDS | KMB_READ_BEFORE_OFFSET)? };
+    let options = unsafe {
+        read_sized(options, KMB_READ_BACKWARDS | KMB_READ_BEFORE_OFFSET | KMB_READ_SKIP_EXPIRED)?
+    };
     let mut read = ReadOptions::from_offset(options.from_offset).max_events(options.max_events);
     (read.backwards, read.max_bytes) = (options.flags & KMB_READ_BACKWARDS != 0, options.max_bytes);
     if options.flags & KMB_READ_BEFORE_OFFSET != 0 {
@@ -74,7 +79,7 @@ pub(super) unsafe fn read_selection(options: *const KmbReadOptions) -> Result<Re
         // SAFETY: guaranteed by the caller.
         read.filter = Some(unsafe { read_filter(options.filter)? });
     }
-    Ok(read)
+    Ok(read.skip_expired(options.flags & KMB_READ_SKIP_EXPIRED != 0))
 }
 
 /// # Safety
@@ -87,12 +92,12 @@ pub(super) unsafe fn subscribe_selection(
     }
     // SAFETY: guaranteed by the caller.
     let (options, from, name, filter) = unsafe {
-        let options = read_sized(options, KMB_SUBSCRIBE_ALL_STREAMS)?;
+        let options = read_sized(options, KMB_SUBSCRIBE_ALL_STREAMS | KMB_SUBSCRIBE_SKIP_EXPIRED)?;
         let from = (!options.from.is_null()).then(|| read_place("options.from", options.from));
         let name = text("options.name", options.name, options.name_len)?;
         (options, from.transpose()?.unwrap_or_default(), name, read_filter(options.filter)?)
     };
-    let selection = if options.flags == 0 {
+    let selection = if options.flags & KMB_SUBSCRIBE_ALL_STREAMS == 0 {
         if from != Place::default() || !options.name.is_null() {
             return Err(Error::invalid("options.from and name require KMB_SUBSCRIBE_ALL_STREAMS"));
         }
@@ -108,5 +113,6 @@ pub(super) unsafe fn subscribe_selection(
             "a named reader starts at a position, not at a place within it",
         ));
     };
+    let selection = selection.skip_expired(options.flags & KMB_SUBSCRIBE_SKIP_EXPIRED != 0);
     Ok(if options.filter.is_null() { selection } else { selection.filter(filter) })
 }

@@ -10,6 +10,7 @@ static cJSON *json_of_SetPolicyResult(KmbField record) {
   cJSON *fields = cJSON_CreateArray();
   cJSON_AddItemToArray(fields, json_of_number(field_of(record, "streams", NULL)));
   cJSON_AddItemToArray(fields, json_of_number(field_of(record, "position", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "expiring", NULL)));
   return fields;
 }
 
@@ -45,6 +46,7 @@ static cJSON *json_of_HistoryReport(KmbField record) {
   cJSON_AddItemToArray(fields, json_of_list(json_of_EventRange, field_of(record, "erased", NULL)));
   cJSON_AddItemToArray(fields, json_of_list(json_of_EventRange, field_of(record, "rewritten", NULL)));
   cJSON_AddItemToArray(fields, json_of_list(json_of_EventRange, field_of(record, "unverifiable", NULL)));
+  cJSON_AddItemToArray(fields, json_of_list(json_of_EventRange, field_of(record, "expired", NULL)));
   return fields;
 }
 
@@ -78,6 +80,54 @@ static cJSON *json_of_VerifiedCheckpoint(KmbField record) {
   return fields;
 }
 
+static cJSON *json_of_ErasureReceipt(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "erased", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "erased_earlier", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "kept", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "shared", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "unsalted", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "audit_records", NULL)));
+  cJSON_AddItemToArray(fields, json_of_list(json_of_EventRange, field_of(record, "ranges", NULL)));
+  cJSON_AddItemToArray(fields, json_of_list(json_of_EventRange, field_of(record, "kept_ranges", NULL)));
+  cJSON_AddItemToArray(fields, json_of_bool(field_of(record, "truncated", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "position", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "proof", NULL)));
+  return fields;
+}
+
+static cJSON *json_of_ExpireResult(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "expired", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "bytes", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "kept", NULL)));
+  cJSON_AddItemToArray(fields, json_of_list(json_of_EventRange, field_of(record, "ranges", NULL)));
+  cJSON_AddItemToArray(fields, json_of_bool(field_of(record, "truncated", NULL)));
+  cJSON_AddItemToArray(fields, json_of_list(json_of_string, field_of(record, "readers", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "position", NULL)));
+  return fields;
+}
+
+static cJSON *json_of_MemberRemoval(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "name", NULL)));
+  cJSON_AddItemToArray(fields, json_of_bool(field_of(record, "is_removed", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "obstacle", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "done_bytes", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "total_bytes", NULL)));
+  return fields;
+}
+
+static cJSON *json_of_RemovalStatus(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_bool(field_of(record, "is_removed", NULL)));
+  cJSON_AddItemToArray(fields, json_of_list(json_of_MemberRemoval, field_of(record, "members", NULL)));
+  cJSON_AddItemToArray(fields, json_of_bool(field_of(record, "is_backed_up", NULL)));
+  cJSON_AddItemToArray(fields, json_of_bool(field_of(record, "is_expiry_suspended", NULL)));
+  cJSON_AddItemToArray(fields, json_of_number(field_of(record, "position", NULL)));
+  return fields;
+}
+
 static KmbError op_set_policy(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
       {"stream", true},
@@ -85,8 +135,12 @@ static KmbError op_set_policy(const cJSON *a, cJSON *result) {
       {"keep_for_ms", false},
       {"locked", false},
       {"dry_run", false},
+      {"expire_after_ms", false},
+      {"whole_stream", false},
+      {"pack_blocks", false},
+      {"replace", false},
       {NULL, false}};
-  static const char *const names[] = { "streams", "position" };
+  static const char *const names[] = { "streams", "position", "expiring" };
   const AdminCall call = {KMB_INVOKE_SET_POLICY, false, parameters, names,
                           json_of_SetPolicyResult};
   return run_admin(&call, a, result);
@@ -140,7 +194,7 @@ static KmbError op_verify_history(const cJSON *a, cJSON *result) {
       {"checkpoint", false},
       {"public_key", false},
       {NULL, false}};
-  static const char *const names[] = { "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable" };
+  static const char *const names[] = { "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable", "expired" };
   const AdminCall call = {KMB_INVOKE_VERIFY_HISTORY, false, parameters, names,
                           json_of_HistoryReport};
   return run_admin(&call, a, result);
@@ -170,14 +224,54 @@ static KmbError op_verify_checkpoint(const cJSON *a, cJSON *result) {
   return run_admin(&call, a, result);
 }
 
+static KmbError op_erase(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"reference", false},
+      {"subject", false},
+      {"stream", true},
+      {"prefix", false},
+      {"offsets", false},
+      {"dry_run", false},
+      {NULL, false}};
+  static const char *const names[] = { "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof" };
+  const AdminCall call = {KMB_INVOKE_ERASE, false, parameters, names,
+                          json_of_ErasureReceipt};
+  return run_admin(&call, a, result);
+}
+
+static KmbError op_expire(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"deleted_tenant", false},
+      {"dry_run", false},
+      {NULL, false}};
+  static const char *const names[] = { "expired", "bytes", "kept", "ranges", "truncated", "readers", "position" };
+  const AdminCall call = {KMB_INVOKE_EXPIRE, false, parameters, names,
+                          json_of_ExpireResult};
+  return run_admin(&call, a, result);
+}
+
+static KmbError op_removal_status(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"reference", false},
+      {"compact", false},
+      {NULL, false}};
+  static const char *const names[] = { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position" };
+  const AdminCall call = {KMB_INVOKE_REMOVAL_STATUS, false, parameters, names,
+                          json_of_RemovalStatus};
+  return run_admin(&call, a, result);
+}
+
 #define ADMIN_OPERATIONS \
-  {"set_policy", op_set_policy, " stream prefix keep_for_ms locked dry_run "}, \
+  {"set_policy", op_set_policy, " stream prefix keep_for_ms locked dry_run expire_after_ms whole_stream pack_blocks replace "}, \
   {"place_hold", op_place_hold, " name stream subject "}, \
   {"release_hold", op_release_hold, " name "}, \
   {"signed_checkpoint", op_signed_checkpoint, " since "}, \
   {"prove", op_prove, " stream offset "}, \
   {"verify_history", op_verify_history, " checkpoint public_key "}, \
   {"verify_proof", op_verify_proof, " proof public_key origin "}, \
-  {"verify_checkpoint", op_verify_checkpoint, " checkpoint public_key origin "}
+  {"verify_checkpoint", op_verify_checkpoint, " checkpoint public_key origin "}, \
+  {"erase", op_erase, " reference subject stream prefix offsets dry_run "}, \
+  {"expire", op_expire, " deleted_tenant dry_run "}, \
+  {"removal_status", op_removal_status, " reference compact "}
 
 #endif

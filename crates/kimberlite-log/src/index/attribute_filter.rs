@@ -31,6 +31,11 @@ impl AttributeFilter {
         self.types.is_empty() && self.subjects.is_empty()
     }
 
+    /// Whether the list of types may contain this one.
+    pub fn has_type(&self, event_type: &[u8]) -> bool {
+        self.types.binary_search(&hash_value(Attribute::Type, event_type)).is_ok()
+    }
+
     /// The hash under which a subject is indexed. Values that SQL can consider equal, under any
     /// collation or affinity, have the same hash.
     pub fn hash_subject(subject: &[u8]) -> u32 {

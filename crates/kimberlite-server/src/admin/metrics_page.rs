@@ -29,6 +29,7 @@ pub(super) fn render(
     memory(&mut page, shared);
     log(&mut page, shared);
     encryption(&mut page, shared);
+    removal(&mut page, shared);
     reader_metrics::render(&mut page, readers);
     if let Some(cluster) = &shared.cluster {
         cluster_metrics::render(&mut page, cluster);
@@ -97,6 +98,18 @@ fn encryption(page: &mut MetricsPage, shared: &SharedState) {
     let pending = pending.unwrap_or_default();
     page.value(&[("state", "plaintext")], pending.plaintext_bytes);
     page.value(&[("state", "old_key")], pending.old_key_bytes);
+}
+
+fn removal(page: &mut MetricsPage, shared: &SharedState) {
+    let stats = shared.engine.removal_stats();
+    let help = "Age of the oldest removal whose events are still in the files; 0 if there is none.";
+    page.gauge("kimberlite_compaction_pending_seconds", help, stats.pending_for.as_secs());
+    let help = "1 while that age exceeds removal.within_hours.";
+    page.gauge("kimberlite_compaction_overdue", help, u8::from(stats.is_overdue));
+    let help = "Tenants whose automatic expiry is suspended after a restore or a jump in time.";
+    page.gauge("kimberlite_expiry_suspended_tenants", help, stats.suspended_tenants);
+    let help = "Failures of a tenant's automatic expiry.";
+    page.counter("kimberlite_expiry_failures_total", help, stats.expiry_failures);
 }
 
 fn requests(page: &mut MetricsPage, shared: &SharedState) {

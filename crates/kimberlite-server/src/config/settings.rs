@@ -10,6 +10,7 @@ use toml::de::{DeTable, DeValue, Deserializer};
 
 use super::encryption::EncryptionConfig;
 use super::problems::Problems;
+use super::removal::RemovalConfig;
 use super::{ServerConfig, SigningConfig, TokenConfig};
 
 /// Everything that a configuration file can contain. It dereferences to its [`ServerConfig`].
@@ -27,6 +28,8 @@ pub struct ServerSettings {
     pub removal_tokens: Vec<TokenConfig>,
     /// Encryption of the data directory.
     pub encryption: EncryptionConfig,
+    /// Erasure and expiry. Changes need a restart.
+    pub removal: RemovalConfig,
 }
 
 /// The options of a `[[token]]` section that [`TokenConfig`] does not have.
@@ -88,6 +91,7 @@ impl ServerSettings {
 
     pub(crate) fn find_problems(&self, problems: &mut Problems) {
         self.base.find_problems(problems);
+        self.removal.find_problems(problems);
         self.encryption.find_problems(&self.base, problems);
         for token in self.removal_tokens.iter().filter(|token| token.role != Role::Admin) {
             let name = &token.name;

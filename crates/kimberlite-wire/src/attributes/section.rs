@@ -7,6 +7,7 @@
 use std::fmt;
 use std::ops::Range;
 
+use super::erased::SALT_FIELD;
 use super::origin::Origin;
 use super::value::check_value;
 use crate::contract::{Attribute, ErrorCode, constant, limit};
@@ -34,7 +35,8 @@ pub(crate) fn write_column<V: AsRef<[u8]>>(
     let start = out.len();
     out.extend_from_slice(&[attribute.number(), 0, 0, 0, 0]);
     // Looking for repeats pays only among types, which are few.
-    let max_written = if attribute == Attribute::Type { REPEATABLE_VALUES } else { 0 };
+    let may_repeat = attribute == Attribute::Type && values.size_hint().1 != Some(1);
+    let max_written = if may_repeat { REPEATABLE_VALUES } else { 0 };
     let (mut written, mut has_any) = (Vec::<V>::new(), false);
     for value in values {
         let bytes = value.as_ref();
@@ -156,6 +158,11 @@ impl<'a> AttributeSection<'a> {
     /// One column; `None` if no event has this attribute.
     pub fn column(&self, attribute: Attribute) -> Option<AttributeValues<'a>> {
         self.columns().find(|(found, _)| *found == attribute).map(|(_, values)| values)
+    }
+
+    /// Whether the block has a salt.
+    pub fn has_salt(&self) -> bool {
+        self.fields().any(|(number, _)| number == SALT_FIELD)
     }
 
     /// Who wrote the events, if the block says so.

@@ -35,20 +35,46 @@ impl EventBatch {
         if self.stored_bytes() <= max_bytes || self.count() == 1 {
             return vec![self.clone()];
         }
-        let (columns, mut parts) = (self.columns(), Vec::new());
+        let columns = self.columns();
+        let ranges = self.ranges(&columns, max_bytes, &[]);
+        ranges.into_iter().map(|range| self.part(&columns, range)).collect()
+    }
+
+    /// Like [`EventBatch::split`], but a part also ends where the subject changes. Appends each
+    /// part's payload to `out`, and then calls `written` with its number of events.
+    pub fn split_by_subject(
+        &self,
+        max_bytes: usize,
+        out: &mut Vec<u8>,
+        mut written: impl FnMut(&mut Vec<u8>, u32),
+    ) {
+        if self.count() == 1 {
+            out.extend_from_slice(self.payload());
+            return written(out, 1);
+        }
+        let columns = self.columns();
+        let subjects = columns.iter().find(|(attribute, _)| *attribute == Attribute::Subject);
+        for range in self.ranges(&columns, max_bytes, subjects.map_or(&[], |(_, values)| values)) {
+            self.write_part(&columns, range.clone(), out);
+            written(out, range.len() as u32);
+        }
+    }
+
+    /// The events of each part. `keys` is empty or has a value per event, which a part's events share.
+    fn ranges(&self, columns: &Columns<'_>, max_bytes: usize, keys: &[&[u8]]) -> Vec<Range<usize>> {
         let headers = columns.len() * stored_bytes(0, 0);
-        let (mut start, mut bytes) = (0, headers);
+        let (mut ranges, mut start, mut bytes) = (Vec::new(), 0, headers);
         for (index, data) in self.iter().enumerate() {
             let values = columns.iter().map(|(_, values)| stored_bytes(1, values[index].len()));
             let more = 4 + data.len() + values.sum::<usize>() - headers;
-            if bytes + more > max_bytes && index > start {
-                parts.push(self.part(&columns, start..index));
+            if (bytes + more > max_bytes && index > start) || keys.get(index) != keys.get(start) {
+                ranges.push(start..index);
                 (start, bytes) = (index, headers);
             }
             bytes += more;
         }
-        parts.push(self.part(&columns, start..self.count() as usize));
-        parts
+        ranges.push(start..self.count() as usize);
+        ranges
     }
 
     /// Cuts it into batches of these numbers of events. INVALID_ARGUMENT unless each is at least 1
@@ -98,21 +124,33 @@ impl EventBatch {
     }
 
     fn part(&self, columns: &Columns<'_>, range: Range<usize>) -> EventBatch {
+        let mut payload = Vec::new();
+        let value_bytes = self.write_part(columns, range.clone(), &mut payload);
+        EventBatch::checked(range.len(), payload, value_bytes)
+    }
+
+    /// Appends the payload of some events; returns the length of their attributes' values.
+    fn write_part(
+        &self,
+        columns: &Columns<'_>,
+        range: Range<usize>,
+        payload: &mut Vec<u8>,
+    ) -> usize {
         let packed = self.packed();
         let base = if range.start == 0 { 0 } else { packed.end_of(range.start - 1) };
         let data = &packed.data[base..packed.end_of(range.end - 1)];
         let values = columns.iter().flat_map(|(_, values)| &values[range.clone()]);
         let value_bytes = values.map(|value| value.len()).sum();
         let codes = columns.len() * stored_bytes(range.len(), 0);
-        let mut payload = Vec::with_capacity(4 * range.len() + data.len() + codes + value_bytes);
+        payload.reserve(4 * range.len() + data.len() + codes + value_bytes);
         for end in &packed.ends.as_chunks().0[range.clone()] {
             payload.extend_from_slice(&(u32::from_le_bytes(*end) - base as u32).to_le_bytes());
         }
         payload.extend_from_slice(data);
         for (attribute, values) in columns {
-            write_column(&mut payload, *attribute, values[range.clone()].iter());
+            write_column(payload, *attribute, values[range.clone()].iter());
         }
-        EventBatch::checked(range.len(), payload, value_bytes)
+        value_bytes
     }
 }
 

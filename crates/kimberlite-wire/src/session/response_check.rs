@@ -58,9 +58,10 @@ pub(super) fn check(request: &Request, response: &Response, is_repeat: bool) -> 
 
 /// Whether the response to an operation may have a payload.
 pub(super) const fn has_payload(operation: Operation) -> bool {
-    use Operation::{Follow, Query, Read, ReadBackwards, ReadFiltered, ReadLog, Subscribe};
-    matches!(operation, Read | ReadFiltered | ReadBackwards | Subscribe | Follow | Query | ReadLog)
+    use Operation::{Query, Read, ReadBackwards, ReadFiltered, ReadLog};
+    matches!(operation, Read | ReadFiltered | ReadBackwards | Query | ReadLog)
         || matches!(operation, Operation::Prove | Operation::ReadLedger | Operation::CopyLog)
+        || operation.is_endless()
 }
 
 /// PROTOCOL.

@@ -27,6 +27,14 @@ struct SetPolicyOptions {
   bool locked = false;
   /// Validates the policy and counts its streams without changing anything.
   bool dry_run = false;
+  /// How long after their commit events expire.
+  std::optional<std::chrono::milliseconds> expire_after = std::nullopt;
+  /// Expires a stream's events only when all of them are due. Requires an expiry period.
+  bool whole_stream = false;
+  /// Lets different subjects and appends share blocks although removal is enabled.
+  bool pack_blocks = false;
+  /// Clears the settings that this call omits.
+  bool replace = false;
   /// The call's deadline.
   Timeout timeout = std::nullopt;
 };
@@ -49,12 +57,50 @@ struct SignedCheckpointOptions {
   Timeout timeout = std::nullopt;
 };
 
+/// The options of `erase`. Set them by name, because later versions may add more.
+struct EraseOptions {
+  /// Erases only events with exactly this subject.
+  std::optional<std::string> subject = std::nullopt;
+  /// Erases only events of this stream.
+  std::optional<StreamId> stream = std::nullopt;
+  /// Searches only streams whose names start with this prefix.
+  std::optional<std::string> prefix = std::nullopt;
+  /// Erases only the events at these offsets of the stream.
+  std::optional<std::vector<Offset>> offsets = std::nullopt;
+  /// Reports the result without erasing anything.
+  bool dry_run = false;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
+/// The options of `expire`. Set them by name, because later versions may add more.
+struct ExpireOptions {
+  /// Removes all events of this deleted tenant instead, except its audit trail.
+  std::optional<std::uint64_t> deleted_tenant = std::nullopt;
+  /// Reports the result without removing anything.
+  bool dry_run = false;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
+/// The options of `removal_status`. Set them by name, because later versions may add more.
+struct RemovalStatusOptions {
+  /// Reports on this erasure instead of all removals.
+  std::optional<std::string> reference = std::nullopt;
+  /// Starts pending compaction on every member, without waiting for it.
+  bool compact = false;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
 /// The result of setting a retention policy.
 struct SetPolicyResult {
   /// The number of existing streams that the policy applies to.
   std::uint64_t streams{};
   /// The position that the result reflects.
   Position position{};
+  /// In a dry run, the number of events in those streams that would already be due.
+  std::uint64_t expiring{};
 };
 
 /// The result of placing a legal hold.
@@ -103,6 +149,8 @@ struct HistoryReport {
   /// Covered events that your role may not read, or whose block an erasure rewrote after the signed
   /// checkpoint. They could have been altered.
   std::vector<EventRange> unverifiable{};
+  /// All expired events, including those that expired since the signed checkpoint.
+  std::vector<EventRange> expired{};
 };
 
 /// The event in a valid proof. The signature covers every field. Absent strings are empty.
@@ -154,12 +202,87 @@ struct VerifiedCheckpoint {
   std::uint64_t witnesses{};
 };
 
+/// The result of an erasure. Check whether any events were kept.
+struct ErasureReceipt {
+  /// The number of events erased under this reference, including by earlier calls.
+  std::uint64_t erased{};
+  /// How many of those were erased by earlier calls, whose selection may have differed.
+  std::uint64_t erased_earlier{};
+  /// The number of selected events that a hold or retention period protects.
+  std::uint64_t kept{};
+  /// The number of other events in rewritten blocks. Their original hashes no longer cover them.
+  std::uint64_t shared{};
+  /// The number of erased events whose blocks had no salt, so that the remaining hashes can confirm
+  /// a guess.
+  std::uint64_t unsalted{};
+  /// The number of audit records that contain the subject. They are not erased.
+  std::uint64_t audit_records{};
+  /// The erased events.
+  std::vector<EventRange> ranges{};
+  /// The protected events.
+  std::vector<EventRange> kept_ranges{};
+  /// Whether a list omits ranges because of the `removal_ranges` limit. The counts are complete.
+  bool truncated{};
+  /// The position up to which events were searched.
+  Position position{};
+  /// A proof of the erasure's closing audit record. Empty in a dry run, or if the database has no
+  /// signing key.
+  std::string proof{};
+};
+
+/// The result of an expiry.
+struct ExpireResult {
+  /// The number of events that expired.
+  std::uint64_t expired{};
+  /// The size of their data and attributes.
+  std::uint64_t bytes{};
+  /// The number of events that were due, but that a hold or retention period keeps.
+  std::uint64_t kept{};
+  /// The expired events, one range per stream.
+  std::vector<EventRange> ranges{};
+  /// Whether the list omits ranges because of the `removal_ranges` limit. The counts are complete.
+  bool truncated{};
+  /// The named readers that have not reached the end of the expired events.
+  std::vector<std::string> readers{};
+  /// The position that the result reflects.
+  Position position{};
+};
+
+/// Whether a removal has reached the files of one member.
+struct MemberRemoval {
+  /// The member's cluster address; empty for a single node.
+  std::string name{};
+  /// Whether its files no longer contain the removed events.
+  bool is_removed{};
+  /// What prevents its compaction; empty if nothing is known to.
+  std::string obstacle{};
+  /// The progress of its running compaction.
+  std::uint64_t done_bytes{};
+  /// The size of its running compaction; 0 if none is running.
+  std::uint64_t total_bytes{};
+};
+
+/// Whether removed events have left the files of every member.
+struct RemovalStatus {
+  /// Whether no member's files contain the events.
+  bool is_removed{};
+  /// The state of each member.
+  std::vector<MemberRemoval> members{};
+  /// Whether a backup has reported to the responding server that it has the removal's records.
+  bool is_backed_up{};
+  /// Whether a restore or a jump in time has suspended the tenant's automatic expiry.
+  bool is_expiry_suspended{};
+  /// The position of the newest removal concerned; 0 if there is none.
+  Position position{};
+};
+
 namespace internal {
 
 inline SetPolicyResult read_set_policy_result(RecordReader r) {
   SetPolicyResult result;
   result.streams = r.number();
   result.position = r.number();
+  result.expiring = r.number();
   return result;
 }
 
@@ -195,6 +318,7 @@ inline HistoryReport read_history_report(RecordReader r) {
   result.erased = r.nested().elements([](RecordReader &e) { return read_event_range(e.nested()); });
   result.rewritten = r.nested().elements([](RecordReader &e) { return read_event_range(e.nested()); });
   result.unverifiable = r.nested().elements([](RecordReader &e) { return read_event_range(e.nested()); });
+  result.expired = r.nested().elements([](RecordReader &e) { return read_event_range(e.nested()); });
   return result;
 }
 
@@ -225,6 +349,54 @@ inline VerifiedCheckpoint read_verified_checkpoint(RecordReader r) {
   result.size = r.number();
   result.root = std::string(r.data());
   result.witnesses = r.number();
+  return result;
+}
+
+inline ErasureReceipt read_erasure_receipt(RecordReader r) {
+  ErasureReceipt result;
+  result.erased = r.number();
+  result.erased_earlier = r.number();
+  result.kept = r.number();
+  result.shared = r.number();
+  result.unsalted = r.number();
+  result.audit_records = r.number();
+  result.ranges = r.nested().elements([](RecordReader &e) { return read_event_range(e.nested()); });
+  result.kept_ranges = r.nested().elements([](RecordReader &e) { return read_event_range(e.nested()); });
+  result.truncated = r.number() != 0;
+  result.position = r.number();
+  result.proof = std::string(r.data());
+  return result;
+}
+
+inline ExpireResult read_expire_result(RecordReader r) {
+  ExpireResult result;
+  result.expired = r.number();
+  result.bytes = r.number();
+  result.kept = r.number();
+  result.ranges = r.nested().elements([](RecordReader &e) { return read_event_range(e.nested()); });
+  result.truncated = r.number() != 0;
+  result.readers = r.nested().elements([](RecordReader &e) { return std::string(e.data()); });
+  result.position = r.number();
+  return result;
+}
+
+inline MemberRemoval read_member_removal(RecordReader r) {
+  MemberRemoval result;
+  result.name = std::string(r.data());
+  result.is_removed = r.number() != 0;
+  result.obstacle = std::string(r.data());
+  result.done_bytes = r.number();
+  result.total_bytes = r.number();
+  return result;
+}
+
+inline RemovalStatus read_removal_status(RecordReader r) {
+  RemovalStatus result;
+  result.is_removed = r.number() != 0;
+  result.members = r.nested().elements([](RecordReader &e) { return read_member_removal(e.nested()); });
+  result.is_backed_up = r.number() != 0;
+  result.is_expiry_suspended = r.number() != 0;
+  result.position = r.number();
   return result;
 }
 
@@ -269,8 +441,8 @@ typename Failures::template Returned<VerifiedCheckpoint> verify_checkpoint(
 template <typename Derived>
 class AdminCalls {
  public:
-  /// Replaces the retention policy of a stream, a name prefix or, if neither is given, the whole
-  /// tenant.
+  /// Sets the retention policy of a stream, a name prefix or, if neither is given, the whole
+  /// tenant. Omitted settings stay unchanged; a call without any setting removes the policy.
   /// @param options The options.
   /// @return SetPolicyResult
   auto set_policy(const SetPolicyOptions &options) {
@@ -280,6 +452,10 @@ class AdminCalls {
     if (options.keep_for) arguments.add("keep_for_ms", *options.keep_for);
     if (options.locked) arguments.add("locked", 1U);
     if (options.dry_run) arguments.add("dry_run", 1U);
+    if (options.expire_after) arguments.add("expire_after_ms", *options.expire_after);
+    if (options.whole_stream) arguments.add("whole_stream", 1U);
+    if (options.pack_blocks) arguments.add("pack_blocks", 1U);
+    if (options.replace) arguments.add("replace", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_SET_POLICY, arguments, options.timeout, internal::read_set_policy_result);
   }
@@ -334,7 +510,7 @@ class AdminCalls {
   }
 
   /// Verifies in this process that the tenant's history extends a signed checkpoint, and lists
-  /// erasures. Reads every signed event; the timeout applies to each read.
+  /// removals. Reads every signed event; the timeout applies to each read.
   /// @param checkpoint A signed checkpoint that was stored outside the database.
   /// @param public_key The database's public key. Further lines may add alternative keys, and
   /// witnesses that must have cosigned.
@@ -346,6 +522,47 @@ class AdminCalls {
     arguments.add("public_key", public_key);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_VERIFY_HISTORY, arguments, options.timeout, internal::read_history_report);
+  }
+
+  /// Permanently erases the events that match all given options, unless a hold or retention period
+  /// protects them. Requires a subject or a stream. Repeating a call finishes its work.
+  /// @param reference Identifies the request, such as a ticket number. It is kept permanently, so
+  /// it must not name a person.
+  /// @param options The options.
+  /// @return ErasureReceipt
+  auto erase(std::string_view reference, const EraseOptions &options) {
+    internal::RecordWriter arguments;
+    arguments.add("reference", reference);
+    if (options.subject) arguments.add("subject", *options.subject);
+    if (options.stream) arguments.add("stream", *options.stream);
+    if (options.prefix) arguments.add("prefix", *options.prefix);
+    if (options.offsets) arguments.add("offsets", *options.offsets);
+    if (options.dry_run) arguments.add("dry_run", 1U);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_ERASE, arguments, options.timeout, internal::read_erasure_receipt);
+  }
+
+  /// Permanently removes the events that are due under the tenant's policies, and resumes automatic
+  /// expiry if it was suspended.
+  /// @param options The options.
+  /// @return ExpireResult
+  auto expire(const ExpireOptions &options) {
+    internal::RecordWriter arguments;
+    if (options.deleted_tenant) arguments.add("deleted_tenant", *options.deleted_tenant);
+    if (options.dry_run) arguments.add("dry_run", 1U);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_EXPIRE, arguments, options.timeout, internal::read_expire_result);
+  }
+
+  /// Reports whether removed events have left the files of every member.
+  /// @param options The options.
+  /// @return RemovalStatus
+  auto removal_status(const RemovalStatusOptions &options = {}) {
+    internal::RecordWriter arguments;
+    if (options.reference) arguments.add("reference", *options.reference);
+    if (options.compact) arguments.add("compact", 1U);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_REMOVAL_STATUS, arguments, options.timeout, internal::read_removal_status);
   }
 };
 

@@ -271,6 +271,14 @@ class RetainedError final : public Error {
   explicit RetainedError(Error error) : Error(std::move(error)) {}
 };
 
+/// The events have expired or were erased. Read from the first retained offset, given in the error
+/// detail, or set skip_expired. To verify a stream with removals, use verify_history.
+class RemovedError final : public Error {
+ public:
+  /// Made by the library, and by tests.
+  explicit RemovedError(Error error) : Error(std::move(error)) {}
+};
+
 /// Throws an error as the class of its code; one that this version does not know as an Error.
 [[noreturn]] inline void raise(Error error) {
   switch (error.code()) {
@@ -308,6 +316,7 @@ class RetainedError final : public Error {
     case ErrorCode::KeyUnavailable: throw KeyUnavailableError(std::move(error));
     case ErrorCode::ProofInvalid: throw ProofInvalidError(std::move(error));
     case ErrorCode::Retained: throw RetainedError(std::move(error));
+    case ErrorCode::Removed: throw RemovedError(std::move(error));
   }
   throw error;
 }

@@ -213,6 +213,9 @@ enum class ErrorCode : std::uint32_t {
   /// A legal hold or retention policy forbids this change. Release the hold, or wait until the
   /// retention period ends. A locked period cannot be shortened.
   Retained = 34,
+  /// The events have expired or were erased. Read from the first retained offset, given in the
+  /// error detail, or set skip_expired. To verify a stream with removals, use verify_history.
+  Removed = 35,
 };
 
 /// The limits of every database.
@@ -278,6 +281,8 @@ inline constexpr std::uint64_t list_elements = 65536;
 inline constexpr std::uint64_t retention_rules = 65536;
 /// The longest retention period: 200 years.
 inline constexpr std::uint64_t keep_for_days = 73050;
+/// Ranges in one list of an erase or expire result. The table `_removals` has all of them.
+inline constexpr std::uint64_t removal_ranges = 32768;
 /// Addresses per client.
 inline constexpr std::uint64_t addresses = 64;
 /// Concurrent requests per connection; more fail with OVERLOADED.

@@ -10,8 +10,9 @@ namespace Kimberlite.Client
     /// <content>Administrative calls.</content>
     public sealed partial class KimberliteClient
     {
-        /// <summary>Replaces the retention policy of a stream, a name prefix or, if neither is
-        /// given, the whole tenant.</summary>
+        /// <summary>Sets the retention policy of a stream, a name prefix or, if neither is given,
+        /// the whole tenant. Omitted settings stay unchanged; a call without any setting removes
+        /// the policy.</summary>
         /// <param name="options">The options.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
         /// <returns>The result.</returns>
@@ -101,7 +102,7 @@ namespace Kimberlite.Client
                 cancellationToken);
 
         /// <summary>Verifies in this process that the tenant's history extends a signed checkpoint,
-        /// and lists erasures. Reads every signed event; the timeout applies to each
+        /// and lists removals. Reads every signed event; the timeout applies to each
         /// read.</summary>
         /// <param name="checkpoint">A signed checkpoint that was stored outside the
         /// database.</param>
@@ -121,6 +122,61 @@ namespace Kimberlite.Client
                     call.Add("public_key", publicKey);
                 },
                 HistoryReport.Read,
+                cancellationToken);
+
+        /// <summary>Permanently erases the events that match all given options, unless a hold or
+        /// retention period protects them. Requires a subject or a stream. Repeating a call
+        /// finishes its work.</summary>
+        /// <param name="reference">Identifies the request, such as a ticket number. It is kept
+        /// permanently, so it must not name a person.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<ErasureReceipt> EraseAsync(
+            string reference,
+            EraseOptions options,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                9,
+                call =>
+                {
+                    call.Add("reference", reference);
+                    (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
+                },
+                ErasureReceipt.Read,
+                cancellationToken);
+
+        /// <summary>Permanently removes the events that are due under the tenant's policies, and
+        /// resumes automatic expiry if it was suspended.</summary>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<ExpireResult> ExpireAsync(
+            ExpireOptions options,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                10,
+                call =>
+                {
+                    (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
+                },
+                ExpireResult.Read,
+                cancellationToken);
+
+        /// <summary>Reports whether removed events have left the files of every member.</summary>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<RemovalStatus> RemovalStatusAsync(
+            RemovalStatusOptions? options = null,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                11,
+                call =>
+                {
+                    options?.AddTo(call);
+                },
+                RemovalStatus.Read,
                 cancellationToken);
     }
 
@@ -199,6 +255,20 @@ namespace Kimberlite.Client
         /// anything.</summary>
         public bool DryRun { get; set; }
 
+        /// <summary>How long after their commit events expire.</summary>
+        public TimeSpan? ExpireAfter { get; set; }
+
+        /// <summary>Expires a stream's events only when all of them are due. Requires an expiry
+        /// period.</summary>
+        public bool WholeStream { get; set; }
+
+        /// <summary>Lets different subjects and appends share blocks although removal is
+        /// enabled.</summary>
+        public bool PackBlocks { get; set; }
+
+        /// <summary>Clears the settings that this call omits.</summary>
+        public bool Replace { get; set; }
+
         internal void AddTo(Invocation call)
         {
             if (Stream is { } givenStream)
@@ -220,6 +290,22 @@ namespace Kimberlite.Client
             if (DryRun)
             {
                 call.Add("dry_run", true);
+            }
+            if (ExpireAfter is { } givenExpireAfter)
+            {
+                call.Add("expire_after_ms", givenExpireAfter);
+            }
+            if (WholeStream)
+            {
+                call.Add("whole_stream", true);
+            }
+            if (PackBlocks)
+            {
+                call.Add("pack_blocks", true);
+            }
+            if (Replace)
+            {
+                call.Add("replace", true);
             }
         }
     }
@@ -277,6 +363,133 @@ namespace Kimberlite.Client
         }
     }
 
+    /// <summary>The options of <see cref="KimberliteClient.EraseAsync"/>.</summary>
+    public sealed class EraseOptions
+    {
+        private string? subject;
+
+        /// <summary>Erases only events with exactly this subject. It may be left unset, but not set
+        /// to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public string? Subject
+        {
+            get => subject;
+            set => subject = value ?? throw new InvalidArgumentException("Subject is null");
+        }
+
+        private StreamId? stream;
+
+        /// <summary>Erases only events of this stream. It may be left unset, but not set to
+        /// null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public StreamId? Stream
+        {
+            get => stream;
+            set => stream = value ?? throw new InvalidArgumentException("Stream is null");
+        }
+
+        private string? prefix;
+
+        /// <summary>Searches only streams whose names start with this prefix. It may be left unset,
+        /// but not set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public string? Prefix
+        {
+            get => prefix;
+            set => prefix = value ?? throw new InvalidArgumentException("Prefix is null");
+        }
+
+        private IReadOnlyList<long>? offsets;
+
+        /// <summary>Erases only the events at these offsets of the stream. It may be left unset,
+        /// but not set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public IReadOnlyList<long>? Offsets
+        {
+            get => offsets;
+            set => offsets = value ?? throw new InvalidArgumentException("Offsets is null");
+        }
+
+        /// <summary>Reports the result without erasing anything.</summary>
+        public bool DryRun { get; set; }
+
+        internal void AddTo(Invocation call)
+        {
+            if (Subject is { } givenSubject)
+            {
+                call.Add("subject", givenSubject);
+            }
+            if (Stream is { } givenStream)
+            {
+                call.Add("stream", givenStream);
+            }
+            if (Prefix is { } givenPrefix)
+            {
+                call.Add("prefix", givenPrefix);
+            }
+            if (Offsets is { } givenOffsets)
+            {
+                call.Add("offsets", givenOffsets);
+            }
+            if (DryRun)
+            {
+                call.Add("dry_run", true);
+            }
+        }
+    }
+
+    /// <summary>The options of <see cref="KimberliteClient.ExpireAsync"/>.</summary>
+    public sealed class ExpireOptions
+    {
+        private long? deletedTenant;
+
+        /// <summary>Removes all events of this deleted tenant instead, except its audit trail. It
+        /// may be left unset, but not set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public long? DeletedTenant
+        {
+            get => deletedTenant;
+            set => deletedTenant = value ?? throw new InvalidArgumentException("DeletedTenant is null");
+        }
+
+        /// <summary>Reports the result without removing anything.</summary>
+        public bool DryRun { get; set; }
+
+        internal void AddTo(Invocation call)
+        {
+            if (DeletedTenant is { } givenDeletedTenant)
+            {
+                call.Add("deleted_tenant", givenDeletedTenant);
+            }
+            if (DryRun)
+            {
+                call.Add("dry_run", true);
+            }
+        }
+    }
+
+    /// <summary>The options of <see cref="KimberliteClient.RemovalStatusAsync"/>.</summary>
+    public sealed class RemovalStatusOptions
+    {
+        /// <summary>Reports on this erasure instead of all removals.</summary>
+        public string? Reference { get; set; }
+
+        /// <summary>Starts pending compaction on every member, without waiting for it.</summary>
+        public bool Compact { get; set; }
+
+        internal void AddTo(Invocation call)
+        {
+            if (Reference is { } givenReference)
+            {
+                call.Add("reference", givenReference);
+            }
+            if (Compact)
+            {
+                call.Add("compact", true);
+            }
+        }
+    }
+
     /// <summary>The result of setting a retention policy.</summary>
     public sealed class SetPolicyResult
     {
@@ -286,10 +499,15 @@ namespace Kimberlite.Client
         /// <summary>The position that the result reflects.</summary>
         public long Position { get; init; }
 
+        /// <summary>In a dry run, the number of events in those streams that would already be
+        /// due.</summary>
+        public long Expiring { get; init; }
+
         internal static SetPolicyResult Read(RecordReader r) => new SetPolicyResult
         {
             Streams = r.Number(),
             Position = r.Number(),
+            Expiring = r.Number(),
         };
     }
 
@@ -377,6 +595,10 @@ namespace Kimberlite.Client
         /// after the signed checkpoint. They could have been altered.</summary>
         public IReadOnlyList<EventRange> Unverifiable { get; init; } = Array.Empty<EventRange>();
 
+        /// <summary>All expired events, including those that expired since the signed
+        /// checkpoint.</summary>
+        public IReadOnlyList<EventRange> Expired { get; init; } = Array.Empty<EventRange>();
+
         internal static HistoryReport Read(RecordReader r) => new HistoryReport
         {
             Origin = r.Text(),
@@ -387,6 +609,7 @@ namespace Kimberlite.Client
             Erased = r.Nested().Elements(r => EventRange.Read(r.Nested())),
             Rewritten = r.Nested().Elements(r => EventRange.Read(r.Nested())),
             Unverifiable = r.Nested().Elements(r => EventRange.Read(r.Nested())),
+            Expired = r.Nested().Elements(r => EventRange.Read(r.Nested())),
         };
     }
 
@@ -489,6 +712,163 @@ namespace Kimberlite.Client
             Size = r.Number(),
             Root = r.Data().ToArray(),
             Witnesses = r.Number(),
+        };
+    }
+
+    /// <summary>The result of an erasure. Check whether any events were kept.</summary>
+    public sealed class ErasureReceipt
+    {
+        /// <summary>The number of events erased under this reference, including by earlier
+        /// calls.</summary>
+        public long Erased { get; init; }
+
+        /// <summary>How many of those were erased by earlier calls, whose selection may have
+        /// differed.</summary>
+        public long ErasedEarlier { get; init; }
+
+        /// <summary>The number of selected events that a hold or retention period
+        /// protects.</summary>
+        public long Kept { get; init; }
+
+        /// <summary>The number of other events in rewritten blocks. Their original hashes no longer
+        /// cover them.</summary>
+        public long Shared { get; init; }
+
+        /// <summary>The number of erased events whose blocks had no salt, so that the remaining
+        /// hashes can confirm a guess.</summary>
+        public long Unsalted { get; init; }
+
+        /// <summary>The number of audit records that contain the subject. They are not
+        /// erased.</summary>
+        public long AuditRecords { get; init; }
+
+        /// <summary>The erased events.</summary>
+        public IReadOnlyList<EventRange> Ranges { get; init; } = Array.Empty<EventRange>();
+
+        /// <summary>The protected events.</summary>
+        public IReadOnlyList<EventRange> KeptRanges { get; init; } = Array.Empty<EventRange>();
+
+        /// <summary>Whether a list omits ranges because of the <c>removal_ranges</c> limit. The
+        /// counts are complete.</summary>
+        public bool Truncated { get; init; }
+
+        /// <summary>The position up to which events were searched.</summary>
+        public long Position { get; init; }
+
+        /// <summary>A proof of the erasure's closing audit record. Empty in a dry run, or if the
+        /// database has no signing key.</summary>
+        public string Proof { get; init; } = "";
+
+        internal static ErasureReceipt Read(RecordReader r) => new ErasureReceipt
+        {
+            Erased = r.Number(),
+            ErasedEarlier = r.Number(),
+            Kept = r.Number(),
+            Shared = r.Number(),
+            Unsalted = r.Number(),
+            AuditRecords = r.Number(),
+            Ranges = r.Nested().Elements(r => EventRange.Read(r.Nested())),
+            KeptRanges = r.Nested().Elements(r => EventRange.Read(r.Nested())),
+            Truncated = r.Number() != 0,
+            Position = r.Number(),
+            Proof = r.Text(),
+        };
+    }
+
+    /// <summary>The result of an expiry.</summary>
+    public sealed class ExpireResult
+    {
+        /// <summary>The number of events that expired.</summary>
+        public long Expired { get; init; }
+
+        /// <summary>The size of their data and attributes.</summary>
+        public long Bytes { get; init; }
+
+        /// <summary>The number of events that were due, but that a hold or retention period
+        /// keeps.</summary>
+        public long Kept { get; init; }
+
+        /// <summary>The expired events, one range per stream.</summary>
+        public IReadOnlyList<EventRange> Ranges { get; init; } = Array.Empty<EventRange>();
+
+        /// <summary>Whether the list omits ranges because of the <c>removal_ranges</c> limit. The
+        /// counts are complete.</summary>
+        public bool Truncated { get; init; }
+
+        /// <summary>The named readers that have not reached the end of the expired
+        /// events.</summary>
+        public IReadOnlyList<string> Readers { get; init; } = Array.Empty<string>();
+
+        /// <summary>The position that the result reflects.</summary>
+        public long Position { get; init; }
+
+        internal static ExpireResult Read(RecordReader r) => new ExpireResult
+        {
+            Expired = r.Number(),
+            Bytes = r.Number(),
+            Kept = r.Number(),
+            Ranges = r.Nested().Elements(r => EventRange.Read(r.Nested())),
+            Truncated = r.Number() != 0,
+            Readers = r.Nested().Elements(r => r.Text()),
+            Position = r.Number(),
+        };
+    }
+
+    /// <summary>Whether a removal has reached the files of one member.</summary>
+    public sealed class MemberRemoval
+    {
+        /// <summary>The member's cluster address; empty for a single node.</summary>
+        public string Name { get; init; } = "";
+
+        /// <summary>Whether its files no longer contain the removed events.</summary>
+        public bool IsRemoved { get; init; }
+
+        /// <summary>What prevents its compaction; empty if nothing is known to.</summary>
+        public string Obstacle { get; init; } = "";
+
+        /// <summary>The progress of its running compaction.</summary>
+        public long DoneBytes { get; init; }
+
+        /// <summary>The size of its running compaction; 0 if none is running.</summary>
+        public long TotalBytes { get; init; }
+
+        internal static MemberRemoval Read(RecordReader r) => new MemberRemoval
+        {
+            Name = r.Text(),
+            IsRemoved = r.Number() != 0,
+            Obstacle = r.Text(),
+            DoneBytes = r.Number(),
+            TotalBytes = r.Number(),
+        };
+    }
+
+    /// <summary>Whether removed events have left the files of every member.</summary>
+    public sealed class RemovalStatus
+    {
+        /// <summary>Whether no member's files contain the events.</summary>
+        public bool IsRemoved { get; init; }
+
+        /// <summary>The state of each member.</summary>
+        public IReadOnlyList<MemberRemoval> Members { get; init; } = Array.Empty<MemberRemoval>();
+
+        /// <summary>Whether a backup has reported to the responding server that it has the
+        /// removal's records.</summary>
+        public bool IsBackedUp { get; init; }
+
+        /// <summary>Whether a restore or a jump in time has suspended the tenant's automatic
+        /// expiry.</summary>
+        public bool IsExpirySuspended { get; init; }
+
+        /// <summary>The position of the newest removal concerned; 0 if there is none.</summary>
+        public long Position { get; init; }
+
+        internal static RemovalStatus Read(RecordReader r) => new RemovalStatus
+        {
+            IsRemoved = r.Number() != 0,
+            Members = r.Nested().Elements(r => MemberRemoval.Read(r.Nested())),
+            IsBackedUp = r.Number() != 0,
+            IsExpirySuspended = r.Number() != 0,
+            Position = r.Number(),
         };
     }
 }

@@ -540,6 +540,23 @@ namespace Kimberlite.Client
             "A legal hold or retention policy forbids this change.";
     }
 
+    /// <summary>The events have expired or were erased. Read from the first retained offset, given
+    /// in the error detail, or set skip_expired. To verify a stream with removals, use
+    /// verify_history.</summary>
+    public sealed class RemovedException : KimberliteException
+    {
+        /// <summary>Makes one, for tests of programs that handle it.</summary>
+        /// <param name="detail">What was wrong with which field or bound.</param>
+        public RemovedException(string detail)
+            : this(Failure.Of(35, false, detail)) { }
+
+        internal RemovedException(Failure failure)
+            : base(failure, "REMOVED", Meaning) { }
+
+        private const string Meaning =
+            "The events have expired or were erased.";
+    }
+
     /// <summary>The exceptions by their numbers.</summary>
     internal static class Failures
     {
@@ -580,6 +597,7 @@ namespace Kimberlite.Client
                 case 32: return new KeyUnavailableException(failure);
                 case 33: return new ProofInvalidException(failure);
                 case 34: return new RetainedException(failure);
+                case 35: return new RemovedException(failure);
                 default: return new UnknownException(failure);
             }
         }

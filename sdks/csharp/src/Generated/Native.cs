@@ -37,9 +37,17 @@ namespace Kimberlite.Client
         /// <summary>KmbReadOptions flag: before_offset is set.</summary>
         internal const uint ReadBeforeOffset = 2;
 
+        /// <summary>KmbReadOptions flag: skips expired events instead of failing with
+        /// REMOVED.</summary>
+        internal const uint ReadSkipExpired = 4;
+
         /// <summary>KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match
         /// the filter.</summary>
         internal const uint SubscribeAllStreams = 1;
+
+        /// <summary>KmbSubscribeOptions flag: skips expired events instead of failing with
+        /// REMOVED.</summary>
+        internal const uint SubscribeSkipExpired = 2;
 
         /// <summary>kmb_subscription_poll flag: the caller still has undelivered events.</summary>
         internal const uint PollBuffered = 1;

@@ -136,6 +136,10 @@ namespace Kimberlite.Client
         /// <summary>The longest retention period: 200 years.</summary>
         public const int KeepForDays = 73050;
 
+        /// <summary>Ranges in one list of an erase or expire result. The table <c>_removals</c> has
+        /// all of them.</summary>
+        public const int RemovalRanges = 32768;
+
         /// <summary>Addresses per client.</summary>
         public const int Addresses = 64;
 

@@ -21,6 +21,9 @@ namespace Kimberlite.Client.Tests.Scenarios
             "SignedCheckpointAsync",
             "ProveAsync",
             "VerifyHistoryAsync",
+            "EraseAsync",
+            "ExpireAsync",
+            "RemovalStatusAsync",
         };
 
         private async Task<Result> AdminAsync(string call, ScenarioArguments given)
@@ -34,9 +37,13 @@ namespace Kimberlite.Client.Tests.Scenarios
                 if (given.Has("keep_for_ms")) options.KeepFor = TimeSpan.FromMilliseconds(given.Number("keep_for_ms"));
                 if (given.Has("locked")) options.Locked = given.Need("locked") is true;
                 if (given.Has("dry_run")) options.DryRun = given.Need("dry_run") is true;
+                if (given.Has("expire_after_ms")) options.ExpireAfter = TimeSpan.FromMilliseconds(given.Number("expire_after_ms"));
+                if (given.Has("whole_stream")) options.WholeStream = given.Need("whole_stream") is true;
+                if (given.Has("pack_blocks")) options.PackBlocks = given.Need("pack_blocks") is true;
+                if (given.Has("replace")) options.Replace = given.Need("replace") is true;
                 given.Done();
                 var result = await client.SetPolicyAsync(options);
-                return NamedFields(result, "streams", "position");
+                return NamedFields(result, "streams", "position", "expiring");
             }
             if (call == "place_hold")
             {
@@ -77,7 +84,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var publicKey = given.Text("public_key");
                 given.Done();
                 var result = await client.VerifyHistoryAsync(checkpoint, publicKey);
-                return NamedFields(result, "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable");
+                return NamedFields(result, "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable", "expired");
             }
             if (call == "verify_proof")
             {
@@ -97,6 +104,37 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var result = Proofs.VerifyCheckpoint(checkpoint, publicKey, origin);
                 return NamedFields(result, "origin", "size", "root", "witnesses");
             }
+            if (call == "erase")
+            {
+                var reference = given.Text("reference");
+                var options = new EraseOptions();
+                if (given.Has("subject")) options.Subject = given.Text("subject");
+                if (given.Has("stream")) options.Stream = StreamOf(given.Need("stream"));
+                if (given.Has("prefix")) options.Prefix = given.Text("prefix");
+                if (given.Has("offsets")) options.Offsets = given.List("offsets").Select(n => ScenarioArguments.Number(n, "offsets")).ToList();
+                if (given.Has("dry_run")) options.DryRun = given.Need("dry_run") is true;
+                given.Done();
+                var result = await client.EraseAsync(reference, options);
+                return NamedFields(result, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof");
+            }
+            if (call == "expire")
+            {
+                var options = new ExpireOptions();
+                if (given.Has("deleted_tenant")) options.DeletedTenant = given.Number("deleted_tenant");
+                if (given.Has("dry_run")) options.DryRun = given.Need("dry_run") is true;
+                given.Done();
+                var result = await client.ExpireAsync(options);
+                return NamedFields(result, "expired", "bytes", "kept", "ranges", "truncated", "readers", "position");
+            }
+            if (call == "removal_status")
+            {
+                var options = new RemovalStatusOptions();
+                if (given.Has("reference")) options.Reference = given.Text("reference");
+                if (given.Has("compact")) options.Compact = given.Need("compact") is true;
+                given.Done();
+                var result = await client.RemovalStatusAsync(options);
+                return NamedFields(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position");
+            }
             throw new ScenarioException($"unknown operation {call}");
         }
 
@@ -110,13 +148,17 @@ namespace Kimberlite.Client.Tests.Scenarios
         {
             StreamId id => ScenarioValues.Cell(id.Value),
             IList list when !(value is byte[]) => list.Cast<object>().Select(FieldValue).ToList(),
-            SetPolicyResult r => FieldValue(new object[] { r.Streams, r.Position }),
+            SetPolicyResult r => FieldValue(new object[] { r.Streams, r.Position, r.Expiring }),
             PlaceHoldResult r => FieldValue(new object[] { r.Created, r.Position }),
             ReleaseHoldResult r => FieldValue(new object[] { r.Released, r.Position }),
             EventRange r => FieldValue(new object[] { r.StreamId, r.FirstOffset, r.EndOffset }),
-            HistoryReport r => FieldValue(new object[] { r.Origin, r.CheckpointSize, r.Streams, r.Events, r.Restores, r.Erased, r.Rewritten, r.Unverifiable }),
+            HistoryReport r => FieldValue(new object[] { r.Origin, r.CheckpointSize, r.Streams, r.Events, r.Restores, r.Erased, r.Rewritten, r.Unverifiable, r.Expired }),
             ProvenEvent r => FieldValue(new object[] { r.TenantId, r.StreamId, r.StreamName, r.Offset, r.TimestampNs, r.Data, r.EventType, r.Subject, r.EventId, r.EventTime, r.Metadata, r.WrittenBy, r.ActingFor, r.Purpose, r.Rewritten, r.CheckpointSize }),
             VerifiedCheckpoint r => FieldValue(new object[] { r.Origin, r.Size, r.Root, r.Witnesses }),
+            ErasureReceipt r => FieldValue(new object[] { r.Erased, r.ErasedEarlier, r.Kept, r.Shared, r.Unsalted, r.AuditRecords, r.Ranges, r.KeptRanges, r.Truncated, r.Position, r.Proof }),
+            ExpireResult r => FieldValue(new object[] { r.Expired, r.Bytes, r.Kept, r.Ranges, r.Truncated, r.Readers, r.Position }),
+            MemberRemoval r => FieldValue(new object[] { r.Name, r.IsRemoved, r.Obstacle, r.DoneBytes, r.TotalBytes }),
+            RemovalStatus r => FieldValue(new object[] { r.IsRemoved, r.Members, r.IsBackedUp, r.IsExpirySuspended, r.Position }),
             _ => ScenarioValues.Cell(value),
         };
     }

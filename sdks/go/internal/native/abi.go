@@ -27,8 +27,12 @@ const (
 	ReadBackwards = 0x1
 	// KmbReadOptions flag: before_offset is set.
 	ReadBeforeOffset = 0x2
+	// KmbReadOptions flag: skips expired events instead of failing with REMOVED.
+	ReadSkipExpired = 0x4
 	// KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
 	SubscribeAllStreams = 0x1
+	// KmbSubscribeOptions flag: skips expired events instead of failing with REMOVED.
+	SubscribeSkipExpired = 0x2
 	// kmb_subscription_poll flag: the caller still has undelivered events.
 	PollBuffered = 0x1
 	// kmb_stream_create flag: rejects an existing stream whose name differs in case.

@@ -13,7 +13,7 @@ import (
 )
 
 func init() {
-	operations["set_policy"] = operation{"stream prefix keep_for_ms locked dry_run", callSetPolicy}
+	operations["set_policy"] = operation{"stream prefix keep_for_ms locked dry_run expire_after_ms whole_stream pack_blocks replace", callSetPolicy}
 	operations["place_hold"] = operation{"name! stream subject", callPlaceHold}
 	operations["release_hold"] = operation{"name! ", callReleaseHold}
 	operations["signed_checkpoint"] = operation{"since", callSignedCheckpoint}
@@ -21,6 +21,9 @@ func init() {
 	operations["verify_history"] = operation{"checkpoint! public_key! ", callVerifyHistory}
 	operations["verify_proof"] = operation{"proof! public_key! origin! ", callVerifyProof}
 	operations["verify_checkpoint"] = operation{"checkpoint! public_key! origin! ", callVerifyCheckpoint}
+	operations["erase"] = operation{"reference! subject stream prefix offsets dry_run", callErase}
+	operations["expire"] = operation{"deleted_tenant dry_run", callExpire}
+	operations["removal_status"] = operation{"reference compact", callRemovalStatus}
 }
 
 func callSetPolicy(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -45,10 +48,22 @@ func callSetPolicy(r *run, ctx context.Context, client *kimberlite.Client, args 
 	if args["dry_run"] != nil {
 		options.DryRun = args["dry_run"] == true
 	}
+	if args["expire_after_ms"] != nil {
+		options.ExpireAfter = time.Duration(args["expire_after_ms"].(integer).big().Int64()) * time.Millisecond
+	}
+	if args["whole_stream"] != nil {
+		options.WholeStream = args["whole_stream"] == true
+	}
+	if args["pack_blocks"] != nil {
+		options.PackBlocks = args["pack_blocks"] == true
+	}
+	if args["replace"] != nil {
+		options.Replace = args["replace"] == true
+	}
 	found, err := client.SetPolicy(ctx,
 		options,
 	)
-	return namedFields(found, "streams", "position"), cmp.Or(mistake, err)
+	return namedFields(found, "streams", "position", "expiring"), cmp.Or(mistake, err)
 }
 
 func callPlaceHold(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -107,7 +122,7 @@ func callVerifyHistory(r *run, ctx context.Context, client *kimberlite.Client, a
 		args.text("checkpoint", ""),
 		args.text("public_key", ""),
 	)
-	return namedFields(found, "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable"), err
+	return namedFields(found, "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable", "expired"), err
 }
 
 func callVerifyProof(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -126,6 +141,63 @@ func callVerifyCheckpoint(r *run, ctx context.Context, client *kimberlite.Client
 		args.text("origin", ""),
 	)
 	return namedFields(found, "origin", "size", "root", "witnesses"), err
+}
+
+func callErase(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	var mistake error
+	streamID := func(key string) (id kimberlite.StreamID) {
+		id, mistake = r.streamOf(args[key])
+		return id
+	}
+	var options kimberlite.EraseOptions
+	if args["subject"] != nil {
+		options.Subject = kimberlite.Ptr(args.text("subject", ""))
+	}
+	if args["stream"] != nil {
+		options.Stream = kimberlite.Ptr(streamID("stream"))
+	}
+	if args["prefix"] != nil {
+		options.Prefix = kimberlite.Ptr(args.text("prefix", ""))
+	}
+	if args["offsets"] != nil {
+		options.Offsets = kimberlite.Ptr(offsetList(args.list("offsets")))
+	}
+	if args["dry_run"] != nil {
+		options.DryRun = args["dry_run"] == true
+	}
+	found, err := client.Erase(ctx,
+		args.text("reference", ""),
+		options,
+	)
+	return namedFields(found, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"), cmp.Or(mistake, err)
+}
+
+func callExpire(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	var options kimberlite.ExpireOptions
+	if args["deleted_tenant"] != nil {
+		options.DeletedTenant = kimberlite.Ptr(args.number("deleted_tenant", 0))
+	}
+	if args["dry_run"] != nil {
+		options.DryRun = args["dry_run"] == true
+	}
+	found, err := client.Expire(ctx,
+		options,
+	)
+	return namedFields(found, "expired", "bytes", "kept", "ranges", "truncated", "readers", "position"), err
+}
+
+func callRemovalStatus(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	var options kimberlite.RemovalStatusOptions
+	if args["reference"] != nil {
+		options.Reference = kimberlite.Ptr(args.text("reference", ""))
+	}
+	if args["compact"] != nil {
+		options.Compact = args["compact"] == true
+	}
+	found, err := client.RemovalStatus(ctx,
+		options,
+	)
+	return namedFields(found, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position"), err
 }
 
 func offsetList(list []any) []kimberlite.Offset {

@@ -54,6 +54,7 @@ from kimberlite._generated import (
     QueryExecutionError,
     QuerySyntaxError,
     ReaderTakenError,
+    RemovedError,
     RetainedError,
     Role,
     StorageError,
@@ -85,11 +86,15 @@ if TYPE_CHECKING:
     )
     from kimberlite._transfers import Transferred
     from kimberlite.admin import (
+        ErasureReceipt,
         EventRange,
+        ExpireResult,
         HistoryReport,
+        MemberRemoval,
         PlaceHoldResult,
         ProvenEvent,
         ReleaseHoldResult,
+        RemovalStatus,
         SetPolicyResult,
         VerifiedCheckpoint,
         verify_checkpoint,
@@ -111,8 +116,9 @@ else:
         "_results": "AppendResult Column ReaderInfo StreamInfo TransactResult Verification",
         "_transfers": "Transferred",
         "admin": """
-            EventRange HistoryReport PlaceHoldResult ProvenEvent ReleaseHoldResult SetPolicyResult
-            VerifiedCheckpoint verify_checkpoint verify_proof
+            ErasureReceipt EventRange ExpireResult HistoryReport MemberRemoval PlaceHoldResult
+            ProvenEvent ReleaseHoldResult RemovalStatus SetPolicyResult VerifiedCheckpoint
+            verify_checkpoint verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
         "errors": "",
@@ -158,10 +164,12 @@ __all__ = [
     "CorruptionError",
     "Cursor",
     "DataClass",
+    "ErasureReceipt",
     "Event",
     "EventIdConflictError",
     "EventRange",
     "EventTable",
+    "ExpireResult",
     "Follower",
     "ForkedError",
     "HistoryReport",
@@ -173,6 +181,7 @@ __all__ = [
     "KimberliteError",
     "LimitExceededError",
     "LogLevel",
+    "MemberRemoval",
     "NamedReader",
     "NewEvent",
     "NullPointerError",
@@ -199,6 +208,8 @@ __all__ = [
     "ReaderInfo",
     "ReaderTakenError",
     "ReleaseHoldResult",
+    "RemovalStatus",
+    "RemovedError",
     "RetainedError",
     "Role",
     "Row",

@@ -24,8 +24,12 @@ READ_BACKWARDS: Final = 1
 """KmbReadOptions flag: returns the newest events first."""
 READ_BEFORE_OFFSET: Final = 2
 """KmbReadOptions flag: before_offset is set."""
+READ_SKIP_EXPIRED: Final = 4
+"""KmbReadOptions flag: skips expired events instead of failing with REMOVED."""
 SUBSCRIBE_ALL_STREAMS: Final = 1
 """KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter."""
+SUBSCRIBE_SKIP_EXPIRED: Final = 2
+"""KmbSubscribeOptions flag: skips expired events instead of failing with REMOVED."""
 POLL_BUFFERED: Final = 1
 """kmb_subscription_poll flag: the caller still has undelivered events."""
 CREATE_EXACT_NAME: Final = 1

@@ -7,12 +7,16 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     import datetime
+    from collections.abc import Iterable
 
     from kimberlite._events import StreamId
     from kimberlite.admin import (
+        ErasureReceipt,
+        ExpireResult,
         HistoryReport,
         PlaceHoldResult,
         ReleaseHoldResult,
+        RemovalStatus,
         SetPolicyResult,
     )
 
@@ -31,10 +35,14 @@ class AsyncAdminMethods:
         keep_for: datetime.timedelta | None = None,
         locked: bool = False,
         dry_run: bool = False,
+        expire_after: datetime.timedelta | None = None,
+        whole_stream: bool = False,
+        pack_blocks: bool = False,
+        replace: bool = False,
         timeout_ms: int | None = None,
     ) -> SetPolicyResult:
-        """Replaces the retention policy of a stream, a name prefix or, if neither is given, the
-        whole tenant.
+        """Sets the retention policy of a stream, a name prefix or, if neither is given, the whole
+        tenant. Omitted settings stay unchanged; a call without any setting removes the policy.
 
         :param stream:
             Applies the policy to this stream.
@@ -46,6 +54,14 @@ class AsyncAdminMethods:
             Locks the policy permanently, so that its period can only increase.
         :param dry_run:
             Validates the policy and counts its streams without changing anything.
+        :param expire_after:
+            How long after their commit events expire.
+        :param whole_stream:
+            Expires a stream's events only when all of them are due. Requires an expiry period.
+        :param pack_blocks:
+            Lets different subjects and appends share blocks although removal is enabled.
+        :param replace:
+            Clears the settings that this call omits.
         """
         from kimberlite._records import Invocation
         from kimberlite.admin import read_set_policy_result
@@ -61,6 +77,14 @@ class AsyncAdminMethods:
             call.flag("locked", locked)
         if dry_run is not False:
             call.flag("dry_run", dry_run)
+        if expire_after is not None:
+            call.duration("expire_after", expire_after)
+        if whole_stream is not False:
+            call.flag("whole_stream", whole_stream)
+        if pack_blocks is not False:
+            call.flag("pack_blocks", pack_blocks)
+        if replace is not False:
+            call.flag("replace", replace)
         operation = call.operation(self._handle, timeout_ms)
         return read_set_policy_result(await self._queue.run(operation))
 
@@ -163,7 +187,7 @@ class AsyncAdminMethods:
         timeout_ms: int | None = None,
     ) -> HistoryReport:
         """Verifies in this process that the tenant's history extends a signed checkpoint, and lists
-        erasures. Reads every signed event; the timeout applies to each read.
+        removals. Reads every signed event; the timeout applies to each read.
 
         :param checkpoint:
             A signed checkpoint that was stored outside the database.
@@ -179,3 +203,100 @@ class AsyncAdminMethods:
         call.text("public_key", public_key)
         operation = call.operation(self._handle, timeout_ms)
         return read_history_report(await self._queue.run(operation))
+
+    async def erase(
+        self: Any,
+        reference: str,
+        *,
+        subject: str = _OMITTED,
+        stream: StreamId = _OMITTED,
+        prefix: str = _OMITTED,
+        offsets: Iterable[int] = _OMITTED,
+        dry_run: bool = False,
+        timeout_ms: int | None = None,
+    ) -> ErasureReceipt:
+        """Permanently erases the events that match all given options, unless a hold or retention
+        period protects them. Requires a subject or a stream. Repeating a call finishes its work.
+
+        :param reference:
+            Identifies the request, such as a ticket number. It is kept permanently, so it must not
+            name a person.
+        :param subject:
+            Erases only events with exactly this subject.
+        :param stream:
+            Erases only events of this stream.
+        :param prefix:
+            Searches only streams whose names start with this prefix.
+        :param offsets:
+            Erases only the events at these offsets of the stream.
+        :param dry_run:
+            Reports the result without erasing anything.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_erasure_receipt
+
+        call = Invocation(9)
+        call.text("reference", reference)
+        if subject is not _OMITTED:
+            call.text("subject", subject)
+        if stream is not _OMITTED:
+            call.number("stream", stream)
+        if prefix is not _OMITTED:
+            call.text("prefix", prefix)
+        if offsets is not _OMITTED:
+            call.numbers("offsets", offsets)
+        if dry_run is not False:
+            call.flag("dry_run", dry_run)
+        operation = call.operation(self._handle, timeout_ms)
+        return read_erasure_receipt(await self._queue.run(operation))
+
+    async def expire(
+        self: Any,
+        *,
+        deleted_tenant: int = _OMITTED,
+        dry_run: bool = False,
+        timeout_ms: int | None = None,
+    ) -> ExpireResult:
+        """Permanently removes the events that are due under the tenant's policies, and resumes
+        automatic expiry if it was suspended.
+
+        :param deleted_tenant:
+            Removes all events of this deleted tenant instead, except its audit trail.
+        :param dry_run:
+            Reports the result without removing anything.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_expire_result
+
+        call = Invocation(10)
+        if deleted_tenant is not _OMITTED:
+            call.number("deleted_tenant", deleted_tenant)
+        if dry_run is not False:
+            call.flag("dry_run", dry_run)
+        operation = call.operation(self._handle, timeout_ms)
+        return read_expire_result(await self._queue.run(operation))
+
+    async def removal_status(
+        self: Any,
+        *,
+        reference: str | None = None,
+        compact: bool = False,
+        timeout_ms: int | None = None,
+    ) -> RemovalStatus:
+        """Reports whether removed events have left the files of every member.
+
+        :param reference:
+            Reports on this erasure instead of all removals.
+        :param compact:
+            Starts pending compaction on every member, without waiting for it.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_removal_status
+
+        call = Invocation(11)
+        if reference is not None:
+            call.text("reference", reference)
+        if compact is not False:
+            call.flag("compact", compact)
+        operation = call.operation(self._handle, timeout_ms)
+        return read_removal_status(await self._queue.run(operation))

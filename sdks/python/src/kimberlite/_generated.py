@@ -656,6 +656,18 @@ class RetainedError(KimberliteError):
     retryable = False
 
 
+class RemovedError(KimberliteError):
+    """The events have expired or were erased.
+
+    Read from the first retained offset, given in the error detail, or set skip_expired. To verify a stream with removals, use verify_history.
+    """
+
+    code = 35
+    name = "REMOVED"
+    message = "The events have expired or were erased."
+    retryable = False
+
+
 ERROR_CLASSES: Final[dict[int, type[KimberliteError]]] = {
     1: NullPointerError,
     2: InvalidUtf8Error,
@@ -691,6 +703,7 @@ ERROR_CLASSES: Final[dict[int, type[KimberliteError]]] = {
     32: KeyUnavailableError,
     33: ProofInvalidError,
     34: RetainedError,
+    35: RemovedError,
 }
 
 
@@ -780,6 +793,9 @@ class Limit:
 
     KEEP_FOR_DAYS: Final = 73050
     """The longest retention period: 200 years."""
+
+    REMOVAL_RANGES: Final = 32768
+    """Ranges in one list of an erase or expire result. The table `_removals` has all of them."""
 
     ADDRESSES: Final = 64
     """Addresses per client."""
@@ -883,6 +899,7 @@ __all__ = [
     "QueryExecutionError",
     "QuerySyntaxError",
     "ReaderTakenError",
+    "RemovedError",
     "RetainedError",
     "Role",
     "StorageError",

@@ -19,12 +19,15 @@ class SetPolicyResult:
     """The number of existing streams that the policy applies to."""
     position: Position
     """The position that the result reflects."""
+    expiring: int
+    """In a dry run, the number of events in those streams that would already be due."""
 
 
 def read_set_policy_result(r: Reader) -> SetPolicyResult:
     return SetPolicyResult(
         streams=r.number(),
         position=Position(r.number()),
+        expiring=r.number(),
     )
 
 
@@ -104,6 +107,8 @@ class HistoryReport:
     unverifiable: tuple[EventRange, ...]
     """Covered events that your role may not read, or whose block an erasure rewrote after the
     signed checkpoint. They could have been altered."""
+    expired: tuple[EventRange, ...]
+    """All expired events, including those that expired since the signed checkpoint."""
 
 
 def read_history_report(r: Reader) -> HistoryReport:
@@ -116,6 +121,7 @@ def read_history_report(r: Reader) -> HistoryReport:
         erased=r.nested().elements(lambda r: read_event_range(r.nested())),
         rewritten=r.nested().elements(lambda r: read_event_range(r.nested())),
         unverifiable=r.nested().elements(lambda r: read_event_range(r.nested())),
+        expired=r.nested().elements(lambda r: read_event_range(r.nested())),
     )
 
 
@@ -207,6 +213,139 @@ def read_verified_checkpoint(r: Reader) -> VerifiedCheckpoint:
     )
 
 
+@dataclasses.dataclass(frozen=True)
+class ErasureReceipt:
+    """The result of an erasure. Check whether any events were kept."""
+
+    erased: int
+    """The number of events erased under this reference, including by earlier calls."""
+    erased_earlier: int
+    """How many of those were erased by earlier calls, whose selection may have differed."""
+    kept: int
+    """The number of selected events that a hold or retention period protects."""
+    shared: int
+    """The number of other events in rewritten blocks. Their original hashes no longer cover
+    them."""
+    unsalted: int
+    """The number of erased events whose blocks had no salt, so that the remaining hashes can
+    confirm a guess."""
+    audit_records: int
+    """The number of audit records that contain the subject. They are not erased."""
+    ranges: tuple[EventRange, ...]
+    """The erased events."""
+    kept_ranges: tuple[EventRange, ...]
+    """The protected events."""
+    truncated: bool
+    """Whether a list omits ranges because of the `removal_ranges` limit. The counts are
+    complete."""
+    position: Position
+    """The position up to which events were searched."""
+    proof: str
+    """A proof of the erasure's closing audit record. Empty in a dry run, or if the database has no
+    signing key."""
+
+
+def read_erasure_receipt(r: Reader) -> ErasureReceipt:
+    return ErasureReceipt(
+        erased=r.number(),
+        erased_earlier=r.number(),
+        kept=r.number(),
+        shared=r.number(),
+        unsalted=r.number(),
+        audit_records=r.number(),
+        ranges=r.nested().elements(lambda r: read_event_range(r.nested())),
+        kept_ranges=r.nested().elements(lambda r: read_event_range(r.nested())),
+        truncated=bool(r.number()),
+        position=Position(r.number()),
+        proof=r.text(),
+    )
+
+
+@dataclasses.dataclass(frozen=True)
+class ExpireResult:
+    """The result of an expiry."""
+
+    expired: int
+    """The number of events that expired."""
+    bytes: int
+    """The size of their data and attributes."""
+    kept: int
+    """The number of events that were due, but that a hold or retention period keeps."""
+    ranges: tuple[EventRange, ...]
+    """The expired events, one range per stream."""
+    truncated: bool
+    """Whether the list omits ranges because of the `removal_ranges` limit. The counts are
+    complete."""
+    readers: tuple[str, ...]
+    """The named readers that have not reached the end of the expired events."""
+    position: Position
+    """The position that the result reflects."""
+
+
+def read_expire_result(r: Reader) -> ExpireResult:
+    return ExpireResult(
+        expired=r.number(),
+        bytes=r.number(),
+        kept=r.number(),
+        ranges=r.nested().elements(lambda r: read_event_range(r.nested())),
+        truncated=bool(r.number()),
+        readers=r.nested().elements(lambda r: r.text()),
+        position=Position(r.number()),
+    )
+
+
+@dataclasses.dataclass(frozen=True)
+class MemberRemoval:
+    """Whether a removal has reached the files of one member."""
+
+    name: str
+    """The member's cluster address; empty for a single node."""
+    is_removed: bool
+    """Whether its files no longer contain the removed events."""
+    obstacle: str
+    """What prevents its compaction; empty if nothing is known to."""
+    done_bytes: int
+    """The progress of its running compaction."""
+    total_bytes: int
+    """The size of its running compaction; 0 if none is running."""
+
+
+def read_member_removal(r: Reader) -> MemberRemoval:
+    return MemberRemoval(
+        name=r.text(),
+        is_removed=bool(r.number()),
+        obstacle=r.text(),
+        done_bytes=r.number(),
+        total_bytes=r.number(),
+    )
+
+
+@dataclasses.dataclass(frozen=True)
+class RemovalStatus:
+    """Whether removed events have left the files of every member."""
+
+    is_removed: bool
+    """Whether no member's files contain the events."""
+    members: tuple[MemberRemoval, ...]
+    """The state of each member."""
+    is_backed_up: bool
+    """Whether a backup has reported to the responding server that it has the removal's records."""
+    is_expiry_suspended: bool
+    """Whether a restore or a jump in time has suspended the tenant's automatic expiry."""
+    position: Position
+    """The position of the newest removal concerned; 0 if there is none."""
+
+
+def read_removal_status(r: Reader) -> RemovalStatus:
+    return RemovalStatus(
+        is_removed=bool(r.number()),
+        members=r.nested().elements(lambda r: read_member_removal(r.nested())),
+        is_backed_up=bool(r.number()),
+        is_expiry_suspended=bool(r.number()),
+        position=Position(r.number()),
+    )
+
+
 def verify_proof(
     proof: str,
     public_key: str,
@@ -252,11 +391,15 @@ def verify_checkpoint(
 
 
 __all__ = [
+    "ErasureReceipt",
     "EventRange",
+    "ExpireResult",
     "HistoryReport",
+    "MemberRemoval",
     "PlaceHoldResult",
     "ProvenEvent",
     "ReleaseHoldResult",
+    "RemovalStatus",
     "SetPolicyResult",
     "VerifiedCheckpoint",
     "verify_checkpoint",

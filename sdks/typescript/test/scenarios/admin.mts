@@ -21,7 +21,7 @@ function named(result: object | string, names: string[]): JsonObject {
 export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
   set_policy: {
     required: [],
-    optional: ["stream", "prefix", "keep_for_ms", "locked", "dry_run"],
+    optional: ["stream", "prefix", "keep_for_ms", "locked", "dry_run", "expire_after_ms", "whole_stream", "pack_blocks", "replace"],
     async run(given) {
       const result = this.client(given).setPolicy(
         {
@@ -31,9 +31,13 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
           ...(given.has('keep_for_ms') && { keepForMs: Number(given.number("keep_for_ms")) }),
           ...(given.has('locked') && { locked: given.json("locked") === true }),
           ...(given.has('dry_run') && { dryRun: given.json("dry_run") === true }),
+          ...(given.has('expire_after_ms') && { expireAfterMs: Number(given.number("expire_after_ms")) }),
+          ...(given.has('whole_stream') && { wholeStream: given.json("whole_stream") === true }),
+          ...(given.has('pack_blocks') && { packBlocks: given.json("pack_blocks") === true }),
+          ...(given.has('replace') && { replace: given.json("replace") === true }),
         },
       );
-      return named(await Promise.resolve(result), ["streams", "position"]);
+      return named(await Promise.resolve(result), ["streams", "position", "expiring"]);
     },
   },
   place_hold: {
@@ -102,7 +106,7 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
           ...given.call,
         },
       );
-      return named(await Promise.resolve(result), ["origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable"]);
+      return named(await Promise.resolve(result), ["origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable", "expired"]);
     },
   },
   verify_proof: {
@@ -127,6 +131,52 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
         given.text("origin", ''),
       );
       return named(await Promise.resolve(result), ["origin", "size", "root", "witnesses"]);
+    },
+  },
+  erase: {
+    required: ["reference"],
+    optional: ["subject", "stream", "prefix", "offsets", "dry_run"],
+    async run(given) {
+      const result = this.client(given).erase(
+        given.text("reference", ''),
+        {
+          ...given.call,
+          ...(given.has('subject') && { subject: given.text("subject", '') }),
+          ...(given.has('stream') && { stream: this.streamOf(given.json("stream")) }),
+          ...(given.has('prefix') && { prefix: given.text("prefix", '') }),
+          ...(given.has('offsets') && { offsets: given.list("offsets").map(Number) }),
+          ...(given.has('dry_run') && { dryRun: given.json("dry_run") === true }),
+        },
+      );
+      return named(await Promise.resolve(result), ["erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof"]);
+    },
+  },
+  expire: {
+    required: [],
+    optional: ["deleted_tenant", "dry_run"],
+    async run(given) {
+      const result = this.client(given).expire(
+        {
+          ...given.call,
+          ...(given.has('deleted_tenant') && { deletedTenant: Number(given.number("deleted_tenant")) }),
+          ...(given.has('dry_run') && { dryRun: given.json("dry_run") === true }),
+        },
+      );
+      return named(await Promise.resolve(result), ["expired", "bytes", "kept", "ranges", "truncated", "readers", "position"]);
+    },
+  },
+  removal_status: {
+    required: [],
+    optional: ["reference", "compact"],
+    async run(given) {
+      const result = this.client(given).removalStatus(
+        {
+          ...given.call,
+          ...(given.has('reference') && { reference: given.text("reference", '') }),
+          ...(given.has('compact') && { compact: given.json("compact") === true }),
+        },
+      );
+      return named(await Promise.resolve(result), ["is_removed", "members", "is_backed_up", "is_expiry_suspended", "position"]);
     },
   },
 };

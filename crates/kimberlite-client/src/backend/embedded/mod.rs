@@ -14,7 +14,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kimberlite_engine::{Caller, Engine, LOCAL_PRINCIPAL, PayloadStream};
+use kimberlite_engine::{Caller, Engine, LOCAL_PRINCIPAL, PayloadStream, RemovalSettings};
 use kimberlite_wire::session::{Answer, CollectedPayload};
 use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role};
 
@@ -69,6 +69,7 @@ impl EmbeddedBackend {
             if let Some(keys) = signing_keys {
                 engine.set_signing_keys(keys);
             }
+            configure_removal(engine, parameters.allow_removal)?;
             let caller = engine.caller(LOCAL_PRINCIPAL, tenant_id, Role::Admin, true);
             Ok(Arc::new(EmbeddedBackend {
                 log_id: engine.log_id(),
@@ -230,6 +231,24 @@ impl Drop for EmbeddedBackend {
             }
         }
     }
+}
+
+/// Removal stays enabled until the database closes. A compaction that a crash has interrupted
+/// continues even without `allow_removal`.
+fn configure_removal(engine: &Engine, allow_removal: bool) -> Result<(), Error> {
+    // Otherwise, a client that connects concurrently could undo this one's setting.
+    static CONFIGURING: Mutex<()> = Mutex::new(());
+    let _configuring = lock(&CONFIGURING);
+    let enabled = allow_removal || engine.is_removal_enabled();
+    if !enabled && engine.compacted_through() >= engine.last_removal() {
+        return Ok(());
+    }
+    engine.configure_removal(RemovalSettings {
+        enabled,
+        within: Duration::ZERO,
+        compacts_in_call: true,
+        ..RemovalSettings::default()
+    })
 }
 
 /// The engine's timeout for a streamed response. A cursor's timeout applies to each batch, so a

@@ -35,6 +35,17 @@ pub(super) enum Followed {
     Tenant(Arc<StreamChanges>),
 }
 
+impl Followed {
+    /// REMOVED if a single stream has expired at this place. A tenant's streams are checked as they
+    /// are searched.
+    pub(super) fn check_retained(&self, from: Place) -> Result<(), Error> {
+        match self {
+            Followed::Stream(stream) => stream.check_retained(from.offset),
+            Followed::Tenant(_) => Ok(()),
+        }
+    }
+}
+
 /// A block that may have events which pass, from an offset on.
 pub(super) struct MergedBlock {
     pub(super) stream: Arc<Stream>,
@@ -65,6 +76,7 @@ struct Round {
     upto: u64,
     /// Only a round with one stream can run backwards.
     backwards: bool,
+    skips_expired: bool,
     cursors: Vec<StreamCursor>,
     /// The cursors whose next block is not known; until there are none, nor is the next of all.
     unknown: Vec<usize>,
@@ -87,6 +99,7 @@ pub(super) struct BlockMerge {
     looked_upto: Option<u64>,
     /// The position at which a read ends.
     pub(super) ends_at: Option<u64>,
+    pub(super) skips_expired: bool,
     round: Option<Round>,
 }
 
@@ -104,6 +117,7 @@ impl BlockMerge {
             next_round: from,
             looked_upto: None,
             ends_at,
+            skips_expired: false,
             round: None,
         }
     }
@@ -166,6 +180,7 @@ impl BlockMerge {
             Some(round) => round,
             None => self.begin_round(reads, filter)?,
         };
+        round.skips_expired = self.skips_expired;
         let stepped = match round.scan.take() {
             Some(scan) => round.scan(reads, scan, max_bytes, found),
             None => round.step(reads, &self.attributes, max_bytes, &mut found.queue),
@@ -304,9 +319,20 @@ impl Round {
                 cursor.from_offset..cursor.stream.end_at(index, self.upto)?
             }
         };
+        let (wanted, skips_expired) = (offsets, self.skips_expired);
+        let offsets = wanted.start.max(cursor.stream.first_offset())..wanted.end;
+        // Compaction removes expired events from the index, so this check follows each search.
+        let check_retained = |stream: &Stream, offset| match skips_expired || wanted.is_empty() {
+            true => Ok(()),
+            false => stream.check_retained(offset),
+        };
         if self.backwards {
-            let found = cursor.stream.candidates_back(index, filter, offsets)?;
-            (cursor.blocks, cursor.unsearched) = (found.blocks.into(), Some(found.rest));
+            let found = cursor.stream.candidates_back(index, filter, offsets.clone())?;
+            check_retained(&cursor.stream, wanted.end.saturating_sub(1))?;
+            // The next search reports the expired offsets, after the retained events.
+            let end = found.rest.end.max(cursor.stream.first_offset()).min(wanted.end);
+            let rest = if offsets.is_empty() { 0..0 } else { wanted.start..end };
+            (cursor.blocks, cursor.unsearched) = (found.blocks.into(), Some(rest));
             return Ok(());
         }
         let searched = if filter.allows_all() {
@@ -327,6 +353,7 @@ impl Round {
             let unsearched = if rest.is_empty() { offsets.end } else { rest.start };
             blocks.get(most).map_or(unsearched, |left_out| left_out.first_offset)
         };
+        check_retained(&cursor.stream, wanted.start).inspect_err(|_| cursor.blocks.clear())?;
         cursor.unsearched = Some(searched..offsets.end);
         Ok(())
     }

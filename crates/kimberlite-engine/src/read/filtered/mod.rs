@@ -13,8 +13,9 @@ use std::sync::Arc;
 
 use kimberlite_wire::constant::FROM_NOW;
 use kimberlite_wire::{
-    Error, FollowRequest, FollowResponse, Operation, Place, ReadBackwardsRequest,
-    ReadBackwardsResponse, ReadFilteredRequest, ReadFilteredResponse, Response,
+    Error, FollowRequest, FollowResponse, FollowRetainedResponse, Operation, Place,
+    ReadBackwardsRequest, ReadBackwardsResponse, ReadFilteredRequest, ReadFilteredResponse,
+    Response,
 };
 
 use self::merge::{BlockMerge, Followed};
@@ -40,6 +41,7 @@ pub(crate) async fn read_filtered(
     let position = reads.applied.position();
     let (followed, from, next_offset) =
         one_stream(&reads, &caller, request.stream_id, request.from_offset, position)?;
+    followed.check_retained(from)?;
     let merge = BlockMerge::new(followed, from, &request.filter, Some(position));
     let writer = RunWriter::new(request.filter, bounds);
     let body = Response::ReadFiltered(ReadFilteredResponse { next_offset, position });
@@ -64,7 +66,8 @@ pub(crate) async fn read_backwards(
         .map_err(|e| Error { detail: e.detail.replacen("from_offset", "before_offset", 1), ..e })?;
     let matches_all = request.filter == Default::default();
     let start = if matches_all { end.saturating_sub(bounds.events) } else { 0 };
-    let merge = BlockMerge::backwards(stream, start..end, &request.filter, position);
+    let mut merge = BlockMerge::backwards(stream, start..end, &request.filter, position);
+    merge.skips_expired = request.skip_expired;
     let writer = RunWriter::new(request.filter, bounds).backwards(end);
     let body = Response::ReadBackwards(ReadBackwardsResponse { next_offset, position });
     Ok(EngineResponse::streaming(body, Box::new(RunsPayload::new(reads, caller, merge, writer))))
@@ -81,8 +84,9 @@ pub(crate) fn follow(
     reads: Arc<ReadPath>,
     caller: Arc<Caller>,
     request: FollowRequest,
+    operation: Operation,
 ) -> OperationResult {
-    reads.check(&caller, Operation::Follow)?;
+    reads.check(&caller, operation)?;
     request.filter.check(request.stream_id != 0)?;
     let position = reads.applied.position();
     let (followed, from, next_offset) = if request.stream_id == 0 {
@@ -94,9 +98,17 @@ pub(crate) fn follow(
     } else {
         one_stream(&reads, &caller, request.stream_id, request.from.offset, position)?
     };
-    let merge = BlockMerge::new(followed, from, &request.filter, None);
+    let skips_expired = operation == Operation::FollowRetained;
+    if !skips_expired {
+        followed.check_retained(from)?;
+    }
+    let mut merge = BlockMerge::new(followed, from, &request.filter, None);
+    merge.skips_expired = skips_expired;
     let writer = RunWriter::new(request.filter, RunBounds { events: u64::MAX, bytes: u64::MAX });
-    let body = Response::Follow(FollowResponse { next_offset, position });
+    let body = match skips_expired {
+        true => Response::FollowRetained(FollowRetainedResponse { next_offset, position }),
+        false => Response::Follow(FollowResponse { next_offset, position }),
+    };
     Ok(EngineResponse::streaming(body, Box::new(RunsPayload::new(reads, caller, merge, writer))))
 }
 

@@ -55,8 +55,9 @@ impl RunsPayload {
         reads: Arc<ReadPath>,
         caller: Arc<Caller>,
         merge: BlockMerge,
-        writer: RunWriter,
+        mut writer: RunWriter,
     ) -> RunsPayload {
+        writer.skips_expired = merge.skips_expired;
         RunsPayload {
             reads,
             caller,
@@ -127,9 +128,9 @@ impl RunsPayload {
         }
         let is_done = self.writer.is_full() || (is_through && self.merge.is_caught_up(&self.reads));
         self.end = match result {
-            // The events before damage are a valid response; the next read begins there and fails.
+            // The events so far are a valid response; the next read begins after them and fails.
             Err(e)
-                if e.code == ErrorCode::Corruption
+                if matches!(e.code, ErrorCode::Corruption | ErrorCode::Removed)
                     && self.is_read()
                     && self.writer.has_written() =>
             {

@@ -34,6 +34,7 @@ pub(super) struct RunWriter {
     bounds: RunBounds,
     /// The exclusive upper bound of a backward read, which prefers the newest events of a block.
     pub(super) before_offset: Option<u64>,
+    pub(super) skips_expired: bool,
     has_written: bool,
     /// The last principal that a block named by its number.
     principal: (u32, Arc<str>),
@@ -53,6 +54,7 @@ impl RunWriter {
             wanted,
             bounds,
             before_offset: None,
+            skips_expired: false,
             has_written: false,
             principal,
             is_careful: false,
@@ -144,11 +146,20 @@ impl RunWriter {
     ) -> Result<u64, Error> {
         let (identity, location) = (&block.stream.identity, &block.location);
         let damaged = |why| reads.loader.damage().note(location, identity.stream_id, why);
-        let view = match BlockView::parse(loaded).map_err(Error::from) {
-            Ok(Some((view, _))) => view,
-            Err(error) if error.code == ErrorCode::VersionMismatch => return Err(error),
-            _ => return Err(damaged("the checksum does not match")),
-        };
+        let retained = block.stream.check_retained(location.first_offset);
+        let tombstone =
+            match retained.and_then(|()| reads.loader.tombstone(&block.stream, location, loaded)) {
+                Err(error) if error.code == ErrorCode::Removed && self.skips_expired => {
+                    return Ok(location.end_offset());
+                }
+                other => other?,
+            };
+        let view =
+            match BlockView::parse(tombstone.as_deref().unwrap_or(loaded)).map_err(Error::from) {
+                Ok(Some((view, _))) => view,
+                Err(error) if error.code == ErrorCode::VersionMismatch => return Err(error),
+                _ => return Err(damaged("the checksum does not match")),
+            };
         let header = &view.header;
         if (header.stream_id, header.first_offset) != (identity.stream_id, location.first_offset) {
             return Err(damaged("another block is in its place"));

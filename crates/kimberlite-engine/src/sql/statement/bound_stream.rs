@@ -89,6 +89,14 @@ impl EventTable for BoundStream {
         self.lock().as_ref().map_or(0, |table| table.count())
     }
 
+    fn first_id(&self) -> u64 {
+        self.lock().as_ref().map_or(0, |table| table.first_id())
+    }
+
+    fn has_removed(&self, ids: Range<u64>) -> bool {
+        self.lock().as_ref().is_some_and(|table| table.has_removed(ids))
+    }
+
     fn first_id_at_or_after(&self, timestamp_ns: u64) -> Result<u64, Error> {
         self.table()?.first_id_at_or_after(timestamp_ns)
     }

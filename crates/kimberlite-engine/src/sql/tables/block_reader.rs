@@ -11,10 +11,12 @@ use kimberlite_wire::{Attribute, Error, ErrorCode, Origin};
 
 use super::attributes::DecodedColumn;
 use super::wanted::SubjectMatcher;
+use crate::errors;
 use crate::sql::EventTable;
 use crate::sql::json::{FoundValue, PathColumn, is_strict_block, note_strict_block};
 use crate::sql::partial_reads::{BlockOutline, PartialBlock, PartialReads, attribute_slot};
 use crate::sql::running::QueryState;
+use crate::state::OffsetSet;
 
 /// A scan begins with a small read and doubles it each time, so that a LIMIT reads little and a
 /// long scan takes few reads.
@@ -76,6 +78,8 @@ pub(crate) struct BlockReader {
     state: Arc<QueryState>,
     buffer: BlockBuffer,
     blocks: Vec<LoadedBlock>,
+    /// The erased events of those blocks.
+    erased: OffsetSet,
     /// The block of the last event that was read; empty before the first.
     current: LoadedBlock,
     /// What the query is charged for the loaded blocks, and for buffers that outlive them.
@@ -105,6 +109,7 @@ impl BlockReader {
             state,
             buffer: BlockBuffer::default(),
             blocks: Vec::new(),
+            erased: OffsetSet::default(),
             current: LoadedBlock::default(),
             charged_bytes: 0,
             retained_bytes: 0,
@@ -165,6 +170,13 @@ impl BlockReader {
         Ok(&self.buffer[range])
     }
 
+    /// The event's bytes; `None` for a tombstone.
+    #[inline]
+    pub(super) fn data_unless_erased(&mut self, id: u64) -> Result<Option<&[u8]>, Error> {
+        let range = self.load_data(id)?;
+        Ok((!range.is_empty() || !self.erased.contains(id)).then(|| &self.buffer[range]))
+    }
+
     /// The event's bytes, and where they have a value at a path.
     pub(super) fn find_path(
         &mut self,
@@ -172,6 +184,9 @@ impl BlockReader {
         id: u64,
     ) -> Result<(&[u8], Option<FoundValue>), Error> {
         let range = self.load_data(id)?;
+        if range.is_empty() && self.erased.contains(id) {
+            return Ok((&[], Some(None)));
+        }
         let is_strict = self.strict.contains(&id);
         let found = path.find(&self.buffer[range.clone()], is_strict);
         if found.is_some() && !is_strict {
@@ -339,6 +354,9 @@ impl BlockReader {
         match partial.fetch(range, &mut self.buffer.pages)? {
             Some(0) => {}
             Some(bytes) => self.effort.cost += READ_COST + bytes as u64,
+            None if self.table.has_removed(self.current.first_id..self.current.end_id) => {
+                return Err(errors::removed_meanwhile(self.table.name()));
+            }
             None => return Err(self.corrupt_block("the block's checksum does not match")),
         }
         Ok(())
@@ -348,9 +366,14 @@ impl BlockReader {
     pub(super) fn open_in_part(&mut self, block: &BlockLocation) -> Result<(), Error> {
         let source = self.table.partial_reads().filter(|_| !self.find(block.first_offset));
         let Some(source) = source else { return Ok(()) };
-        let Some(partial) = source.open(block) else {
+        // A tombstone's layout differs from that of the stored block.
+        let is_removed = self.table.has_removed(block.first_offset..block.end_offset());
+        let Some(partial) = source.open(block).filter(|_| !is_removed) else {
             self.expect_bytes(1);
             self.seek(block.first_offset)?;
+            if is_removed {
+                return Ok(());
+            }
             let section = self.section()?;
             let section = (section.start, self.parse_section(section)?);
             let LoadedBlock { chain, writer_number, .. } = self.current;
@@ -428,6 +451,7 @@ impl BlockReader {
         self.current = LoadedBlock::default();
         (self.buffer.whole, self.buffer.partial) = (Bytes::new(), None);
         self.blocks.clear();
+        self.erased = OffsetSet::default();
         self.columns.iter_mut().for_each(|column| column.block = None);
         self.state.account.release(std::mem::take(&mut self.charged_bytes));
     }
@@ -492,6 +516,11 @@ impl BlockReader {
             };
             if self.blocks.last().is_some_and(|last| last.end_id != block.first_id) {
                 return Err(corrupt(self.table.name(), id, "its blocks are not consecutive"));
+            }
+            if header.has_attributes()
+                && let Some(erased) = view.erased()
+            {
+                erased.ranges().into_iter().for_each(|range| self.erased.insert(range));
             }
             self.push(block);
             at += consumed.max(1);

@@ -168,7 +168,7 @@ impl KeyBounds {
             return Ok(0..0);
         }
         let count = table.count();
-        let mut first = clamp(self.ids.low, count);
+        let mut first = clamp(self.ids.low, count).max(table.first_id());
         let mut end = clamp(self.ids.high.saturating_add(1), count);
         for (interval, unit) in [(self.seconds, NANOS_PER_SECOND), (self.nanos, 1)] {
             if interval.low != i128::MIN {

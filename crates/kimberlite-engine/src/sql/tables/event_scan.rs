@@ -133,9 +133,12 @@ impl RowSource for EventScan {
         Ok(match column {
             COLUMN_ID => Cell::unsigned(id),
             COLUMN_TIMESTAMP => Cell::unsigned(self.reader.timestamp_ns(id)? / NANOS_PER_SECOND),
-            COLUMN_DATA => Cell::Blob(self.reader.data(id)?),
+            COLUMN_DATA => self.reader.data_unless_erased(id)?.map_or(Cell::Null, Cell::Blob),
             COLUMN_TIMESTAMP_NS => Cell::unsigned(self.reader.timestamp_ns(id)?),
-            COLUMN_TEXT => str::from_utf8(self.reader.data(id)?)
+            COLUMN_TEXT => self
+                .reader
+                .data_unless_erased(id)?
+                .and_then(|data| str::from_utf8(data).ok())
                 .map_or(Cell::Null, |text| Cell::Text(text.as_bytes())),
             COLUMN_TYPE => self.text(Attribute::Type)?,
             COLUMN_SUBJECT => self.text(Attribute::Subject)?,
@@ -151,7 +154,7 @@ impl RowSource for EventScan {
     }
 
     fn widen(&self, _: &Range<u64>, _: &Range<u64>) -> Range<u64> {
-        0..self.reader.table().count()
+        self.reader.table().first_id()..self.reader.table().count()
     }
 
     fn accepts(&self, ids: &Range<u64>, table: &JoinTable) -> Result<bool, Error> {

@@ -21,6 +21,7 @@ mod join_table;
 mod name_conditions;
 #[allow(unsafe_code)]
 mod operands;
+mod removals;
 mod retention;
 mod scan_plan;
 mod stream;
@@ -34,6 +35,7 @@ pub(super) use self::all_events::AllEventsTable;
 pub(super) use self::audit::AuditTable;
 pub(super) use self::bounds::{Comparison, KeyBounds, KeyColumn, KeyOperand};
 pub(super) use self::columns::PATH_COLUMNS;
+pub(super) use self::removals::{REMOVALS_TABLE, RemovalsTable};
 pub(super) use self::retention::{RetentionRow, RetentionTable};
 pub(super) use self::stream::StreamTable;
 pub(super) use self::stream_list::StreamListTable;

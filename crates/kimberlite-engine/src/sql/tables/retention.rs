@@ -47,7 +47,8 @@ impl RetentionRow for HoldRow {
 impl RetentionRow for PolicyRow {
     const TABLE: &'static str = "_policies";
     const SCHEMA: &'static CStr =
-        c"CREATE TABLE x(stream TEXT, prefix TEXT, keep_for_ms INTEGER, locked INTEGER)";
+        c"CREATE TABLE x(stream TEXT, prefix TEXT, keep_for_ms INTEGER, locked INTEGER, \
+        expire_after_ms INTEGER, whole_stream INTEGER, pack_blocks INTEGER)";
 
     fn all(rows: &RetentionRows) -> &[PolicyRow] {
         &rows.policies
@@ -59,6 +60,9 @@ impl RetentionRow for PolicyRow {
             1 => Cell::text_or_null(self.prefix.as_bytes()),
             2 => Cell::unsigned(self.policy.keep_for_ms),
             3 => Cell::Integer(self.policy.locked.into()),
+            4 => Cell::unsigned(self.policy.expire_after_ms),
+            5 => Cell::Integer(self.policy.whole_stream.into()),
+            6 => Cell::Integer(self.policy.pack_blocks.into()),
             _ => Cell::Null,
         }
     }

@@ -14,7 +14,8 @@ const NANOS_PER_SECOND: u64 = 1_000_000_000;
 // `column` knows each by its number here, so new ones come last.
 const SCHEMA: &CStr = c"CREATE TABLE x(id INTEGER, name TEXT, data_class TEXT, \
     next_offset INTEGER, created INTEGER, last_timestamp INTEGER, data_bytes INTEGER, \
-    head BLOB, created_ns INTEGER HIDDEN, last_timestamp_ns INTEGER HIDDEN)";
+    head BLOB, created_ns INTEGER HIDDEN, last_timestamp_ns INTEGER HIDDEN, \
+    first_offset INTEGER HIDDEN)";
 
 /// The virtual table `_streams`.
 pub(crate) struct StreamListTable {
@@ -100,6 +101,10 @@ impl TableCursor for StreamListCursor {
             7 => output.blob(&row.head),
             8 => output.integer(signed(row.created_ns)),
             9 if has_events => output.integer(signed(row.last_timestamp_ns)),
+            10 => {
+                let first_offset = self.state.snapshot()?.first_offset(row.stream_id);
+                output.integer(signed(first_offset.min(row.next_offset)));
+            }
             _ => output.null(),
         }
         Ok(())

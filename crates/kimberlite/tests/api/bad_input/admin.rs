@@ -95,6 +95,73 @@ pub fn of_friendly(t: &mut Table) {
     rejects(t, "blocking::Client::verify_history", "checkpoint", blocking.verify_history("", "x"));
     rejects(t, "Client::verify_history", "public_key", block_on(client.verify_history("x", "")));
     rejects(t, "blocking::Client::verify_history", "public_key", blocking.verify_history("x", ""));
+    rejects(t, "Client::erase", "reference", block_on(client.erase("", &EraseOptions::default())));
+    rejects(
+        t,
+        "blocking::Client::erase",
+        "reference",
+        blocking.erase("", &EraseOptions::default()),
+    );
+    rejects(
+        t,
+        "Client::erase",
+        "subject",
+        block_on(client.erase("x", &EraseOptions::default().subject(""))),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase",
+        "subject",
+        blocking.erase("x", &EraseOptions::default().subject("")),
+    );
+    rejects(
+        t,
+        "Client::erase",
+        "stream",
+        block_on(client.erase("x", &EraseOptions::default().stream(StreamId(0)))),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase",
+        "stream",
+        blocking.erase("x", &EraseOptions::default().stream(StreamId(0))),
+    );
+    rejects(
+        t,
+        "Client::erase",
+        "prefix",
+        block_on(client.erase("x", &EraseOptions::default().prefix(""))),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase",
+        "prefix",
+        blocking.erase("x", &EraseOptions::default().prefix("")),
+    );
+    rejects(
+        t,
+        "Client::erase",
+        "offsets",
+        block_on(client.erase("x", &EraseOptions::default().offsets([0; 0].as_slice()))),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase",
+        "offsets",
+        blocking.erase("x", &EraseOptions::default().offsets([0; 0].as_slice())),
+    );
+    rejects(
+        t,
+        "Client::removal_status",
+        "reference",
+        block_on(client.removal_status(&RemovalStatusOptions::default().reference(""))),
+    );
+    rejects(
+        t,
+        "blocking::Client::removal_status",
+        "reference",
+        blocking.removal_status(&RemovalStatusOptions::default().reference("")),
+    );
 }
 
 pub fn of_client(t: &mut Table) {
@@ -200,6 +267,78 @@ pub fn of_client(t: &mut Table) {
         "public_key",
         blocking.verify_history("x", "", &call),
     );
+    rejects(
+        t,
+        "Client::erase",
+        "reference",
+        block_on(client.erase("", &EraseOptions::default(), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase",
+        "reference",
+        blocking.erase("", &EraseOptions::default(), &call),
+    );
+    rejects(
+        t,
+        "Client::erase",
+        "subject",
+        block_on(client.erase("x", &EraseOptions::default().subject(""), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase",
+        "subject",
+        blocking.erase("x", &EraseOptions::default().subject(""), &call),
+    );
+    rejects(
+        t,
+        "Client::erase",
+        "stream",
+        block_on(client.erase("x", &EraseOptions::default().stream(StreamId(0)), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase",
+        "stream",
+        blocking.erase("x", &EraseOptions::default().stream(StreamId(0)), &call),
+    );
+    rejects(
+        t,
+        "Client::erase",
+        "prefix",
+        block_on(client.erase("x", &EraseOptions::default().prefix(""), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase",
+        "prefix",
+        blocking.erase("x", &EraseOptions::default().prefix(""), &call),
+    );
+    rejects(
+        t,
+        "Client::erase",
+        "offsets",
+        block_on(client.erase("x", &EraseOptions::default().offsets([0; 0].as_slice()), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase",
+        "offsets",
+        blocking.erase("x", &EraseOptions::default().offsets([0; 0].as_slice()), &call),
+    );
+    rejects(
+        t,
+        "Client::removal_status",
+        "reference",
+        block_on(client.removal_status(&RemovalStatusOptions::default().reference(""), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::removal_status",
+        "reference",
+        blocking.removal_status(&RemovalStatusOptions::default().reference(""), &call),
+    );
 
     rejects(t, "verify_proof", "proof", verify_proof("", "x", "x"));
     rejects(t, "verify_proof", "public_key", verify_proof("x", "", "x"));
@@ -228,6 +367,18 @@ fn builders(t: &mut Table) {
     t.holds("SetPolicyOptions::dry_run", "any value", || {
         SetPolicyOptions::default().dry_run(true).dry_run
     });
+    t.holds("SetPolicyOptions::expire_after", "any value", || {
+        SetPolicyOptions::default().expire_after(std::time::Duration::MAX).expire_after.is_some()
+    });
+    t.holds("SetPolicyOptions::whole_stream", "any value", || {
+        SetPolicyOptions::default().whole_stream(true).whole_stream
+    });
+    t.holds("SetPolicyOptions::pack_blocks", "any value", || {
+        SetPolicyOptions::default().pack_blocks(true).pack_blocks
+    });
+    t.holds("SetPolicyOptions::replace", "any value", || {
+        SetPolicyOptions::default().replace(true).replace
+    });
     t.holds("PlaceHoldOptions::stream", "any value", || {
         PlaceHoldOptions::default().stream(StreamId(0)).stream.is_some()
     });
@@ -236,6 +387,31 @@ fn builders(t: &mut Table) {
     });
     t.holds("SignedCheckpointOptions::since", "any value", || {
         SignedCheckpointOptions::default().since("").since.is_some()
+    });
+    t.holds("EraseOptions::subject", "any value", || {
+        EraseOptions::default().subject("").subject.is_some()
+    });
+    t.holds("EraseOptions::stream", "any value", || {
+        EraseOptions::default().stream(StreamId(0)).stream.is_some()
+    });
+    t.holds("EraseOptions::prefix", "any value", || {
+        EraseOptions::default().prefix("").prefix.is_some()
+    });
+    t.holds("EraseOptions::offsets", "any value", || {
+        EraseOptions::default().offsets([0; 0].as_slice()).offsets.is_some()
+    });
+    t.holds("EraseOptions::dry_run", "any value", || EraseOptions::default().dry_run(true).dry_run);
+    t.holds("ExpireOptions::deleted_tenant", "any value", || {
+        ExpireOptions::default().deleted_tenant(1).deleted_tenant.is_some()
+    });
+    t.holds("ExpireOptions::dry_run", "any value", || {
+        ExpireOptions::default().dry_run(true).dry_run
+    });
+    t.holds("RemovalStatusOptions::reference", "any value", || {
+        RemovalStatusOptions::default().reference("").reference.is_some()
+    });
+    t.holds("RemovalStatusOptions::compact", "any value", || {
+        RemovalStatusOptions::default().compact(true).compact
     });
 }
 
@@ -250,7 +426,7 @@ fn records(t: &mut Table, client: &Client) {
             take_field(&mut &record[..end])
         });
     }
-    for number in [6, 7, 8, 1, 2, 3, 4, 5] {
+    for number in [6, 7, 8, 1, 2, 3, 4, 5, 9, 10, 11] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))
         });

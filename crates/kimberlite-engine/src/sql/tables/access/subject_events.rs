@@ -92,7 +92,7 @@ impl SubjectEvents {
         };
         for stream_id in candidates.as_ref().unwrap_or(stream_ids) {
             let Some(table) = directory.open(*stream_id)? else { continue };
-            let (mut events, mut rest) = (StreamEvents::default(), 0..table.count());
+            let (mut events, mut rest) = (StreamEvents::default(), table.first_id()..table.count());
             while !rest.is_empty() {
                 check()?;
                 let no_index = || Error::new(ErrorCode::Internal, "_access needs indexed streams");

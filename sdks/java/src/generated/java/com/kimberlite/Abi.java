@@ -51,9 +51,19 @@ final class Abi {
     static final int READ_BEFORE_OFFSET = 2;
 
     /**
+     * KmbReadOptions flag: skips expired events instead of failing with REMOVED.
+     */
+    static final int READ_SKIP_EXPIRED = 4;
+
+    /**
      * KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter.
      */
     static final int SUBSCRIBE_ALL_STREAMS = 1;
+
+    /**
+     * KmbSubscribeOptions flag: skips expired events instead of failing with REMOVED.
+     */
+    static final int SUBSCRIBE_SKIP_EXPIRED = 2;
 
     /**
      * kmb_subscription_poll flag: the caller still has undelivered events.

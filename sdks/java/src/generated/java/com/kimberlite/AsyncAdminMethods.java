@@ -9,8 +9,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     abstract <T> CompletableFuture<T> start(Operation<T> operation);
 
     /**
-     * Replaces the retention policy of a stream, a name prefix or, if neither is given, the whole
-     * tenant.
+     * Sets the retention policy of a stream, a name prefix or, if neither is given, the whole
+     * tenant. Omitted settings stay unchanged; a call without any setting removes the policy.
      *
      * @param options the options
      * @return the result
@@ -86,7 +86,7 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
 
     /**
      * Verifies in this process that the tenant's history extends a signed checkpoint, and lists
-     * erasures. Reads every signed event; the timeout applies to each read.
+     * removals. Reads every signed event; the timeout applies to each read.
      *
      * @param checkpoint A signed checkpoint that was stored outside the database.
      * @param publicKey The database's public key. Further lines may add alternative keys, and
@@ -98,5 +98,55 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         call.add("checkpoint", checkpoint);
         call.add("public_key", publicKey);
         return start(call.operation(operations(), HistoryReport::read));
+    }
+
+    /**
+     * Permanently erases the events that match all given options, unless a hold or retention period
+     * protects them. Requires a subject or a stream. Repeating a call finishes its work.
+     *
+     * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
+     * it must not name a person.
+     * @param options the options
+     * @return the result
+     */
+    public CompletableFuture<ErasureReceipt> erase(String reference, EraseOptions options) {
+        Invocation call = new Invocation(9);
+        call.add("reference", reference);
+        options.addTo(call);
+        return start(call.operation(operations(), ErasureReceipt::read));
+    }
+
+    /**
+     * Permanently removes the events that are due under the tenant's policies, and resumes
+     * automatic expiry if it was suspended.
+     *
+     * @param options the options
+     * @return the result
+     */
+    public CompletableFuture<ExpireResult> expire(ExpireOptions options) {
+        Invocation call = new Invocation(10);
+        options.addTo(call);
+        return start(call.operation(operations(), ExpireResult::read));
+    }
+
+    /**
+     * Reports whether removed events have left the files of every member.
+     *
+     * @return the result
+     */
+    public CompletableFuture<RemovalStatus> removalStatus() {
+        return removalStatus(RemovalStatusOptions.DEFAULT);
+    }
+
+    /**
+     * Reports whether removed events have left the files of every member.
+     *
+     * @param options the options
+     * @return the result
+     */
+    public CompletableFuture<RemovalStatus> removalStatus(RemovalStatusOptions options) {
+        Invocation call = new Invocation(11);
+        options.addTo(call);
+        return start(call.operation(operations(), RemovalStatus::read));
     }
 }

@@ -40,6 +40,7 @@ final class Failures {
             case 32 -> new KeyUnavailableException(failure);
             case 33 -> new ProofInvalidException(failure);
             case 34 -> new RetainedException(failure);
+            case 35 -> new RemovedException(failure);
             default -> new UnknownException(failure);
         };
     }

@@ -17,6 +17,7 @@ package com.kimberlite;
  * unchanged since that erasure.
  * @param unverifiable Covered events that your role may not read, or whose block an erasure rewrote
  * after the signed checkpoint. They could have been altered.
+ * @param expired All expired events, including those that expired since the signed checkpoint.
  */
 public record HistoryReport(
         String origin,
@@ -26,7 +27,8 @@ public record HistoryReport(
         long restores,
         java.util.List<EventRange> erased,
         java.util.List<EventRange> rewritten,
-        java.util.List<EventRange> unverifiable) {
+        java.util.List<EventRange> unverifiable,
+        java.util.List<EventRange> expired) {
     static HistoryReport read(Invocation.Reader r) {
         return new HistoryReport(
                 r.text(),
@@ -34,6 +36,7 @@ public record HistoryReport(
                 r.number(),
                 r.number(),
                 r.number(),
+                r.nested().elements(e -> EventRange.read(e.nested())),
                 r.nested().elements(e -> EventRange.read(e.nested())),
                 r.nested().elements(e -> EventRange.read(e.nested())),
                 r.nested().elements(e -> EventRange.read(e.nested())));

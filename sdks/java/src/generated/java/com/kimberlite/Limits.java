@@ -150,6 +150,11 @@ public final class Limits {
     public static final int KEEP_FOR_DAYS = 73050;
 
     /**
+     * Ranges in one list of an erase or expire result. The table {@code _removals} has all of them.
+     */
+    public static final int REMOVAL_RANGES = 32768;
+
+    /**
      * Addresses per client.
      */
     public static final int ADDRESSES = 64;

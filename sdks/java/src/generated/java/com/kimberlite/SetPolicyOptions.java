@@ -6,25 +6,37 @@ package com.kimberlite;
 public final class SetPolicyOptions {
     /** Sets no option. */
     public static final SetPolicyOptions DEFAULT =
-            new SetPolicyOptions(null, null, null, null, null);
+            new SetPolicyOptions(null, null, null, null, null, null, null, null, null);
 
     private final StreamId stream;
     private final String prefix;
     private final java.time.Duration keepFor;
     private final Boolean locked;
     private final Boolean dryRun;
+    private final java.time.Duration expireAfter;
+    private final Boolean wholeStream;
+    private final Boolean packBlocks;
+    private final Boolean replace;
 
     private SetPolicyOptions(
             StreamId stream,
             String prefix,
             java.time.Duration keepFor,
             Boolean locked,
-            Boolean dryRun) {
+            Boolean dryRun,
+            java.time.Duration expireAfter,
+            Boolean wholeStream,
+            Boolean packBlocks,
+            Boolean replace) {
         this.stream = stream;
         this.prefix = prefix;
         this.keepFor = keepFor;
         this.locked = locked;
         this.dryRun = dryRun;
+        this.expireAfter = expireAfter;
+        this.wholeStream = wholeStream;
+        this.packBlocks = packBlocks;
+        this.replace = replace;
     }
 
     /**
@@ -35,7 +47,7 @@ public final class SetPolicyOptions {
      */
     public SetPolicyOptions withStream(StreamId stream) {
         java.util.Objects.requireNonNull(stream, "stream");
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace);
     }
 
     /**
@@ -46,7 +58,7 @@ public final class SetPolicyOptions {
      */
     public SetPolicyOptions withPrefix(String prefix) {
         java.util.Objects.requireNonNull(prefix, "prefix");
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace);
     }
 
     /**
@@ -57,7 +69,7 @@ public final class SetPolicyOptions {
      */
     public SetPolicyOptions withKeepFor(java.time.Duration keepFor) {
         java.util.Objects.requireNonNull(keepFor, "keepFor");
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace);
     }
 
     /**
@@ -67,7 +79,7 @@ public final class SetPolicyOptions {
      * @return a copy with this option
      */
     public SetPolicyOptions withLocked(boolean locked) {
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace);
     }
 
     /**
@@ -77,7 +89,48 @@ public final class SetPolicyOptions {
      * @return a copy with this option
      */
     public SetPolicyOptions withDryRun(boolean dryRun) {
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace);
+    }
+
+    /**
+     * How long after their commit events expire.
+     *
+     * @param expireAfter the option's value
+     * @return a copy with this option
+     */
+    public SetPolicyOptions withExpireAfter(java.time.Duration expireAfter) {
+        java.util.Objects.requireNonNull(expireAfter, "expireAfter");
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace);
+    }
+
+    /**
+     * Expires a stream's events only when all of them are due. Requires an expiry period.
+     *
+     * @param wholeStream the option's value
+     * @return a copy with this option
+     */
+    public SetPolicyOptions withWholeStream(boolean wholeStream) {
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace);
+    }
+
+    /**
+     * Lets different subjects and appends share blocks although removal is enabled.
+     *
+     * @param packBlocks the option's value
+     * @return a copy with this option
+     */
+    public SetPolicyOptions withPackBlocks(boolean packBlocks) {
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace);
+    }
+
+    /**
+     * Clears the settings that this call omits.
+     *
+     * @param replace the option's value
+     * @return a copy with this option
+     */
+    public SetPolicyOptions withReplace(boolean replace) {
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace);
     }
 
     void addTo(Invocation call) {
@@ -95,6 +148,18 @@ public final class SetPolicyOptions {
         }
         if (dryRun != null) {
             call.add("dry_run", dryRun);
+        }
+        if (expireAfter != null) {
+            call.add("expire_after_ms", expireAfter);
+        }
+        if (wholeStream != null) {
+            call.add("whole_stream", wholeStream);
+        }
+        if (packBlocks != null) {
+            call.add("pack_blocks", packBlocks);
+        }
+        if (replace != null) {
+            call.add("replace", replace);
         }
     }
 }

@@ -7,12 +7,15 @@ package com.kimberlite;
  *
  * @param streams The number of existing streams that the policy applies to.
  * @param position The position that the result reflects.
+ * @param expiring In a dry run, the number of events in those streams that would already be due.
  */
 public record SetPolicyResult(
         long streams,
-        long position) {
+        long position,
+        long expiring) {
     static SetPolicyResult read(Invocation.Reader r) {
         return new SetPolicyResult(
+                r.number(),
                 r.number(),
                 r.number());
     }

@@ -30,10 +30,22 @@ final class ScenarioAdmin {
                 if (given.has("dry_run")) {
                     chosen = chosen.withDryRun(given.flag("dry_run"));
                 }
+                if (given.has("expire_after_ms")) {
+                    chosen = chosen.withExpireAfter(java.time.Duration.ofMillis(given.number("expire_after_ms")));
+                }
+                if (given.has("whole_stream")) {
+                    chosen = chosen.withWholeStream(given.flag("whole_stream"));
+                }
+                if (given.has("pack_blocks")) {
+                    chosen = chosen.withPackBlocks(given.flag("pack_blocks"));
+                }
+                if (given.has("replace")) {
+                    chosen = chosen.withReplace(given.flag("replace"));
+                }
                 var options = chosen;
                 given.done();
                 var result = scenario.of(client, c -> c.setPolicy(options), c -> c.setPolicy(options));
-                return named(result, "streams", "position");
+                return named(result, "streams", "position", "expiring");
             }
             case "place_hold" -> {
                 var name = given.text("name");
@@ -77,7 +89,7 @@ final class ScenarioAdmin {
                 var publicKey = given.text("public_key");
                 given.done();
                 var result = scenario.of(client, c -> c.verifyHistory(checkpoint, publicKey), c -> c.verifyHistory(checkpoint, publicKey));
-                return named(result, "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable");
+                return named(result, "origin", "checkpoint_size", "streams", "events", "restores", "erased", "rewritten", "unverifiable", "expired");
             }
             case "verify_proof" -> {
                 var proof = given.text("proof");
@@ -94,6 +106,55 @@ final class ScenarioAdmin {
                 given.done();
                 var result = Proofs.verifyCheckpoint(checkpoint, publicKey, origin);
                 return named(result, "origin", "size", "root", "witnesses");
+            }
+            case "erase" -> {
+                var reference = given.text("reference");
+                var chosen = EraseOptions.DEFAULT;
+                if (given.has("subject")) {
+                    chosen = chosen.withSubject(given.text("subject"));
+                }
+                if (given.has("stream")) {
+                    chosen = chosen.withStream(scenario.stream(given.any("stream")));
+                }
+                if (given.has("prefix")) {
+                    chosen = chosen.withPrefix(given.text("prefix"));
+                }
+                if (given.has("offsets")) {
+                    chosen = chosen.withOffsets(given.list("offsets").stream().map(n -> ScenarioArguments.number(n, "offsets")).toList());
+                }
+                if (given.has("dry_run")) {
+                    chosen = chosen.withDryRun(given.flag("dry_run"));
+                }
+                var options = chosen;
+                given.done();
+                var result = scenario.of(client, c -> c.erase(reference, options), c -> c.erase(reference, options));
+                return named(result, "erased", "erased_earlier", "kept", "shared", "unsalted", "audit_records", "ranges", "kept_ranges", "truncated", "position", "proof");
+            }
+            case "expire" -> {
+                var chosen = ExpireOptions.DEFAULT;
+                if (given.has("deleted_tenant")) {
+                    chosen = chosen.withDeletedTenant(given.number("deleted_tenant"));
+                }
+                if (given.has("dry_run")) {
+                    chosen = chosen.withDryRun(given.flag("dry_run"));
+                }
+                var options = chosen;
+                given.done();
+                var result = scenario.of(client, c -> c.expire(options), c -> c.expire(options));
+                return named(result, "expired", "bytes", "kept", "ranges", "truncated", "readers", "position");
+            }
+            case "removal_status" -> {
+                var chosen = RemovalStatusOptions.DEFAULT;
+                if (given.has("reference")) {
+                    chosen = chosen.withReference(given.text("reference"));
+                }
+                if (given.has("compact")) {
+                    chosen = chosen.withCompact(given.flag("compact"));
+                }
+                var options = chosen;
+                given.done();
+                var result = scenario.of(client, c -> c.removalStatus(options), c -> c.removalStatus(options));
+                return named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position");
             }
             default -> throw new ScenarioValues.ScenarioException("unknown operation " + call);
         }
@@ -116,7 +177,7 @@ final class ScenarioAdmin {
             return list.stream().map(ScenarioAdmin::value).toList();
         }
         if (field instanceof SetPolicyResult r) {
-            return value(List.<Object>of(r.streams(), r.position()));
+            return value(List.<Object>of(r.streams(), r.position(), r.expiring()));
         }
         if (field instanceof PlaceHoldResult r) {
             return value(List.<Object>of(r.created(), r.position()));
@@ -128,13 +189,25 @@ final class ScenarioAdmin {
             return value(List.<Object>of(r.streamId(), r.firstOffset(), r.endOffset()));
         }
         if (field instanceof HistoryReport r) {
-            return value(List.<Object>of(r.origin(), r.checkpointSize(), r.streams(), r.events(), r.restores(), r.erased(), r.rewritten(), r.unverifiable()));
+            return value(List.<Object>of(r.origin(), r.checkpointSize(), r.streams(), r.events(), r.restores(), r.erased(), r.rewritten(), r.unverifiable(), r.expired()));
         }
         if (field instanceof ProvenEvent r) {
             return value(List.<Object>of(r.tenantId(), r.streamId(), r.streamName(), r.offset(), r.timestampNs(), r.data(), r.eventType(), r.subject(), r.eventId(), r.eventTime(), r.metadata(), r.writtenBy(), r.actingFor(), r.purpose(), r.rewritten(), r.checkpointSize()));
         }
         if (field instanceof VerifiedCheckpoint r) {
             return value(List.<Object>of(r.origin(), r.size(), r.root(), r.witnesses()));
+        }
+        if (field instanceof ErasureReceipt r) {
+            return value(List.<Object>of(r.erased(), r.erasedEarlier(), r.kept(), r.shared(), r.unsalted(), r.auditRecords(), r.ranges(), r.keptRanges(), r.truncated(), r.position(), r.proof()));
+        }
+        if (field instanceof ExpireResult r) {
+            return value(List.<Object>of(r.expired(), r.bytes(), r.kept(), r.ranges(), r.truncated(), r.readers(), r.position()));
+        }
+        if (field instanceof MemberRemoval r) {
+            return value(List.<Object>of(r.name(), r.isRemoved(), r.obstacle(), r.doneBytes(), r.totalBytes()));
+        }
+        if (field instanceof RemovalStatus r) {
+            return value(List.<Object>of(r.isRemoved(), r.members(), r.isBackedUp(), r.isExpirySuspended(), r.position()));
         }
         return field instanceof StreamId id ? value(id.value()) : ScenarioValues.cell(field);
     }

@@ -1,0 +1,131 @@
+//! Erasure and expiry.
+
+use kimberlite_wire::{
+    CopyRemovalsRequest, EraseRequest, Error, ExpireRequest, MemberCompaction, OffsetRange,
+    RemovalRecord, RemovalStatusRequest, Request, Response,
+};
+
+use super::proofs::prove;
+use super::types::{
+    EraseOptions, ErasureReceipt, EventRange, ExpireOptions, ExpireResult, MemberRemoval,
+    RemovalStatus, RemovalStatusOptions,
+};
+use crate::client::Client;
+use crate::config::CallOptions;
+use crate::types::{StreamId, unexpected_response};
+
+impl Client {
+    /// The next removal records of all tenants after a position, for a backup; none at the end.
+    /// Needs the admin role on all tenants.
+    pub async fn copy_removals(
+        &self,
+        after_position: u64,
+        call: &CallOptions,
+    ) -> Result<Vec<RemovalRecord>, Error> {
+        let request = Request::CopyRemovals(CopyRemovalsRequest { after_position });
+        match self.request(request, call).await? {
+            Response::CopyRemovals(body) => Ok(body.records),
+            other => Err(unexpected_response(&other)),
+        }
+    }
+}
+
+pub(super) async fn erase(
+    client: &Client,
+    reference: &str,
+    options: &EraseOptions,
+    call: &CallOptions,
+) -> Result<ErasureReceipt, Error> {
+    let request = EraseRequest {
+        reference: reference.to_string(),
+        subject: options.subject.clone().unwrap_or_default(),
+        stream_id: options.stream.map_or(0, u64::from),
+        prefix: options.prefix.clone().unwrap_or_default(),
+        offsets: options.offsets.clone().unwrap_or_default(),
+        dry_run: options.dry_run,
+    };
+    let body = match client.request(Request::Erase(request), call).await? {
+        Response::Erase(body) => body,
+        other => return Err(unexpected_response(&other)),
+    };
+    let proof = match body.audit_stream_id {
+        0 => String::new(),
+        trail => prove(client, StreamId(trail), body.audit_offset, call).await.map_err(|e| {
+            let detail = format!("the erasure is complete, but its proof failed: {}", e.detail);
+            Error { detail, ..e }
+        })?,
+    };
+    Ok(ErasureReceipt {
+        erased: body.erased,
+        erased_earlier: body.erased_earlier,
+        kept: body.kept,
+        shared: body.shared,
+        unsalted: body.unsalted,
+        audit_records: body.audit_records,
+        ranges: ranges(&body.ranges),
+        kept_ranges: ranges(&body.kept_ranges),
+        truncated: body.truncated,
+        position: body.position,
+        proof,
+    })
+}
+
+pub(super) async fn expire(
+    client: &Client,
+    options: &ExpireOptions,
+    call: &CallOptions,
+) -> Result<ExpireResult, Error> {
+    // In the request, 0 would select the client's own tenant.
+    if options.deleted_tenant == Some(0) {
+        return Err(Error::invalid("deleted_tenant is 0; tenants are numbered from 1"));
+    }
+    let request = ExpireRequest {
+        deleted_tenant: options.deleted_tenant.unwrap_or(0),
+        dry_run: options.dry_run,
+    };
+    match client.request(Request::Expire(request), call).await? {
+        Response::Expire(body) => Ok(ExpireResult {
+            expired: body.expired,
+            bytes: body.bytes,
+            kept: body.kept,
+            ranges: ranges(&body.ranges),
+            truncated: body.truncated,
+            readers: body.readers,
+            position: body.position,
+        }),
+        other => Err(unexpected_response(&other)),
+    }
+}
+
+pub(super) async fn removal_status(
+    client: &Client,
+    options: &RemovalStatusOptions,
+    call: &CallOptions,
+) -> Result<RemovalStatus, Error> {
+    let request = RemovalStatusRequest {
+        reference: options.reference.clone().unwrap_or_default(),
+        compact: options.compact,
+    };
+    let convert = |MemberCompaction { name, is_removed, obstacle, done_bytes, total_bytes }| {
+        MemberRemoval { name, is_removed, obstacle, done_bytes, total_bytes }
+    };
+    match client.request(Request::RemovalStatus(request), call).await? {
+        Response::RemovalStatus(body) => Ok(RemovalStatus {
+            is_removed: !body.members.is_empty() && body.members.iter().all(|m| m.is_removed),
+            members: body.members.into_iter().map(convert).collect(),
+            is_backed_up: body.is_backed_up,
+            is_expiry_suspended: body.is_expiry_suspended,
+            position: body.position,
+        }),
+        other => Err(unexpected_response(&other)),
+    }
+}
+
+fn ranges(ranges: &[OffsetRange]) -> Vec<EventRange> {
+    let convert = |&OffsetRange { stream_id, first_offset, end_offset }| EventRange {
+        stream_id: StreamId(stream_id),
+        first_offset,
+        end_offset,
+    };
+    ranges.iter().map(convert).collect()
+}

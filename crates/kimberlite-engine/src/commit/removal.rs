@@ -1,0 +1,54 @@
+//! Sequences erasures and expiries, whose events were selected outside the committer.
+
+use kimberlite_wire::{AppendResponse, Response};
+
+use super::sequencer::CommitGroup;
+use crate::queue::{CommitResult, RemovalBatch, RemovalChange};
+use crate::state::Command;
+
+impl CommitGroup<'_> {
+    /// Responds like an append of the step's audit record, or with `None` to an outdated batch.
+    pub(super) fn remove(&mut self, tenant_id: u64, change: &RemovalChange) -> CommitResult {
+        self.check_space()?;
+        let mut first_offset = 0;
+        match change {
+            RemovalChange::Begin => self.pass_time(0),
+            RemovalChange::Resume(audit) => {
+                self.audit(tenant_id, audit)?;
+                self.push_command(&Command::ResumeExpiry { tenant_id });
+            }
+            RemovalChange::Record(batch) => {
+                self.check_tenant(batch.audit_tenant_id)?;
+                let trail = self.catalogue.audit(batch.audit_tenant_id)?.identity.stream_id;
+                // A receipt discloses the audit record's whole block.
+                self.finish_append_entry();
+                if !batch.records.is_empty() {
+                    if self.is_outdated(tenant_id, batch) {
+                        return Ok(None);
+                    }
+                    self.ledger(tenant_id, &batch.records)?;
+                    self.staged.removing.insert(tenant_id);
+                }
+                first_offset = self.stream(trail).map_or(0, |trail| trail.next_offset);
+                self.audit(batch.audit_tenant_id, &batch.audit)?;
+                self.finish_append_entry();
+            }
+        }
+        let (timestamp_ns, position) = (self.timestamp_ns(), self.decided_position());
+        Ok(Some(Response::Append(AppendResponse {
+            first_offset,
+            count: 1,
+            timestamp_ns,
+            position,
+        })))
+    }
+
+    fn is_outdated(&mut self, tenant_id: u64, batch: &RemovalBatch) -> bool {
+        self.staged.removing.contains(&tenant_id)
+            || self.catalogue.removals.last_of(tenant_id).any > batch.valid_at
+            || self.retention(tenant_id).changed_at > batch.valid_at
+            || batch.unchanged.iter().any(|end| {
+                self.stream(end.stream_id).is_none_or(|stream| stream.next_offset != end.offset)
+            })
+    }
+}

@@ -1,0 +1,94 @@
+//! The engine's methods for erasure, expiry and compaction.
+
+use std::sync::Arc;
+
+use kimberlite_log::Compactor;
+use kimberlite_wire::{Error, MemberCompaction, RemovalRecord};
+
+use crate::engine::Engine;
+use crate::removal::{self, RemovalSettings, RemovalStats};
+use crate::response::BoxFuture;
+use crate::wait::block_on;
+
+impl Engine {
+    /// Applies removal settings, and starts the thread that schedules expiry and compaction.
+    pub fn configure_removal(&self, settings: RemovalSettings) -> Result<(), Error> {
+        removal::configure(self.removals(), settings)
+    }
+
+    /// Allows erasure and expiry without starting a thread. Unless the engine was configured,
+    /// searches then run in the calls' futures, and the caller schedules expiry and compaction.
+    pub fn enable_removal(&self) {
+        self.removals().set_enabled(true);
+    }
+
+    /// Whether erasure and expiry are allowed.
+    pub fn is_removal_enabled(&self) -> bool {
+        self.writes().applied.is_removal_enabled()
+    }
+
+    /// Runs one pass of automatic expiry, with its safeguards. Polling it may block on the disk.
+    pub fn run_expiry(&self) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(removal::expire_automatically(self.removals().clone()))
+    }
+
+    /// The position of the newest removal; 0 if there is none.
+    pub fn last_removal(&self) -> u64 {
+        self.removals().last_removal()
+    }
+
+    /// The files contain no events that were removed at or before this position.
+    pub fn compacted_through(&self) -> u64 {
+        self.compactor().status().compacted_through
+    }
+
+    /// The compactor, which the cluster runs on a member.
+    pub fn compactor(&self) -> &Arc<Compactor> {
+        &self.removals().compactor
+    }
+
+    /// Whether the removals up to a position have left the files. `start` makes them due now.
+    pub fn compaction_status(&self, position: u64, start: bool) -> MemberCompaction {
+        self.removals().compaction_status(position, start)
+    }
+
+    /// Compacts all removals without throttling, and blocks until that is done. INVALID_ARGUMENT on
+    /// a member or a read-only database.
+    pub fn compact_now(&self) -> Result<(), Error> {
+        self.removals().compact_now()
+    }
+
+    /// Whether every applied block that was compacted has its ledger record.
+    pub fn is_complete(&self) -> bool {
+        self.writes().applied.catalogue().removals.is_complete()
+    }
+
+    /// The state of compaction and expiry, for monitoring.
+    pub fn removal_stats(&self) -> RemovalStats {
+        self.removals().stats()
+    }
+
+    /// The next removal records of all tenants after a position, in order; none at the end.
+    pub fn removal_records(&self, after_position: u64) -> Result<Vec<RemovalRecord>, Error> {
+        removal::removal_records(&self.read_paths().0, after_position)
+    }
+
+    /// Repeats later removals in a restored database that is not in use yet, regardless of holds
+    /// and policies. Blocks, and returns how many events each record removed.
+    ///
+    /// An expiry is repeated only if an erasure followed it, because that erasure could not see the
+    /// expired events. CORRUPTION if a record belongs to another history.
+    pub fn reapply_erasures(&self, records: &[RemovalRecord]) -> Result<Vec<u64>, Error> {
+        block_on(removal::reapply(self.removals(), records))
+    }
+
+    /// Records in a tenant's audit trail that a restore skipped `count` erasure records.
+    pub fn record_skipped_erasures(
+        &self,
+        tenant_id: u64,
+        after_position: u64,
+        count: u64,
+    ) -> Result<(), Error> {
+        block_on(removal::record_skipped(self.removals(), tenant_id, after_position, count))
+    }
+}

@@ -1,0 +1,68 @@
+//! Finds a ledger's `erase` and `expire` records through the attribute index.
+
+use std::ops::Range;
+
+use kimberlite_log::AttributeFilter;
+use kimberlite_proof::{Hash, LedgerRecord};
+use kimberlite_wire::{Error, Place};
+
+use super::loader::BlockLoader;
+use crate::state::{Ledger, REMOVAL_TYPE, RecordKey, decode_record, parse_block};
+
+pub(crate) struct LoggedRemoval {
+    /// Its offset in the ledger.
+    pub(crate) index: u64,
+    pub(crate) position: u64,
+    pub(crate) timestamp_ns: u64,
+    pub(crate) record: LedgerRecord,
+}
+
+impl LoggedRemoval {
+    /// The removed events, each range with its stream.
+    pub(crate) fn ranges(&self) -> Vec<(u64, Range<u64>)> {
+        match &self.record {
+            LedgerRecord::Erase(erase) => erase
+                .ranges
+                .iter()
+                .map(|r| (erase.stream_id, r.first_offset..r.end_offset))
+                .collect(),
+            LedgerRecord::Expire(e) => vec![(e.stream_id, e.first_offset..e.end_offset)],
+            _ => Vec::new(),
+        }
+    }
+}
+
+/// Passes the removals at some applied positions to `visit`, in order, until it returns `false`.
+/// A reference hash selects the records of one erasure.
+pub(crate) fn visit_removals(
+    loader: &BlockLoader,
+    ledger: &Ledger,
+    positions: Range<u64>,
+    reference: Option<Hash>,
+    mut visit: impl FnMut(LoggedRemoval) -> bool,
+) -> Result<(), Error> {
+    let subjects = Vec::from_iter(reference.map(|hash| RecordKey::Erasures(hash).subject()));
+    let filter = AttributeFilter::new(&[REMOVAL_TYPE], &subjects);
+    let offset_at = |position| ledger.stream.offset_at(loader.index(), Place::before(position));
+    let mut rest = offset_at(positions.start)?..offset_at(positions.end)?;
+    while !rest.is_empty() {
+        let candidates = ledger.stream.candidates(loader.index(), &filter, rest)?;
+        for block in candidates.blocks {
+            let bytes = loader.load_checked(&ledger.stream, &[block])?;
+            let (position, timestamp_ns) = (block.index, block.timestamp_ns);
+            for (index, encoded) in (block.first_offset..).zip(parse_block(&bytes)?.events()) {
+                let record = decode_record(index, encoded)?;
+                let is_wanted = match &record {
+                    LedgerRecord::Erase(erase) => reference.is_none_or(|r| r == erase.reference),
+                    LedgerRecord::Expire(_) => reference.is_none(),
+                    _ => false,
+                };
+                if is_wanted && !visit(LoggedRemoval { index, position, timestamp_ns, record }) {
+                    return Ok(());
+                }
+            }
+        }
+        rest = candidates.rest;
+    }
+    Ok(())
+}

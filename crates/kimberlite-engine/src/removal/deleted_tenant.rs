@@ -1,0 +1,86 @@
+//! Finds the events of a deleted tenant in the log, because the catalogue has forgotten its streams.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use kimberlite_log::{LogReader, SequencerPosition};
+use kimberlite_proof::Expire;
+use kimberlite_wire::Error;
+use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
+
+use crate::read::ReadPath;
+use crate::sync::lock;
+
+/// The last block of each stream, and the size of its retained events.
+type StreamEnds = BTreeMap<u64, (BlockHeader, u64)>;
+
+/// A record for each stream that has retained events, with their size. `lifetime` has the positions
+/// from the tenant's creation to its deletion.
+pub(super) fn remaining_events(
+    reads: &ReadPath,
+    log: &LogReader,
+    tenant_id: u64,
+    lifetime: Range<u64>,
+) -> Result<Vec<(Expire, u64)>, Error> {
+    let (index, mut ends) = (log.index(), StreamEnds::new());
+    let indexed = index.position_at(u64::MAX)?;
+    let last_stream_id = reads.applied.catalogue().last_stream_id();
+    for stream_id in 1..=last_stream_id {
+        let Some(first) = first_retained(reads, stream_id) else { continue };
+        let last = index.last_at(stream_id, indexed)?;
+        let Some(last) = last.filter(|b| b.end_offset() > first && lifetime.contains(&b.index))
+        else {
+            continue;
+        };
+        let header = BlockHeader::decode(&reads.loader.load_part(&last, 0..BLOCK_HEADER_BYTES)?)?;
+        let size_before = |offset| index.data_bytes_before(stream_id, offset);
+        ends.insert(stream_id, (header, size_before(last.end_offset())? - size_before(first)?));
+    }
+    add_unindexed(reads, log, lifetime.start.max(indexed + 1)..lifetime.end, &mut ends)?;
+    let own = ends.into_values().filter(|(header, _)| header.tenant_id == tenant_id);
+    let record = |(last, bytes): (BlockHeader, u64)| {
+        Some((Expire::new([0; 32], first_retained(reads, last.stream_id)?, [0; 32], &last), bytes))
+    };
+    Ok(own.filter_map(record).collect())
+}
+
+/// The first retained offset of a deleted stream; `None` if the stream exists.
+fn first_retained(reads: &ReadPath, stream_id: u64) -> Option<u64> {
+    let catalogue = reads.applied.catalogue();
+    let removed = catalogue.removals.streams.get(&stream_id);
+    catalogue.stream(stream_id).is_none().then(|| removed.map_or(0, |r| lock(r).first_offset))
+}
+
+fn add_unindexed(
+    reads: &ReadPath,
+    log: &LogReader,
+    positions: Range<u64>,
+    ends: &mut StreamEnds,
+) -> Result<(), Error> {
+    if positions.is_empty() {
+        return Ok(());
+    }
+    let mut sequence = None;
+    for entry in log.entries(positions)? {
+        let (entry, _) = entry?;
+        let (kind, epoch, ordinal) = (entry.draft.kind, entry.draft.epoch, entry.draft.ordinal);
+        // Entries that belong to no epoch cannot start the count.
+        let start = SequencerPosition { epoch, ordinal: ordinal.saturating_sub(1) };
+        if epoch == 0 && sequence.is_none()
+            || !sequence.get_or_insert(start).admit(kind, entry.index, epoch, ordinal)
+        {
+            continue;
+        }
+        let mut blocks = &entry.draft.blocks[..];
+        while !blocks.is_empty() {
+            let header = BlockHeader::decode(blocks)?;
+            if first_retained(reads, header.stream_id).is_some_and(|at| at <= header.first_offset) {
+                let (last, bytes) = ends.entry(header.stream_id).or_insert((header, 0));
+                *last = header;
+                *bytes += u64::from(header.body_len - 4 * header.count);
+            }
+            blocks = blocks.get(header.block_len()..).unwrap_or_default();
+        }
+    }
+    Ok(())
+}

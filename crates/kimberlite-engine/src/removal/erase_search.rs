@@ -1,0 +1,204 @@
+//! Selects the events of an erasure and builds its records, in bounded steps.
+
+use std::collections::{HashSet, VecDeque};
+use std::ops::Range;
+use std::sync::Arc;
+
+use kimberlite_log::{AttributeFilter, BlockLocation};
+use kimberlite_proof::{Erase, ErasedRange, Hash, SharedBlock};
+use kimberlite_wire::stored_block::StoredBlock;
+use kimberlite_wire::{Attribute, Error};
+
+use super::rules::Rules;
+use super::task::Tally;
+use crate::read::{BlockLoader, is_authentic, tombstone_hash};
+use crate::state::{OffsetSet, Stream, column_values, parse_block};
+
+/// The work of one step, in bytes read.
+const STEP_COST: usize = 16 << 20;
+
+/// What a lookup, a block and an erased range each count for. This also bounds a step's records.
+const ITEM_COST: usize = 4 << 10;
+
+/// Up to this many streams are searched one by one.
+const FEW_STREAMS: usize = 64;
+
+/// How many streams the index is asked about at once.
+const STREAMS_PER_LOOKUP: usize = 1 << 20;
+
+pub(super) struct EraseSearch {
+    reference: Hash,
+    /// Empty for any subject.
+    subject: String,
+    filter: AttributeFilter,
+    offsets: OffsetSet,
+    rules: Rules,
+    /// Ordered by id.
+    streams: VecDeque<Arc<Stream>>,
+    /// Where the search of the first stream continues.
+    next_offset: u64,
+    cost: usize,
+    /// In a restore, blocks may be redacted already. These are the body hashes in their records.
+    pub(super) restored_hashes: Option<Arc<HashSet<Hash>>>,
+    pub(super) kept: Tally,
+}
+
+impl EraseSearch {
+    pub(super) fn new(
+        reference: Hash,
+        (streams, subject, offsets): (Vec<Arc<Stream>>, &str, OffsetSet),
+        rules: Rules,
+    ) -> EraseSearch {
+        let subjects = Vec::from_iter(Some(subject).filter(|subject| !subject.is_empty()));
+        EraseSearch {
+            reference,
+            subject: subject.to_string(),
+            filter: AttributeFilter::new(&[""; 0], &subjects),
+            offsets,
+            rules,
+            streams: streams.into(),
+            next_offset: 0,
+            cost: 0,
+            restored_hashes: None,
+            kept: Tally::default(),
+        }
+    }
+
+    /// Drops the streams in which the index rules out the subject.
+    pub(super) fn narrow(mut self, loader: &BlockLoader) -> EraseSearch {
+        if self.streams.len() > FEW_STREAMS {
+            let all: Vec<u64> = self.streams.iter().map(|s| s.identity.stream_id).collect();
+            let (index, position) = (loader.index(), self.rules.position);
+            let search = |ids: &[u64]| {
+                index
+                    .candidate_streams(ids, &self.filter, position, &|| true)
+                    .unwrap_or_else(|| ids.to_vec())
+            };
+            let found: HashSet<u64> = all.chunks(STREAMS_PER_LOOKUP).flat_map(search).collect();
+            self.streams.retain(|stream| found.contains(&stream.identity.stream_id));
+        }
+        self
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.streams.is_empty()
+    }
+
+    /// The next records, possibly none.
+    pub(super) fn step(&mut self, loader: &BlockLoader) -> Result<Vec<Erase>, Error> {
+        let mut records = Vec::new();
+        self.cost = 0;
+        while self.cost < STEP_COST
+            && let Some(stream) = self.streams.front().cloned()
+        {
+            let (reference, stream_id) = (self.reference, stream.identity.stream_id);
+            let mut record = Erase { reference, stream_id, ..Erase::default() };
+            if self.search(loader, &stream, &mut record)? {
+                self.streams.pop_front();
+                self.next_offset = 0;
+            }
+            if !record.ranges.is_empty() {
+                records.push(Erase { genesis: stream.identity.genesis(), ..record });
+            }
+        }
+        Ok(records)
+    }
+
+    /// Returns whether it has reached the stream's end.
+    fn search(
+        &mut self,
+        loader: &BlockLoader,
+        stream: &Stream,
+        record: &mut Erase,
+    ) -> Result<bool, Error> {
+        let end = stream.end_at(loader.index(), self.rules.position)?;
+        // While the clock is in doubt, no period counts as elapsed.
+        let is_suspended = self.rules.retention.is_suspended;
+        let kept_from_ns =
+            self.rules.kept_from_ns(stream).map(|ns| if is_suspended { 0 } else { ns });
+        while self.cost < STEP_COST {
+            self.cost += ITEM_COST;
+            let from = self.next_offset.max(stream.first_offset());
+            let Some(offsets) = self.offsets.within(from..end).next() else { return Ok(true) };
+            let found = stream.candidates(loader.index(), &self.filter, offsets.clone())?;
+            for block in &found.blocks {
+                let is_kept = kept_from_ns.is_some_and(|from_ns| block.timestamp_ns >= from_ns);
+                self.add_block(loader, stream, block, is_kept, record)?;
+                self.next_offset = block.end_offset();
+                if self.cost >= STEP_COST {
+                    return Ok(false);
+                }
+            }
+            let searched = if found.rest.is_empty() { offsets.end } else { found.rest.start };
+            self.next_offset = self.next_offset.max(searched);
+        }
+        Ok(false)
+    }
+
+    fn add_block(
+        &mut self,
+        loader: &BlockLoader,
+        stream: &Stream,
+        block: &BlockLocation,
+        is_kept: bool,
+        record: &mut Erase,
+    ) -> Result<(), Error> {
+        let (stream_id, offsets) = (record.stream_id, block.first_offset..block.end_offset());
+        let mut erased = OffsetSet::from_iter(stream.erased(offsets.clone()));
+        if erased.covers(offsets.clone()) {
+            return Ok(());
+        }
+        self.cost += ITEM_COST + block.len();
+        let damage = loader.damage();
+        let bytes =
+            loader.load(&[*block]).map_err(|e| damage.note_unreadable(block, stream_id, e))?;
+        // Otherwise, the record would vouch for altered survivors.
+        let stored =
+            StoredBlock::parse(&bytes).ok().filter(|s| self.is_intact(stream, s, &offsets));
+        let stored =
+            stored.ok_or_else(|| damage.note(block, stream_id, "it does not match its hash"))?;
+        let visible = stored.tombstone(&[])?;
+        let (section, chain) = (parse_block(&visible)?.attributes(), stored.header.chain);
+        let subjects = column_values(section, Attribute::Subject, block.count)?;
+        let (mut added, mut survivors) = (0, 0);
+        for (offset, subject) in offsets.clone().zip(subjects) {
+            if erased.contains(offset) {
+                continue;
+            }
+            let is_selected = self.offsets.contains(offset)
+                && (self.subject.is_empty() || self.subject.as_bytes() == subject);
+            if !is_selected || is_kept || self.rules.is_held(stream, subject) {
+                survivors += 1;
+                if is_selected {
+                    self.kept.add(stream_id, offset, offset + 1);
+                }
+                continue;
+            }
+            added += 1;
+            erased.insert(offset..offset + 1);
+            let joined = record.ranges.pop_if(|last| last.end_offset == offset);
+            self.cost += if joined.is_some() { 0 } else { ITEM_COST };
+            let first_offset = joined.map_or(offset, |last| last.first_offset);
+            record.ranges.push(ErasedRange { first_offset, end_offset: offset + 1, chain });
+        }
+        record.unsalted += if section.has_salt() { 0 } else { added };
+        if added > 0 && survivors > 0 {
+            let body_hash = tombstone_hash(&stored, &Vec::from_iter(erased.within(offsets)))?;
+            record.shared.push(SharedBlock { first_offset: block.first_offset, chain, body_hash });
+            record.survivors += survivors;
+        }
+        Ok(())
+    }
+
+    fn is_intact(&self, stream: &Stream, block: &StoredBlock<'_>, offsets: &Range<u64>) -> bool {
+        let is_restored = |hashes: &Arc<HashSet<Hash>>| {
+            tombstone_hash(block, &[])
+                .is_ok_and(|hash| block.erased().first() == Some(offsets) || hashes.contains(&hash))
+        };
+        let header = &block.header;
+        header.stream_id == stream.identity.stream_id
+            && (header.first_offset..header.end_offset()) == *offsets
+            && (is_authentic(stream, block)
+                || self.restored_hashes.as_ref().is_some_and(is_restored))
+    }
+}

@@ -1,0 +1,222 @@
+//! The operation `expire`, the daily pass, and the dry run of a policy.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kimberlite_proof::LedgerRecord;
+use kimberlite_wire::{
+    Error, ErrorCode, ExpireRequest, ExpireResponse, Operation, Response, SetPolicyRequest,
+};
+use serde_json::json;
+
+use super::deleted_tenant::remaining_events;
+use super::expire_search::{ExpireSearch, ExpiryBatch, STEP_STREAMS};
+use super::removal_path::RemovalPath;
+use super::rules::Rules;
+use super::task::{Tally, Task};
+use crate::audit::records::encode_record;
+use crate::caller::Caller;
+use crate::queue::{Deadline, RemovalChange};
+use crate::response::{BoxFuture, EngineResponse, OperationResult};
+use crate::state::{PolicyScope, Retention, TenantState, tenant_not_found};
+use crate::sync::Ordering;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ExpiryMode {
+    DryRun,
+    Explicit,
+    Automatic,
+}
+
+/// One tenant's expiry, and its totals so far.
+struct Expiry {
+    task: Task,
+    mode: ExpiryMode,
+    expired: Tally,
+    bytes: u64,
+    kept: u64,
+    readers: BTreeSet<String>,
+}
+
+pub(crate) async fn expire(
+    path: Arc<RemovalPath>,
+    caller: Arc<Caller>,
+    request: ExpireRequest,
+    deadline: Deadline,
+) -> OperationResult {
+    let mode = if request.dry_run { ExpiryMode::DryRun } else { ExpiryMode::Explicit };
+    let mut expiry = Expiry::new(Task::new(path.clone(), caller, deadline), mode);
+    expiry.task.authorize(Operation::Expire)?;
+    match request.deleted_tenant {
+        0 => expiry.apply_policies().await?,
+        tenant_id => expiry.purge(tenant_id).await?,
+    }
+    let Expiry { task, expired, bytes, kept, readers, .. } = expiry;
+    if !request.dry_run {
+        task.finish().await?;
+    }
+    Ok(EngineResponse::new(Response::Expire(ExpireResponse {
+        expired: expired.events,
+        bytes,
+        kept,
+        ranges: expired.ranges,
+        truncated: expired.is_truncated,
+        readers: readers.into_iter().collect(),
+        position: path.reads.applied.position(),
+    })))
+}
+
+/// The daily pass. It also logs the time for tenants that only have `keep_for`, so that idleness
+/// does not look like a jump. A failure in one tenant does not stop the others.
+pub(crate) async fn expire_automatically(path: Arc<RemovalPath>) -> Result<(), Error> {
+    let (applied, mut result) = (&path.reads.applied, Ok(()));
+    applied.check_open()?;
+    let mut tenant_ids = applied.catalogue().tenant_ids();
+    tenant_ids
+        .retain(|id| applied.catalogue().tenant(*id).is_some_and(|t| t.retention.has_periods()));
+    for tenant_id in tenant_ids.into_iter().filter(|_| applied.is_removal_enabled()) {
+        let mut expiry = Expiry::new(Task::local(&path, tenant_id), ExpiryMode::Automatic);
+        match expiry.apply_policies().await {
+            Ok(()) => {}
+            // This member does not lead, or is shutting down.
+            Err(e) if matches!(e.code, ErrorCode::ClusterUnavailable | ErrorCode::Closed) => {
+                return Err(e);
+            }
+            Err(error) => {
+                tracing::error!(tenant = tenant_id, %error, "automatic expiry failed");
+                path.expiry_failures.fetch_add(1, Ordering::Relaxed);
+                result = Err(error);
+            }
+        }
+    }
+    result
+}
+
+/// Completes the response to a dry run of `set_policy` with the number of events that would be due.
+pub(crate) async fn preview_policy(
+    path: Arc<RemovalPath>,
+    caller: Arc<Caller>,
+    (request, validated): (SetPolicyRequest, BoxFuture<'static, OperationResult>),
+    deadline: Deadline,
+) -> OperationResult {
+    let Response::SetPolicy(mut body) = validated.await?.body else {
+        return Err(Error::new(ErrorCode::Internal, "set_policy has no result"));
+    };
+    let (applied, tenant_id) = (&path.reads.applied, caller.tenant_id());
+    let mut retention = Retention::clone(&applied.catalogue().live(tenant_id)?.retention);
+    let scope = PolicyScope::new(request.stream_id, &request.prefix);
+    let policy = retention.policies.get(&scope).copied().unwrap_or_default().changed_by(&request);
+    retention.set_policy(scope.clone(), policy, body.position);
+    let now_ns = path.clock.wall_ns().max(applied.last_timestamp_ns());
+    let mut search =
+        ExpireSearch::new(tenant_id, Rules::new(retention.into(), body.position, now_ns));
+    search.scope = scope;
+    let mut expiry = Expiry::new(Task::new(path, caller, deadline), ExpiryMode::DryRun);
+    expiry.run(search).await?;
+    body.expiring = expiry.expired.events;
+    Ok(EngineResponse::new(Response::SetPolicy(body)))
+}
+
+impl Expiry {
+    fn new(task: Task, mode: ExpiryMode) -> Expiry {
+        Expiry {
+            task,
+            mode,
+            expired: Tally::default(),
+            bytes: 0,
+            kept: 0,
+            readers: BTreeSet::new(),
+        }
+    }
+
+    async fn apply_policies(&mut self) -> Result<(), Error> {
+        loop {
+            let (tenant, rules) = (self.task.tenant_id, self.task.begin().await?);
+            match (rules.retention.is_suspended, self.mode) {
+                (true, ExpiryMode::Automatic) => {
+                    tracing::warn!(tenant, "expiry is suspended; check the clock and run `expire`");
+                    return Ok(());
+                }
+                (true, ExpiryMode::Explicit) => {
+                    let fields = json!({ "event": "expiry_resumed" });
+                    let audit = encode_record(self.task.caller.origin(), fields)?;
+                    self.task.commit(RemovalChange::Resume(audit)).await?;
+                }
+                _ => {}
+            }
+            let mut search = ExpireSearch::new(tenant, rules);
+            search.is_automatic = self.mode == ExpiryMode::Automatic;
+            if self.run(search).await? {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns `false` if the search must restart.
+    async fn run(&mut self, mut search: ExpireSearch) -> Result<bool, Error> {
+        self.kept = 0;
+        while !search.is_done() {
+            let (batch, rest) =
+                self.task.run(move |reads| Ok((search.step(reads)?, search))).await?;
+            search = rest;
+            if !self.add(batch).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Commits and counts a batch, unless it is outdated.
+    async fn add(&mut self, batch: ExpiryBatch) -> Result<bool, Error> {
+        let events: u64 = batch.records.iter().map(|r| r.end_offset - r.first_offset).sum();
+        if events > 0 && self.mode != ExpiryMode::DryRun {
+            let audit = json!({
+                "event": "events_expired",
+                "tenant_id": self.task.tenant_id,
+                "events": events,
+                "automatic": self.mode == ExpiryMode::Automatic,
+            });
+            let records = batch.records.iter().copied().map(LedgerRecord::Expire).collect();
+            if self.task.record(records, batch.unchanged, audit).await?.is_none() {
+                return Ok(false);
+            }
+        }
+        for record in &batch.records {
+            self.expired.add(record.stream_id, record.first_offset, record.end_offset);
+        }
+        self.bytes += batch.bytes;
+        self.kept += batch.kept;
+        self.readers.extend(batch.readers);
+        Ok(true)
+    }
+
+    /// Expires all events of a deleted tenant. Its deletion has checked its holds and policies.
+    async fn purge(&mut self, tenant_id: u64) -> Result<(), Error> {
+        self.task.caller.check_admin_of_all(Operation::Expire)?;
+        let lifetime = match self.task.path.reads.applied.catalogue().state(tenant_id) {
+            Some(TenantState::Deleted { position, audit }) => audit.identity.created_at..*position,
+            Some(TenantState::Live(_)) => {
+                return Err(Error::invalid(format!(
+                    "deleted_tenant is {tenant_id}, but that tenant exists; delete it first"
+                )));
+            }
+            None => return Err(tenant_not_found(tenant_id)),
+        };
+        self.task.tenant_id = tenant_id;
+        'search: loop {
+            self.task.begin().await?;
+            let (log, lifetime) = (self.task.path.log.clone(), lifetime.clone());
+            let found =
+                self.task.run(move |r| remaining_events(r, &log, tenant_id, lifetime)).await?;
+            for streams in found.chunks(STEP_STREAMS) {
+                let (records, sizes): (_, Vec<u64>) = streams.iter().copied().unzip();
+                let batch =
+                    ExpiryBatch { records, bytes: sizes.iter().sum(), ..Default::default() };
+                if !self.add(batch).await? {
+                    continue 'search;
+                }
+            }
+            return Ok(());
+        }
+    }
+}

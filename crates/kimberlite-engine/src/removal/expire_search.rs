@@ -1,0 +1,183 @@
+//! Finds the events that are due under a tenant's policies, in bounded steps.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+
+use kimberlite_log::BlockLocation;
+use kimberlite_proof::Expire;
+use kimberlite_wire::block::BlockHeader;
+use kimberlite_wire::{Attribute, Error, ErrorCode, Place, StreamOffset};
+
+use super::rules::Rules;
+use crate::ledger::load_header;
+use crate::read::{BlockLoader, ReadPath};
+use crate::state::{
+    NANOS_PER_MILLI, PolicyScope, Stream, column_values, parse_block, stream_names,
+};
+
+/// The streams of one step, and therefore the most records in one entry.
+pub(super) const STEP_STREAMS: usize = 1_024;
+
+/// What one step has found.
+#[derive(Default)]
+pub(super) struct ExpiryBatch {
+    pub(super) records: Vec<Expire>,
+    /// The streams that expire as a whole, and so must not grow first.
+    pub(super) unchanged: Vec<StreamOffset>,
+    pub(super) bytes: u64,
+    pub(super) kept: u64,
+    pub(super) readers: BTreeSet<String>,
+}
+
+pub(super) struct ExpireSearch {
+    tenant_id: u64,
+    rules: Rules,
+    /// The last stream id that was searched; `None` at the end.
+    after: Option<u64>,
+    pub(super) scope: PolicyScope,
+    /// Whether to skip streams whose policies have changed within a day.
+    pub(super) is_automatic: bool,
+}
+
+impl ExpireSearch {
+    pub(super) fn new(tenant_id: u64, rules: Rules) -> ExpireSearch {
+        let expires = rules.retention.policies.values().any(|policy| policy.expire_after_ms > 0);
+        let (after, scope) = (expires.then_some(0), PolicyScope::new(0, ""));
+        ExpireSearch { tenant_id, rules, after, scope, is_automatic: false }
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.after.is_none()
+    }
+
+    pub(super) fn step(&mut self, reads: &ReadPath) -> Result<ExpiryBatch, Error> {
+        let streams: Vec<Arc<Stream>> = {
+            let (catalogue, after) = (reads.applied.catalogue(), self.after.unwrap_or(u64::MAX));
+            let tenant = catalogue.live(self.tenant_id)?;
+            let audit = (after == 0).then_some(&tenant.audit).into_iter();
+            audit.chain(tenant.streams_after(after)).take(STEP_STREAMS).cloned().collect()
+        };
+        self.after = streams.get(STEP_STREAMS - 1).map(|last| last.identity.stream_id);
+        let mut batch = ExpiryBatch::default();
+        for stream in streams.iter().filter(|stream| self.includes(stream)) {
+            self.add_stream(reads, stream, &mut batch)?;
+        }
+        Ok(batch)
+    }
+
+    fn includes(&self, stream: &Stream) -> bool {
+        let (id, name) = (stream.identity.stream_id, &stream.identity.name);
+        [0, id].contains(&self.scope.stream_id)
+            && stream_names::fold(name).starts_with(&self.scope.prefix)
+            && (!self.is_automatic || self.rules.retention.is_settled(id, name, self.rules.now_ns))
+    }
+
+    fn add_stream(
+        &self,
+        reads: &ReadPath,
+        stream: &Stream,
+        batch: &mut ExpiryBatch,
+    ) -> Result<(), Error> {
+        let (rules, index, identity) = (&self.rules, reads.loader.index(), &stream.identity);
+        let (stream_id, first) = (identity.stream_id, stream.first_offset());
+        let Some(policy) = rules.retention.expiry_of(stream_id, &identity.name) else {
+            return Ok(());
+        };
+        let next_offset = stream.end_at(index, rules.position)?;
+        let young_ns =
+            rules.younger_from_ns(policy.expire_after_ms.saturating_mul(NANOS_PER_MILLI));
+        let due = stream.first_at_or_after(index, young_ns, next_offset)?;
+        if due <= first || (policy.whole_stream && due < next_offset) {
+            return Ok(());
+        }
+        let kept_ns = rules.kept_from_ns(stream).unwrap_or(u64::MAX);
+        let unprotected = first..stream.first_at_or_after(index, kept_ns, due)?.max(first);
+        let end = match self.first_held(&reads.loader, stream, unprotected)? {
+            end if policy.whole_stream && end < due => first,
+            end => end,
+        };
+        batch.kept += due - end;
+        if end == first {
+            return Ok(());
+        }
+        let (record, position) = expire_record(&reads.loader, stream, end)?;
+        batch.records.push(record);
+        batch
+            .unchanged
+            .extend(policy.whole_stream.then_some(StreamOffset { stream_id, offset: end }));
+        batch.bytes += stream
+            .data_bytes_before(index, end)?
+            .saturating_sub(stream.data_bytes_before(index, first)?);
+        let (catalogue, after) =
+            (reads.applied.catalogue(), Place { position, stream_id, offset: end });
+        for (name, reader) in &catalogue.live(self.tenant_id)?.readers {
+            if reader.record.place < after
+                && !stream.is_audit()
+                && reader.record.streams.passes_stream(&identity.name, identity.data_class)
+            {
+                batch.readers.insert(name.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// The start of the first block with a held event, or else the end of the range.
+    fn first_held(
+        &self,
+        loader: &BlockLoader,
+        stream: &Stream,
+        mut offsets: Range<u64>,
+    ) -> Result<u64, Error> {
+        if self.rules.is_held(stream, b"") {
+            return Ok(offsets.start);
+        }
+        'scopes: for held in self.rules.holds_on(stream.identity.stream_id) {
+            let mut rest = offsets.clone();
+            while !rest.is_empty() {
+                let found = stream.candidates(loader.index(), &held.filter, rest)?;
+                for block in found.blocks {
+                    let bytes = loader.load_checked(stream, &[block])?;
+                    let section = parse_block(&bytes)?.attributes();
+                    let subjects = column_values(section, Attribute::Subject, block.count)?;
+                    if subjects.iter().any(|subject| self.rules.is_held(stream, subject)) {
+                        offsets.end = block.first_offset;
+                        continue 'scopes;
+                    }
+                }
+                rest = found.rest;
+            }
+        }
+        Ok(offsets.end)
+    }
+}
+
+/// The record that expires a stream up to a block boundary, and the last block's position.
+pub(super) fn expire_record(
+    loader: &BlockLoader,
+    stream: &Stream,
+    end: u64,
+) -> Result<(Expire, u64), Error> {
+    let (identity, (first, start)) = (&stream.identity, stream.chain_start());
+    let (block, last) = header_before(loader, stream, end)?;
+    let previous = match last.first_offset <= first {
+        true => start,
+        false => header_before(loader, stream, last.first_offset)?.1.chain,
+    };
+    if last.chain_after(&previous) != last.chain {
+        return Err(loader.damage().note(&block, identity.stream_id, "its chain hash is wrong"));
+    }
+    Ok((Expire::new(identity.genesis(), first, previous, &last), block.index))
+}
+
+/// The block of the event before an offset, which is not 0.
+pub(super) fn header_before(
+    loader: &BlockLoader,
+    stream: &Stream,
+    offset: u64,
+) -> Result<(BlockLocation, BlockHeader), Error> {
+    let found = loader.find_blocks(stream, &mut None, offset - 1..offset, 0)?.pop();
+    let missing = || Error::new(ErrorCode::Internal, format!("no block precedes offset {offset}"));
+    let block = found.ok_or_else(missing)?;
+    Ok((block, load_header(loader, stream, &block)?))
+}

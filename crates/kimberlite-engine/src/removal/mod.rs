@@ -1,0 +1,25 @@
+//! Erasure and expiry. Searches run outside the committer, which receives their records in bounded
+//! batches. Compaction later removes the bytes.
+//!
+//! Invariant: a batch commits only if the tenant's holds, policies and removals are unchanged since
+//! its search began.
+
+mod deleted_tenant;
+mod erase;
+mod erase_search;
+mod expire;
+mod expire_search;
+mod maintenance;
+mod removal_path;
+mod restore;
+mod rules;
+mod status;
+mod task;
+
+pub(crate) use self::erase::erase;
+pub(crate) use self::expire::{expire, expire_automatically, preview_policy};
+pub(crate) use self::maintenance::configure;
+pub(crate) use self::removal_path::RemovalPath;
+pub use self::removal_path::{RemovalSettings, RemovalStats};
+pub(crate) use self::restore::{copy_removals, reapply, record_skipped, removal_records};
+pub(crate) use self::status::removal_status;

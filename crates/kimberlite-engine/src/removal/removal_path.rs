@@ -1,0 +1,216 @@
+//! The state that all removals share, and their link to compaction.
+
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use kimberlite_log::{Compactor, LogReader, Removal, Removals, StreamRemovals};
+use kimberlite_proof::LedgerRecord;
+use kimberlite_wire::{Error, MemberCompaction};
+
+use crate::clock::Clock;
+use crate::commit::WritePath;
+use crate::ledger::LedgerPath;
+use crate::read::{BlockLoader, ReadPath, visit_removals};
+use crate::state::{AppliedState, Ledger};
+use crate::sync::{AtomicU64, Mutex, Ordering, lock};
+
+/// Whether an engine removes events, and how it compacts its files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RemovalSettings {
+    /// Allows erasure and expiry, and keeps subjects in separate blocks. Committed removals are
+    /// applied and compacted regardless.
+    pub enabled: bool,
+    /// How soon removed events should leave the files. Compaction starts after half this time.
+    pub within: Duration,
+    /// The maximum rate of background compaction.
+    pub bytes_per_second: u64,
+    /// Whether `erase` and `expire` compact before they return. It has no effect in a cluster.
+    pub compacts_in_call: bool,
+}
+
+impl Default for RemovalSettings {
+    fn default() -> RemovalSettings {
+        RemovalSettings {
+            enabled: false,
+            within: Duration::from_secs(24 * 3_600),
+            bytes_per_second: 50_000_000,
+            compacts_in_call: false,
+        }
+    }
+}
+
+/// What an operator monitors about removal.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RemovalStats {
+    /// The age of the oldest removal that awaits compaction; zero if there is none.
+    pub pending_for: Duration,
+    /// Whether that exceeds [`RemovalSettings::within`].
+    pub is_overdue: bool,
+    /// The number of tenants whose automatic expiry is suspended.
+    pub suspended_tenants: u64,
+    /// How often a tenant's automatic expiry has failed.
+    pub expiry_failures: u64,
+}
+
+#[derive(Debug)]
+pub(crate) struct RemovalPath {
+    pub(super) reads: Arc<ReadPath>,
+    pub(super) writes: Arc<WritePath>,
+    pub(super) ledgers: Arc<LedgerPath>,
+    pub(super) log: LogReader,
+    pub(super) clock: Arc<dyn Clock>,
+    pub(crate) compactor: Arc<Compactor>,
+    /// The settings, and a channel whose end stops the maintenance thread. Without them, removal
+    /// uses no threads.
+    pub(super) configured: Mutex<Option<(RemovalSettings, mpsc::Sender<()>)>>,
+    /// A tenant's removals take turns, because they would invalidate each other's searches.
+    pub(super) turns: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<()>>>>,
+    /// The commit time of the oldest removal that awaits compaction; 0 for none.
+    pub(super) pending_since_ns: AtomicU64,
+    pub(super) expiry_failures: AtomicU64,
+}
+
+impl RemovalPath {
+    pub(crate) fn new(ledgers: &Arc<LedgerPath>, log: LogReader, clock: Arc<dyn Clock>) -> Self {
+        let (reads, writes) = (ledgers.reads.clone(), ledgers.writes.clone());
+        let removals =
+            AppliedRemovals { applied: reads.applied.clone(), loader: reads.loader.clone() };
+        RemovalPath {
+            compactor: Arc::new(Compactor::new(&log, Arc::new(removals))),
+            reads,
+            writes,
+            ledgers: ledgers.clone(),
+            log,
+            clock,
+            configured: Mutex::default(),
+            turns: Mutex::default(),
+            pending_since_ns: AtomicU64::new(0),
+            expiry_failures: AtomicU64::new(0),
+        }
+    }
+
+    pub(super) fn settings(&self) -> Option<RemovalSettings> {
+        lock(&self.configured).as_ref().map(|(settings, _)| *settings)
+    }
+
+    pub(crate) fn set_enabled(&self, enabled: bool) {
+        self.reads
+            .applied
+            .removal_enabled
+            .store(enabled && !self.ledgers.is_read_only, Ordering::Relaxed);
+    }
+
+    pub(crate) fn last_removal(&self) -> u64 {
+        self.reads.applied.catalogue().removals.last_position
+    }
+
+    /// Whether the engine runs its compactor. The cluster runs a member's.
+    pub(super) fn owns_log(&self) -> bool {
+        !self.reads.applied.may_lag && !self.ledgers.is_read_only
+    }
+
+    pub(crate) fn compact_now(&self) -> Result<(), Error> {
+        self.reads.applied.check_open()?;
+        if !self.owns_log() {
+            return Err(Error::invalid("only a writable single node compacts on demand"));
+        }
+        self.reads.loader.partial_reads.clear();
+        self.compactor.run(&|position| self.writes.roll(position))
+    }
+
+    /// Starts any requested compaction in the background.
+    pub(super) fn start_compaction(&self) {
+        if self.owns_log() {
+            let writes = self.writes.clone();
+            self.compactor.run_in_background(move |position| writes.roll(position));
+        }
+    }
+
+    pub(crate) fn compaction_status(&self, position: u64, start: bool) -> MemberCompaction {
+        if start {
+            self.compactor.request(position);
+            self.start_compaction();
+        }
+        let status = self.compactor.status();
+        let is_removed = status.compacted_through >= position;
+        let obstacle = status.obstacle.filter(|_| !is_removed).map(|error| error.detail);
+        MemberCompaction {
+            name: String::new(),
+            is_removed,
+            obstacle: obstacle.unwrap_or_default(),
+            done_bytes: status.done_bytes,
+            total_bytes: status.total_bytes,
+        }
+    }
+
+    pub(super) fn pending_for(&self) -> Option<Duration> {
+        let since_ns = self.pending_since_ns.load(Ordering::Relaxed);
+        // After the clock was set back, a removal is due early rather than late.
+        (since_ns > 0).then(|| Duration::from_nanos(self.clock.wall_ns().abs_diff(since_ns)))
+    }
+
+    pub(crate) fn stats(&self) -> RemovalStats {
+        let pending_for = self.pending_for().unwrap_or_default();
+        let is_overdue = pending_for > self.settings().unwrap_or_default().within;
+        let catalogue = self.reads.applied.catalogue();
+        let tenants = catalogue.states().filter_map(|(id, _)| catalogue.tenant(id));
+        RemovalStats {
+            pending_for,
+            is_overdue,
+            suspended_tenants: tenants.filter(|t| t.retention.is_suspended).count() as u64,
+            expiry_failures: self.expiry_failures.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Stops compaction and maintenance. The log must still be open.
+    pub(crate) fn close(&self) {
+        lock(&self.configured).take();
+        self.compactor.stop();
+    }
+}
+
+/// The ledgers that have removals after a position.
+pub(super) fn ledgers_after(applied: &AppliedState, position: u64) -> Vec<Arc<Ledger>> {
+    let catalogue = applied.catalogue();
+    let last = |ledger: &Ledger| catalogue.removals.last_of(ledger.stream.identity.tenant_id).any;
+    catalogue.ledgers().filter(|ledger| last(ledger) > position).cloned().collect()
+}
+
+/// Tells compaction and repair what was removed.
+struct AppliedRemovals {
+    applied: Arc<AppliedState>,
+    loader: BlockLoader,
+}
+
+impl Removals for AppliedRemovals {
+    fn last_position(&self) -> u64 {
+        self.applied.catalogue().removals.last_position.min(self.applied.position())
+    }
+
+    fn visit(&self, after: u64, visit: &mut dyn FnMut(Removal)) -> Result<(), Error> {
+        let positions = after + 1..self.applied.position() + 1;
+        for ledger in ledgers_after(&self.applied, after) {
+            visit_removals(&self.loader, &ledger, positions.clone(), None, |removal| {
+                let is_expiry = matches!(removal.record, LedgerRecord::Expire(_));
+                for (stream_id, offsets) in removal.ranges() {
+                    visit(Removal { position: removal.position, stream_id, offsets, is_expiry });
+                }
+                true
+            })?;
+        }
+        Ok(())
+    }
+
+    fn of_block(&self, stream_id: u64, offsets: Range<u64>) -> StreamRemovals {
+        let catalogue = self.applied.catalogue();
+        let Some(removed) = catalogue.removals.streams.get(&stream_id) else {
+            return StreamRemovals::default();
+        };
+        let removed = lock(removed);
+        let erased = removed.erased.within(offsets).collect();
+        StreamRemovals { expired_below: removed.first_offset, erased }
+    }
+}

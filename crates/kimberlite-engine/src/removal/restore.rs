@@ -1,0 +1,212 @@
+//! Gives removal records to backups, and reapplies them to a restored database.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+
+use kimberlite_proof::{Erase, Expire, Hash, LedgerRecord};
+use kimberlite_wire::{CopyRemovalsResponse, Error, ErrorCode, Operation, RemovalRecord, Response};
+use serde_json::json;
+
+use super::erase::Receipt;
+use super::erase_search::EraseSearch;
+use super::expire_search::{expire_record, header_before};
+use super::removal_path::{RemovalPath, ledgers_after};
+use super::rules::Rules;
+use super::task::Task;
+use crate::caller::Caller;
+use crate::queue::Deadline;
+use crate::read::{ReadPath, visit_removals};
+use crate::response::{EngineResponse, OperationResult};
+use crate::state::Stream;
+
+/// The size limit of a page, unless its first position has more.
+const PAGE_BYTES: usize = 512 << 10;
+
+pub(crate) async fn copy_removals(
+    path: Arc<RemovalPath>,
+    caller: Arc<Caller>,
+    after_position: u64,
+    deadline: Deadline,
+) -> OperationResult {
+    path.reads.applied.check_open()?;
+    caller.check_admin_of_all(Operation::CopyRemovals)?;
+    let mut task = Task::new(path, caller, deadline);
+    let records = task.run(move |reads| removal_records(reads, after_position)).await?;
+    Ok(EngineResponse::new(Response::CopyRemovals(CopyRemovalsResponse { records })))
+}
+
+/// All records of the first positions after this one that have any.
+pub(crate) fn removal_records(reads: &ReadPath, after: u64) -> Result<Vec<RemovalRecord>, Error> {
+    reads.applied.check_open()?;
+    let size = |records: &[RemovalRecord]| records.iter().map(|r| r.record.len()).sum::<usize>();
+    let (mut page, mut bytes) = (BTreeMap::<u64, Vec<RemovalRecord>>::new(), 0);
+    let mut end = reads.applied.position() + 1;
+    for ledger in ledgers_after(&reads.applied, after) {
+        let tenant_id = ledger.stream.identity.tenant_id;
+        visit_removals(&reads.loader, &ledger, after + 1..end, None, |removal| {
+            let (position, timestamp_ns) = (removal.position, removal.timestamp_ns);
+            if position >= end {
+                return false;
+            }
+            let record = removal.record.encode();
+            bytes += record.len();
+            page.entry(position).or_default().push(RemovalRecord {
+                tenant_id,
+                position,
+                timestamp_ns,
+                record,
+            });
+            while bytes > PAGE_BYTES
+                && page.len() > 1
+                && let Some((last, records)) = page.pop_last()
+            {
+                (end, bytes) = (last, bytes - size(&records));
+            }
+            true
+        })?;
+    }
+    Ok(page.into_values().flatten().collect())
+}
+
+/// See [`crate::Engine::reapply_erasures`].
+pub(crate) async fn reapply(
+    path: &Arc<RemovalPath>,
+    records: &[RemovalRecord],
+) -> Result<Vec<u64>, Error> {
+    let decode = |stored: &RemovalRecord| {
+        LedgerRecord::decode(&stored.record).map_err(|error| match error.code {
+            ErrorCode::VersionMismatch => error,
+            _ => Error::new(ErrorCode::Corruption, "a removal record is malformed"),
+        })
+    };
+    let (mut hashes, mut closed) = (HashSet::new(), HashMap::new());
+    for stored in records {
+        if let LedgerRecord::Erase(erase) = decode(stored)? {
+            hashes.extend(erase.shared.iter().map(|block| block.body_hash));
+            if erase.is_closing() {
+                closed.insert((stored.tenant_id, erase.stream_id), stored.position);
+            }
+        }
+    }
+    let (hashes, mut counts) = (Arc::new(hashes), Vec::new());
+    // The records of one position concern different streams, so they commit together again.
+    for entry in records.chunk_by(|a, b| (a.tenant_id, a.position) == (b.tenant_id, b.position)) {
+        let (tenant_id, position) = (entry[0].tenant_id, entry[0].position);
+        let is_closed_later = |scope| closed.get(&(tenant_id, scope)) > Some(&position);
+        let mut batch = Reapplied { task: Task::local(path, tenant_id), records: Vec::new() };
+        let before = counts.len();
+        for stored in entry {
+            counts.push(match decode(stored)? {
+                LedgerRecord::Erase(erase) => batch.erase(erase, &hashes)?,
+                LedgerRecord::Expire(e) if is_closed_later(0) || is_closed_later(e.stream_id) => {
+                    batch.expire(&e)?
+                }
+                _ => 0,
+            });
+        }
+        batch.commit(position, counts[before..].iter().sum()).await?;
+    }
+    Ok(counts)
+}
+
+/// The new records for those of one original entry.
+struct Reapplied {
+    task: Task,
+    records: Vec<LedgerRecord>,
+}
+
+impl Reapplied {
+    /// The record's stream, if it existed at the restored position.
+    fn stream(&self, stream_id: u64, genesis: &Hash) -> Result<Option<Arc<Stream>>, Error> {
+        let catalogue = self.task.path.reads.applied.catalogue();
+        match catalogue.client_stream(self.task.tenant_id, stream_id) {
+            Ok(stream) if stream.identity.genesis() != *genesis => Err(foreign(stream)),
+            found => Ok(found.ok().cloned()),
+        }
+    }
+
+    fn erase(&mut self, erase: Erase, hashes: &Arc<HashSet<Hash>>) -> Result<u64, Error> {
+        let (reads, tenant_id) = (&self.task.path.reads, self.task.tenant_id);
+        let stream = self.stream(erase.stream_id, &erase.genesis)?;
+        if erase.is_closing() {
+            let is_live = reads.applied.catalogue().tenant(tenant_id).is_some();
+            let receipt = Receipt::load(reads, tenant_id, erase.reference)?;
+            if (stream.is_some() || (erase.stream_id == 0 && is_live))
+                && receipt.needs_closing(&self.task, erase.stream_id)
+            {
+                self.records.push(LedgerRecord::Erase(erase));
+            }
+            return Ok(0);
+        }
+        let Some(stream) = stream else { return Ok(0) };
+        let ends = stream.first_offset().max(stream.emptied_below()) + 1..=stream.head().0;
+        for range in erase.ranges.iter().filter(|range| ends.contains(&range.end_offset)) {
+            if header_before(&reads.loader, &stream, range.end_offset)?.1.chain != range.chain {
+                return Err(foreign(&stream));
+            }
+        }
+        let first = ends.start() - 1;
+        let offsets =
+            erase.ranges.iter().map(|r| r.first_offset.max(first)..r.end_offset).collect();
+        let rules = Rules::new(Arc::default(), reads.applied.position(), 0);
+        let mut search = EraseSearch::new(erase.reference, (vec![stream], "", offsets), rules);
+        search.restored_hashes = Some(hashes.clone());
+        let mut receipt = Receipt::default();
+        while !search.is_done() {
+            for mut record in search.step(&reads.loader)? {
+                // A redacted block no longer shows that it had a salt.
+                record.unsalted = record.unsalted.min(erase.unsalted);
+                receipt.add(&record);
+                self.records.push(LedgerRecord::Erase(record));
+            }
+        }
+        Ok(receipt.erased.events)
+    }
+
+    fn expire(&mut self, expire: &Expire) -> Result<u64, Error> {
+        let Some(stream) = self.stream(expire.stream_id, &expire.genesis)? else { return Ok(0) };
+        let (first_offset, end) = (stream.first_offset(), expire.end_offset.min(stream.head().0));
+        let (is_whole, is_emptied) = (end == expire.end_offset, end <= stream.emptied_below());
+        // Without a chain hash for its end, the stream stays incomplete.
+        if end <= first_offset || (is_emptied && !is_whole) {
+            return Ok(0);
+        }
+        let record = match is_emptied {
+            true => Expire { first_offset, ..*expire },
+            false => expire_record(&self.task.path.reads.loader, &stream, end)?.0,
+        };
+        if is_whole && record.chain != expire.chain {
+            return Err(foreign(&stream));
+        }
+        self.records.push(LedgerRecord::Expire(record));
+        Ok(end - first_offset)
+    }
+
+    async fn commit(mut self, position: u64, events: u64) -> Result<(), Error> {
+        if self.records.is_empty() {
+            return Ok(());
+        }
+        self.task.begin().await?;
+        let audit =
+            json!({ "event": "removals_reapplied", "position": position, "events": events });
+        let recorded = self.task.record(self.records, Vec::new(), audit).await?;
+        recorded.map(drop).ok_or_else(|| Error::invalid("the restored database is already in use"))
+    }
+}
+
+fn foreign(stream: &Stream) -> Error {
+    let name = &stream.identity.name;
+    let detail = format!("a removal record of stream {name:?} belongs to another history");
+    Error::new(ErrorCode::Corruption, detail)
+}
+
+pub(crate) async fn record_skipped(
+    path: &Arc<RemovalPath>,
+    tenant_id: u64,
+    after_position: u64,
+    count: u64,
+) -> Result<(), Error> {
+    let audit =
+        json!({ "event": "erasures_skipped", "position": after_position, "records": count });
+    Task::local(path, tenant_id).record(Vec::new(), Vec::new(), audit).await.map(drop)
+}

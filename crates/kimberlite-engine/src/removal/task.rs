@@ -1,0 +1,160 @@
+//! One running erasure or expiry: where its searches run, and how its batches commit.
+
+use std::sync::Arc;
+
+use kimberlite_proof::LedgerRecord;
+use kimberlite_wire::{
+    AppendResponse, Error, ErrorCode, OffsetRange, Operation, Response, Role, StreamOffset, limit,
+};
+use serde_json::Value;
+use tokio::sync::OwnedMutexGuard;
+
+use super::removal_path::RemovalPath;
+use super::rules::Rules;
+use crate::audit::records::encode_record;
+use crate::caller::{Caller, LOCAL_PRINCIPAL};
+use crate::permissions;
+use crate::queue::{Deadline, RemovalBatch, RemovalChange, WriteOperation};
+use crate::read::ReadPath;
+use crate::sync::lock;
+
+/// Completes the TIMEOUT message.
+const ACTIVITY: &str = "the removal, which continues where it stopped if you repeat the call,";
+
+/// The most that a ledger event adds to its record.
+const EVENT_OVERHEAD_BYTES: usize = 48;
+
+pub(super) struct Task {
+    pub(super) path: Arc<RemovalPath>,
+    pub(super) caller: Arc<Caller>,
+    /// Differs from the caller's only for a deleted tenant.
+    pub(super) tenant_id: u64,
+    pub(super) deadline: Deadline,
+    /// Whether searches run on the thread that polls the task, instead of the query pool.
+    is_inline: bool,
+    /// See [`RemovalBatch::valid_at`].
+    valid_at: u64,
+    turn: Option<OwnedMutexGuard<()>>,
+}
+
+impl Task {
+    pub(super) fn new(path: Arc<RemovalPath>, caller: Arc<Caller>, deadline: Deadline) -> Task {
+        let (tenant_id, is_inline) = (caller.tenant_id(), path.settings().is_none());
+        Task { path, caller, tenant_id, deadline, is_inline, valid_at: 0, turn: None }
+    }
+
+    /// A task of the engine's own, without a deadline.
+    pub(super) fn local(path: &Arc<RemovalPath>, tenant_id: u64) -> Task {
+        let caller = Arc::new(Caller::new(LOCAL_PRINCIPAL, tenant_id, Role::Admin, false));
+        let deadline = Deadline::after(None, &path.writes.queue);
+        Task { is_inline: true, ..Task::new(path.clone(), caller, deadline) }
+    }
+
+    pub(super) fn authorize(&self, operation: Operation) -> Result<(), Error> {
+        self.path.reads.check(&self.caller, operation)?;
+        self.caller.check_removal(operation)?;
+        permissions::check_removal_enabled(&self.path.reads.applied, operation.name())
+    }
+
+    /// Does work that may block on the disk.
+    pub(super) async fn run<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce(&ReadPath) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let (reads, shared) = (&self.path.reads, self.path.reads.clone());
+        reads.applied.check_open()?;
+        if self.is_inline {
+            return work(reads);
+        }
+        let done = reads.on(&reads.pool, &self.caller, move |_| work(&shared));
+        self.deadline.bound(ACTIVITY, done).await
+    }
+
+    /// Starts or restarts a search, as of a new entry.
+    pub(super) async fn begin(&mut self) -> Result<Rules, Error> {
+        if self.turn.is_none() {
+            let turn = lock(&self.path.turns).entry(self.tenant_id).or_default().clone();
+            let turn = async { Ok(turn.lock_owned().await) };
+            self.turn = Some(self.deadline.bound("waiting for another removal", turn).await?);
+        }
+        let begun = self.commit(RemovalChange::Begin).await?.unwrap_or_default();
+        self.valid_at = begun.position;
+        let applied = &self.path.reads.applied;
+        let retention = applied.catalogue().tenant(self.tenant_id).map(|t| t.retention.clone());
+        Ok(Rules::new(retention.unwrap_or_default(), begun.position, begun.timestamp_ns))
+    }
+
+    /// Commits records with an audit record, and returns the offset of the latter. `None` if the
+    /// search must restart.
+    pub(super) async fn record(
+        &mut self,
+        records: Vec<LedgerRecord>,
+        unchanged: Vec<StreamOffset>,
+        audit: Value,
+    ) -> Result<Option<u64>, Error> {
+        let is_validated = !records.is_empty();
+        let batch = RemovalBatch {
+            valid_at: self.valid_at,
+            unchanged,
+            bytes: records.iter().map(|record| record.encode().len() + EVENT_OVERHEAD_BYTES).sum(),
+            records,
+            audit_tenant_id: self.caller.tenant_id(),
+            audit: encode_record(self.caller.origin(), audit)?,
+        };
+        let Some(done) = self.commit(RemovalChange::Record(batch)).await? else { return Ok(None) };
+        if is_validated {
+            self.valid_at = done.position;
+        }
+        Ok(Some(done.first_offset))
+    }
+
+    pub(super) async fn commit(
+        &self,
+        change: RemovalChange,
+    ) -> Result<Option<AppendResponse>, Error> {
+        let operation = WriteOperation::Removal { tenant_id: self.tenant_id, change };
+        match self.path.writes.run_on_commit_thread(operation, self.deadline.at()).await? {
+            Ok(Some(Response::Append(done))) => Ok(Some(done)),
+            Ok(_) => Ok(None),
+            Err(error) if error.code == ErrorCode::Timeout => Err(self.deadline.error(ACTIVITY)),
+            // Earlier batches may have committed.
+            Err(error) => Err(Error { no_effect: false, ..error }),
+        }
+    }
+
+    /// Compacts, if the settings ask for that before a call returns.
+    pub(super) async fn finish(mut self) -> Result<(), Error> {
+        self.turn = None;
+        let path = self.path.clone();
+        if !path.owns_log() || !path.settings().is_some_and(|settings| settings.compacts_in_call) {
+            return Ok(());
+        }
+        self.run(move |_| path.compact_now()).await.map_err(|error| {
+            let detail =
+                format!("the events are unreadable, but still in the files: {}", error.detail);
+            Error { detail, ..error }
+        })
+    }
+}
+
+/// Counts events, and lists their ranges up to the limit.
+#[derive(Default)]
+pub(super) struct Tally {
+    pub(super) events: u64,
+    pub(super) ranges: Vec<OffsetRange>,
+    pub(super) is_truncated: bool,
+}
+
+impl Tally {
+    pub(super) fn add(&mut self, stream_id: u64, first_offset: u64, end_offset: u64) {
+        self.events += end_offset - first_offset;
+        let is_full = self.ranges.len() as u64 >= limit::REMOVAL_RANGES;
+        match self.ranges.last_mut() {
+            Some(last) if (last.stream_id, last.end_offset) == (stream_id, first_offset) => {
+                last.end_offset = end_offset;
+            }
+            _ if is_full => self.is_truncated = true,
+            _ => self.ranges.push(OffsetRange { stream_id, first_offset, end_offset }),
+        }
+    }
+}

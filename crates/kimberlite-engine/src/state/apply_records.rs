@@ -1,0 +1,78 @@
+//! Applies the ledger records of an entry before it becomes visible.
+
+use kimberlite_proof::{Expire, LedgerRecord};
+use kimberlite_wire::Error;
+use kimberlite_wire::stored_block::StoredBlock;
+
+use super::ledger::AppliedRecord;
+use super::machine::EngineStateMachine;
+use super::retention::{Policy, PolicyScope};
+use crate::sync::lock;
+
+impl EngineStateMachine {
+    /// Notes blocks whose removal records are still to come.
+    pub(super) fn note_compacted(&mut self, blocks: &[StoredBlock<'_>]) {
+        self.has_format_2 = true;
+        let mut catalogue = self.applied.catalogue_mut();
+        for block in blocks {
+            let header = &block.header;
+            catalogue.change_removed(header.stream_id, |removed| match header.is_expired() {
+                true => removed.unrecorded_expired.insert(header.first_offset..header.end_offset()),
+                false => {
+                    block.erased().into_iter().for_each(|r| removed.unrecorded_erased.insert(r))
+                }
+            });
+        }
+    }
+
+    pub(super) fn apply_records(&mut self, records: Vec<AppliedRecord>) -> Result<(), Error> {
+        let mut catalogue = self.applied.catalogue_mut();
+        let mut tails = lock(&self.applied.tails);
+        for AppliedRecord { tenant_id, index, position, timestamp_ns, record } in records {
+            let is_expiry = matches!(record, LedgerRecord::Expire(_));
+            if is_expiry || matches!(record, LedgerRecord::Erase(_)) {
+                if catalogue.removals.last_of(tenant_id).any < position {
+                    self.producers.forget_digests(tenant_id);
+                }
+                catalogue.removals.note_record(tenant_id, position, is_expiry);
+            }
+            match record {
+                LedgerRecord::Policy(record) => {
+                    let scope = PolicyScope::new(record.stream_id, &record.prefix);
+                    let kimberlite_proof::Policy {
+                        keep_for_ms,
+                        locked,
+                        pack_blocks,
+                        expire_after_ms,
+                        whole_stream,
+                        ..
+                    } = record;
+                    let policy =
+                        Policy { keep_for_ms, locked, expire_after_ms, whole_stream, pack_blocks };
+                    let retention = catalogue.retention_mut(tenant_id)?;
+                    retention.note_change(scope.clone(), timestamp_ns);
+                    retention.set_policy(scope, policy, position);
+                }
+                LedgerRecord::Erase(erase) if !erase.is_closing() => {
+                    catalogue
+                        .change_removed(erase.stream_id, |removed| removed.erase(index, &erase));
+                    for range in &erase.ranges {
+                        tails.forget(erase.stream_id, range.first_offset..range.end_offset);
+                    }
+                }
+                LedgerRecord::Expire(expire @ Expire { stream_id, end_offset, .. }) => {
+                    catalogue.change_removed(stream_id, |removed| removed.expire(&expire));
+                    tails.forget(stream_id, expire.first_offset..end_offset);
+                    if let Some(stream) = catalogue.stream(stream_id) {
+                        let digest = stream.digest();
+                        stream.restore_head(end_offset, expire.chain);
+                        self.history_digest ^= digest ^ stream.digest();
+                    }
+                }
+                LedgerRecord::Restore(_) => catalogue.suspend_expiry(tenant_id),
+                LedgerRecord::Erase(_) | LedgerRecord::Head(_) => {}
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,75 @@
+//! A set of offsets, stored as ranges.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use kimberlite_wire::codec::{DecodeError, Field, Reader};
+
+/// Maps the start of each range to its end. Ranges are not empty and do not touch.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct OffsetSet(BTreeMap<u64, u64>);
+
+impl OffsetSet {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn insert(&mut self, mut range: Range<u64>) {
+        if range.is_empty() {
+            return;
+        }
+        while let Some((&start, &end)) = self.0.range(..=range.end).next_back()
+            && end >= range.start
+        {
+            self.0.remove(&start);
+            range = range.start.min(start)..range.end.max(end);
+        }
+        self.0.insert(range.start, range.end);
+    }
+
+    pub(crate) fn remove(&mut self, range: Range<u64>) {
+        while let Some((&start, &end)) = self.0.range(..range.end).next_back()
+            && end > range.start
+            && !range.is_empty()
+        {
+            self.0.remove(&start);
+            self.insert(start..range.start);
+            self.insert(range.end..end);
+        }
+    }
+
+    /// The intersection with a range, in ascending order.
+    pub(crate) fn within(&self, range: Range<u64>) -> impl Iterator<Item = Range<u64>> {
+        let Range { start: low, end: high } = range;
+        let first = self.0.range(..=low).next_back().map_or(low, |(start, _)| *start);
+        let near = self.0.range(first..high.max(first));
+        near.map(move |(start, end)| low.max(*start)..high.min(*end)).filter(|r| !r.is_empty())
+    }
+
+    pub(crate) fn covers(&self, range: Range<u64>) -> bool {
+        self.0.range(..=range.start).next_back().is_some_and(|(_, end)| range.end <= *end)
+    }
+
+    pub(crate) fn contains(&self, offset: u64) -> bool {
+        self.covers(offset..offset + 1)
+    }
+}
+
+impl FromIterator<Range<u64>> for OffsetSet {
+    fn from_iter<I: IntoIterator<Item = Range<u64>>>(ranges: I) -> OffsetSet {
+        let mut set = OffsetSet::default();
+        ranges.into_iter().for_each(|range| set.insert(range));
+        set
+    }
+}
+
+impl Field for OffsetSet {
+    fn put(&self, out: &mut Vec<u8>) {
+        (self.0.len() as u64).put(out);
+        self.0.iter().flat_map(|(start, end)| [start, end]).for_each(|offset| offset.put(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<OffsetSet, DecodeError> {
+        (0..u64::take(reader)?).map(|_| Ok(u64::take(reader)?..u64::take(reader)?)).collect()
+    }
+}

@@ -1,0 +1,164 @@
+//! Which events were erased or have expired. This outlives deleted tenants, because compaction and
+//! repair still need it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use kimberlite_proof::{Erase, Expire};
+use kimberlite_wire::block::Hash;
+use kimberlite_wire::codec::{DecodeError, Field, Reader};
+
+use super::offset_set::OffsetSet;
+use crate::sync::{Mutex, lock};
+
+/// The removed events of one stream.
+#[derive(Debug, Default)]
+pub(crate) struct RemovedEvents {
+    /// The first retained offset.
+    pub(crate) first_offset: u64,
+    /// The chain hash before that offset, unless it is 0.
+    pub(crate) chain: Hash,
+    /// Expiry does not shrink this, because running queries may still read expired blocks.
+    pub(crate) erased: OffsetSet,
+    /// By a shared block's first offset: its newest record's ledger index, and its body hash.
+    pub(crate) shared: BTreeMap<u64, (u64, Hash)>,
+    /// In a compacted log, blocks precede their records. These offsets await an `erase` record.
+    pub(super) unrecorded_erased: OffsetSet,
+    /// These await an `expire` record.
+    pub(super) unrecorded_expired: OffsetSet,
+}
+
+impl RemovedEvents {
+    pub(super) fn erase(&mut self, index: u64, erase: &Erase) {
+        for range in &erase.ranges {
+            self.erased.insert(range.first_offset..range.end_offset);
+            self.unrecorded_erased.remove(range.first_offset..range.end_offset);
+        }
+        self.shared.extend(erase.shared.iter().map(|b| (b.first_offset, (index, b.body_hash))));
+    }
+
+    pub(super) fn expire(&mut self, expire: &Expire) {
+        if expire.end_offset > self.first_offset {
+            (self.first_offset, self.chain) = (expire.end_offset, expire.chain);
+        }
+        self.unrecorded_expired.remove(0..expire.end_offset);
+        self.unrecorded_erased.remove(0..expire.end_offset);
+    }
+
+    fn is_complete(&self) -> bool {
+        self.unrecorded_erased.is_empty() && self.unrecorded_expired.is_empty()
+    }
+}
+
+/// The positions of a tenant's newest removal records; 0 for none.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LastRemovals {
+    pub(crate) any: u64,
+    pub(crate) expiry: u64,
+}
+
+/// The removals of all tenants.
+#[derive(Debug, Default)]
+pub(crate) struct RemovalState {
+    pub(crate) streams: BTreeMap<u64, Arc<Mutex<RemovedEvents>>>,
+    tenants: BTreeMap<u64, LastRemovals>,
+    /// The position of the newest record of any tenant.
+    pub(crate) last_position: u64,
+    /// The streams with compacted blocks that await their records.
+    incomplete: BTreeSet<u64>,
+}
+
+impl RemovalState {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.streams.is_empty() && self.tenants.is_empty()
+    }
+
+    pub(crate) fn is_complete(&self) -> bool {
+        self.incomplete.is_empty()
+    }
+
+    pub(crate) fn last_of(&self, tenant_id: u64) -> LastRemovals {
+        self.tenants.get(&tenant_id).copied().unwrap_or_default()
+    }
+
+    pub(super) fn note_record(&mut self, tenant_id: u64, position: u64, is_expiry: bool) {
+        let last = self.tenants.entry(tenant_id).or_default();
+        *last =
+            LastRemovals { any: position, expiry: if is_expiry { position } else { last.expiry } };
+        self.last_position = position;
+    }
+
+    pub(super) fn change(
+        &mut self,
+        stream_id: u64,
+        change: impl FnOnce(&mut RemovedEvents),
+    ) -> &Arc<Mutex<RemovedEvents>> {
+        let shared = &*self.streams.entry(stream_id).or_default();
+        let mut removed = lock(shared);
+        change(&mut removed);
+        match removed.is_complete() {
+            true => self.incomplete.remove(&stream_id),
+            false => self.incomplete.insert(stream_id),
+        };
+        shared
+    }
+}
+
+impl Field for RemovedEvents {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.first_offset.put(out);
+        self.chain.put(out);
+        self.erased.put(out);
+        self.unrecorded_erased.put(out);
+        self.unrecorded_expired.put(out);
+        (self.shared.len() as u64).put(out);
+        for (first_offset, (index, body_hash)) in &self.shared {
+            first_offset.put(out);
+            index.put(out);
+            body_hash.put(out);
+        }
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<RemovedEvents, DecodeError> {
+        let mut removed = RemovedEvents {
+            first_offset: Field::take(reader)?,
+            chain: Field::take(reader)?,
+            erased: Field::take(reader)?,
+            unrecorded_erased: Field::take(reader)?,
+            unrecorded_expired: Field::take(reader)?,
+            shared: BTreeMap::new(),
+        };
+        for _ in 0..u64::take(reader)? {
+            removed.shared.insert(u64::take(reader)?, (u64::take(reader)?, Field::take(reader)?));
+        }
+        Ok(removed)
+    }
+}
+
+impl Field for RemovalState {
+    fn put(&self, out: &mut Vec<u8>) {
+        (self.tenants.len() as u64).put(out);
+        for (tenant_id, last) in &self.tenants {
+            [*tenant_id, last.any, last.expiry].iter().for_each(|word| word.put(out));
+        }
+        (self.streams.len() as u64).put(out);
+        for (stream_id, removed) in &self.streams {
+            stream_id.put(out);
+            lock(removed).put(out);
+        }
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<RemovalState, DecodeError> {
+        let mut state = RemovalState::default();
+        for _ in 0..u64::take(reader)? {
+            let (tenant_id, any) = (u64::take(reader)?, u64::take(reader)?);
+            state.tenants.insert(tenant_id, LastRemovals { any, expiry: u64::take(reader)? });
+            state.last_position = state.last_position.max(any);
+        }
+        for _ in 0..u64::take(reader)? {
+            let (stream_id, saved) = (u64::take(reader)?, RemovedEvents::take(reader)?);
+            state.change(stream_id, |removed| *removed = saved);
+        }
+        Ok(state)
+    }
+}
