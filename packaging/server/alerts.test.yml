@@ -219,3 +219,24 @@ tests:
           - { labels: '{alertname="KimberliteMemberIsBehind",instance="bad"}', value: 1 }
           - { labels: '{alertname="KimberliteElectsOften",instance="bad"}', value: 1 }
           - { labels: '{alertname="KimberliteMemberCannotLead",instance="bad"}', value: 1 }
+
+  - name: Removal does not make progress
+    interval: 1m
+    input_series:
+      - { series: 'up{instance="good",job="kimberlite"}', values: 1+0x90 }
+      - { series: 'kimberlite_compaction_overdue{instance="good"}', values: 0+0x90 }
+      - { series: 'kimberlite_compaction_overdue{instance="bad"}', values: 0 1+0x90 }
+      - { series: 'kimberlite_expiry_suspended_tenants{instance="good"}', values: 0+0x90 }
+      - { series: 'kimberlite_expiry_suspended_tenants{instance="bad"}', values: 0 1+0x90 }
+      - { series: 'kimberlite_expiry_failures_total{instance="good"}', values: 0+0x90 }
+      - { series: 'kimberlite_expiry_failures_total{instance="bad"}', values: 0 1+0x90 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="KimberliteCompactionIsOverdue",instance="bad"}', value: 1 }
+          - { labels: '{alertname="KimberliteExpiryIsSuspended",instance="bad"}', value: 1 }
+          - { labels: '{alertname="KimberliteExpiryFails",instance="bad"}', value: 1 }

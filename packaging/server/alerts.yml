@@ -39,6 +39,27 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} found damaged data"
           action: The log names the file. Members repair themselves; otherwise stop the server and run `kimberlite repair DIRECTORY --from BACKUP_OR_ADDRESS`.
+      - alert: KimberliteCompactionIsOverdue
+        expr: kimberlite_compaction_overdue == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} still stores removed events"
+          action: The log names any obstacle. Otherwise, raise removal.bytes_per_second.
+      - alert: KimberliteExpiryIsSuspended
+        expr: kimberlite_expiry_suspended_tenants > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has suspended automatic expiry"
+          action: Check the clock, and after a restore the holds and policies. Then run `kimberlite expire` for each tenant in the leader's log.
+      - alert: KimberliteExpiryFails
+        expr: increase(kimberlite_expiry_failures_total[2h]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot expire events"
+          action: The log names the tenant and the error. Expiry is retried hourly.
       - alert: KimberliteDataRepaired
         expr: increase(kimberlite_repairs_total[1h]) > 0
         labels: { severity: warning }

@@ -1,10 +1,11 @@
-//! Measures signing and proofs, and prints the rows of docs/benchmarks/ledger.md.
+//! Measures signing, proofs and erasure, and prints the rows of docs/benchmarks/ledger.md.
 //!
 //! `cargo bench --profile fast -p kimberlite-engine --bench ledger_bench -- [STREAMS]`
 
 #[path = "../tests/engine/support/mod.rs"]
 mod support;
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -36,7 +37,10 @@ fn create_streams(admin: &Client, count: usize) -> Vec<u64> {
 }
 
 fn append_to_each(admin: &Client, streams: &[u64]) {
-    let batch = events([EVENT]);
+    append_batch_to_each(admin, streams, events([EVENT]));
+}
+
+fn append_batch_to_each(admin: &Client, streams: &[u64], batch: EventBatch) {
     for chunk in streams.chunks(CONCURRENT_CALLS) {
         let calls = chunk.iter().map(|stream| admin.start_append(*stream, ANY, &batch, NO_KEY));
         Vec::from_iter(calls).into_iter().for_each(|call| drop(block_on(call).unwrap()));
@@ -73,6 +77,44 @@ fn measure_proofs(admin: &Client, streams: &[u64]) {
     }
 }
 
+fn about(subjects: impl IntoIterator<Item = usize>) -> EventBatch {
+    let event = |subject| NewEvent::new(EVENT).subject(format!("patient/{subject}"));
+    EventBatch::from_events(subjects.into_iter().map(event)).unwrap()
+}
+
+/// Appends batches of alternating subjects, first without removal, which it then enables.
+fn measure_layouts(admin: &Client) {
+    const BATCHES: usize = 500;
+    let (stream, batch) = (admin.stream("alternating"), about(1_000..2_000));
+    let events = BATCHES as f64 * f64::from(batch.count());
+    let written = || admin.engine.commit_stats().block_bytes.load(Ordering::Relaxed);
+    for (case, target) in [("disabled", ""), ("enabled", "300,000 events/s, 2.6 times the space")] {
+        let before = written();
+        let (elapsed, ()) = timed(|| {
+            for _ in 0..BATCHES {
+                admin.append_with(stream, ANY, &batch, NO_KEY).unwrap();
+            }
+        });
+        let (rate, bytes) = (events / elapsed.as_secs_f64(), (written() - before) as f64 / events);
+        let result = format!("{rate:.0} events/s, {bytes:.0} bytes each");
+        println!("| alternating subjects, removal {case} | {result} | {target} |");
+        admin.engine.enable_removal();
+    }
+}
+
+/// Every stream has a subject, and a few also have the erased one.
+fn measure_erasure(admin: &Client, streams: &[u64], affected: &[u64]) {
+    append_batch_to_each(admin, affected, about([7]));
+    append_batch_to_each(admin, streams, about([8]));
+    let request =
+        EraseRequest { reference: "1".into(), subject: "patient/7".into(), ..Default::default() };
+    let officer = Arc::new(admin.caller.allowing_removal(true));
+    let call = admin.engine.handle(&officer, Request::Erase(request), Bytes::new(), None);
+    let (elapsed, response) = timed(|| block_on(call).unwrap().body);
+    assert!(matches!(response, Response::Erase(done) if done.erased == affected.len() as u64));
+    println!("| subject search, {} streams | {elapsed:.1?} | 60 s per million |", streams.len());
+}
+
 fn main() {
     let count = std::env::args().skip(1).find(|argument| argument != "--bench");
     let count = count.map_or(1_000_000, |text| text.parse().expect("a number")).max(PROOFS);
@@ -100,4 +142,6 @@ fn main() {
     measure_signing(&admin, "no changes, after a restart", "");
     println!("| log space per head | {bytes:.1} bytes | 100 bytes |");
     measure_proofs(&admin, &long);
+    measure_layouts(&admin);
+    measure_erasure(&admin, &streams, &long);
 }

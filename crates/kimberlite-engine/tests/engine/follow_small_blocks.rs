@@ -5,6 +5,7 @@ use kimberlite_wire::runs::RunView;
 use kimberlite_wire::*;
 
 use crate::damage::flip;
+use crate::removal::site::{Site, at_offsets, expiring};
 use crate::sql_index::{Random, on};
 use crate::support::*;
 
@@ -48,6 +49,10 @@ fn follow(
 ) -> (Vec<ModelEvent>, Option<ErrorCode>) {
     let filter = EventFilter::default().stream_prefix(prefix);
     let request = Request::Follow(FollowRequest { from, filter, ..Default::default() });
+    receive(client, request, upto)
+}
+
+fn receive(client: &Client, request: Request, upto: u64) -> (Vec<ModelEvent>, Option<ErrorCode>) {
     let (mut payload, mut found) = (client.call(request).unwrap().payload.unwrap(), Vec::new());
     loop {
         let chunk = match next_chunk(&mut *payload, 1 << 20).unwrap() {
@@ -93,5 +98,30 @@ fn dense_and_sparse_subscriptions_match_the_model() {
             let expected = (events[..intact].to_vec(), Some(ErrorCode::Corruption));
             assert!(follow(client, start, "", upto) == expected, "seed {seed}: {place:?}");
         }
+    }
+}
+
+/// A scan of the log substitutes tombstones, and skips expired events only on request.
+#[test]
+fn scans_respect_removals() {
+    let site = Site::new(1);
+    site.create_tenant(2).unwrap();
+    let tenants = [writer(&site.engine), client(&site.engine, "other", 2, Role::Writer)];
+    let ([mut events, _], erased) = (write(&tenants, &mut Random(1)), site.stream("s-42"));
+    let upto = events.last().unwrap().0.position;
+    site.erase(at_offsets(erased, &[])).unwrap();
+    site.policy(expiring("s-1", 1));
+    site.pass_hours(1);
+    site.expire().unwrap();
+    events.retain(|(_, name, _)| !name.starts_with("s-1"));
+    events.iter_mut().filter(|event| event.0.stream_id == erased).for_each(|event| event.2.clear());
+    for _ in 0..2 {
+        assert_eq!(follow(&site, Place::default(), "", upto), (vec![], Some(ErrorCode::Removed)));
+        assert_eq!(follow(&site, Place::default(), "s-4", upto).1, None);
+        assert!(
+            receive(&site, Request::FollowRetained(Default::default()), upto)
+                == (events.clone(), None)
+        );
+        site.compact();
     }
 }

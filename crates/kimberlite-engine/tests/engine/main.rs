@@ -29,6 +29,7 @@ mod query_threads;
 mod read_log;
 mod read_only;
 mod released;
+mod removal;
 mod reopen;
 mod repeated_queries;
 mod retention;

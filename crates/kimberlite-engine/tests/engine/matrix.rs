@@ -28,7 +28,7 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 28] = [
+const OPERATIONS: [(Operation, Role); 32] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
@@ -54,14 +54,23 @@ const OPERATIONS: [(Operation, Role); 28] = [
     (Operation::SetPolicy, Role::Admin),
     (Operation::PlaceHold, Role::Admin),
     (Operation::ReleaseHold, Role::Admin),
+    (Operation::Erase, Role::Admin),
+    (Operation::Expire, Role::Admin),
+    (Operation::RemovalStatus, Role::Admin),
+    (Operation::FollowRetained, Role::Reader),
     (Operation::ListTenants, Role::Admin),
     (Operation::CreateTenant, Role::Admin),
     (Operation::DeleteTenant, Role::Admin),
 ];
 
 /// The operations about the whole database.
-const FOR_OPERATORS: [Operation; 4] =
-    [Operation::ReadLog, Operation::CopyLog, Operation::ClusterStatus, Operation::ChangeCluster];
+const FOR_OPERATORS: [Operation; 5] = [
+    Operation::CopyRemovals,
+    Operation::ReadLog,
+    Operation::CopyLog,
+    Operation::ClusterStatus,
+    Operation::ChangeCluster,
+];
 
 /// Two tenants with a stream of every data class, and one deleted tenant.
 struct TestDatabase {
@@ -210,6 +219,15 @@ fn request(operation: Operation, target: Target, (stream_id, name): (u64, String
         }
         Operation::ListReaders => Request::ListReaders(ListReadersRequest {}),
         Operation::DeleteReader => Request::DeleteReader(DeleteReaderRequest { name }),
+        Operation::FollowRetained => {
+            Request::FollowRetained(FollowRetainedRequest { stream_id, ..Default::default() })
+        }
+        Operation::Erase => {
+            Request::Erase(EraseRequest { reference: name, stream_id, ..Default::default() })
+        }
+        Operation::Expire => Request::Expire(ExpireRequest::default()),
+        Operation::RemovalStatus => Request::RemovalStatus(RemovalStatusRequest::default()),
+        Operation::CopyRemovals => Request::CopyRemovals(CopyRemovalsRequest::default()),
         Operation::Hello => unreachable!("the server handles it"),
     }
 }
@@ -222,7 +240,9 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
     let role = match (role, operation, target) {
         (Role::Auditor, Query | Verify | StreamInfo, Target::Audit) => return Ok,
         (Role::Auditor, Verify | StreamInfo | ListStreams | ListReaders, _) => Role::Reader,
-        (Role::Admin | Role::Auditor, SignLedger | ReadLedger, _) if target != Target::Missing => {
+        (Role::Admin | Role::Auditor, SignLedger | ReadLedger | RemovalStatus, _)
+            if target != Target::Missing =>
+        {
             return Ok;
         }
         (Role::Admin | Role::Auditor, Prove, Target::Audit) => return Ok,
@@ -244,7 +264,7 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         _ if missing => TenantNotFound,
         _ if role < minimum_role => PermissionDenied,
         // No role includes allow_removal.
-        SetPolicy | ReleaseHold => PermissionDenied,
+        SetPolicy | ReleaseHold | Erase | Expire => PermissionDenied,
         PlaceHold if target != Target::Own => StreamNotFound,
         // Names that begin with an underscore are reserved.
         CreateStream if target == Target::Audit => InvalidArgument,
@@ -252,7 +272,9 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         Verify | StreamInfo if target == Target::Audit && role == Role::Admin => Ok,
         Verify | StreamInfo if target == Target::Audit => PermissionDenied,
         Append | Read | Subscribe | Verify | StreamInfo if target != Target::Own => StreamNotFound,
-        AppendIf | Transact | ReadFiltered | ReadBackwards | Follow if target != Target::Own => {
+        AppendIf | Transact | ReadFiltered | ReadBackwards | Follow | FollowRetained
+            if target != Target::Own =>
+        {
             StreamNotFound
         }
         Prove | ReadLedger if target == Target::Audit => PermissionDenied,
@@ -272,7 +294,7 @@ fn outcome(client: &Client, request: Request) -> ErrorCode {
         _ => Bytes::new(),
     };
     let streams = matches!(request, Request::Subscribe(_));
-    let follows = matches!(request, Request::Follow(_));
+    let follows = matches!(request, Request::Follow(_) | Request::FollowRetained(_));
     match block_on(client.start(request, payload)) {
         Err(error) => error.code,
         Ok(EngineResponse { payload: Some(mut payload), .. }) if follows => {
@@ -409,7 +431,7 @@ fn exactly_the_access_to_health_data_is_recorded() {
                     let reads = matches!(
                         operation,
                         Read | ReadFiltered | ReadBackwards | Subscribe | Follow | Query | Verify
-                    ) || operation == Prove;
+                    ) || matches!(operation, Prove | FollowRetained);
                     let health = target == Target::Own && class == DataClass::Phi;
                     let wanted = usize::from((succeeded && reads && health) || is_refused);
                     let case = format!("{operation:?} {target:?} {role:?} {class:?}");

@@ -1,7 +1,8 @@
 //! Whole histories.
 
-use kimberlite_proof::{EventRange, HistoryVerifier, LedgerRecord, Policy, Restore};
+use kimberlite_proof::{EventRange, Expire, HistoryVerifier, LedgerRecord, Policy, Restore};
 use kimberlite_wire::ErrorCode;
+use kimberlite_wire::block::{BlockHeader, content_hash};
 
 use crate::model::*;
 
@@ -11,7 +12,7 @@ fn range(first_offset: u64, end_offset: u64) -> Vec<EventRange> {
 
 fn policy(stream_id: u64, prefix: &str, keep_for_ms: u64, locked: bool) -> LedgerRecord {
     let prefix = prefix.to_string();
-    LedgerRecord::Policy(Policy { stream_id, prefix, keep_for_ms, locked, pack_blocks: false })
+    LedgerRecord::Policy(Policy { stream_id, prefix, keep_for_ms, locked, ..Policy::default() })
 }
 
 fn all_erased() -> Vec<u8> {
@@ -53,6 +54,8 @@ fn rewrites_and_rollbacks() {
 fn altered_records() {
     let mut model = Model::visits();
     model.record(policy(0, "v", 5, true));
+    let expire = model.expire(1);
+    model.record(LedgerRecord::Expire(expire));
     model.erase(0, 2, &all_erased());
     let signed = model.sign();
     for (index, record) in model.ledger.iter().enumerate() {
@@ -65,7 +68,7 @@ fn altered_records() {
         assert!(LedgerRecord::decode(&[record, &[0][..]].concat()).is_err());
     }
     model.verify(&signed).unwrap();
-    model.ledger.push(vec![5]);
+    model.ledger.push(vec![99]);
     assert_eq!(model.verify(&signed).unwrap_err().code, ErrorCode::VersionMismatch);
 }
 
@@ -164,4 +167,48 @@ fn restores() {
     assert_eq!(restored(LOG_ID, 2).unwrap().restores, 1);
     rejected(restored(LOG_ID, 1), "earlier state");
     rejected(restored([2; 16], 2), "another database");
+}
+
+/// An expiry needs a record on the signed chain, whether it ends at a head or between two.
+#[test]
+fn expiries_are_listed_and_checked() {
+    for blocks in 1..=4 {
+        let mut model = Model::visits();
+        let (signed, expire, end) = (model.sign(), model.expire(blocks), 2 * blocks as u64);
+        let with = |mut model: Model, expire| {
+            model.record(LedgerRecord::Expire(expire));
+            model.verify(&signed)
+        };
+        rejected(model.verify(&signed), "offset 0: the event expired without a record");
+        let report = with(model.clone(), expire).unwrap();
+        assert_eq!((report.events, report.expired), (8 - end, range(0, end)));
+
+        let foreign = Model::new("Visits", "x b c d e f g h").expire(blocks);
+        for forged in [foreign, Expire { timestamp_ns: 1, ..expire }] {
+            rejected(with(model.clone(), forged), "does not match the hash chain");
+        }
+        if blocks < 4 {
+            // The first retained block keeps its chain hash, but has other events.
+            let (mut altered, events) = (model.clone(), body(&[event("x"), event("y")]));
+            altered.replace_body(blocks, &events);
+            let header = BlockHeader { content: content_hash(&events), ..altered.header(blocks) };
+            altered.blocks[blocks][..128].copy_from_slice(&header.encode());
+            rejected(with(altered, expire), "does not match the hash chain");
+        }
+        model.record(policy(0, "", 1001, true));
+        rejected(with(model, expire), "a locked policy still retains it");
+    }
+}
+
+/// An invented old block after the last head does not excuse an early expiry.
+#[test]
+fn signed_heads_date_an_expiry() {
+    let mut model = Model::visits();
+    model.record(policy(0, "", 1001, true));
+    let (signed, real) = (model.sign(), model.expire(4));
+    let mut invented = BlockHeader { first_offset: 8, timestamp_ns: 1, ..model.header(3) };
+    invented.chain = invented.chain_after(&real.chain);
+    model.first_offset = 10;
+    model.record(LedgerRecord::Expire(Expire::new(real.genesis, 0, real.chain, &invented)));
+    rejected(model.verify(&signed), "a locked policy still retains it");
 }

@@ -54,12 +54,15 @@ pub struct Model {
     pub name: &'static str,
     pub blocks: Vec<Vec<u8>>,
     pub ledger: Vec<Vec<u8>>,
+    /// The first offset that it serves.
+    pub first_offset: u64,
 }
 
 impl Model {
     /// Two events per block, and a head after every second block.
     pub fn new(name: &'static str, data: &str) -> Model {
-        let mut model = Model { log_id: LOG_ID, name, blocks: Vec::new(), ledger: Vec::new() };
+        let mut model =
+            Model { log_id: LOG_ID, name, blocks: Vec::new(), ledger: Vec::new(), first_offset: 0 };
         let events: Vec<NewEvent> = data.split(' ').map(event).collect();
         for (at, events) in events.chunks(2).enumerate() {
             let body = body(events);
@@ -129,7 +132,19 @@ impl Model {
             genesis: self.chain_before(0),
             ranges: vec![ErasedRange { first_offset, end_offset, chain }],
             shared: if body.ends_with(&[0b11]) { Vec::new() } else { vec![shared] },
+            ..Erase::default()
         }));
+    }
+
+    /// Expires the first blocks, and returns the record without adding it.
+    pub fn expire(&mut self, blocks: usize) -> Expire {
+        self.first_offset = 2 * blocks as u64;
+        Expire::new(
+            self.chain_before(0),
+            0,
+            self.chain_before(blocks - 1),
+            &self.header(blocks - 1),
+        )
     }
 
     fn leaves(&self) -> Vec<Hash> {
@@ -183,6 +198,9 @@ impl Model {
                 },
                 HistoryInput::StreamName(_) if self.name.is_empty() => verifier.skip_stream()?,
                 HistoryInput::StreamName(_) => verifier.add_stream(self.name, DataClass::Phi)?,
+                HistoryInput::Blocks(range) if range.first_offset < self.first_offset => {
+                    verifier.skip_expired(self.first_offset)?;
+                }
                 HistoryInput::Blocks(range) | HistoryInput::AuditBlocks(range) => {
                     let Some(block) = self.blocks.get(range.first_offset as usize / 2) else {
                         break;

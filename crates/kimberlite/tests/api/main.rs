@@ -9,3 +9,4 @@ mod layers;
 mod named_params;
 mod proofs;
 mod released;
+mod removal;

@@ -31,6 +31,11 @@ pub fn of_wire(table: &mut Table) {
         Attributes::from_stored(|_| b"\xff") == Attributes::default()
     });
     let batch = EventBatch::from_events([NewEvent::new("a").subject("s"), NewEvent::new("b")]);
+    table.holds("EventBatch::split_by_subject", "no room", || {
+        let mut counts = Vec::new();
+        batch.as_ref().unwrap().split_by_subject(0, &mut Vec::new(), |_, count| counts.push(count));
+        counts == [1, 1]
+    });
     table.holds("EventBatch::split", "no room", || batch.is_ok_and(|b| b.split(0).len() == 2));
 }
 

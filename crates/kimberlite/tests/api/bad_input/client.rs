@@ -61,6 +61,7 @@ fn client() {
         ("CallOptions::timeout_ms", "takes every number; the call judges it"),
         ("ExpectedOffset::from_number", "takes every number"),
         ("StreamId", "names a stream; the call judges it"),
+        ("*::skip_expired", "takes both values"),
         ("block_on", "runs every future"),
         ("block_on_for", "accepts every future and duration"),
         ("before_blocking", "accepts every function"),
@@ -174,6 +175,7 @@ fn streams_and_tenants(t: &mut Table, f: &Clients<'_>) {
     refused!(t, f, delete_tenant(9, &NONE), "another tenant", TenantNotFound, ["9"]);
     refused!(t, f, list_tenants(&NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     let zero = kimberlite_wire::CopyLogRequest::default();
+    refused!(t, f, copy_removals(0, &NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     refused!(t, f, copy_log(&zero, &NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     refused!(t, f, read_log(1, 0, 0, &NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     refused!(t, f, ledger_size(&NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);

@@ -30,6 +30,7 @@ fn engine() {
     table.refused("Engine::record_restore", "its own log id", invalid, &words, || {
         engine.record_restore(engine.log_id())
     });
+    removal(&mut table, &engine);
     membership(&mut table);
     engine.close();
     chains(&mut table);
@@ -418,4 +419,35 @@ impl Snapshot for Nothing {
     fn audit(&self) -> Result<Option<Arc<dyn EventTable>>, Error> {
         Ok(None)
     }
+}
+
+fn removal(table: &mut Table, engine: &Engine) {
+    let stalled = kimberlite_engine::RemovalSettings { bytes_per_second: 0, ..Default::default() };
+    table.refused(
+        "Engine::configure_removal",
+        "no rate",
+        ErrorCode::InvalidArgument,
+        &["bytes_per_second"],
+        || engine.configure_removal(stalled),
+    );
+    table.refused(
+        "Engine::reapply_erasures",
+        "an empty record",
+        ErrorCode::Corruption,
+        &["malformed"],
+        || engine.reapply_erasures(&[Default::default()]),
+    );
+    table.refused(
+        "Engine::record_skipped_erasures",
+        "no tenant",
+        ErrorCode::TenantNotFound,
+        &["77"],
+        || engine.record_skipped_erasures(77, 0, 0),
+    );
+    table.holds("Engine::removal_records", "no position", || {
+        engine.removal_records(u64::MAX) == Ok(vec![])
+    });
+    table.holds("Engine::compaction_status", "no position", || {
+        !engine.compaction_status(u64::MAX, false).is_removed
+    });
 }

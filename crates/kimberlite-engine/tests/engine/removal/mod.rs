@@ -1,0 +1,11 @@
+//! Erasure and expiry.
+
+mod crashes;
+mod expiry;
+mod model;
+mod reads;
+mod residue;
+mod selection;
+pub mod site;
+mod stored;
+mod tampering;

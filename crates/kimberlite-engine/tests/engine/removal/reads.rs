@@ -1,0 +1,127 @@
+//! Removals during reads, and their effect on retries, conditions and old clients.
+
+use std::sync::Arc;
+
+use kimberlite_engine::{Engine, EngineOptions};
+use kimberlite_wire::*;
+
+use super::site::*;
+use crate::state::on;
+use crate::support::*;
+
+/// A half-sent block ends in a retryable error, not in mixed bytes or a report of damage.
+#[test]
+fn erasure_during_a_transfer() {
+    let site = Site::new(1);
+    let stream = site.stream("s");
+    site.write(stream, &[event("a", &"x".repeat(5_000))]);
+    let mut subscription = site.subscribe(stream, 0).unwrap();
+    next_chunk(&mut *subscription, 1_000).unwrap().unwrap();
+    site.erase(of_subject("a")).unwrap();
+    site.compact();
+    assert!(next_chunk(&mut *subscription, 1_000).unwrap().unwrap_err().is_retryable());
+    assert_eq!(site.engine.damage().met(), 0);
+}
+
+/// Old clients get an error that they know, at the start of a response and within it.
+#[test]
+fn expiry_overtakes_readers() {
+    let site = Site::new(1);
+    let stream = site.stream("s");
+    site.visit(stream, "a b");
+    let old = Client { caller: Arc::new(site.caller.speaking(2)), ..site.officer.clone() };
+    let readers = [(&site.officer, ErrorCode::Removed), (&old, ErrorCode::OffsetOutOfRange)];
+    let open = readers.map(|(reader, _)| {
+        let follower = reader.call(Request::Follow(FollowRequest::default())).unwrap();
+        [reader.subscribe(stream, 0).unwrap(), follower.payload.unwrap()]
+    });
+    site.policy(expiring("", 1));
+    site.pass_hours(1);
+    site.expire().unwrap();
+    for ((reader, expected), payloads) in readers.into_iter().zip(open) {
+        let results = payloads.map(|payload| drain(payload, 1_000)).into_iter();
+        for error in results.chain([reader.raw_read(stream, 0, 1_000)]).map(Result::unwrap_err) {
+            assert_eq!((error.code, error.number, error.value), (expected, expected.number(), 2));
+            assert!(error.detail.contains("stream \"s\" has expired"), "{error}");
+        }
+    }
+    let backup = ReadLogRequest { from_index: 1, ..Default::default() };
+    assert_eq!(code(old.call(Request::ReadLog(backup))), ErrorCode::VersionMismatch);
+}
+
+fn append_if(
+    site: &Site,
+    stream_id: u64,
+    id: &str,
+    conditions: Vec<SubjectCondition>,
+) -> Result<u64, ErrorCode> {
+    let batch = EventBatch::from_events([event(id, id).event_id(id)]).unwrap();
+    let request = AppendIfRequest {
+        appends: vec![StreamAppend { stream_id, expected_offset: ANY, count: 1 }],
+        conditions,
+        idempotent: true,
+        count: 1,
+        payload_crc: batch.crc(),
+        ..Default::default()
+    };
+    let response = block_on(site.start(Request::AppendIf(request), batch.payload().clone()));
+    let Response::AppendIf(done) = response.map_err(|error| error.code)?.body else { panic!() };
+    Ok(done.first_offsets[0])
+}
+
+/// Ids and subjects are forgotten alike with warm and cold caches, but a retry by key is not.
+#[test]
+fn retries_and_conditions() {
+    for is_cold in [false, true] {
+        let mut site = Site::new(1);
+        let (stream, producer) = (site.stream("s"), site.open_producer().unwrap());
+        let keyed =
+            |site: &Site| site.append_with(stream, ANY, &events(["x"]), key(producer, 1, 0));
+        let (original, unseen) =
+            (keyed(&site), |subject: &str, since: u64| vec![SubjectCondition::new(subject, since)]);
+        for id in ["expired", "erased", "kept"] {
+            site.pass_hours(1);
+            append_if(&site, stream, id, unseen(id, 0)).unwrap();
+        }
+        site.policy(expiring("", 2));
+        site.expire().unwrap();
+        site.erase(of_subject("erased")).unwrap();
+        if is_cold {
+            site.compact();
+            site = site.on(crate::state::segments_only(&site.disk));
+        }
+        assert_eq!(keyed(&site), original);
+        assert_eq!(append_if(&site, stream, "kept", vec![]), Ok(3));
+        assert_eq!(
+            append_if(&site, stream, "new", unseen("kept", 2)),
+            Err(ErrorCode::OffsetMismatch)
+        );
+        assert_eq!(append_if(&site, stream, "new", unseen("expired", 0)), Err(ErrorCode::Removed));
+        assert_eq!(append_if(&site, stream, "erased", unseen("erased", 2)), Ok(4));
+        assert_eq!(append_if(&site, stream, "expired", vec![]), Ok(5));
+    }
+}
+
+/// A read-only process either keeps its old view or is told to reopen.
+#[test]
+fn read_only_processes_report_no_damage() {
+    let site = Site::new(1);
+    let (stream, filler) = (site.stream("s"), site.stream("filler"));
+    site.visit(stream, "a b");
+    (0..6).for_each(|_| site.write(filler, &[NewEvent::new([7; 40_000])]));
+    let open = || root(&Engine::open(EngineOptions { read_only: true, ..on(&site.disk) }).unwrap());
+    let copy = open();
+    site.erase(of_subject("a")).unwrap();
+    site.compact();
+    for result in [
+        copy.raw_read(stream, 0, 1_000).map(|bytes| contains(&bytes, b"<a>")),
+        copy.verify(stream).map(|verified| verified.valid),
+        copy.query("SELECT data FROM s").map(|rows| rows.len() == 2),
+    ] {
+        assert!(
+            result.clone().unwrap_or_else(|error| error.detail.contains("reopen")),
+            "{result:?}"
+        );
+    }
+    assert_eq!((copy.engine.damage().met(), open().texts("s")), (0, "-<b>".into()));
+}

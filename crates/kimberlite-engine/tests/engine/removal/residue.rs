@@ -1,0 +1,170 @@
+//! Searches every file for what an erased subject leaves, with decoders of the test's own.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kimberlite_engine::KeyRing;
+use kimberlite_log::{
+    AttributeFilter, Disk, EncryptedDisk, EntryDraft, EntryKind, FaultyDisk, LogOptions, LogWriter,
+};
+use kimberlite_wire::block::{BlockDraft, content_hash, write_block};
+use kimberlite_wire::*;
+
+use super::site::*;
+use crate::support::*;
+
+const SUBJECT: &str = "patient/erased";
+const MARKERS: [&str; 6] =
+    [SUBJECT, "secret-data", "secret-type", "secret-id", "secret-meta", "secret-void"];
+
+fn number(bytes: &[u8], at: usize, len: usize) -> usize {
+    bytes[at..at + len].iter().rev().fold(0, |number, byte| number << 8 | usize::from(*byte))
+}
+
+/// The keys in a footer's attribute list.
+fn footer_keys(footer: &[u8]) -> Vec<u32> {
+    let summaries = (0..number(footer, 104, 8)).map(|n| number(footer, 112, 8) + 80 * n);
+    let Some(directory) = summaries.map(|at| number(footer, at + 72, 4)).find(|at| *at > 2) else {
+        return Vec::new();
+    };
+    assert_eq!(number(footer, directory, 4), 1, "the list has one page");
+    let page = &footer[directory - number(footer, directory + 12, 4)..directory];
+    let varints = page.split_inclusive(|byte| *byte < 0x80);
+    let values = varints.map(|v| v.iter().rev().fold(0, |n, byte| n << 7 | u32::from(byte & 0x7f)));
+    let mut keys = vec![number(footer, directory + 8, 4) as u32];
+    values.step_by(2).skip(1).for_each(|step| keys.push(keys[keys.len() - 1] + step));
+    keys
+}
+
+fn subject_key(stream_id: u64) -> u32 {
+    const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
+    let product = u128::from(stream_id ^ MULTIPLIER.rotate_left(32)) * u128::from(MULTIPLIER);
+    AttributeFilter::hash_subject(SUBJECT.as_bytes()).wrapping_add((product ^ product >> 64) as u32)
+}
+
+fn decrypted(disk: FaultyDisk, keys: Option<&KeyRing>) -> Arc<dyn Disk> {
+    match keys {
+        Some(keys) => Arc::new(EncryptedDisk::new(Arc::new(disk), keys.clone()).unwrap()),
+        None => Arc::new(disk),
+    }
+}
+
+/// Also returns the blocks and payload checksums of all entries, which packing may encode.
+fn open_log(disk: Arc<dyn Disk>) -> (LogWriter, Vec<u8>) {
+    let (options, mut bytes) =
+        (LogOptions { segment_bytes: 1 << 16, ..Default::default() }, Vec::new());
+    let opened = kimberlite_log::open(disk, options, &mut |entry, _| {
+        bytes.extend(
+            entry.rows().flat_map(|row| [row.count, row.digest]).flat_map(u32::to_le_bytes),
+        );
+        bytes.extend_from_slice(entry.blocks());
+        Ok(())
+    });
+    (opened.unwrap().0, bytes)
+}
+
+/// What was found, and in which kind of file.
+fn search(
+    disk: Arc<dyn Disk>,
+    needles: &[(String, Vec<u8>)],
+    streams: [u64; 2],
+) -> BTreeSet<String> {
+    let (mut files, mut found) = (Vec::new(), BTreeSet::new());
+    for name in disk.list().unwrap() {
+        let file = disk.open_for_reading(&name).unwrap();
+        let mut bytes = vec![0; file.len().unwrap() as usize];
+        file.read_at(0, &mut bytes).unwrap();
+        if name.starts_with("footer-") {
+            let listed =
+                streams.iter().filter(|id| footer_keys(&bytes).contains(&subject_key(**id)));
+            found.extend(listed.map(|id| format!("hash {id} in {}", &name[..8])));
+        }
+        files.push((name.split('-').next().unwrap().to_string(), bytes));
+    }
+    files.push(("entries".into(), open_log(disk).1));
+    for (kind, bytes) in files {
+        let present = needles.iter().filter(|(_, needle)| contains(&bytes, needle));
+        found.extend(present.map(|(what, _)| format!("{what} in {kind}")));
+    }
+    found
+}
+
+/// Writes an entry of a superseded epoch, as a deposed leader leaves it.
+fn write_void_entry(disk: Arc<dyn Disk>, stream_id: u64) {
+    let batch = EventBatch::from_events([event(SUBJECT, "secret-void")]).unwrap();
+    let (content, body_crc, timestamp_ns) = (content_hash(batch.payload()), batch.crc(), START_NS);
+    let block = BlockDraft {
+        tenant_id: 1,
+        stream_id,
+        first_offset: 900,
+        timestamp_ns,
+        count: 1,
+        content,
+        body_crc,
+    };
+    let mut entry = EntryDraft {
+        epoch: 1,
+        ordinal: 1,
+        timestamp_ns,
+        block_count: 1,
+        ..EntryDraft::of_kind(EntryKind::Append)
+    };
+    write_block(&mut entry.blocks, &[0; 32], &block, batch.payload());
+    open_log(disk).0.commit(&[entry]).unwrap();
+}
+
+/// Appends the subject's events, and returns the bytes that betray them.
+fn plant(site: &Site, streams: [u64; 2]) -> Vec<(String, Vec<u8>)> {
+    let mut needles = Vec::from(MARKERS.map(|marker| (marker.to_string(), marker.into())));
+    let secret = event(SUBJECT, "secret-data").event_type("secret-type").event_id("secret-id");
+    let both = [secret.metadata(r#"{"secret-meta":1}"#), event("other", "survivor")];
+    let (batch, producer) =
+        (EventBatch::from_events(&both).unwrap(), site.open_producer().unwrap());
+    needles.push(("payload CRC".into(), [2, batch.crc()].map(u32::to_le_bytes).concat()));
+    for stream in streams {
+        site.append_with(stream, ANY, &batch, key(producer, stream, 0)).unwrap();
+        let block = site.raw_read(stream, 0, 1 << 18).unwrap();
+        let salt = 5 + memchr::memmem::find(&block, &[126, 16, 0, 0, 0]).unwrap();
+        needles.push((format!("salt {stream}"), block[salt..salt + 16].to_vec()));
+        needles.push((format!("body CRC {stream}"), block[12..20].to_vec()));
+    }
+    needles
+}
+
+#[test]
+fn an_erasure_leaves_nothing_in_any_file() {
+    let ring = KeyRing::parse(&"7".repeat(64)).unwrap();
+    for keys in [None, Some(&ring)] {
+        let site = Site::open(FaultyDisk::new(1), START_NS, keys);
+        let (streams, filler) =
+            ([site.stream("separate"), site.packed_stream("packed")], site.stream("filler"));
+        let needles = plant(&site, streams);
+        // Enough segments for a footer of the second level, and one apart for the void entry.
+        (0..36).for_each(|_| site.write(filler, &[NewEvent::new([b'x'; 40_000])]));
+        site.engine.close();
+        write_void_entry(decrypted(site.disk.clone(), keys), streams[0]);
+        let site = Site::open(site.disk.restart(), START_NS, keys);
+        (0..4).for_each(|_| site.write(filler, &[NewEvent::new([b'x'; 40_000])]));
+
+        let residue = || search(decrypted(site.disk.duplicate(), keys), &needles, streams);
+        let stored = needles
+            .iter()
+            .flat_map(|(what, _)| ["segment", "entries"].map(|kind| format!("{what} in {kind}")));
+        let hashes = streams
+            .iter()
+            .flat_map(|id| [0, 1].map(|level| format!("hash {id} in footer-{level}")));
+        assert_eq!(
+            residue(),
+            stored.chain(hashes).chain(["payload CRC in state".into()]).collect()
+        );
+        assert_eq!(site.stores(SUBJECT), keys.is_none());
+
+        let done = site.erase(of_subject(SUBJECT)).unwrap();
+        assert_eq!((done.erased, done.shared, done.unsalted), (2, 1, 0));
+        site.compact();
+        assert_eq!(residue(), BTreeSet::new());
+        assert_eq!([site.texts("separate"), site.texts("packed")], ["-survivor"; 2]);
+        site.engine.close();
+        assert_eq!(residue(), BTreeSet::new());
+    }
+}

@@ -1,0 +1,154 @@
+//! Removal in released and restored databases, and the stored format of its results.
+
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use kimberlite_engine::{Engine, EngineOptions};
+use kimberlite_wire::*;
+
+use super::site::*;
+use crate::state::names;
+use crate::support::*;
+
+fn fixture(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../test-fixtures").join(name)
+}
+
+fn open_directory(directory: &Path, only_segments: bool) -> Client {
+    for file in fs::read_dir(directory).unwrap().map(Result::unwrap) {
+        if only_segments && !file.file_name().to_string_lossy().starts_with("segment") {
+            fs::remove_file(file.path()).unwrap();
+        }
+    }
+    officer(
+        Engine::open(EngineOptions { segment_bytes: 1 << 16, ..EngineOptions::folder(directory) })
+            .unwrap(),
+    )
+}
+
+#[test]
+fn released_data_can_be_removed() {
+    for version in fs::read_dir(fixture("data")).unwrap().map(Result::unwrap) {
+        for state in ["closed", "running"] {
+            let directory = tempfile::tempdir().unwrap();
+            unpack(&version.path().join(state), directory.path());
+            let stores = |data: &Vec<u8>| {
+                fs::read_dir(directory.path())
+                    .unwrap()
+                    .any(|file| contains(&fs::read(file.unwrap().path()).unwrap_or_default(), data))
+            };
+            let admin = open_directory(directory.path(), false);
+            let [visits, trades] = ["visits", "Trades"].map(|name| admin.id_of(name).unwrap());
+            let (before, visited) = (admin.list(0, 0).unwrap().streams, admin.data(visits));
+            let longest = admin.data(trades).into_iter().max_by_key(Vec::len).unwrap();
+            let removed = [visited[3].clone(), longest];
+            assert!(removed.iter().all(stores));
+            assert_eq!(
+                admin.erase(at_offsets(visits, &[3])).map(|r| (r.erased, r.unsalted)),
+                Ok((1, 1))
+            );
+            admin.policy(expiring("trades", 1));
+            assert_eq!(admin.expire().unwrap().expired, 72);
+            let purge = ExpireRequest { deleted_tenant: 3, dry_run: false };
+            assert!(call!(admin, Expire, purge).unwrap().expired > 0);
+            admin.compact();
+            admin.engine.close();
+            assert!(!removed.iter().any(stores));
+            for only_segments in [false, true] {
+                let admin = open_directory(directory.path(), only_segments);
+                assert_eq!(admin.list(0, 0).unwrap().streams, before);
+                assert!(before.iter().all(|stream| admin.verify(stream.stream_id).unwrap().valid));
+                assert_eq!(admin.texts("visits"), lossy(&visited[..3].concat()) + "-");
+            }
+        }
+    }
+}
+
+/// Erasures are clipped to the restored events, and an expiry is repeated only if an erasure followed.
+#[test]
+fn a_restore_reapplies_erasures() {
+    let prepare = |subjects| {
+        let site = Site::new(1);
+        for name in ["s", "t", "u"] {
+            site.visit(site.packed_stream(name), subjects);
+        }
+        site
+    };
+    let site = prepare("b a");
+    let restored = site.on(site.disk.duplicate());
+    ["s", "t", "later"].into_iter().for_each(|name| site.visit(site.stream(name), "a"));
+    site.pass_hours(1);
+    site.policy(expiring("t", 1));
+    site.expire().unwrap();
+    site.erase(of_subject("a")).unwrap();
+    site.policy(expiring("u", 1));
+    site.expire().unwrap();
+    let records = site.engine.removal_records(restored.engine.position()).unwrap();
+    restored.hold(0, "");
+    assert_eq!(restored.engine.reapply_erasures(&records).unwrap(), [2, 1, 1, 0, 0, 0]);
+    let position = restored.engine.position();
+    assert_eq!(restored.engine.reapply_erasures(&records).unwrap(), [0; 6]);
+    assert_eq!(restored.engine.position(), position);
+    restored.compact();
+    assert_eq!((restored.texts("_events"), restored.stores("<a>")), ("<b>-<b>-".into(), false));
+    assert_eq!(code(prepare("c a").engine.reapply_erasures(&records)), ErrorCode::Corruption);
+}
+
+/// A directory with redacted blocks and packed segments keeps its events and its proof. With
+/// KIMBERLITE_WRITE_FIXTURE set, a missing fixture is created.
+#[test]
+fn the_stored_format_does_not_change() {
+    let fixture = fixture("removal");
+    if std::env::var_os("KIMBERLITE_WRITE_FIXTURE").is_some() && !fixture.exists() {
+        write_fixture(&fixture);
+    }
+    for only_segments in [false, true] {
+        let directory = tempfile::tempdir().unwrap();
+        unpack(&fixture.join("database"), directory.path());
+        let admin = open_directory(directory.path(), only_segments);
+        assert_eq!(admin.texts("_events"), "-<b>--<b>-<new>");
+        assert_eq!(admin.text("SELECT group_concat(first_offset) FROM _streams"), "0,0,4");
+        assert_eq!(admin.count("SELECT max(expire_after_ms) FROM _policies"), HOUR_MS as i64);
+        assert_eq!(admin.engine.compacted_through() < admin.engine.last_removal(), only_segments);
+        assert!(
+            admin
+                .list(0, 0)
+                .unwrap()
+                .streams
+                .iter()
+                .all(|s| admin.verify(s.stream_id).unwrap().valid)
+        );
+        let proof = admin.proof(admin.id_of("packed").unwrap(), 1, 0).unwrap();
+        assert!(proof.lines().eq(fs::read_to_string(fixture.join("proof.txt")).unwrap().lines()));
+        assert_eq!(admin.erase(of_subject("a")).unwrap().erased_earlier, 4);
+    }
+}
+
+fn write_fixture(fixture: &Path) {
+    let site = Site::new(1);
+    let [separate, packed, old] =
+        [site.stream("separate"), site.packed_stream("packed"), site.stream("old")];
+    [separate, packed].into_iter().for_each(|stream| site.visit(stream, "a b a"));
+    (0..4).for_each(|_| site.write(old, &[NewEvent::new([b'x'; 25_000])]));
+    site.policy(expiring("old", 1));
+    site.pass_hours(1);
+    site.visit(old, "new");
+    site.expire().unwrap();
+    site.erase(of_subject("a")).unwrap();
+    site.compact();
+    assert!(site.stores("PACK"));
+    fs::create_dir_all(fixture.join("database")).unwrap();
+    fs::write(fixture.join("proof.txt"), site.proof(packed, 1, 0).unwrap()).unwrap();
+    site.engine.close();
+    for name in
+        ["segment-", "footer-", "state-", ".compacted"].iter().flat_map(|k| names(&site.disk, k))
+    {
+        let file = fs::File::create(fixture.join(format!("database/{name}.gz"))).unwrap();
+        let mut packed = GzEncoder::new(file, Compression::best());
+        packed.write_all(&site.disk.content(&name).unwrap()).unwrap();
+        packed.finish().unwrap();
+    }
+}

@@ -1,0 +1,147 @@
+//! Erasure and expiry as clients see them, embedded and over the network.
+
+use std::time::Duration;
+
+use kimberlite::blocking::Client;
+use kimberlite::*;
+use kimberlite_server::{Server, ServerConfig, ServerSettings};
+use kimberlite_testbed::{TIMEOUT, wait_until};
+
+const KEY_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../test-fixtures/proofs/sign.key");
+const KEY: &str = include_str!("../../../../test-fixtures/proofs/sign.pub");
+
+fn server() -> Server {
+    let mut settings = ServerSettings::from_toml("[removal]\nenabled = true").unwrap();
+    settings.base = ServerConfig::development("admin");
+    settings.removal_tokens = settings.tokens.clone();
+    settings.signing.key_file = KEY_FILE.into();
+    Server::start_with(settings).unwrap()
+}
+
+fn clients(server: &Server) -> [Client; 2] {
+    let embedded = Config::new([format!("memory:?allow_removal&signing_key_file={KEY_FILE}")]);
+    [Config::new([server.local_addr().to_string()]).token("admin"), embedded]
+        .map(|config| Client::connect(config).unwrap())
+}
+
+fn visit(client: &Client, name: &str, subjects: &str) -> StreamId {
+    let stream = client.create_stream(name, DataClass::Phi).unwrap();
+    client.append(stream, subjects.split(' ').map(|s| NewEvent::new(s).subject(s))).unwrap();
+    stream
+}
+
+fn expire_all(client: &Client, stream: StreamId) {
+    let policy = SetPolicyOptions::default().stream(stream);
+    client.set_policy(&policy.clone().expire_after(Duration::from_millis(1))).unwrap();
+    let end = client.stream_info(stream).unwrap().next_offset;
+    wait_until("the events are due", || {
+        client.expire(&ExpireOptions::default()).unwrap().ranges.iter().any(|r| r.end_offset == end)
+    });
+    client.set_policy(&policy).unwrap();
+}
+
+fn offsets(ranges: &[EventRange]) -> Vec<(StreamId, u64, u64)> {
+    ranges.iter().map(|range| (range.stream_id, range.first_offset, range.end_offset)).collect()
+}
+
+/// Histories verify before and after compaction, and list every removal. Local verification fails.
+#[test]
+fn the_remaining_history_verifies() {
+    let server = server();
+    for (client, is_embedded) in clients(&server).into_iter().zip([false, true]) {
+        let sign = || client.signed_checkpoint(&SignedCheckpointOptions::default()).unwrap();
+        client.set_policy(&SetPolicyOptions::default().prefix("packed").pack_blocks(true)).unwrap();
+        let [own, packed, old] = ["own", "packed", "old"].map(|name| visit(&client, name, "a b"));
+        let before = sign();
+        expire_all(&client, visit(&client, "old", "unsigned"));
+        visit(&client, "old", "c");
+        let receipt = client.erase("r-1", &EraseOptions::default().subject("a")).unwrap();
+        let proven = verify_proof(&receipt.proof, KEY, before.lines().next().unwrap()).unwrap();
+        assert!(String::from_utf8(proven.data).unwrap().contains(r#""reference":"r-1""#));
+        let is_removed = |compact| {
+            client
+                .removal_status(&RemovalStatusOptions::default().reference("r-1").compact(compact))
+                .unwrap()
+                .is_removed
+        };
+        assert_eq!(is_removed(false), is_embedded);
+        for _ in 0..2 {
+            let [then, now] = [&before, &sign()].map(|at| client.verify_history(at, KEY).unwrap());
+            assert_eq!(offsets(&then.erased), [(own, 0, 1), (packed, 0, 1)]);
+            assert_eq!([&then.expired, &now.expired].map(|list| offsets(list)), [[(old, 0, 3)]; 2]);
+            assert_eq!(offsets(&then.unverifiable), [(packed, 1, 2)]);
+            assert_eq!((now.rewritten, now.unverifiable), (then.unverifiable, vec![]));
+            for stream in [own, packed, old] {
+                assert_eq!(client.verify_locally(stream).unwrap_err().code, ErrorCode::Removed);
+            }
+            wait_until("the compaction", || is_removed(true));
+        }
+    }
+}
+
+#[test]
+fn expired_events_are_skipped_only_on_request() {
+    let server = server();
+    for client in clients(&server) {
+        expire_all(&client, visit(&client, "s", "a a"));
+        let (stream, filter) = (visit(&client, "s", "a"), EventFilter::default().subject("a"));
+        let offsets = |page: Page| Vec::from_iter(page.events().map(|event| event.offset));
+        for skip in [false, true] {
+            let expected = if skip { Ok(vec![2]) } else { Err((ErrorCode::Removed, 2)) };
+            for read in [
+                ReadOptions::default(),
+                ReadOptions::default().filter(filter.clone()),
+                ReadOptions::backwards(),
+            ] {
+                let pages = client.pages_with(stream, read.skip_expired(skip));
+                let found: Result<Vec<_>, Error> = pages.map(|page| page.map(offsets)).collect();
+                assert_eq!(found.map(|f| f.concat()).map_err(|e| (e.code, e.value)), expected);
+            }
+            let one = SubscribeOptions::stream(stream, 0_u64);
+            for options in [
+                one.clone(),
+                one.filter(filter.clone()),
+                SubscribeOptions::all_streams(0),
+                SubscribeOptions::reader(format!("{skip}"), 0),
+            ] {
+                let page = client
+                    .subscribe_with(options.skip_expired(skip))
+                    .and_then(|s| s.next(Some(TIMEOUT)));
+                assert_eq!(
+                    page.map(|p| offsets(p.unwrap())).map_err(|e| (e.code, e.value)),
+                    expected
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn policies_keep_the_settings_that_a_call_omits() {
+    let client = Client::connect("memory:?allow_removal").unwrap();
+    let (policy, ms) = (SetPolicyOptions::default, Duration::from_millis);
+    for (options, expected) in [
+        (policy().keep_for(ms(1)).pack_blocks(true), vec![(1, 0, 1)]),
+        (policy().expire_after(ms(2)), vec![(1, 2, 1)]),
+        (policy().keep_for(ms(0)), vec![(0, 2, 1)]),
+        (policy().keep_for(ms(3)).replace(true), vec![(3, 0, 0)]),
+        (policy(), vec![]),
+    ] {
+        client.set_policy(&options).unwrap();
+        let sql = "SELECT keep_for_ms, expire_after_ms, pack_blocks FROM _policies";
+        let found: Vec<(i64, i64, i64)> = client.query_as(sql, ()).unwrap();
+        assert_eq!(found, expected);
+    }
+}
+
+#[test]
+fn server_settings_are_checked_and_survive_a_reload() {
+    let (server, config) = (server(), ServerConfig::development("other"));
+    server.reload(&config).unwrap();
+    assert!(server.engine().is_removal_enabled() && server.changes_left_out(&config).is_empty());
+    assert_eq!(server.reload_with(&config.into()).unwrap(), ["removal.enabled"]);
+    for option in ["within_hours", "bytes_per_second"] {
+        let settings = ServerSettings::from_toml(&format!("[removal]\n{option} = 0")).unwrap();
+        assert!(settings.check().unwrap_err().detail.contains(&format!("removal.{option} is 0")));
+    }
+}
