@@ -44,7 +44,7 @@ func (c *Client) SetPolicy(
 	if options.DryRun {
 		args.putFlag("dry_run", options.DryRun)
 	}
-	r, err := c.invoke(ctx, 6, args)
+	r, err := c.invoke(ctx, "set_policy", 6, args)
 	if err != nil {
 		return SetPolicyResult{}, err
 	}
@@ -77,7 +77,7 @@ func (c *Client) PlaceHold(
 	if options.Subject != nil {
 		args.putText("subject", *options.Subject)
 	}
-	r, err := c.invoke(ctx, 7, args)
+	r, err := c.invoke(ctx, "place_hold", 7, args)
 	if err != nil {
 		return PlaceHoldResult{}, err
 	}
@@ -93,7 +93,7 @@ func (c *Client) ReleaseHold(
 ) (ReleaseHoldResult, error) {
 	var args record
 	args.putText("name", name)
-	r, err := c.invoke(ctx, 8, args)
+	r, err := c.invoke(ctx, "release_hold", 8, args)
 	if err != nil {
 		return ReleaseHoldResult{}, err
 	}
@@ -117,7 +117,7 @@ func (c *Client) SignedCheckpoint(
 	if options.Since != nil {
 		args.putText("since", *options.Since)
 	}
-	r, err := c.invoke(ctx, 1, args)
+	r, err := c.invoke(ctx, "signed_checkpoint", 1, args)
 	if err != nil {
 		return "", err
 	}
@@ -138,7 +138,7 @@ func (c *Client) Prove(
 	var args record
 	args.putNumber("stream", uint64(stream))
 	args.putNumber("offset", uint64(offset))
-	r, err := c.invoke(ctx, 2, args)
+	r, err := c.invoke(ctx, "prove", 2, args)
 	if err != nil {
 		return "", err
 	}
@@ -160,7 +160,7 @@ func (c *Client) VerifyHistory(
 	var args record
 	args.putText("checkpoint", checkpoint)
 	args.putText("public_key", publicKey)
-	r, err := c.invoke(ctx, 3, args)
+	r, err := c.invoke(ctx, "verify_history", 3, args)
 	if err != nil {
 		return HistoryReport{}, err
 	}

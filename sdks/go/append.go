@@ -57,7 +57,7 @@ func (c *Client) AppendEvents(
 // OpenProducer opens a producer for the option [Key]. The caller numbers the producer's
 // appends from 1.
 func (c *Client) OpenProducer(ctx context.Context) (uint64, error) {
-	call, err := c.begin(ctx)
+	call, err := c.beginTraced(ctx, TracedCall{Operation: "open_producer"})
 	if err != nil {
 		return 0, err
 	}
@@ -75,11 +75,13 @@ func (c *Client) append(
 	if err != nil {
 		return AppendResult{}, err
 	}
-	call, err := c.begin(ctx)
+	call, err := c.beginTraced(ctx,
+		TracedCall{Operation: "append", Stream: stream, Events: events.count})
 	if err != nil {
 		return AppendResult{}, err
 	}
 	defer call.Release()
+	injectTraceContext(call, events, &settings)
 	appending := &c.connected().appending
 	appending.RLock()
 	defer appending.RUnlock()

@@ -25,6 +25,10 @@ type Client struct {
 	// appending is read-locked by every append and commit, so that closing waits until each has its
 	// outcome or its key.
 	appending sync.RWMutex
+	// These are set only in the connected client.
+	tracer  atomic.Pointer[Tracer]
+	tenant  uint64
+	address string
 }
 
 // Connect connects to the first address that responds, within [Config.ConnectTimeout].
@@ -46,7 +50,10 @@ func ConnectContext(ctx context.Context, config Config) (*Client, error) {
 	if code != 0 {
 		return nil, taken(code, detail)
 	}
-	c := &Client{queue: queue}
+	c := &Client{queue: queue, tenant: max(config.TenantID, 1)}
+	if len(config.Addresses) == 1 {
+		c.address = config.Addresses[0]
+	}
 	call, err := c.begin(ctx)
 	if err != nil {
 		queue.Close()
@@ -101,6 +108,7 @@ func (c *Client) finish(ctx context.Context, call *native.Call, code uint32) err
 	// The client must not be collected while a call waits.
 	runtime.KeepAlive(c)
 	if call.Completion.Error == 0 {
+		endSpan(call, nil)
 		return nil
 	}
 	err := nativeError(call.Completion.Error, call.Completion.Detail)
@@ -111,6 +119,7 @@ func (c *Client) finish(ctx context.Context, call *native.Call, code uint32) err
 			err.Code = ErrTimeout
 		}
 	}
+	endSpan(call, err)
 	return err
 }
 

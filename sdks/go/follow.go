@@ -54,7 +54,7 @@ func (r *NamedReader) CommitPlace(ctx context.Context, place Place) (err error) 
 			r.doubtLease()
 		}
 	}()
-	call, err := r.client.begin(ctx)
+	call, err := r.client.beginTraced(ctx, TracedCall{Operation: "commit_reader"})
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ type ReaderInfo struct {
 
 // ListReaders lists the tenant's named readers by name, with how far each is behind.
 func (c *Client) ListReaders(ctx context.Context) ([]ReaderInfo, error) {
-	call, err := c.begin(ctx)
+	call, err := c.beginTraced(ctx, TracedCall{Operation: "list_readers"})
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func (c *Client) ListReaders(ctx context.Context) ([]ReaderInfo, error) {
 
 // DeleteReader forgets a named reader, if there is one. Its owner gets [ErrReaderTaken].
 func (c *Client) DeleteReader(ctx context.Context, name string) error {
-	call, err := c.begin(ctx)
+	call, err := c.beginTraced(ctx, TracedCall{Operation: "delete_reader"})
 	if err != nil {
 		return err
 	}

@@ -104,7 +104,7 @@ func (c *Client) QueryWith(
 	if err != nil {
 		return nil, err
 	}
-	call, err := c.begin(ctx)
+	call, err := c.beginTraced(ctx, TracedCall{Operation: "query", SQL: sql})
 	if err != nil {
 		return nil, err
 	}

@@ -107,7 +107,7 @@ func (c *Client) ReadWith(ctx context.Context, stream StreamID, params ReadParam
 	if err != nil {
 		return Page{}, err
 	}
-	call, err := c.begin(ctx)
+	call, err := c.beginTraced(ctx, TracedCall{Operation: "read", Stream: stream})
 	if err != nil {
 		return Page{}, err
 	}
@@ -201,7 +201,7 @@ func (c *Client) PagesWith(
 		}
 		defer native.ReaderClose(reader, nil)
 		for {
-			page, err := c.nextPage(ctx, reader)
+			page, err := c.nextPage(ctx, stream, reader)
 			if err != nil {
 				yield(Page{}, err)
 				return
@@ -246,8 +246,8 @@ func (c *Client) newReader(
 }
 
 // nextPage returns the address of the reader's next page, which the caller must free; 0 at the end.
-func (c *Client) nextPage(ctx context.Context, reader uintptr) (uintptr, error) {
-	call, err := c.begin(ctx)
+func (c *Client) nextPage(ctx context.Context, stream StreamID, reader uintptr) (uintptr, error) {
+	call, err := c.beginTraced(ctx, TracedCall{Operation: "read", Stream: stream})
 	if err != nil {
 		return 0, err
 	}

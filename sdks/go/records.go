@@ -53,8 +53,10 @@ func (r *record) number() uint64 {
 }
 
 // invoke runs an administrative call.
-func (c *Client) invoke(ctx context.Context, number uint32, args record) (record, error) {
-	call, err := c.begin(ctx)
+func (c *Client) invoke(
+	ctx context.Context, name string, number uint32, args record,
+) (record, error) {
+	call, err := c.beginTraced(ctx, TracedCall{Operation: name})
 	if err != nil {
 		return nil, err
 	}

@@ -52,7 +52,7 @@ func (c *Client) CreateStreamWith(
 	if params.ExactName {
 		flags = native.CreateExactName
 	}
-	call, err := c.begin(ctx)
+	call, err := c.beginTraced(ctx, TracedCall{Operation: "create_stream"})
 	if err != nil {
 		return 0, err
 	}
@@ -65,7 +65,7 @@ func (c *Client) CreateStreamWith(
 
 // Streams lists the tenant's streams, ordered by id.
 func (c *Client) Streams(ctx context.Context) ([]StreamInfo, error) {
-	call, err := c.begin(ctx)
+	call, err := c.beginTraced(ctx, TracedCall{Operation: "list_streams"})
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (c *Client) Streams(ctx context.Context) ([]StreamInfo, error) {
 
 // StreamInfo returns information about a stream, given its id.
 func (c *Client) StreamInfo(ctx context.Context, stream StreamID) (StreamInfo, error) {
-	call, err := c.begin(ctx)
+	call, err := c.beginTraced(ctx, TracedCall{Operation: "stream_info", Stream: stream})
 	if err != nil {
 		return StreamInfo{}, err
 	}
@@ -89,7 +89,7 @@ func (c *Client) StreamInfo(ctx context.Context, stream StreamID) (StreamInfo, e
 
 // StreamByName returns information about a stream, given its name, which is not case-sensitive.
 func (c *Client) StreamByName(ctx context.Context, name string) (StreamInfo, error) {
-	call, err := c.begin(ctx)
+	call, err := c.beginTraced(ctx, TracedCall{Operation: "stream_info"})
 	if err != nil {
 		return StreamInfo{}, err
 	}
@@ -133,7 +133,7 @@ func first[T any](list []T) (one T) {
 // CreateTenant creates a tenant; it requires the admin role. It returns whether this call created
 // it.
 func (c *Client) CreateTenant(ctx context.Context, tenant uint64) (created bool, err error) {
-	call, err := c.begin(ctx)
+	call, err := c.beginTraced(ctx, TracedCall{Operation: "create_tenant"})
 	if err != nil {
 		return false, err
 	}
@@ -145,7 +145,7 @@ func (c *Client) CreateTenant(ctx context.Context, tenant uint64) (created bool,
 
 // DeleteTenant deletes a tenant; it requires the admin role. Its streams can no longer be reached.
 func (c *Client) DeleteTenant(ctx context.Context, tenant uint64) error {
-	call, err := c.begin(ctx)
+	call, err := c.beginTraced(ctx, TracedCall{Operation: "delete_tenant"})
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (c *Client) DeleteTenant(ctx context.Context, tenant uint64) error {
 
 // Tenants lists the tenants on which the caller is an admin.
 func (c *Client) Tenants(ctx context.Context) ([]uint64, error) {
-	call, err := c.begin(ctx)
+	call, err := c.beginTraced(ctx, TracedCall{Operation: "list_tenants"})
 	if err != nil {
 		return nil, err
 	}

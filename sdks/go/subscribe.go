@@ -48,7 +48,7 @@ func (c *Client) SubscribeWith(
 	options := native.SubscribeOptions{
 		StreamID: uint64(stream), FromOffset: uint64(params.FromOffset),
 	}
-	return c.subscribe(ctx, &pinner, &options, params)
+	return c.subscribe(ctx, "subscribe", &pinner, &options, params)
 }
 
 // FollowWith delivers the events of all streams, including those created later, in the order of
@@ -89,21 +89,23 @@ func (c *Client) follow(
 	options := native.SubscribeOptions{
 		Flags: native.SubscribeAllStreams, From: pin(&pinner, params.From.native()),
 	}
+	operation := "follow"
 	if name != nil {
+		operation = "open_reader"
 		options.Name, options.NameLen = pinText(&pinner, *name), uintptr(len(*name))
 	}
-	return c.subscribe(ctx, &pinner, &options, params)
+	return c.subscribe(ctx, operation, &pinner, &options, params)
 }
 
 func (c *Client) subscribe(
-	ctx context.Context, pinner *runtime.Pinner,
+	ctx context.Context, name string, pinner *runtime.Pinner,
 	options *native.SubscribeOptions, params SubscribeParams,
 ) (*Subscription, error) {
 	filter, err := params.Filter.packed(params.Prefix, params.DataClasses)
 	if err != nil {
 		return nil, err
 	}
-	call, err := c.begin(ctx)
+	call, err := c.beginTraced(ctx, TracedCall{Operation: name, Stream: StreamID(options.StreamID)})
 	if err != nil {
 		return nil, err
 	}

@@ -71,11 +71,12 @@ func (c *Client) TransactWith(
 	if err != nil {
 		return TransactResult{}, err
 	}
-	call, err := c.begin(ctx)
+	call, err := c.beginTraced(ctx, TracedCall{Operation: "transact", Events: events.count})
 	if err != nil {
 		return TransactResult{}, err
 	}
 	defer call.Release()
+	injectTraceContext(call, events, &settings)
 	appending := &c.connected().appending
 	appending.RLock()
 	defer appending.RUnlock()

@@ -23,14 +23,14 @@ type Verification struct {
 
 // Verify verifies the stream's hash chain on the server.
 func (c *Client) Verify(ctx context.Context, stream StreamID) (Verification, error) {
-	return c.verify(ctx, stream, native.SubmitVerify, false)
+	return c.verify(ctx, "verify", stream, native.SubmitVerify, false)
 }
 
 // VerifyLocally reads the stream up to its current end and verifies its hash chain in this process.
 // It trusts the server only for the stream's name, class and head: the result is invalid if events
 // are withheld or if the chain ends with another head.
 func (c *Client) VerifyLocally(ctx context.Context, stream StreamID) (Verification, error) {
-	return c.verify(ctx, stream, native.SubmitVerifyLocally, true)
+	return c.verify(ctx, "verify_locally", stream, native.SubmitVerifyLocally, true)
 }
 
 // submitVerify is the function for either kind of verification.
@@ -40,9 +40,9 @@ type submitVerify func(
 ) uint32
 
 func (c *Client) verify(
-	ctx context.Context, stream StreamID, submit submitVerify, stepwise bool,
+	ctx context.Context, name string, stream StreamID, submit submitVerify, stepwise bool,
 ) (Verification, error) {
-	call, err := c.begin(ctx)
+	call, err := c.beginTraced(ctx, TracedCall{Operation: name, Stream: stream})
 	if err != nil {
 		return Verification{}, err
 	}

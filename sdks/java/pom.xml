@@ -40,6 +40,7 @@
     <jackson-annotations.version>2.21</jackson-annotations.version>
     <jackson.version>2.21.4</jackson.version>
     <gson.version>2.15.0</gson.version>
+    <opentelemetry.version>1.55.0</opentelemetry.version>
   </properties>
 
   <dependencies>
@@ -69,6 +70,20 @@
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-databind</artifactId>
       <version>${jackson.version}</version>
+      <scope>test</scope>
+    </dependency>
+    <!-- Only for programs that use KimberliteTelemetry. -->
+    <dependency>
+      <groupId>io.opentelemetry</groupId>
+      <artifactId>opentelemetry-api</artifactId>
+      <version>${opentelemetry.version}</version>
+      <scope>provided</scope>
+      <optional>true</optional>
+    </dependency>
+    <dependency>
+      <groupId>io.opentelemetry</groupId>
+      <artifactId>opentelemetry-sdk-testing</artifactId>
+      <version>${opentelemetry.version}</version>
       <scope>test</scope>
     </dependency>
     <!-- Reads the scenarios. -->

@@ -17,10 +17,11 @@ const index = { ...options, entryPoints: ['src/index.ts'], bundle: true, package
 // esbuild renames a class that refers to itself. `keepNames` would slow down every closure.
 const footer = { js: "Object.defineProperty(Client, 'name', { value: 'Client' });" };
 buildSync({ ...index, footer });
+buildSync({ ...index, entryPoints: ['src/opentelemetry.ts'], external: ['./index.js'] });
 buildSync({ ...options, entryPoints: ['src/testing.ts'] });
 buildSync({
   ...options,
-  entryPoints: ['src/testing.mts'],
+  entryPoints: ['src/opentelemetry.mts', 'src/testing.mts'],
   format: 'esm',
   outExtension: { '.js': '.mjs' },
 });

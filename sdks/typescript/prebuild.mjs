@@ -10,6 +10,7 @@ for (const folder of ['dist', 'build']) {
 const modules = '../../examples/typescript/node_modules';
 for (const [name, folder] of [
   ['@kimberlite/client', '.'],
+  ['@opentelemetry', 'node_modules/@opentelemetry'],
   ['@types/node', 'node_modules/@types/node'],
 ]) {
   const link = `${modules}/${name}`;

@@ -19,6 +19,10 @@ for (const sources of ['../typescript/src', 'src']) {
 for (const name of ['testing.ts', 'testing.mts', 'index.mts', 'addons.ts', 'bundled.ts']) {
   rmSync(`build/src/${name}`);
 }
+// Tracing is an entry point of the package for Node.
+for (const name of ['opentelemetry.ts', 'opentelemetry.mts', 'trace-context.ts']) {
+  rmSync(`build/src/${name}`);
+}
 
 const module =
   process.env.KIMBERLITE_WASM_MODULE ||

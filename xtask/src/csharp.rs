@@ -11,7 +11,7 @@ use crate::{files, native, tools};
 
 const OLDEST_SDK: u32 = 8;
 
-/// Has the reference assemblies of the package's two target frameworks. Nothing in it is run.
+/// Has the reference assemblies of the package's older target frameworks. Nothing in it is run.
 const CONDA_REFERENCES: &str = "dotnet-sdk=3.1.426";
 const CONDA_OLDEST: &str = "dotnet-sdk=8.0.408";
 const CONDA_NEWEST: &str = "dotnet-sdk=10.0.401";
@@ -81,6 +81,8 @@ pub fn dotnet_for_package(root: &Path, arguments: impl Arguments) -> Result<Comm
     if exists("micromamba") {
         let packs = tools::from_conda(root, &[CONDA_REFERENCES])?.join("lib/dotnet/packs");
         dotnet.env("NetCoreTargetingPackRoot", packs);
+        let net8 = tools::from_conda(root, &[CONDA_OLDEST, "openssl=3"])?;
+        dotnet.env("Net8TargetingPackRoot", net8.join("lib/dotnet/packs"));
     }
     dotnet.env_remove("BundledFrameworkOnly");
     Ok(dotnet)

@@ -12,6 +12,9 @@ use crate::{files, native, targets};
 /// The lowest Go that the module claims, and the newest that it was tried with.
 const VERSIONS: [&str; 2] = ["go1.23.12", "go1.27.5"];
 
+/// The directory of the nested module for OpenTelemetry, within sdks/go.
+pub const OTEL_MODULE: &str = "otelkimberlite";
+
 const STATICCHECK: &str = "honnef.co/go/tools/cmd/staticcheck@v0.8.2";
 
 /// Whether there is a Go that fetches the version that a module asks for.
@@ -54,6 +57,7 @@ pub fn lint(root: &Path) -> Result<(), String> {
         check(cmd!("{tools}/staticcheck -checks all {what}").current_dir(folder))
     };
     lint(&package, "./...")?;
+    lint(&package.join(OTEL_MODULE), "./...")?;
     lint(&benches, "./...")?;
     // Each is a program of its own.
     for source in files::inside(&examples, ".go")? {
@@ -84,7 +88,8 @@ fn run_tests(root: &Path, variables: &[(&str, &str)], omitted: &[&str]) -> Resul
     let format = "{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}";
     let (_, packages) = output(&mut plain(&root.join("sdks/go"), ["list", "-f", format, "./..."]))?;
     let (mut passed, mut skipped, mut failed) = (0, 0, Vec::new());
-    for package in packages.lines().map(Path::new) {
+    let otel = root.join("sdks/go").join(OTEL_MODULE);
+    for package in packages.lines().map(Path::new).chain([otel.as_path()]) {
         // `lint` runs vet.
         run(plain(package, words!("test -c -vet=off -o {program}")).envs(variables.to_vec()))?;
         let mut tests = cmd!("{program} -test.v -test.paniconexit0 -test.timeout={timeout}");

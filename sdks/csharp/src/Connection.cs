@@ -25,6 +25,20 @@ namespace Kimberlite.Client
             this.connected = connected;
         }
 
+        /// <summary>The connected client, which has the next three properties.</summary>
+        internal Connection Root => connected ?? this;
+
+        internal long TenantId { get; init; }
+
+        /// <summary>The client's address; null if it has several.</summary>
+        internal string? Address { get; init; }
+
+        internal Tracer? Tracer { get; set; }
+
+        /// <summary>Starts a call's span, if the client is instrumented.</summary>
+        internal ICallSpan? Trace(string operation, StreamId? stream = null, string? sql = null) =>
+            Root.Tracer?.Invoke(operation, stream, sql);
+
         internal IntPtr Value => handle.Value;
 
         /// <summary>Whether the connected client is closed.</summary>

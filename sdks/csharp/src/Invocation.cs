@@ -119,11 +119,13 @@ namespace Kimberlite.Client
     public sealed unsafe partial class KimberliteClient
     {
         private Task<T> InvokeAsync<T>(
+            string name,
             uint number,
             Action<Invocation> encode,
             Func<RecordReader, T> read,
             CancellationToken cancellationToken) =>
             Ask(
+                connection.Trace(name),
                 (client, queue, call, tag, operation, detail) =>
                 {
                     var invocation = new Invocation();

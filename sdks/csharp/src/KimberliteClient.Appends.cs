@@ -37,10 +37,12 @@ namespace Kimberlite.Client
             CancellationToken cancellationToken = default)
         {
             int appended = 0;
+            ICallSpan? span = connection.Trace("append", stream);
             return Ask(
+                span,
                 (client, queue, call, tag, operation, detail) =>
                 {
-                    using Packed packed = events.Pack();
+                    using Packed packed = span.Sending(events.Pack(), options);
                     appended = packed.Count;
                     return (options ?? AppendOptions.Default).Lend(packed.Attributes, lent =>
                     {
@@ -70,6 +72,7 @@ namespace Kimberlite.Client
         /// <returns>The producer's id, for <see cref="AppendKey"/>.</returns>
         public unsafe Task<long> OpenProducerAsync(CancellationToken cancellationToken = default) =>
             Ask(
+                connection.Trace("open_producer"),
                 Native.kmb_submit_open_producer,
                 completion => (long)completion->Values[0],
                 cancellationToken);

@@ -95,7 +95,8 @@ namespace Kimberlite.Client
         {
             SubscribeOptions chosen = options ?? new SubscribeOptions();
             Action<SubscriptionState>? onState = chosen.OnState;
-            return Call<T>.Adopting(
+            string kind = stream.HasValue ? "subscribe" : name == null ? "follow" : "open_reader";
+            return connection.Trace(kind, stream).Around(Call<T>.Adopting(
                 connection,
                 Submit((client, queue, call, tag, operation, detail) => chosen.Lend(
                     stream,
@@ -109,7 +110,7 @@ namespace Kimberlite.Client
                     return create(new SubscriptionBuffer(
                         connection, completion->Result, name != null, onState));
                 },
-                cancellationToken);
+                cancellationToken));
         }
 
         /// <summary>Lists the tenant's named readers, with how far each is behind.</summary>
@@ -118,6 +119,7 @@ namespace Kimberlite.Client
         public Task<IReadOnlyList<ReaderInfo>> ListReadersAsync(
             CancellationToken cancellationToken = default) =>
             Ask<IReadOnlyList<ReaderInfo>>(
+                connection.Trace("list_readers"),
                 Native.kmb_submit_list_readers,
                 completion =>
                 {
@@ -138,6 +140,7 @@ namespace Kimberlite.Client
         /// <returns>A task that completes when the reader is deleted.</returns>
         public Task DeleteReaderAsync(string name, CancellationToken cancellationToken = default) =>
             Ask(
+                connection.Trace("delete_reader"),
                 (client, queue, call, tag, operation, detail) =>
                 {
                     byte[] utf8 = Text.Utf8(name, nameof(name));

@@ -112,19 +112,19 @@ namespace Kimberlite.Client
             At at,
             Func<Cells, T> made,
             CancellationToken cancellationToken) =>
-            Call<T>.Copying(
+            connection.Trace("query", sql: sql).Around(Call<T>.Copying(
                 connection,
                 Statement(Native.kmb_submit_query, sql, parameters, at),
                 completion => made(new Cells((KmbQueryResult*)completion->Result)),
-                cancellationToken);
+                cancellationToken));
 
         private unsafe Task<RowSource> Open(
             string sql, IReadOnlyList<object?>? parameters, CancellationToken cancellationToken) =>
-            Call<RowSource>.Adopting(
+            connection.Trace("query", sql: sql).Around(Call<RowSource>.Adopting(
                 connection,
                 Statement(Native.kmb_submit_query_cursor, sql, parameters, default),
                 completion => new RowSource(connection, completion->Result),
-                cancellationToken);
+                cancellationToken));
 
         private async Task<RowCursor<T>> CursorAsync<T>(
             string sql,

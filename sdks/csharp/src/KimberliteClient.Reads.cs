@@ -34,6 +34,7 @@ namespace Kimberlite.Client
         public unsafe Task<Page> ReadWithAsync(
             StreamId stream, ReadOptions? options, CancellationToken cancellationToken = default) =>
             Ask(
+                connection.Trace("read", stream),
                 (client, queue, call, tag, operation, detail) =>
                     (options ?? new ReadOptions()).Lend(
                         Abi.ReadEvents,
@@ -146,7 +147,7 @@ namespace Kimberlite.Client
                 opened = reader;
                 return error;
             });
-            return new PageSource(connection, opened);
+            return new PageSource(connection, stream, opened);
         }
 
         private async IAsyncEnumerable<Page> PagesAsync(

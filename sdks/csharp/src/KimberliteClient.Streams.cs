@@ -33,6 +33,7 @@ namespace Kimberlite.Client
             CreateStreamOptions? options,
             CancellationToken cancellationToken = default) =>
             Ask(
+                connection.Trace("create_stream"),
                 (client, queue, call, tag, operation, detail) =>
                 {
                     byte[] utf8 = Text.Utf8(name, nameof(name));
@@ -63,8 +64,11 @@ namespace Kimberlite.Client
             KmbDetail** detail);
 
         private Task<T> Ask<T>(
-            Request request, Decoder<T> decoder, CancellationToken cancellationToken) =>
-            Call<T>.Copying(connection, Submit(request), decoder, cancellationToken);
+            ICallSpan? span,
+            Request request,
+            Decoder<T> decoder,
+            CancellationToken cancellationToken) =>
+            span.Around(Call<T>.Copying(connection, Submit(request), decoder, cancellationToken));
 
         private Submission Submit(Request request) => (queue, tag, operation, detail) =>
         {
@@ -78,6 +82,7 @@ namespace Kimberlite.Client
         public Task<IReadOnlyList<StreamInfo>> ListStreamsAsync(
             CancellationToken cancellationToken = default) =>
             Ask<IReadOnlyList<StreamInfo>>(
+                connection.Trace("list_streams"),
                 Native.kmb_submit_list_streams,
                 completion =>
                 {
@@ -98,6 +103,7 @@ namespace Kimberlite.Client
         public Task<StreamInfo> GetStreamAsync(
             StreamId stream, CancellationToken cancellationToken = default) =>
             Ask(
+                connection.Trace("stream_info", stream),
                 (client, queue, call, tag, operation, detail) => Native.kmb_submit_stream_info(
                     client, queue, (ulong)stream.Value, call, tag, operation, detail),
                 StreamInfo.First,
@@ -110,6 +116,7 @@ namespace Kimberlite.Client
         public Task<StreamInfo> GetStreamAsync(
             string name, CancellationToken cancellationToken = default) =>
             Ask(
+                connection.Trace("stream_info"),
                 (client, queue, call, tag, operation, detail) =>
                 {
                     byte[] utf8 = Text.Utf8(name, "name");
@@ -130,6 +137,7 @@ namespace Kimberlite.Client
         public Task<bool> CreateTenantAsync(
             long tenantId, CancellationToken cancellationToken = default) =>
             Ask(
+                connection.Trace("create_tenant"),
                 (client, queue, call, tag, operation, detail) => Native.kmb_submit_create_tenant(
                     client, queue, Times.Count(tenantId, nameof(tenantId)), call, tag, operation,
                         detail),
@@ -144,6 +152,7 @@ namespace Kimberlite.Client
         public Task DeleteTenantAsync(
             long tenantId, CancellationToken cancellationToken = default) =>
             Ask(
+                connection.Trace("delete_tenant"),
                 (client, queue, call, tag, operation, detail) => Native.kmb_submit_delete_tenant(
                     client, queue, Times.Count(tenantId, nameof(tenantId)), call, tag, operation,
                         detail),
@@ -156,6 +165,7 @@ namespace Kimberlite.Client
         public Task<IReadOnlyList<long>> ListTenantsAsync(
             CancellationToken cancellationToken = default) =>
             Ask<IReadOnlyList<long>>(
+                connection.Trace("list_tenants"),
                 Native.kmb_submit_list_tenants,
                 completion =>
                 {
@@ -171,6 +181,7 @@ namespace Kimberlite.Client
         public Task<Verification> VerifyAsync(
             StreamId stream, CancellationToken cancellationToken = default) =>
             Ask(
+                connection.Trace("verify", stream),
                 (client, queue, call, tag, operation, detail) => Native.kmb_submit_verify(
                     client, queue, (ulong)stream.Value, call, tag, operation, detail),
                 completion => new Verification(completion),
@@ -184,6 +195,7 @@ namespace Kimberlite.Client
         public Task<Verification> VerifyLocallyAsync(
             StreamId stream, CancellationToken cancellationToken = default) =>
             Ask(
+                connection.Trace("verify_locally", stream),
                 (client, queue, call, tag, operation, detail) => Native.kmb_submit_verify_locally(
                     client, queue, (ulong)stream.Value, call, tag, operation, detail),
                 completion => new Verification(completion),

@@ -35,15 +35,19 @@ namespace Kimberlite.Client
             IEnumerable<StreamAppend> appends,
             AppendOptions? options,
             IEnumerable<StreamOffset>? unchanged = null,
-            CancellationToken cancellationToken = default) =>
-            Ask(
+            CancellationToken cancellationToken = default)
+        {
+            ICallSpan? span = connection.Trace("transact");
+            return Ask(
+                span,
                 (client, queue, call, tag, operation, detail) =>
                 {
                     var events = new List<NewEvent>();
                     List<KmbStreamPart> parts = Parts(appends, events);
                     int appendCount = parts.Count;
                     parts.AddRange((unchanged ?? Array.Empty<StreamOffset>()).Select(Condition));
-                    using Packed packed = AttributePacker.Pack(events.ToArray());
+                    using Packed packed =
+                        span.Sending(AttributePacker.Pack(events.ToArray()), options);
                     return (options ?? AppendOptions.Default).Lend(packed.Attributes, lent =>
                     {
                         fixed (KmbStreamPart* first = parts.ToArray())
@@ -60,6 +64,7 @@ namespace Kimberlite.Client
                 },
                 completion => new TransactResult(completion),
                 cancellationToken);
+        }
 
         /// <summary>Returns the parts of appends, and collects their events.</summary>
         private static List<KmbStreamPart> Parts(

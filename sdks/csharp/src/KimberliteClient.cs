@@ -64,9 +64,12 @@ namespace Kimberlite.Client
         /// <returns>The client, which must be disposed.</returns>
         /// <exception cref="ConnectionFailedException">No server can be reached.</exception>
         public static unsafe Task<KimberliteClient> ConnectAsync(
-            KimberliteOptions options, CancellationToken cancellationToken = default) =>
-            Call<KimberliteClient>.Adopting(
-                options,
+            KimberliteOptions options, CancellationToken cancellationToken = default)
+        {
+            long tenantId = options?.TenantId ?? 1;
+            string? address = options?.Addresses?.Count == 1 ? options.Addresses[0] : null;
+            return Call<KimberliteClient>.Adopting(
+                options!,
                 (queue, tag, operation, detail) =>
                 {
                     IntPtr built = (options
@@ -80,8 +83,11 @@ namespace Kimberlite.Client
                         Native.kmb_options_free(built);
                     }
                 },
-                completion => new KimberliteClient(new Connection(completion->Result), default),
+                completion => new KimberliteClient(
+                    new Connection(completion->Result) { TenantId = tenantId, Address = address },
+                    default),
                 cancellationToken);
+        }
 
         /// <summary>Returns this client with another deadline for each call.</summary>
         /// <param name="timeout">The deadline.</param>

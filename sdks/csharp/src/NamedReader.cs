@@ -37,7 +37,7 @@ namespace Kimberlite.Client
         /// deleted.</exception>
         public unsafe Task CommitAsync(
             Place place, CancellationToken cancellationToken = default) =>
-            Call<bool>.Copying(
+            Buffer.Connection.Trace("commit_reader").Around(Call<bool>.Copying(
                 this,
                 (queue, tag, operation, detail) =>
                 {
@@ -48,7 +48,7 @@ namespace Kimberlite.Client
                 },
                 completion => true,
                 cancellationToken,
-                onFailure: Buffer.DoubtLease);
+                onFailure: Buffer.DoubtLease));
     }
 
     /// <summary>Information about a named reader.</summary>

@@ -9,34 +9,36 @@ namespace Kimberlite.Client
     {
         /// <summary>Keeps the connection open as long as this object is in use.</summary>
         private readonly Connection connection;
+        private readonly StreamId stream;
         private readonly Handle handle;
 
-        internal PageSource(Connection connection, IntPtr reader)
+        internal PageSource(Connection connection, StreamId stream, IntPtr reader)
         {
             this.connection = connection;
+            this.stream = stream;
             // No warning: leaving the loop closes it, and it is rarely abandoned in another way.
             handle = new Handle(null, reader, value => Native.kmb_reader_close(value, null));
         }
 
         /// <summary>Returns a copy of the next page; null at the end.</summary>
         internal Task<Page?> NextAsync(CancellationToken cancellationToken) =>
-            Call<Page?>.Copying(
+            connection.Trace("read", stream).Around(Call<Page?>.Copying(
                 this,
                 Submit,
                 completion => completion->Result == IntPtr.Zero
                     ? null
                     : Page.Copy((KmbPage*)completion->Result),
-                cancellationToken);
+                cancellationToken));
 
         /// <summary>Returns the next page in the library's memory; null at the end.</summary>
         internal Task<LentPage?> LendAsync(CancellationToken cancellationToken) =>
-            Call<LentPage?>.Adopting(
+            connection.Trace("read", stream).Around(Call<LentPage?>.Adopting(
                 this,
                 Submit,
                 completion => completion->Result == IntPtr.Zero
                     ? null
                     : new LentPage(completion->Result),
-                cancellationToken);
+                cancellationToken));
 
         private uint Submit(IntPtr queue, ulong tag, ulong* operation, KmbDetail** detail) =>
             Native.kmb_submit_reader_next(handle.Value, queue, tag, operation, detail);

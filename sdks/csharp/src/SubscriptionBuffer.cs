@@ -51,6 +51,8 @@ namespace Kimberlite.Client
             place = Place;
         }
 
+        internal Connection Connection => connection;
+
         internal IntPtr Value => handle.Value;
 
         internal bool Disposed => handle.Closed;

@@ -40,6 +40,7 @@ namespace Kimberlite.Client.Tests
                 ["Consumers"] = "caught up after 2 events",
                 ["Cluster"] = "connected: 0 streams",
                 ["Hosting"] = "connected as tenant 7, timeout 00:01:00",
+                ["Tracing"] = "same trace: True",
                 ["Crud"] = "history: 5 events",
                 ["Attributes"] = "about patient/7: 0 visit.created",
                 ["Transactions"] = "the address is taken",

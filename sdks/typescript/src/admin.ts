@@ -364,7 +364,7 @@ export function verifyCheckpoint(
 /** The administrative calls of {@link Client}. They reject every unknown option. */
 export abstract class AdminMethods extends CompatibilityMethods {
   /** @internal */
-  protected abstract [INVOKE](call: Invocation, options: CallOptions): Promise<RecordReader>;
+  protected abstract [INVOKE](name: string, call: Invocation, options: CallOptions): Promise<RecordReader>;
 
   /**
    * Replaces the retention policy of a stream, a name prefix or, if neither is given, the whole
@@ -390,7 +390,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if (options.dryRun !== undefined) {
       call.flag('dry_run', options.dryRun, 'dryRun');
     }
-    const result = await this[INVOKE](call, options);
+    const result = await this[INVOKE]('set_policy', call, options);
     return readSetPolicyResult(result);
   }
 
@@ -412,7 +412,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if ('subject' in options) {
       call.text('subject', options.subject);
     }
-    const result = await this[INVOKE](call, options);
+    const result = await this[INVOKE]('place_hold', call, options);
     return readPlaceHoldResult(result);
   }
 
@@ -427,7 +427,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
     checkKnown(options, 'options', [...OPTIONS.call]);
     const call = new Invocation(8);
     call.text('name', name);
-    const result = await this[INVOKE](call, options);
+    const result = await this[INVOKE]('release_hold', call, options);
     return readReleaseHoldResult(result);
   }
 
@@ -442,7 +442,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
     if (options.since !== undefined) {
       call.text('since', options.since);
     }
-    const result = await this[INVOKE](call, options);
+    const result = await this[INVOKE]('signed_checkpoint', call, options);
     return result.text();
   }
 
@@ -461,7 +461,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
     const call = new Invocation(2);
     call.number('stream', stream);
     call.number('offset', offset);
-    const result = await this[INVOKE](call, options);
+    const result = await this[INVOKE]('prove', call, options);
     return result.text();
   }
 
@@ -481,7 +481,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
     const call = new Invocation(3);
     call.text('checkpoint', checkpoint);
     call.text('public_key', publicKey, 'publicKey');
-    const result = await this[INVOKE](call, options);
+    const result = await this[INVOKE]('verify_history', call, options);
     return readHistoryReport(result);
   }
 }

@@ -5,6 +5,7 @@ import { checked } from './failures.js';
 import { ClosedError } from './generated.js';
 import type { Started, U64 } from './native.js';
 import { type Answer, queue, run } from './queue.js';
+import type { Inject, Traceable, TracedCall, Tracer } from './tracer.js';
 import type { CallOptions } from './types.js';
 
 /** Closes clients in the background that were collected without being closed. */
@@ -13,11 +14,19 @@ const forgotten = new FinalizationRegistry((handle: U64) => {
 });
 
 /** A client of the library. Subscriptions and cursors keep it from being collected. @internal */
-export class ClientHandle {
+export class ClientHandle implements Traceable {
   isClosed = false;
+  tracer: Tracer | undefined;
 
-  constructor(readonly handle: U64) {
+  constructor(
+    readonly handle: U64,
+    readonly addresses: readonly string[],
+  ) {
     forgotten.register(this, handle, this);
+  }
+
+  traced<T>(call: TracedCall, send: () => Promise<T>): Promise<T> {
+    return this.tracer === undefined ? send() : this.tracer(call, send);
   }
 
   checkOpen(): void {
@@ -35,7 +44,7 @@ export class ClientHandle {
 }
 
 /** Submits an operation of a client. @internal */
-export type Start = (client: U64, timeoutMs: U64, tag: number) => Started;
+export type Start = (client: U64, timeoutMs: U64, tag: number, inject?: Inject) => Started;
 
 /** @internal */
 export class Caller {
@@ -77,10 +86,27 @@ export class Caller {
     }
   }
 
-  run<T>(start: Start, decode: (answer: Answer) => T, options: CallOptions): Promise<T> {
+  run<T>(
+    call: TracedCall,
+    start: Start,
+    decode: (answer: Answer) => T,
+    options: CallOptions,
+  ): Promise<T> {
+    const { tracer } = this.client;
+    return tracer === undefined
+      ? this.#run(start, decode, options)
+      : tracer(call, (inject) => this.#run(start, decode, options, inject));
+  }
+
+  #run<T>(
+    start: Start,
+    decode: (answer: Answer) => T,
+    options: CallOptions,
+    inject?: Inject,
+  ): Promise<T> {
     return run(
       this,
-      (tag) => this.withHandle((client) => start(client, deadline(options.timeoutMs), tag)),
+      (tag) => this.withHandle((client) => start(client, deadline(options.timeoutMs), tag, inject)),
       decode,
       options.signal,
     );

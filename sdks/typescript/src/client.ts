@@ -36,6 +36,7 @@ import { type QueryResult, resultOf } from './rows.js';
 import { eventsOf, pagesOf, readOf } from './reads.js';
 import { INVOKE, type Invocation, type RecordReader } from './records.js';
 import { NamedReader, Subscription, openFeed } from './subscriptions.js';
+import { TRACEABLE, type Traceable, type TracedCall } from './tracer.js';
 import { packTransaction, transactedOf, writeOptionsOf } from './transactions.js';
 import type {
   ActingOptions,
@@ -197,7 +198,10 @@ export class Client extends AdminMethods implements AsyncDisposable {
     logByDefault();
     const start = (tag: number): Started => queue.connect(connection(options), tag);
     const handle = await run(undefined, start, handleOf, options.signal);
-    return new Client(new Caller(new ClientHandle(handle)), options.tenantId);
+    return new Client(
+      new Caller(new ClientHandle(handle, [...options.addresses])),
+      options.tenantId,
+    );
   }
 
   /**
@@ -219,18 +223,24 @@ export class Client extends AdminMethods implements AsyncDisposable {
   }
 
   /** @internal */
-  protected [INVOKE](call: Invocation, options: CallOptions): Promise<RecordReader> {
-    return call.run(this.#caller, options);
+  protected [INVOKE](name: string, call: Invocation, options: CallOptions): Promise<RecordReader> {
+    return call.run(name, this.#caller, options);
+  }
+
+  /** @internal */
+  [TRACEABLE](): Traceable {
+    return this.#caller.client;
   }
 
   #run<T>(
+    call: TracedCall,
     start: Start,
     decode: (answer: Answer) => T,
     options: CallOptions,
     known: readonly string[] = OPTIONS.call,
   ): Promise<T> {
     checkOptions(options, known);
-    return this.#caller.run(start, decode, options);
+    return this.#caller.run(call, start, decode, options);
   }
 
   /**
@@ -245,6 +255,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
     options: CreateStreamOptions = {},
   ): Promise<StreamId> {
     return await this.#run(
+      { name: 'create_stream' },
       (client, timeoutMs, tag) => {
         const kind = dataClassOf(dataClass, 'dataClass', DATA_CLASSES);
         const exact = flag(options.exactName, 'exactName');
@@ -259,6 +270,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
   /** Lists the tenant's streams, ordered by id. */
   async streams(options: CallOptions = {}): Promise<StreamInfo[]> {
     return await this.#run(
+      { name: 'list_streams' },
       (client, timeoutMs, tag) => queue.listStreams(client, timeoutMs, tag),
       (answer) => (answer.payload as StreamRecord[]).map(infoOf),
       options,
@@ -268,6 +280,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
   /** Returns information about a stream, given its id or its name. */
   async streamInfo(stream: StreamId | string, options: CallOptions = {}): Promise<StreamInfo> {
     return await this.#run(
+      { name: 'stream_info', streamId: stream },
       (client, timeoutMs, tag) => {
         const which = typeof stream === 'string' ? text(stream, 'stream') : u64(stream, 'stream');
         return queue.streamInfo(client, which, timeoutMs, tag);
@@ -283,6 +296,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
   /** Creates a tenant; requires the admin role. Returns whether this call created it. */
   async createTenant(tenantId: number | bigint, options: CallOptions = {}): Promise<boolean> {
     return await this.#run(
+      { name: 'create_tenant' },
       (client, timeoutMs, tag) =>
         queue.createTenant(client, u64(tenantId, 'tenantId'), timeoutMs, tag),
       (answer) => answer.number(0) === 1,
@@ -293,6 +307,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
   /** Deletes a tenant; requires the admin role. Its streams can no longer be reached. */
   async deleteTenant(tenantId: number | bigint, options: CallOptions = {}): Promise<void> {
     await this.#run(
+      { name: 'delete_tenant' },
       (client, timeoutMs, tag) =>
         queue.deleteTenant(client, u64(tenantId, 'tenantId'), timeoutMs, tag),
       nothing,
@@ -303,6 +318,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
   /** Lists the tenants on which the caller is an admin; those beyond 2^53 as `bigint`. */
   async tenants(options: CallOptions = {}): Promise<(number | bigint)[]> {
     return await this.#run(
+      { name: 'list_tenants' },
       (client, timeoutMs, tag) => queue.listTenants(client, timeoutMs, tag),
       (answer) => answer.payload as (number | bigint)[],
       options,
@@ -343,12 +359,14 @@ export class Client extends AdminMethods implements AsyncDisposable {
     decode: (answer: Answer) => T,
   ): Promise<T> {
     return this.#run(
-      (client, timeoutMs, tag) => {
+      { name: 'append', streamId },
+      (client, timeoutMs, tag, inject) => {
         const stream = u64(streamId, 'streamId');
         const expected = expectedOffsetOf(options.expectedOffset, 'expectedOffset');
         const more = writeOptionsOf(options);
         // The call must follow the packing directly, because the next batch reuses the same buffer.
-        const { data, lengths, attributes } = pack(events);
+        const packed = pack(events);
+        const { data, lengths, attributes } = inject?.(packed, options.key) ?? packed;
         return queue.append(
           client,
           stream,
@@ -387,10 +405,12 @@ export class Client extends AdminMethods implements AsyncDisposable {
   ): Promise<TransactResult> {
     checkKnown(options, 'options', OPTIONS.transact);
     return await this.#caller.run(
-      (client, timeoutMs, tag) => {
+      { name: 'transact' },
+      (client, timeoutMs, tag, inject) => {
         const more = writeOptionsOf(options);
         const { parts, appendCount, ...packed } = packTransaction(appends, options);
-        const batch = [packed.data, packed.lengths, packed.attributes] as const;
+        const sent = inject?.(packed, options.key) ?? packed;
+        const batch = [sent.data, sent.lengths, sent.attributes] as const;
         return queue.transact(client, more, parts, appendCount, ...batch, timeoutMs, tag);
       },
       transactedOf,
@@ -405,6 +425,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
    */
   async openProducer(options: CallOptions = {}): Promise<number | bigint> {
     return await this.#run(
+      { name: 'open_producer' },
       (client, timeoutMs, tag) => queue.openProducer(client, timeoutMs, tag),
       (answer) => answer.exact(0),
       options,
@@ -427,6 +448,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
   /** Reads like {@link Client.read}, but returns a page, whose columns need no copies. */
   async readPage(streamId: StreamId, options: ReadOptions = {}): Promise<Page> {
     return await this.#run(
+      { name: 'read', streamId },
       (client, timeoutMs, tag) => {
         const read = readOf(options, u64(options.maxEvents ?? READ_EVENTS, 'maxEvents'));
         const zeroCopy = flag(options.zeroCopy, 'zeroCopy');
@@ -472,7 +494,10 @@ export class Client extends AdminMethods implements AsyncDisposable {
     const offset = u64(options.fromOffset ?? 0, 'fromOffset');
     const from = { position: 0, streamId: u64(streamId, 'streamId'), offset };
     const request = { allStreams: false, from, filter: eventFilterOf(options) };
-    return new Subscription(await openFeed(this.#caller, request, options), options.signal);
+    return new Subscription(
+      await openFeed({ name: 'subscribe', streamId }, this.#caller, request, options),
+      options.signal,
+    );
   }
 
   /**
@@ -490,7 +515,10 @@ export class Client extends AdminMethods implements AsyncDisposable {
     checkKnown(options, 'options', OPTIONS.follow);
     const from = startPlaceOf(options.from);
     const request = { allStreams: true, from, filter: streamFilterOf(options) };
-    return new Subscription(await openFeed(this.#caller, request, options), options.signal);
+    return new Subscription(
+      await openFeed({ name: 'follow' }, this.#caller, request, options),
+      options.signal,
+    );
   }
 
   /**
@@ -510,12 +538,16 @@ export class Client extends AdminMethods implements AsyncDisposable {
       filter: streamFilterOf(options),
       name: text(name, 'name'),
     };
-    return new NamedReader(await openFeed(this.#caller, request, options), options.signal);
+    return new NamedReader(
+      await openFeed({ name: 'open_reader' }, this.#caller, request, options),
+      options.signal,
+    );
   }
 
   /** Lists the tenant's named readers by name, with how far each is behind. */
   async readers(options: CallOptions = {}): Promise<ReaderInfo[]> {
     return await this.#run(
+      { name: 'list_readers' },
       (client, timeoutMs, tag) => queue.listReaders(client, timeoutMs, tag),
       (answer) => (answer.payload as ReaderRecord[]).map(readerInfoOf),
       options,
@@ -528,6 +560,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
    */
   async deleteReader(name: string, options: CallOptions = {}): Promise<void> {
     await this.#run(
+      { name: 'delete_reader' },
       (client, timeoutMs, tag) => queue.deleteReader(client, text(name, 'name'), timeoutMs, tag),
       nothing,
       options,
@@ -579,7 +612,12 @@ export class Client extends AdminMethods implements AsyncDisposable {
     checkOptions(options, OPTIONS.query);
     const bigints = options.readBigInts ?? false;
     const decode = (answer: Answer): QueryResult<R> => resultOf<R>(answer, bigints);
-    return this.#caller.run(this.#statement(false, sql, params, at, options), decode, options);
+    return this.#caller.run(
+      { name: 'query', sql },
+      this.#statement(false, sql, params, at, options),
+      decode,
+      options,
+    );
   }
 
   #statement(
@@ -614,7 +652,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
     options: QueryOptions = {},
   ): Promise<Cursor<R>> {
     const start = this.#statement(true, sql, params, [AtKind.Now, 0], options);
-    const handle = await this.#run(start, handleOf, options, OPTIONS.query);
+    const handle = await this.#run({ name: 'query', sql }, start, handleOf, options, OPTIONS.query);
     return new Cursor<R>(handle, this.#caller.client, options.readBigInts ?? false, options.signal);
   }
 
@@ -635,6 +673,7 @@ export class Client extends AdminMethods implements AsyncDisposable {
 
   #verify(streamId: StreamId, locally: boolean, options: CallOptions): Promise<Verification> {
     return this.#run(
+      { name: locally ? 'verify_locally' : 'verify', streamId },
       (client, timeoutMs, tag) =>
         queue.verify(client, u64(streamId, 'streamId'), locally, timeoutMs, tag),
       verificationOf,

@@ -72,7 +72,8 @@ class PageSource<T> implements BatchSource<T> {
       return memory && this.itemsOf(pageOf(answer));
     };
     const start = (tag: number): Started => queue.readerNext(reader, zeroCopy, tag);
-    return run(this, start, decode, signal);
+    const call = { name: 'read', streamId: this.streamId };
+    return this.caller.client.traced(call, () => run(this, start, decode, signal));
   }
 
   close(): void {

@@ -114,9 +114,10 @@ export class Invocation {
     this.#fields.push([key, encode(list(values, name, u64).map((value) => ['', value]))]);
   }
 
-  run(caller: Caller, options: CallOptions): Promise<RecordReader> {
+  run(name: string, caller: Caller, options: CallOptions): Promise<RecordReader> {
     const record = encode(this.#fields);
     return caller.run(
+      { name },
       (client, timeoutMs, tag) => queue.invoke(client, this.call, record, timeoutMs, tag),
       (answer) => new RecordReader(answer.payload as Buffer),
       options,

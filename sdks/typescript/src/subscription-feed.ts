@@ -26,7 +26,6 @@ const forgotten = new FinalizationRegistry((handle: U64) => {
 /** @internal */
 export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
   readonly calls = new PendingCalls();
-  readonly #client: ClientHandle;
   readonly #onState: StateOptions['onState'];
   #events: readonly E[] = [];
   #index = 0;
@@ -41,17 +40,16 @@ export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
 
   constructor(
     readonly handle: U64,
-    client: ClientHandle,
+    readonly client: ClientHandle,
     onState: StateOptions['onState'],
   ) {
-    this.#client = client;
     this.#onState = onState;
     forgotten.register(this, handle, this);
     this.#place = checked(queue.subscriptionPlace(handle));
   }
 
   get #isOpen(): boolean {
-    return !this.#isClosed && !this.#client.isClosed;
+    return !this.#isClosed && !this.client.isClosed;
   }
 
   get #hasEvents(): boolean {
@@ -111,7 +109,7 @@ export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
     await this.#shareEventLoop();
     for (;;) {
       consumer.check();
-      this.#client.checkOpen();
+      this.client.checkOpen();
       if (this.#isClosed) {
         throw new ClosedError('the subscription is closed');
       }

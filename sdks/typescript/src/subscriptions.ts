@@ -11,10 +11,12 @@ import { checkOptions } from './options.js';
 import { queue, run } from './queue.js';
 import { checkSignal } from './signals.js';
 import { SubscriptionFeed } from './subscription-feed.js';
+import type { TracedCall } from './tracer.js';
 import type { CallOptions, Place, StateOptions } from './types.js';
 
 /** Opens a subscription of any kind. @internal */
 export async function openFeed<E extends StreamEvent>(
+  call: TracedCall,
   caller: Caller,
   request: NativeSubscription,
   options: StateOptions,
@@ -24,6 +26,7 @@ export async function openFeed<E extends StreamEvent>(
     throw wrongType('onState', 'a function', onState);
   }
   const handle = await caller.run(
+    call,
     (client, timeoutMs, tag) => queue.subscribe(client, request, timeoutMs, tag),
     (answer) => answer.exact(0),
     options,
@@ -154,7 +157,9 @@ export class NamedReader extends Subscription<FollowedEvent> {
     const start = (tag: number): Started =>
       queue.commit(this.feed.handle, place, deadline(options.timeoutMs), tag);
     try {
-      await run(this, start, () => undefined, options.signal);
+      await this.feed.client.traced({ name: 'commit_reader' }, () =>
+        run(this, start, () => undefined, options.signal),
+      );
     } catch (error) {
       // The lease may be lost.
       this.feed.invalidate();

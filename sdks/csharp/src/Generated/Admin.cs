@@ -19,6 +19,7 @@ namespace Kimberlite.Client
             SetPolicyOptions options,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
+                "set_policy",
                 6,
                 call =>
                 {
@@ -38,6 +39,7 @@ namespace Kimberlite.Client
             PlaceHoldOptions options,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
+                "place_hold",
                 7,
                 call =>
                 {
@@ -55,6 +57,7 @@ namespace Kimberlite.Client
             string name,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
+                "release_hold",
                 8,
                 call =>
                 {
@@ -72,6 +75,7 @@ namespace Kimberlite.Client
             SignedCheckpointOptions? options = null,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
+                "signed_checkpoint",
                 1,
                 call =>
                 {
@@ -91,6 +95,7 @@ namespace Kimberlite.Client
             long offset,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
+                "prove",
                 2,
                 call =>
                 {
@@ -114,6 +119,7 @@ namespace Kimberlite.Client
             string publicKey,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
+                "verify_history",
                 3,
                 call =>
                 {

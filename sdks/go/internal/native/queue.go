@@ -49,6 +49,8 @@ type Call struct {
 	// Stepwise is set if the library's deadline only applies to steps of the call, or not at all:
 	// then the end of the context cancels it.
 	Stepwise bool
+	// Span is the state of a traced call, and otherwise nil.
+	Span any
 
 	queue  *Queue
 	done   chan struct{}
@@ -175,7 +177,7 @@ func (c *Call) Release() {
 	if c.Completion.Result != 0 || c.Completion.Detail != 0 {
 		CompletionFree(&c.Completion)
 	}
-	c.Completion = Completion{}
+	c.Completion, c.Span = Completion{}, nil
 	if c.counted {
 		requests.Add(-1)
 	}

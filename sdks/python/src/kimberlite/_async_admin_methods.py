@@ -61,7 +61,7 @@ class AsyncAdminMethods:
             call.flag("locked", locked)
         if dry_run is not False:
             call.flag("dry_run", dry_run)
-        operation = call.operation(self._handle, timeout_ms)
+        operation = call.operation("set_policy", self._handle, timeout_ms)
         return read_set_policy_result(await self._queue.run(operation))
 
     async def place_hold(
@@ -91,7 +91,7 @@ class AsyncAdminMethods:
             call.number("stream", stream)
         if subject is not _OMITTED:
             call.text("subject", subject)
-        operation = call.operation(self._handle, timeout_ms)
+        operation = call.operation("place_hold", self._handle, timeout_ms)
         return read_place_hold_result(await self._queue.run(operation))
 
     async def release_hold(
@@ -110,7 +110,7 @@ class AsyncAdminMethods:
 
         call = Invocation(8)
         call.text("name", name)
-        operation = call.operation(self._handle, timeout_ms)
+        operation = call.operation("release_hold", self._handle, timeout_ms)
         return read_release_hold_result(await self._queue.run(operation))
 
     async def signed_checkpoint(
@@ -129,7 +129,7 @@ class AsyncAdminMethods:
         call = Invocation(1)
         if since is not None:
             call.text("since", since)
-        operation = call.operation(self._handle, timeout_ms)
+        operation = call.operation("signed_checkpoint", self._handle, timeout_ms)
         return Reader.text(await self._queue.run(operation))
 
     async def prove(
@@ -152,7 +152,7 @@ class AsyncAdminMethods:
         call = Invocation(2)
         call.number("stream", stream)
         call.number("offset", offset)
-        operation = call.operation(self._handle, timeout_ms)
+        operation = call.operation("prove", self._handle, timeout_ms)
         return Reader.text(await self._queue.run(operation))
 
     async def verify_history(
@@ -177,5 +177,5 @@ class AsyncAdminMethods:
         call = Invocation(3)
         call.text("checkpoint", checkpoint)
         call.text("public_key", public_key)
-        operation = call.operation(self._handle, timeout_ms)
+        operation = call.operation("verify_history", self._handle, timeout_ms)
         return read_history_report(await self._queue.run(operation))

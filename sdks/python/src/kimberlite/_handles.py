@@ -63,6 +63,7 @@ class AnyClient(HandleOwner):
 
     # Only a client from acting_for has this; it owns nothing else.
     _acting: _Acting | None = None
+    _addresses: tuple[str, ...] = ()
 
     def __init__(self, handle: int, tenant_id: int) -> None:
         """Takes ownership of a connected client's handle."""

@@ -28,7 +28,7 @@ class Selection:
         backwards: bool = False,
         before_offset: int | None = None,
     ) -> None:
-        self._stream_id = stream_id
+        self.stream_id = stream_id
         self._from_offset = from_offset
         self._wanted = wanted
         self._backwards = backwards
@@ -38,7 +38,7 @@ class Selection:
 
     def arguments(self, max_events: int, name: str, max_bytes: int) -> tuple[int, bytes]:
         """Returns the stream and a KmbReadOptions, which is valid as long as this object."""
-        stream_id, start = u64(self._stream_id, "stream_id"), u64(self._from_offset, "from_offset")
+        stream_id, start = u64(self.stream_id, "stream_id"), u64(self._from_offset, "from_offset")
         flags, before = flag(self._backwards, "backwards", READ_BACKWARDS), 0
         if self._before_offset is not None:
             flags |= READ_BEFORE_OFFSET
@@ -109,8 +109,9 @@ class Reader:
 class PageBuffer(BatchBuffer):
     """The buffer of an iteration over a stream, which opens its reader on the first request."""
 
-    def __init__(self, open_reader: Callable[[], Reader], sourced: bool) -> None:
-        super().__init__("reader", OwnedPage, partial(decode_page, sourced=sourced))
+    def __init__(self, open_reader: Callable[[], Reader], selection: Selection) -> None:
+        super().__init__("reader", OwnedPage, partial(decode_page, sourced=selection.sourced))
+        self.stream_id = selection.stream_id
         self._open = open_reader
         self._reader: Reader | None = None
 

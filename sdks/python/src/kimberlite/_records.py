@@ -67,6 +67,12 @@ class _OwnedRecord(Owned):
     _free = unchecked(quick, "kmb_record_free")
 
 
+class AdminOperation(Operation[Reader]):
+    """An administrative call, with its name for tracing."""
+
+    name = ""
+
+
 class Invocation:
     """A call and its arguments. The library validates their values."""
 
@@ -97,11 +103,13 @@ class Invocation:
             raise TypeError(f"{name} must be a list of int, not {type(values).__name__}")
         self._record += _field(name, b"".join(_field("", u64(value, name)) for value in values))
 
-    def operation(self, client: int, timeout_ms: int | None) -> Operation[Reader]:
+    def operation(self, name: str, client: int, timeout_ms: int | None) -> Operation[Reader]:
         arguments = self._number, self._record, len(self._record), call_options(timeout_ms)
-        return Operation(
+        operation = AdminOperation(
             quick.kmb_submit_invoke, client, arguments, lambda done: _copy(done.result)
         )
+        operation.name = name
+        return operation
 
     def run_offline(self) -> Reader:
         result, detail = _OwnedRecord(), ctypes.c_void_p()

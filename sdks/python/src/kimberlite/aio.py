@@ -99,7 +99,9 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
         TenantNotFoundError or PermissionDeniedError if a server rejects the client.
         """
         chosen = operations.Options(addresses, tenant_id, auth_token, dict(options))
-        return await cls._connect(chosen, tenant_id)
+        client = await cls._connect(chosen, tenant_id)
+        client._addresses = tuple(addresses)
+        return client
 
     # Streams and tenants.
 
@@ -352,9 +354,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncDeprecatedMethods):
     def _iterate(
         self, selection: reads.Selection, limits: tuple[int, int, int | None], whole: bool
     ) -> AsyncGenerator[Any, None]:
-        buffer = reads.PageBuffer(
-            lambda: reads.Reader(self._handle, selection, *limits), selection.sourced
-        )
+        buffer = reads.PageBuffer(lambda: reads.Reader(self._handle, selection, *limits), selection)
         self._register(buffer)
         offer = partial(AsyncBatches(self._queue, buffer).offer, whole)
         return iterate(self._queue, offer, buffer.close)

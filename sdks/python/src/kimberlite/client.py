@@ -101,7 +101,9 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
         TenantNotFoundError or PermissionDeniedError if a server rejects the client.
         """
         chosen = operations.Options(addresses, tenant_id, auth_token, dict(options))
-        return cls._connect(chosen, tenant_id)
+        client = cls._connect(chosen, tenant_id)
+        client._addresses = tuple(addresses)
+        return client
 
     # Streams and tenants.
 
@@ -350,9 +352,7 @@ class Client(ClientBase, AdminMethods, DeprecatedMethods):
     def _iterate(
         self, selection: reads.Selection, limits: tuple[int, int, int | None], whole: bool
     ) -> Iterator[Any]:
-        buffer = reads.PageBuffer(
-            lambda: reads.Reader(self._handle, selection, *limits), selection.sourced
-        )
+        buffer = reads.PageBuffer(lambda: reads.Reader(self._handle, selection, *limits), selection)
         self._register(buffer)
         offer = partial(Batches(self._queue, buffer).offer, whole)
         return iterate(self._queue, offer, buffer.close)

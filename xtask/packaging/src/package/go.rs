@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use xtask::cross;
-use xtask::files::{copy, copy_tracked, fresh, inside, write};
-use xtask::go::plain;
+use xtask::files::{copy, copy_tracked, fresh, inside, named, write};
+use xtask::go::{OTEL_MODULE, plain};
 use xtask::install::{GO_MODULE, GoProject};
 use xtask::native::Artifact;
 use xtask::process::{command, run, target, words};
@@ -29,23 +29,31 @@ pub fn archive(root: &Path) -> PathBuf {
 /// Puts the module together with the libraries, and returns its archive.
 pub fn pack(builds: &Builds<'_>) -> Result<PackageFile, String> {
     let root = builds.root;
-    let version = concat!("v", env!("CARGO_PKG_VERSION"));
     let module = fresh(proxy(root))?.join("module");
     copy_tracked(&root.join("sdks/go"), &["."], &module)?;
-    copy(&root.join("LICENSE"), &module.join("LICENSE"))?;
+    // A module's archive must not contain another module.
+    let otel = proxy(root).join(OTEL_MODULE);
+    std::fs::rename(module.join(OTEL_MODULE), &otel).map_err(named(&otel))?;
+    add_to_proxy(root, &otel, &format!("{MODULE}/{OTEL_MODULE}"))?;
     readme(root, "sdks/go", &module)?;
     for target in &builds.targets {
         embed(builds, &module, target)?;
     }
-    let folder = proxy(root).join(MODULE).join("@v");
+    add_to_proxy(root, &module, MODULE)?;
+    Ok(PackageFile::new(archive(root), &builds.targets))
+}
+
+/// Writes the proxy's files for the module in a directory.
+fn add_to_proxy(root: &Path, module: &Path, name: &str) -> Result<(), String> {
+    let version = concat!("v", env!("CARGO_PKG_VERSION"));
+    copy(&root.join("LICENSE"), &module.join("LICENSE"))?;
+    let folder = proxy(root).join(name).join("@v");
     // The archive's program does not make its folder.
     write(&folder.join("list"), &format!("{version}\n"))?;
-    let archive = archive(root);
-    let zip = words!("run zip.go {module} {MODULE}@{version} {archive}");
+    let zip = words!("run zip.go {module} {name}@{version} {folder}/{version}.zip");
     run(plain(&root.join("packaging/go"), zip))?;
     copy(&module.join("go.mod"), &folder.join(format!("{version}.mod")))?;
-    write(&folder.join(format!("{version}.info")), &format!("{{\"Version\":\"{version}\"}}\n"))?;
-    Ok(PackageFile::new(archive, &builds.targets))
+    write(&folder.join(format!("{version}.info")), &format!("{{\"Version\":\"{version}\"}}\n"))
 }
 
 /// Adds a platform's library, and the file that embeds it only in programs for that platform.
@@ -94,6 +102,7 @@ pub fn test(root: &Path, folder: &Path, others: &[Target]) -> Result<(), String>
         let words = [emulator, &[&program, "memory:"]].concat();
         run(command(words[0], &words[1..]).env_remove("KIMBERLITE_LIBRARY"))?;
     }
+    project.go(&["get", &format!("{MODULE}/{OTEL_MODULE}@v{}", super::VERSION)], &own)?;
     project.go(&["mod", "vendor"], &own)?;
     let vendored = folder.join("go/vendor").join(MODULE).join("internal/native");
     match inside(&vendored, ".txt")?.len() == 1 + others.len() {

@@ -203,7 +203,7 @@ fn make(builds: &Builds<'_>, packages: &[Package]) -> Result<Vec<Vec<PathBuf>>, 
     }
     // Those of earlier runs too, because packages may be made one kind at a time.
     let mut all = files::inside(&folder, "")?;
-    all.extend(files::below(&go::proxy(root).join(go::MODULE), "", &[]));
+    all.extend(files::below(&go::proxy(root).join(go::MODULE).join("@v"), "", &[]));
     let is_current =
         |path: &Path| archive::file_name(path).is_ok_and(|name| name.contains(VERSION));
     all.retain(|path| path.is_file() && is_current(path));

@@ -5,6 +5,7 @@ use std::process::Command;
 
 use base64::prelude::*;
 use xtask::files;
+use xtask::go::OTEL_MODULE;
 use xtask::process::{Arguments, command, quiet, words};
 
 use super::{Found, Release, Step, VERSION, archive, inventory};
@@ -20,6 +21,11 @@ pub fn step(release: &Release) -> Result<Step<'_>, String> {
         path.parent().map_or(Ok(()), files::create)?;
         std::fs::write(&path, entry.bytes).map_err(files::named(&path))?;
     }
+    // The nested module has only sources, and a tag of its own on the same commit.
+    files::copy_tracked(&release.root.join("sdks/go"), &[OTEL_MODULE], &folder)?;
+    for path in files::below(&folder.join(OTEL_MODULE), "", &[]) {
+        files::write(&path, &files::read(&path)?.replace(MODULE, &module))?;
+    }
     // Without a parent: nobody fetches the libraries of earlier versions along with it.
     for arguments in [
         words!("init --quiet"),
@@ -30,7 +36,8 @@ pub fn step(release: &Release) -> Result<Step<'_>, String> {
     }
     let commit = quiet(git(&folder, ["rev-parse", "HEAD"]))?;
     let (url, tag) = (&release.hosts.go_repository, format!("refs/tags/v{VERSION}"));
-    let (list, push) = (words!("ls-remote {url} {tag}"), words!("push {url} HEAD:{tag}"));
+    let list = words!("ls-remote {url} {tag}");
+    let push = words!("push --atomic {url} HEAD:{tag} HEAD:refs/tags/{OTEL_MODULE}/v{VERSION}");
     let remote = move |arguments: &[_]| {
         let login = format!("x-access-token:{}", release.secret("GO_REPOSITORY_TOKEN"));
         let header = format!("Authorization: Basic {}", BASE64_STANDARD.encode(login));

@@ -1,6 +1,10 @@
 /** The client of Kimberlite, with its native library. */
+// OpenTelemetry declares its module names only in manifests.
+@SuppressWarnings("requires-automatic")
 module com.kimberlite.client {
     requires static com.fasterxml.jackson.annotation;
+    requires static io.opentelemetry.api;
+    requires static io.opentelemetry.context;
     requires static org.junit.jupiter.api;
 
     exports com.kimberlite;

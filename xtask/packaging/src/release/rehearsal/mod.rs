@@ -182,6 +182,9 @@ fn is_taken_up(release: &Release, stand_in: &StandIn) -> Result<(), String> {
     let page = state.release.clone().unwrap_or_default();
     ensure(page["draft"] == false && page["body"] == "The \"news\".", "the page has the notes")?;
     let module = Path::new(&release.hosts.go_repository);
+    let show = words!("show otelkimberlite/v{VERSION}:otelkimberlite/go.mod");
+    let nested = quiet(go::git(module, show))?;
+    ensure(nested.contains(&format!("/{NAME}-go/")), "the nested Go module has its tag")?;
     let manifest = quiet(go::git(module, words!("show v{VERSION}:go.mod")))?;
     ensure(manifest.contains(&format!("/{NAME}-go\n")), "the tag has the renamed Go module")
 }

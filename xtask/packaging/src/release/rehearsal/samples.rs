@@ -89,6 +89,7 @@ pub fn repository(real: &Path, root: &Path, index: &str) -> Result<(), String> {
         ("wire/Cargo.toml", package("kimberlite-wire")),
         ("wire/src/lib.rs", "pub fn call() {}\n".into()),
         ("LICENSE", files::read(&real.join("LICENSE"))?),
+        ("sdks/go/otelkimberlite/go.mod", format!("module {MODULE}/otelkimberlite\n")),
         ("sdks/java/pom.xml", files::read(&real.join("sdks/java/pom.xml"))?),
         (
             "CHANGELOG.md",

@@ -16,7 +16,7 @@ abstract class AdminMethods extends LegacyClient {
     public SetPolicyResult setPolicy(SetPolicyOptions options) {
         Invocation call = new Invocation(6);
         options.addTo(call);
-        return Waiting.run(call.operation(operations(), SetPolicyResult::read));
+        return Waiting.run(call.operation("set_policy", operations(), SetPolicyResult::read));
     }
 
     /**
@@ -31,7 +31,7 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(7);
         call.add("name", name);
         options.addTo(call);
-        return Waiting.run(call.operation(operations(), PlaceHoldResult::read));
+        return Waiting.run(call.operation("place_hold", operations(), PlaceHoldResult::read));
     }
 
     /**
@@ -43,7 +43,7 @@ abstract class AdminMethods extends LegacyClient {
     public ReleaseHoldResult releaseHold(String name) {
         Invocation call = new Invocation(8);
         call.add("name", name);
-        return Waiting.run(call.operation(operations(), ReleaseHoldResult::read));
+        return Waiting.run(call.operation("release_hold", operations(), ReleaseHoldResult::read));
     }
 
     /**
@@ -64,7 +64,7 @@ abstract class AdminMethods extends LegacyClient {
     public String signedCheckpoint(SignedCheckpointOptions options) {
         Invocation call = new Invocation(1);
         options.addTo(call);
-        return Waiting.run(call.operation(operations(), Invocation.Reader::text));
+        return Waiting.run(call.operation("signed_checkpoint", operations(), Invocation.Reader::text));
     }
 
     /**
@@ -79,7 +79,7 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(2);
         call.add("stream", stream);
         call.add("offset", offset);
-        return Waiting.run(call.operation(operations(), Invocation.Reader::text));
+        return Waiting.run(call.operation("prove", operations(), Invocation.Reader::text));
     }
 
     /**
@@ -95,6 +95,6 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(3);
         call.add("checkpoint", checkpoint);
         call.add("public_key", publicKey);
-        return Waiting.run(call.operation(operations(), HistoryReport::read));
+        return Waiting.run(call.operation("verify_history", operations(), HistoryReport::read));
     }
 }

@@ -18,7 +18,7 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<SetPolicyResult> setPolicy(SetPolicyOptions options) {
         Invocation call = new Invocation(6);
         options.addTo(call);
-        return start(call.operation(operations(), SetPolicyResult::read));
+        return start(call.operation("set_policy", operations(), SetPolicyResult::read));
     }
 
     /**
@@ -33,7 +33,7 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(7);
         call.add("name", name);
         options.addTo(call);
-        return start(call.operation(operations(), PlaceHoldResult::read));
+        return start(call.operation("place_hold", operations(), PlaceHoldResult::read));
     }
 
     /**
@@ -45,7 +45,7 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<ReleaseHoldResult> releaseHold(String name) {
         Invocation call = new Invocation(8);
         call.add("name", name);
-        return start(call.operation(operations(), ReleaseHoldResult::read));
+        return start(call.operation("release_hold", operations(), ReleaseHoldResult::read));
     }
 
     /**
@@ -66,7 +66,7 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<String> signedCheckpoint(SignedCheckpointOptions options) {
         Invocation call = new Invocation(1);
         options.addTo(call);
-        return start(call.operation(operations(), Invocation.Reader::text));
+        return start(call.operation("signed_checkpoint", operations(), Invocation.Reader::text));
     }
 
     /**
@@ -81,7 +81,7 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(2);
         call.add("stream", stream);
         call.add("offset", offset);
-        return start(call.operation(operations(), Invocation.Reader::text));
+        return start(call.operation("prove", operations(), Invocation.Reader::text));
     }
 
     /**
@@ -97,6 +97,6 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(3);
         call.add("checkpoint", checkpoint);
         call.add("public_key", publicKey);
-        return start(call.operation(operations(), HistoryReport::read));
+        return start(call.operation("verify_history", operations(), HistoryReport::read));
     }
 }

@@ -139,4 +139,9 @@ public final class AppendOptions {
         }
         return subjects.toByteArray();
     }
+
+    /** Returns null if there is none. */
+    AppendKey key() {
+        return key;
+    }
 }

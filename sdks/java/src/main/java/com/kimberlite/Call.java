@@ -97,10 +97,7 @@ final class Call<T> extends CompletableFuture<T> implements Completions.Receiver
             return;
         }
         if (isDone()) {
-            if (completion.error() != 0) {
-                operation.failed();
-            }
-            completion.discard();
+            operation.abandon(completion);
             return;
         }
         try {

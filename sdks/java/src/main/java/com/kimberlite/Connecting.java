@@ -10,6 +10,8 @@ import java.util.concurrent.Executor;
 final class Connecting implements Operation<KimberliteClient> {
     private final long options;
     private final Executor executor;
+    private final long tenant;
+    private final List<String> addresses;
 
     /** Whether every address is that of an embedded database. */
     private boolean local = true;
@@ -23,6 +25,8 @@ final class Connecting implements Operation<KimberliteClient> {
         NativeLibrary.load();
         Log.listen();
         this.executor = executor;
+        this.tenant = tenantId == null ? 1 : tenantId;
+        this.addresses = addresses;
         options = Failure.check(Native.optionsNew());
         try {
             for (int i = 0; i < addresses.size(); i++) {
@@ -68,7 +72,8 @@ final class Connecting implements Operation<KimberliteClient> {
     @Override
     public KimberliteClient decode(Completion completion) {
         return new KimberliteClient(
-                new Connection(completion.result(), local, executor), CallOptions.DEFAULT);
+                new Connection(completion.result(), local, executor, tenant, addresses),
+                CallOptions.DEFAULT);
     }
 
     @Override

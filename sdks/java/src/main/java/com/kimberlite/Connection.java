@@ -1,6 +1,7 @@
 package com.kimberlite;
 
 import java.lang.ref.Reference;
+import java.util.List;
 import java.util.concurrent.Executor;
 
 /**
@@ -10,6 +11,10 @@ final class Connection {
     private final Handle handle;
     private final boolean local;
     private final Executor executor;
+    private volatile Tracing tracing;
+
+    final long tenantId;
+    final List<String> addresses;
 
     /** For a client that acts for a person, the connected one, which it keeps open; else null. */
     private final Connection connected;
@@ -20,7 +25,10 @@ final class Connection {
      * @param local whether the database is embedded in this process
      * @param executor completes futures; null for the default
      */
-    Connection(long client, boolean local, Executor executor) {
+    Connection(
+            long client, boolean local, Executor executor, long tenantId, List<String> addresses) {
+        this.tenantId = tenantId;
+        this.addresses = addresses;
         this.handle = new Handle(this, "KimberliteClient", client, Handle.Kind.CLIENT);
         this.local = local;
         this.executor = executor;
@@ -32,6 +40,8 @@ final class Connection {
         this.handle = new Handle(this, null, acting, Handle.Kind.ACTING_CLIENT);
         this.local = connected.local;
         this.executor = connected.executor;
+        this.tenantId = connected.tenantId;
+        this.addresses = connected.addresses;
         this.connected = connected;
     }
 
@@ -52,6 +62,15 @@ final class Connection {
 
     long handle() {
         return handle.value();
+    }
+
+    /** Returns null unless the client is instrumented. */
+    Tracing tracing() {
+        return (connected == null ? this : connected).tracing;
+    }
+
+    void setTracing(Tracing tracing) {
+        (connected == null ? this : connected).tracing = tracing;
     }
 
     boolean local() {

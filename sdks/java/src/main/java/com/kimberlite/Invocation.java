@@ -58,8 +58,8 @@ final class Invocation {
         putBytes(name, list.arguments.toByteArray());
     }
 
-    <T> Operation<T> operation(Operations client, Function<Reader, T> read) {
-        return new Operation<>() {
+    <T> Operation<T> operation(String name, Operations client, Function<Reader, T> read) {
+        return new Request<>(client.connection(), name) {
             @Override
             public long start(long queue, long tag) {
                 return Native.invoke(

@@ -260,7 +260,7 @@ final class LiveSource {
 
     Operation<Void> commit(Place place) {
         long stream = place.streamId().value();
-        return new Operation<>() {
+        return new Request<>(connection, "commit_reader") {
             @Override
             public long start(long queue, long tag) {
                 return Native.namedReaderCommit(

@@ -39,6 +39,14 @@ interface Operation<T> {
         }
     }
 
+    /** Frees the completion of an operation whose caller no longer waits. */
+    default void abandon(Completion completion) {
+        if (completion.error() != 0) {
+            failed();
+        }
+        completion.discard();
+    }
+
     /** Returns the operation's value, or throws its error. */
     default T finish(Completion completion) {
         if (completion.error() != 0) {

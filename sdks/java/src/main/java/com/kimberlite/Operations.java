@@ -50,7 +50,7 @@ final class Operations {
 
     Operation<StreamId> createStream(String name, int dataClass, int createFlags) {
         byte[] text = Text.utf8(name, "name");
-        return new Operation<>() {
+        return new Request<>(connection, "create_stream") {
             @Override
             public long start(long queue, long tag) {
                 return Native.createStream(
@@ -65,7 +65,7 @@ final class Operations {
     }
 
     Operation<List<StreamInfo>> streams() {
-        return new Operation<>() {
+        return new Request<>(connection, "list_streams") {
             @Override
             public long start(long queue, long tag) {
                 return Native.listStreams(client, queue, tag, timeout, position, flags);
@@ -85,7 +85,7 @@ final class Operations {
 
     Operation<StreamInfo> stream(StreamId stream) {
         long id = stream.value();
-        return new Operation<>() {
+        return new Request<>(connection, "stream_info", id) {
             @Override
             public long start(long queue, long tag) {
                 return Native.streamInfo(client, queue, tag, timeout, position, flags, id);
@@ -100,7 +100,7 @@ final class Operations {
 
     Operation<StreamInfo> stream(String name) {
         byte[] text = Text.utf8(name, "name");
-        return new Operation<>() {
+        return new Request<>(connection, "stream_info") {
             @Override
             public long start(long queue, long tag) {
                 return Native.streamByName(client, queue, tag, timeout, position, flags, text);
@@ -114,7 +114,7 @@ final class Operations {
     }
 
     Operation<Boolean> createTenant(long tenant) {
-        return new Operation<>() {
+        return new Request<>(connection, "create_tenant") {
             @Override
             public long start(long queue, long tag) {
                 return Native.createTenant(client, queue, tag, timeout, position, flags, tenant);
@@ -128,7 +128,7 @@ final class Operations {
     }
 
     Operation<Void> deleteTenant(long tenant) {
-        return new Operation<>() {
+        return new Request<>(connection, "delete_tenant") {
             @Override
             public long start(long queue, long tag) {
                 return Native.deleteTenant(client, queue, tag, timeout, position, flags, tenant);
@@ -137,7 +137,7 @@ final class Operations {
     }
 
     Operation<List<Long>> tenants() {
-        return new Operation<>() {
+        return new Request<>(connection, "list_tenants") {
             @Override
             public long start(long queue, long tag) {
                 return Native.listTenants(client, queue, tag, timeout, position, flags);
@@ -159,7 +159,7 @@ final class Operations {
      * saves waking two threads; it only waits for the disk.
      */
     AppendResult appendAndWait(StreamId stream, Batch batch, AppendOptions options) {
-        if (!connection.local() || Waiting.virtual()) {
+        if (!connection.local() || connection.tracing() != null || Waiting.virtual()) {
             return Waiting.run(append(stream, batch, options));
         }
         long[] appended = new long[APPENDED_NUMBERS];
@@ -185,7 +185,7 @@ final class Operations {
     Operation<AppendResult> append(StreamId stream, Batch batch, AppendOptions options) {
         long id = stream.value();
         long[] numbers = options.numbers();
-        return new Operation<>() {
+        return new Request<>(connection, "append", id, batch, options) {
             @Override
             public long start(long queue, long tag) {
                 long submitted =
@@ -219,7 +219,7 @@ final class Operations {
         PackedTransaction packed = new PackedTransaction(appends, unchanged);
         Batch batch = packed.batch;
         long[] numbers = options.numbers();
-        return new Operation<>() {
+        return new Request<>(connection, "transact", 0, batch, options) {
             @Override
             public long start(long queue, long tag) {
                 long submitted =
@@ -250,7 +250,7 @@ final class Operations {
     }
 
     Operation<Long> openProducer() {
-        return new Operation<>() {
+        return new Request<>(connection, "open_producer") {
             @Override
             public long start(long queue, long tag) {
                 return Native.openProducer(client, queue, tag, timeout, position, flags);
@@ -268,7 +268,7 @@ final class Operations {
     Operation<Page> read(StreamId stream, ReadOptions options) {
         long id = stream.value();
         PackedFilter filter = options.filter();
-        return new Operation<>() {
+        return new Request<>(connection, "read", id) {
             @Override
             public long start(long queue, long tag) {
                 long[] numbers = options.numbers(Abi.READ_EVENTS);
@@ -311,31 +311,50 @@ final class Operations {
                         numbers,
                         filter.text,
                         filter.shape);
-        return new PageSource(connection, Failure.check(reader), options.zeroCopy());
+        return new PageSource(
+                connection, stream.value(), Failure.check(reader), options.zeroCopy());
     }
 
     // Subscriptions and named readers. The caller wraps each source in a public class.
 
     <T> Operation<T> subscribe(
             StreamId stream, SubscribeOptions options, Function<LiveSource, T> wrap) {
-        return open(options.numbers(0, stream.value()), null, options, wrap);
+        return open(
+                "subscribe",
+                stream.value(),
+                options.numbers(0, stream.value()),
+                null,
+                options,
+                wrap);
     }
 
     <T> Operation<T> follow(SubscribeOptions options, Function<LiveSource, T> wrap) {
-        return open(options.numbers(Abi.SUBSCRIBE_ALL_STREAMS, 0), null, options, wrap);
+        return open(
+                "follow", 0, options.numbers(Abi.SUBSCRIBE_ALL_STREAMS, 0), null, options, wrap);
     }
 
     <T> Operation<T> namedReader(
             String name, SubscribeOptions options, Function<LiveSource, T> wrap) {
         byte[] text = Text.utf8(name, "name");
-        return open(options.numbers(Abi.SUBSCRIBE_ALL_STREAMS, 0), text, options, wrap);
+        return open(
+                "open_reader",
+                0,
+                options.numbers(Abi.SUBSCRIBE_ALL_STREAMS, 0),
+                text,
+                options,
+                wrap);
     }
 
     private <T> Operation<T> open(
-            long[] numbers, byte[] name, SubscribeOptions options, Function<LiveSource, T> wrap) {
+            String operation,
+            long stream,
+            long[] numbers,
+            byte[] name,
+            SubscribeOptions options,
+            Function<LiveSource, T> wrap) {
         PackedFilter filter = options.filter();
         String kind = name == null ? "Subscription" : "NamedReader";
-        return new Operation<>() {
+        return new Request<>(connection, operation, stream) {
             @Override
             public long start(long queue, long tag) {
                 return Native.subscribe(
@@ -366,7 +385,7 @@ final class Operations {
     }
 
     Operation<List<ReaderInfo>> namedReaders() {
-        return new Operation<>() {
+        return new Request<>(connection, "list_readers") {
             @Override
             public long start(long queue, long tag) {
                 return Native.listReaders(client, queue, tag, timeout, position, flags);
@@ -383,7 +402,7 @@ final class Operations {
 
     Operation<Void> deleteReader(String name) {
         byte[] text = Text.utf8(name, "name");
-        return new Operation<>() {
+        return new Request<>(connection, "delete_reader") {
             @Override
             public long start(long queue, long tag) {
                 return Native.deleteReader(client, queue, tag, timeout, position, flags, text);
@@ -406,7 +425,7 @@ final class Operations {
             String sql, List<?> params, At at, Function<Cells, QueryResult<T>> rows) {
         byte[] text = Text.utf8(sql, "sql");
         Params packed = Params.of(params);
-        return new Operation<>() {
+        return new Request<>(connection, "query", sql) {
             @Override
             public long start(long queue, long tag) {
                 return Native.query(
@@ -435,7 +454,7 @@ final class Operations {
             String sql, List<?> params, At at, Function<Cells, QueryResult<T>> rows) {
         byte[] text = Text.utf8(sql, "sql");
         Params packed = Params.of(params);
-        return new Operation<>() {
+        return new Request<>(connection, "query", sql) {
             @Override
             public long start(long queue, long tag) {
                 return Native.queryCursor(
@@ -469,7 +488,7 @@ final class Operations {
 
     Operation<Verification> verify(StreamId stream) {
         long id = stream.value();
-        return new Operation<>() {
+        return new Request<>(connection, "verify", id) {
             @Override
             public long start(long queue, long tag) {
                 return Native.verify(client, queue, tag, timeout, position, flags, id);
@@ -484,7 +503,7 @@ final class Operations {
 
     Operation<Verification> verifyLocally(StreamId stream) {
         long id = stream.value();
-        return new Operation<>() {
+        return new Request<>(connection, "verify_locally", id) {
             @Override
             public long start(long queue, long tag) {
                 return Native.verifyLocally(client, queue, tag, timeout, position, flags, id);

@@ -11,6 +11,7 @@ import java.util.stream.StreamSupport;
 /** Reads a stream page by page, up to its current end. It is for one thread at a time. */
 final class PageSource implements EventSource {
     private final Connection connection;
+    private final long streamId;
     private final Handle handle;
     private final boolean zeroCopy;
 
@@ -21,8 +22,9 @@ final class PageSource implements EventSource {
     private boolean ended;
 
     /** Takes ownership of a reader. */
-    PageSource(Connection connection, long reader, boolean zeroCopy) {
+    PageSource(Connection connection, long streamId, long reader, boolean zeroCopy) {
         this.connection = connection;
+        this.streamId = streamId;
         // No warning: Java streams are rarely closed, and this one uses few resources.
         this.handle = new Handle(this, null, reader, Handle.Kind.READER);
         this.zeroCopy = zeroCopy;
@@ -64,7 +66,7 @@ final class PageSource implements EventSource {
 
     /** Passes the library's next page to a receiver, or closes the reader at the end. */
     private Operation<Void> next(boolean adopts, LongConsumer receiver) {
-        return new Operation<>() {
+        return new Request<>(connection, "read", streamId) {
             @Override
             public long start(long queue, long tag) {
                 connection.checkOpen();

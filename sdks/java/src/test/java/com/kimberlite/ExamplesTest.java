@@ -59,6 +59,7 @@ class ExamplesTest {
             value = {
                 "Quickstart | verify: valid=true, 3 events",
                 "QuickstartAsync | 100",
+                "Tracing | same trace: true",
                 "Crud | history: 5 events",
                 "Attributes | about patient/7: 0 visit.created",
                 "Transactions | the address is taken",

@@ -1,0 +1,88 @@
+package kimberlite
+
+import (
+	"context"
+
+	"github.com/kimberlitedb/kimberlite-go/internal/native"
+)
+
+// Tracer observes a client's calls. The module otelkimberlite implements it for OpenTelemetry.
+type Tracer interface {
+	// StartCall runs before a call is sent, and the client calls end with its error or nil. Unless
+	// traceparent is empty, a write adds it to the metadata of events without an id. It must be a
+	// W3C Trace Context header value.
+	StartCall(ctx context.Context, call TracedCall) (traceparent string, end func(*Error))
+}
+
+// TracedCall describes a call to a [Tracer].
+type TracedCall struct {
+	_ keyed
+	// Operation is the call's name, the same in every language.
+	Operation string
+	// TenantID is the client's tenant.
+	TenantID uint64
+	// Address is the client's address; empty if it has several.
+	Address string
+	// Stream is the call's stream, or 0.
+	Stream StreamID
+	// Events is the number of events in a write.
+	Events int
+	// SQL is a query's statement, including its literals.
+	SQL string
+}
+
+// SetTracer replaces the tracer of all clients that share this one's connections; nil removes it.
+func (c *Client) SetTracer(tracer Tracer) {
+	if tracer == nil {
+		c.connected().tracer.Store(nil)
+	} else {
+		c.connected().tracer.Store(&tracer)
+	}
+}
+
+// callSpan is the state of a traced call.
+type callSpan struct {
+	traceparent string
+	end         func(*Error)
+	batchBytes  int
+}
+
+// beginTraced starts a call and its span, which finish ends.
+func (c *Client) beginTraced(ctx context.Context, traced TracedCall) (*native.Call, error) {
+	call, err := c.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	connected := c.connected()
+	if tracer := connected.tracer.Load(); tracer != nil {
+		traced.TenantID, traced.Address = connected.tenant, connected.address
+		traceparent, end := (*tracer).StartCall(ctx, traced)
+		call.Span = &callSpan{traceparent: traceparent, end: end}
+	}
+	return call, nil
+}
+
+// injectTraceContext adds the call's context to a batch; with a key, that of the first attempt.
+func injectTraceContext(call *native.Call, events *batch, settings *appendSettings) {
+	span, traced := call.Span.(*callSpan)
+	if !traced {
+		return
+	}
+	span.batchBytes = len(events.data)
+	if settings.native.Flags&native.AppendWithKey != 0 {
+		key := AppendKey{settings.native.KeyProducerID, settings.native.KeySequence}
+		span.traceparent = retryContexts.get(writeID{key, span.batchBytes})
+	}
+	if span.traceparent != "" {
+		events.addTraceparent(span.traceparent)
+	}
+}
+
+func endSpan(call *native.Call, err *Error) {
+	if span, traced := call.Span.(*callSpan); traced {
+		if err != nil && err.AppendKey != nil {
+			retryContexts.put(writeID{*err.AppendKey, span.batchBytes}, span.traceparent)
+		}
+		span.end(err)
+	}
+}

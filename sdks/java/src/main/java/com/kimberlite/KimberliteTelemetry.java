@@ -1,0 +1,154 @@
+package com.kimberlite;
+
+import io.opentelemetry.api.OpenTelemetry;
+import io.opentelemetry.api.common.Attributes;
+import io.opentelemetry.api.common.AttributesBuilder;
+import io.opentelemetry.api.trace.Span;
+import io.opentelemetry.api.trace.SpanBuilder;
+import io.opentelemetry.api.trace.SpanContext;
+import io.opentelemetry.api.trace.SpanKind;
+import io.opentelemetry.api.trace.StatusCode;
+import io.opentelemetry.api.trace.Tracer;
+import io.opentelemetry.api.trace.propagation.W3CTraceContextPropagator;
+import io.opentelemetry.context.Context;
+import io.opentelemetry.context.propagation.TextMapGetter;
+
+import java.util.List;
+import java.util.Map;
+import java.util.function.Consumer;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+
+/** OpenTelemetry tracing. It requires {@code io.opentelemetry:opentelemetry-api}. */
+// A transitive requirement would make every modular program need OpenTelemetry to compile.
+@SuppressWarnings("exports")
+public final class KimberliteTelemetry {
+    private static final int MAX_STATEMENT = 2048;
+
+    /** Quoted names and comments can hold personal data too. */
+    private static final Pattern PRIVATE =
+            Pattern.compile(
+                    "(?is)(?:\\bx)?(?:'[^']*'?)++|(?:\"[^\"]*\"?)++|`[^`]*`?|\\[[^\\]]*\\]?"
+                            + "|--[^\\n]*|/\\*.*?(?:\\*/|$)"
+                            + "|[?.]?\\b\\d[\\w.]*|\\b(?:true|false)\\b");
+
+    private static final Pattern SERVER =
+            Pattern.compile("(?!embedded:|memory:)(?:\\w+://)?\\[?([^\\]/]+)\\]?:(\\d{1,5})");
+
+    private final Tracer tracer;
+    private final Attributes common;
+    private final boolean propagate;
+
+    private KimberliteTelemetry(Tracer tracer, Attributes common, boolean propagate) {
+        this.tracer = tracer;
+        this.common = common;
+        this.propagate = propagate;
+    }
+
+    /**
+     * Records a span for each call of a client and of its views, without changing any event.
+     *
+     * @param client the client
+     * @param openTelemetry provides the tracer
+     */
+    public static void instrument(KimberliteClient client, OpenTelemetry openTelemetry) {
+        instrument(client, openTelemetry, false);
+    }
+
+    /**
+     * Records a span for each call of a client and of its views. Calling it again replaces the
+     * settings.
+     *
+     * @param client the client
+     * @param openTelemetry provides the tracer
+     * @param propagate whether sampled writes add a {@code traceparent} to the metadata of events
+     *     that have no event id. A retry with the key of an error must then use an instrumented
+     *     client in the same process.
+     */
+    public static void instrument(
+            KimberliteClient client, OpenTelemetry openTelemetry, boolean propagate) {
+        Connection connection = client.operations().connection();
+        Tracer tracer = openTelemetry.getTracer("kimberlite", KimberliteClient.libraryVersion());
+        Attributes common = clientAttributes(connection.tenantId, connection.addresses);
+        connection.setTracing(new KimberliteTelemetry(tracer, common, propagate)::start);
+    }
+
+    /**
+     * Returns the current context with the span that wrote an event, for use as a parent or link.
+     *
+     * @param event an event that was read
+     * @return the context, which is unchanged if the event has no valid {@code traceparent}
+     */
+    public static Context writerContext(Event event) {
+        var carrier = Map.of("traceparent", TraceContext.find(event.metadata().orElse("")));
+        return W3CTraceContextPropagator.getInstance()
+                .extract(Context.current(), carrier, new MapGetter());
+    }
+
+    private static final class MapGetter implements TextMapGetter<Map<String, String>> {
+        @Override
+        public Iterable<String> keys(Map<String, String> carrier) {
+            return carrier.keySet();
+        }
+
+        @Override
+        public String get(Map<String, String> carrier, String key) {
+            return carrier.get(key);
+        }
+    }
+
+    static Attributes clientAttributes(long tenantId, List<String> addresses) {
+        AttributesBuilder all = Attributes.builder().put("db.system.name", "kimberlite");
+        all.put("db.namespace", Long.toUnsignedString(tenantId));
+        Matcher server = SERVER.matcher(addresses.size() == 1 ? addresses.get(0) : "");
+        if (server.matches()) {
+            all.put("server.address", server.group(1));
+            all.put("server.port", Long.parseLong(server.group(2)));
+        }
+        return all.build();
+    }
+
+    private Consumer<KimberliteException> start(
+            String operation, long stream, String sql, Batch batch, AppendKey key) {
+        SpanBuilder builder = tracer.spanBuilder(operation).setSpanKind(SpanKind.CLIENT);
+        builder.setAllAttributes(common).setAttribute("db.operation.name", operation);
+        if (stream != 0) {
+            builder.setAttribute("kimberlite.stream.id", stream);
+        }
+        if (sql != null) {
+            String text = sql.substring(0, Math.min(sql.length(), MAX_STATEMENT));
+            builder.setAttribute("db.query.text", PRIVATE.matcher(text).replaceAll("?"));
+        }
+        if (batch != null && batch.count() > 1) {
+            builder.setAttribute("db.operation.batch.size", batch.count());
+        }
+        Span span = builder.startSpan();
+        if (batch == null) {
+            return error -> end(span, error);
+        }
+        TraceContext context = new TraceContext(batch, key, traceparent(span.getSpanContext()));
+        context.inject(batch);
+        return error -> {
+            if (error != null) {
+                error.appendKey().ifPresent(context::remember);
+            }
+            end(span, error);
+        };
+    }
+
+    private String traceparent(SpanContext ids) {
+        if (!propagate || !ids.isSampled()) {
+            return null;
+        }
+        return "00-" + ids.getTraceId() + "-" + ids.getSpanId() + "-" + ids.getTraceFlags().asHex();
+    }
+
+    private static void end(Span span, KimberliteException error) {
+        if (error != null) {
+            // The message is omitted, because it can quote SQL.
+            span.setStatus(StatusCode.ERROR).setAttribute("error.type", error.errorName());
+            span.setAttribute("db.response.status_code", error.errorName());
+        }
+        span.end();
+    }
+}

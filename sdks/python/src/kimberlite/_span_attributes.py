@@ -1,0 +1,65 @@
+"""The names and attributes of spans. test-fixtures/tracing.json keeps all SDKs consistent."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Any, Final, Union
+
+from kimberlite._abi import SUBSCRIBE_ALL_STREAMS, SUBSCRIBE_OPTIONS
+from kimberlite._completions import Operation
+from kimberlite._records import AdminOperation
+
+Attributes = dict[str, Union[str, int]]
+
+STREAM_ID: Final = "kimberlite.stream.id"
+
+_MAX_STATEMENT: Final = 2048
+# Quoted names and comments can hold personal data too.
+_PRIVATE: Final = re.compile(
+    r"""(?:\bx)?(?:'[^']*'?)+|(?:"[^"]*"?)+|`[^`]*`?|\[[^\]]*\]?|--[^\n]*|/\*.*?(?:\*/|$)"""
+    r"|[?.]?\b\d[\w.]*|\b(?:true|false)\b",
+    re.ASCII | re.DOTALL | re.IGNORECASE,
+)
+_SERVER: Final = re.compile(r"(?!embedded:|memory:)(?:\w+://)?\[?([^\]/]+)\]?:(\d{1,5})")
+
+# The submit functions whose spans have another name, or that have no span.
+_NAMES: Final = {
+    "close": None,
+    "named_reader_commit": "commit_reader",
+    "query_cursor": "query",
+    "reader_next": "read",
+    "stream_append": "append",
+    "stream_by_name": "stream_info",
+    "stream_create": "create_stream",
+    "stream_read": "read",
+    "subscription_wait": None,
+    "transact_with": "transact",
+}
+_STREAM_FIRST: Final = {"stream_append", "stream_info", "stream_read", "verify", "verify_locally"}
+
+
+def client_attributes(tenant_id: int, addresses: Sequence[str]) -> Attributes:
+    """Returns the attributes of all of a client's spans."""
+    attributes: Attributes = {"db.system.name": "kimberlite", "db.namespace": str(tenant_id)}
+    if len(addresses) == 1 and (server := _SERVER.fullmatch(addresses[0])):
+        attributes.update({"server.address": server[1], "server.port": int(server[2])})
+    return attributes
+
+
+def describe(operation: Operation[Any]) -> tuple[str | None, Attributes]:
+    """Returns the name of an operation's span, if it has one, and its own attributes."""
+    if isinstance(operation, AdminOperation):
+        return operation.name, {}
+    function = operation.function.__name__.removeprefix("kmb_submit_")
+    arguments: tuple[Any, ...] = operation.arguments
+    if function == "subscription_open":
+        _, flags, stream_id, _, _, _, reader, *_ = SUBSCRIBE_OPTIONS.unpack(arguments[0])
+        if flags & SUBSCRIBE_ALL_STREAMS:
+            return "open_reader" if reader else "follow", {}
+        return "subscribe", {STREAM_ID: stream_id}
+    name = _NAMES.get(function, function)
+    if name == "query":
+        statement = arguments[0].decode()[:_MAX_STATEMENT]
+        return name, {"db.query.text": _PRIVATE.sub("?", statement)}
+    return name, {STREAM_ID: arguments[0]} if function in _STREAM_FIRST else {}

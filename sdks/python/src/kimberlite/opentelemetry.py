@@ -1,0 +1,174 @@
+"""OpenTelemetry tracing. It requires ``pip install "kimberlite[opentelemetry]"``."""
+
+from __future__ import annotations
+
+from asyncio import CancelledError
+from collections.abc import Generator
+from contextlib import contextmanager
+from types import SimpleNamespace
+from typing import Any, Callable, Final
+
+from opentelemetry import trace
+from opentelemetry.context import Context, get_current
+from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
+
+from kimberlite._buffers import BatchBuffer
+from kimberlite._completions import Operation
+from kimberlite._error_base import KimberliteError
+from kimberlite._events import Event
+from kimberlite._reads import PageBuffer
+from kimberlite._retries import Write
+from kimberlite._span_attributes import STREAM_ID, Attributes, client_attributes, describe
+from kimberlite._trace_context import TracedWrite
+from kimberlite.aio import AsyncClient
+from kimberlite.client import Client, version
+
+# Where the events are among the arguments of each write.
+_DATA_INDEX: Final = {"append": 1, "transact": 3}
+
+
+def instrument(
+    client: Client | AsyncClient,
+    *,
+    tracer_provider: trace.TracerProvider | None = None,
+    propagate: bool = False,
+) -> None:
+    """Records a span for each call of a client, and of the objects that it creates afterwards.
+
+    ``tracer_provider`` defaults to the global one. With ``propagate``, sampled writes add a
+    ``traceparent`` to the metadata of events that have no ``event_id``. A retry with the key of
+    an error must then use an instrumented client in the same process. Calling this function again
+    replaces the settings.
+    """
+    if not isinstance(client, (Client, AsyncClient)):
+        raise TypeError(f"client must be a Client or an AsyncClient, not {type(client).__name__}")
+    if not isinstance(propagate, bool):
+        raise TypeError(f"propagate must be a bool, not {type(propagate).__name__}")
+    kind = _BlockingQueue if isinstance(client, Client) else _AsyncQueue
+    internals: Any = client
+    internals._queue = kind(
+        getattr(internals._queue, "untraced", internals._queue),
+        trace.get_tracer("kimberlite", version(), tracer_provider),
+        client_attributes(client.tenant_id, internals._addresses),
+        propagate,
+    )
+
+
+def writer_context(event: Event) -> Context:
+    """Returns the current context with the span that wrote an event, for use as a parent or link.
+
+    If the event has no valid ``traceparent``, the context is unchanged.
+    """
+    try:
+        traceparent = (event.metadata or {}).get("traceparent")
+    except (RecursionError, ValueError):
+        # Python rejects some valid JSON, such as very long integers.
+        traceparent = None
+    carrier = {"traceparent": traceparent} if isinstance(traceparent, str) else {}
+    return TraceContextTextMapPropagator().extract(carrier, get_current())
+
+
+def _error_attributes(error: BaseException) -> Attributes:
+    """Omits the message, which can quote SQL."""
+    if isinstance(error, (KimberliteError, CancelledError)):
+        name = error.name if isinstance(error, KimberliteError) else "CANCELLED"
+        return {"error.type": name, "db.response.status_code": name}
+    return {"error.type": type(error).__qualname__}
+
+
+class _TracedQueue:
+    """Replaces a client's queue, so that other clients run no tracing code."""
+
+    def __init__(
+        self, untraced: Any, tracer: trace.Tracer, attributes: Attributes, propagate: bool
+    ) -> None:
+        self.untraced = untraced
+        self._tracer = tracer
+        self._attributes = attributes
+        self._propagate = propagate
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.untraced, name)
+
+    @contextmanager
+    def _span(self, name: str, own: Attributes) -> Generator[trace.SpanContext, None, None]:
+        attributes = {**self._attributes, "db.operation.name": name, **own}
+        span = self._tracer.start_span(name, kind=trace.SpanKind.CLIENT, attributes=attributes)
+        try:
+            yield span.get_span_context()
+        except BaseException as error:
+            span.set_attributes(_error_attributes(error))
+            span.set_status(trace.StatusCode.ERROR)
+            raise
+        finally:
+            span.end()
+
+    @contextmanager
+    def _call(self, operation: Operation[Any], propagate: bool) -> Generator[None, None, None]:
+        name, attributes = describe(operation)
+        if name is None:
+            yield
+        elif isinstance(operation, Write):
+            write = TracedWrite(operation, _DATA_INDEX[name])
+            if write.count > 1:
+                attributes["db.operation.batch.size"] = write.count
+            with self._span(name, attributes) as span:
+                traceparent = f"00-{span.trace_id:032x}-{span.span_id:016x}-{span.trace_flags:02x}"
+                write.inject(traceparent if propagate and span.trace_flags.sampled else None)
+                try:
+                    yield
+                except BaseException:
+                    write.remember()
+                    raise
+        else:
+            with self._span(name, attributes):
+                yield
+
+    async def step(self, step: Operation[Any] | Callable[[], Any], /) -> Any:
+        if callable(step):
+            return await self.untraced.step(step)
+        # A resumed import compares the stream with its source.
+        with self._call(step, propagate=False):
+            return await self.untraced.step(step)
+
+    def fetcher(self, buffer: BatchBuffer) -> Any:
+        fetcher = self.untraced.fetcher(buffer)
+        if not isinstance(buffer, PageBuffer):
+            return fetcher
+        attributes: Attributes = {STREAM_ID: buffer.stream_id}
+        return SimpleNamespace(fetch=lambda: self._fetch(fetcher, attributes))
+
+    def _fetch(self, fetcher: Any, attributes: Attributes) -> Any:
+        raise NotImplementedError
+
+
+class _BlockingQueue(_TracedQueue):
+    def run(self, operation: Operation[Any]) -> Any:
+        try:
+            with self._call(operation, self._propagate):
+                return self.untraced.run(operation)
+        except BaseException as error:
+            # An interrupt while the span ends must also report that the write has committed.
+            operation.annotate(error)
+            raise
+
+    def _fetch(self, fetcher: Any, attributes: Attributes) -> None:
+        with self._span("read", attributes):
+            fetcher.fetch()
+
+
+class _AsyncQueue(_TracedQueue):
+    async def run(self, operation: Operation[Any]) -> Any:
+        try:
+            with self._call(operation, self._propagate):
+                return await self.untraced.run(operation)
+        except BaseException as error:
+            operation.annotate(error)
+            raise
+
+    async def _fetch(self, fetcher: Any, attributes: Attributes) -> None:
+        with self._span("read", attributes):
+            await fetcher.fetch()
+
+
+__all__ = ["instrument", "writer_context"]

@@ -1,0 +1,2 @@
+/** OpenTelemetry tracing, for `import`. */
+export * from './opentelemetry.js';

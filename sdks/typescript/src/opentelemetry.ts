@@ -1,0 +1,121 @@
+/**
+ * OpenTelemetry tracing. It requires the package `@opentelemetry/api`.
+ *
+ * @module
+ */
+
+import * as api from '@opentelemetry/api';
+import { Client, KimberliteError, type StreamEvent, VERSION } from './index.js';
+import { WriteContext, countOf } from './trace-context.js';
+import { TRACEABLE, type TracedCall } from './tracer.js';
+
+/** The options of {@link instrument}. */
+export interface InstrumentOptions {
+  /** Defaults to the global provider. */
+  tracerProvider?: api.TracerProvider | undefined;
+  /**
+   * Makes sampled writes add a `traceparent` to the metadata of events that have no `eventId`. A
+   * retry with the key of an error must then use an instrumented client in the same thread.
+   */
+  propagate?: boolean | undefined;
+}
+
+const MAX_STATEMENT = 2048;
+
+/** Quoted names and comments can hold personal data too. */
+const PRIVATE = new RegExp(
+  [
+    /(?:\bx)?(?:'[^']*'?)+|(?:"[^"]*"?)+|`[^`]*`?|\[[^\]]*\]?/.source,
+    /--[^\n]*|\/\*.*?(?:\*\/|$)|[?.]?\b\d[\w.]*|\b(?:true|false)\b/.source,
+  ].join('|'),
+  'gis',
+);
+const SERVER = /^(?!embedded:|memory:)(?:\w+:\/\/)?\[?([^\]/]+)\]?:(\d{1,5})$/;
+const TRACEPARENT = /^(?!ff|00.{54})[\da-f]{2}-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?:$|-)/;
+
+function serverAttributes([address = '', ...others]: readonly string[]): api.Attributes {
+  const server = others.length === 0 ? SERVER.exec(address) : null;
+  return server === null ? {} : { 'server.address': server[1], 'server.port': Number(server[2]) };
+}
+
+function callAttributes({ name, streamId, sql }: TracedCall): api.Attributes {
+  const attributes: api.Attributes = { 'db.operation.name': name };
+  if (typeof streamId === 'number' || typeof streamId === 'bigint') {
+    attributes['kimberlite.stream.id'] = Number(streamId);
+  }
+  if (typeof sql === 'string') {
+    attributes['db.query.text'] = sql.slice(0, MAX_STATEMENT).replace(PRIVATE, '?');
+  }
+  return attributes;
+}
+
+/** Omits the message, which can quote SQL. */
+function errorAttributes(error: unknown): api.Attributes {
+  return error instanceof KimberliteError
+    ? { 'error.type': error.code, 'db.response.status_code': error.code }
+    : { 'error.type': error instanceof Error ? error.name : '_OTHER' };
+}
+
+function traceparentOf({ traceId, spanId, traceFlags }: api.SpanContext): string | undefined {
+  return (traceFlags & api.TraceFlags.SAMPLED) === 0
+    ? undefined
+    : `00-${traceId}-${spanId}-${traceFlags.toString(16).padStart(2, '0')}`;
+}
+
+/**
+ * Records a span for each call of a client and of its views. Calling it again replaces the options.
+ */
+export function instrument(client: Client, options: InstrumentOptions = {}): void {
+  const { tracerProvider = api.trace, propagate = false, ...unknown } = options;
+  if (!(client instanceof Client)) {
+    throw new TypeError('client must be the result of: await Client.connect(options)');
+  }
+  if (
+    typeof options !== 'object' ||
+    typeof propagate !== 'boolean' ||
+    Object.keys(unknown).length > 0
+  ) {
+    throw new TypeError('options takes only tracerProvider and the boolean propagate');
+  }
+  const tracer = tracerProvider.getTracer('kimberlite', VERSION);
+  const traceable = client[TRACEABLE]();
+  const common = {
+    'db.system.name': 'kimberlite',
+    'db.namespace': String(client.tenantId),
+    ...serverAttributes(traceable.addresses),
+  };
+  traceable.tracer = async (call, run) => {
+    const attributes = { ...common, ...callAttributes(call) };
+    const span = tracer.startSpan(call.name, { kind: api.SpanKind.CLIENT, attributes });
+    const write = new WriteContext(propagate ? traceparentOf(span.spanContext()) : undefined);
+    try {
+      return await run((events, key) => {
+        if (countOf(events) > 1) {
+          span.setAttribute('db.operation.batch.size', countOf(events));
+        }
+        return write.inject(events, key);
+      });
+    } catch (error) {
+      if (error instanceof KimberliteError && error.appendKey !== undefined) {
+        write.remember(error.appendKey);
+      }
+      span.setAttributes(errorAttributes(error)).setStatus({ code: api.SpanStatusCode.ERROR });
+      throw error;
+    } finally {
+      span.end();
+    }
+  };
+}
+
+/**
+ * Returns the active context with the span that wrote an event, for use as a parent or link. If the
+ * event has no valid `traceparent`, the context is unchanged.
+ */
+export function writerContext(event: StreamEvent): api.Context {
+  const traceparent = event.metadata?.['traceparent'];
+  const fields = typeof traceparent === 'string' ? TRACEPARENT.exec(traceparent) : null;
+  const [, traceId = '', spanId = '', flags = ''] = fields ?? [];
+  const writer = { traceId, spanId, traceFlags: parseInt(flags, 16), isRemote: true };
+  const active = api.context.active();
+  return api.isSpanContextValid(writer) ? api.trace.setSpanContext(active, writer) : active;
+}

@@ -1,0 +1,26 @@
+/** The client's hook for tracing, which the entry point `opentelemetry` implements. @internal */
+
+import type { Packed } from './append.js';
+import type { AppendKey } from './error-base.js';
+
+/** The key of the client's {@link Traceable}, the same in every bundle. @internal */
+export const TRACEABLE = Symbol.for('kimberlite.traceable');
+
+/** A call's name and arguments, which may not have been validated yet. @internal */
+export interface TracedCall {
+  readonly name: string;
+  readonly streamId?: unknown;
+  readonly sql?: unknown;
+}
+
+/** Returns the events that a traced write sends. @internal */
+export type Inject = (events: Packed, key: AppendKey | undefined) => Packed;
+
+/** @internal */
+export type Tracer = <T>(call: TracedCall, run: (inject?: Inject) => Promise<T>) => Promise<T>;
+
+/** What a client shares with its views. @internal */
+export interface Traceable {
+  readonly addresses: readonly string[];
+  tracer: Tracer | undefined;
+}
