@@ -20,6 +20,7 @@ namespace Kimberlite.Client
             SetPolicyOptions options,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
+                "set_policy",
                 6,
                 call =>
                 {
@@ -39,6 +40,7 @@ namespace Kimberlite.Client
             PlaceHoldOptions options,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
+                "place_hold",
                 7,
                 call =>
                 {
@@ -56,6 +58,7 @@ namespace Kimberlite.Client
             string name,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
+                "release_hold",
                 8,
                 call =>
                 {
@@ -73,6 +76,7 @@ namespace Kimberlite.Client
             SignedCheckpointOptions? options = null,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
+                "signed_checkpoint",
                 1,
                 call =>
                 {
@@ -92,6 +96,7 @@ namespace Kimberlite.Client
             long offset,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
+                "prove",
                 2,
                 call =>
                 {
@@ -115,6 +120,7 @@ namespace Kimberlite.Client
             string publicKey,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
+                "verify_history",
                 3,
                 call =>
                 {
@@ -137,6 +143,7 @@ namespace Kimberlite.Client
             EraseOptions options,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
+                "erase",
                 9,
                 call =>
                 {
@@ -155,6 +162,7 @@ namespace Kimberlite.Client
             ExpireOptions options,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
+                "expire",
                 10,
                 call =>
                 {
@@ -171,6 +179,7 @@ namespace Kimberlite.Client
             RemovalStatusOptions? options = null,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
+                "removal_status",
                 11,
                 call =>
                 {

@@ -85,7 +85,7 @@ class AsyncAdminMethods:
             call.flag("pack_blocks", pack_blocks)
         if replace is not False:
             call.flag("replace", replace)
-        operation = call.operation(self._handle, timeout_ms)
+        operation = call.operation("set_policy", self._handle, timeout_ms)
         return read_set_policy_result(await self._queue.run(operation))
 
     async def place_hold(
@@ -115,7 +115,7 @@ class AsyncAdminMethods:
             call.number("stream", stream)
         if subject is not _OMITTED:
             call.text("subject", subject)
-        operation = call.operation(self._handle, timeout_ms)
+        operation = call.operation("place_hold", self._handle, timeout_ms)
         return read_place_hold_result(await self._queue.run(operation))
 
     async def release_hold(
@@ -134,7 +134,7 @@ class AsyncAdminMethods:
 
         call = Invocation(8)
         call.text("name", name)
-        operation = call.operation(self._handle, timeout_ms)
+        operation = call.operation("release_hold", self._handle, timeout_ms)
         return read_release_hold_result(await self._queue.run(operation))
 
     async def signed_checkpoint(
@@ -153,7 +153,7 @@ class AsyncAdminMethods:
         call = Invocation(1)
         if since is not None:
             call.text("since", since)
-        operation = call.operation(self._handle, timeout_ms)
+        operation = call.operation("signed_checkpoint", self._handle, timeout_ms)
         return Reader.text(await self._queue.run(operation))
 
     async def prove(
@@ -176,7 +176,7 @@ class AsyncAdminMethods:
         call = Invocation(2)
         call.number("stream", stream)
         call.number("offset", offset)
-        operation = call.operation(self._handle, timeout_ms)
+        operation = call.operation("prove", self._handle, timeout_ms)
         return Reader.text(await self._queue.run(operation))
 
     async def verify_history(
@@ -201,7 +201,7 @@ class AsyncAdminMethods:
         call = Invocation(3)
         call.text("checkpoint", checkpoint)
         call.text("public_key", public_key)
-        operation = call.operation(self._handle, timeout_ms)
+        operation = call.operation("verify_history", self._handle, timeout_ms)
         return read_history_report(await self._queue.run(operation))
 
     async def erase(
@@ -247,7 +247,7 @@ class AsyncAdminMethods:
             call.numbers("offsets", offsets)
         if dry_run is not False:
             call.flag("dry_run", dry_run)
-        operation = call.operation(self._handle, timeout_ms)
+        operation = call.operation("erase", self._handle, timeout_ms)
         return read_erasure_receipt(await self._queue.run(operation))
 
     async def expire(
@@ -273,7 +273,7 @@ class AsyncAdminMethods:
             call.number("deleted_tenant", deleted_tenant)
         if dry_run is not False:
             call.flag("dry_run", dry_run)
-        operation = call.operation(self._handle, timeout_ms)
+        operation = call.operation("expire", self._handle, timeout_ms)
         return read_expire_result(await self._queue.run(operation))
 
     async def removal_status(
@@ -298,5 +298,5 @@ class AsyncAdminMethods:
             call.text("reference", reference)
         if compact is not False:
             call.flag("compact", compact)
-        operation = call.operation(self._handle, timeout_ms)
+        operation = call.operation("removal_status", self._handle, timeout_ms)
         return read_removal_status(await self._queue.run(operation))
