@@ -43,6 +43,7 @@ _VIEWS: Final[dict[str, tuple[str, list[str]]]] = {
     "_events": ("*, timestamp_ns, text, time_ns", ["stream", "id"]),
     "_holds": ("*, placed_ns", []),
     "_policies": ("*", []),
+    "_removals": ("*, timestamp_ns", []),
     "_streams": ("*, created_ns, last_timestamp_ns", ["id"]),
 }
 # What every server has, as it is returned without DESCRIBE.
