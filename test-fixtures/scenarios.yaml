@@ -1211,6 +1211,23 @@ scenarios:
       - connect: {client: nobody, token: guessed, expected_error: AUTH_FAILED, expected_error_retryable: false}
       - connect: {client: nobody, token: "", expected_error: AUTH_FAILED}
 
+  - name: replaced_token
+    doc: Later calls use a new token, a subscription continues, and a rejected token can be replaced.
+    backends: [server]
+    setup: [{create_stream: {name: s, data_class: NonPHI}}]
+    steps:
+      - connect: {client: c, token: reader}
+      - subscribe: {client: c, stream: s}
+      - set_token: {client: c, token: guessed, expected_error: AUTH_FAILED}
+      - set_token: {client: c, token: scenario-token-writer, expected_principal: writer, expected_role: Writer}
+      - append: {client: c, stream: s, events: [a]}
+      - next: {expected_events: [a]}
+
+  - name: embedded_databases_ignore_tokens
+    backends: [embedded]
+    steps:
+      - set_token: {token: unused, expected_principal: local, expected_role: Admin}
+
   - name: audit_of_reads_of_phi
     setup: [{create_stream: {name: phi, data_class: PHI}}, {create_stream: {name: plain, data_class: NonPHI}}, {append: {stream: phi, events: [a]}}, {append: {stream: plain, events: [a]}}]
     steps:

@@ -531,6 +531,12 @@ struct ArrowArrayStream {
 #define KMB_INVOKE_REMOVAL_STATUS 11
 
 /**
+ * Replaces the client's token and waits until a server has accepted it. Subscriptions continue
+ * without a gap. Embedded databases ignore the token.
+ */
+#define KMB_INVOKE_SET_TOKEN 12
+
+/**
  * Bytes in one event.
  */
 #define KMB_LIMIT_EVENT_BYTES 8388608
@@ -621,7 +627,7 @@ struct ArrowArrayStream {
 /**
  * Bytes in a token.
  */
-#define KMB_LIMIT_TOKEN_BYTES 4096
+#define KMB_LIMIT_TOKEN_BYTES 32768
 
 /**
  * Bytes in one SQL statement.

@@ -345,6 +345,23 @@ func (c *Client) RemovalStatus(
 	return readRemovalStatus(r), nil
 }
 
+// SetToken replaces the client's token and waits until a server has accepted it. Subscriptions
+// continue without a gap. Embedded databases ignore the token.
+//
+// token: the new token.
+func (c *Client) SetToken(
+	ctx context.Context,
+	token string,
+) (TokenIdentity, error) {
+	var args record
+	args.putText("token", token)
+	r, err := c.invoke(ctx, "set_token", 12, args)
+	if err != nil {
+		return TokenIdentity{}, err
+	}
+	return readTokenIdentity(r), nil
+}
+
 // SetPolicyResult is the result of setting a retention policy.
 type SetPolicyResult struct {
 	_ keyed
@@ -667,5 +684,20 @@ func readRemovalStatus(r record) (result RemovalStatus) {
 	result.IsBackedUp = r.number() != 0
 	result.IsExpirySuspended = r.number() != 0
 	result.Position = Position(r.number())
+	return result
+}
+
+// TokenIdentity is the holder of a token.
+type TokenIdentity struct {
+	_ keyed
+	// The holder's name in the audit trail.
+	Principal string
+	// The role on the client's tenant: Reader, Writer, Auditor or Admin.
+	Role string
+}
+
+func readTokenIdentity(r record) (result TokenIdentity) {
+	result.Principal = string(r.data())
+	result.Role = string(r.data())
 	return result
 }

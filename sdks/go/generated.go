@@ -282,7 +282,7 @@ const (
 	// Bytes of UTF-8 in a stream's name; at least 1.
 	LimitStreamNameBytes = 255
 	// Bytes in a token.
-	LimitTokenBytes = 4096
+	LimitTokenBytes = 32768
 	// Bytes in one SQL statement.
 	LimitSQLBytes = 1048576
 	// Parameters of one statement.
@@ -350,6 +350,8 @@ type Config struct {
 	TLSServerName string
 	// The client's name in the server's log; defaults to the SDK's name.
 	ClientName string
+	// A file that contains the token. The client switches to a new token when the file changes.
+	TokenFile string
 }
 
 // apply hands on what was chosen.
@@ -366,6 +368,7 @@ func (c *Config) apply(to *options) {
 	to.text("tls_client_key_file", c.TLSClientKeyFile)
 	to.text("tls_server_name", c.TLSServerName)
 	to.text("client_name", c.ClientName)
+	to.text("token_file", c.TokenFile)
 }
 
 // errorPages is the site's folder with a page for each error.

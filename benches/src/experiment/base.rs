@@ -3,6 +3,7 @@
 
 use kimberlite_client::{Config, Value, blocking};
 
+use super::grants;
 use crate::context::{BenchContext, config};
 use crate::device::{self, SyncedFile};
 use crate::peers::{self, add_comparison};
@@ -48,6 +49,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         context::remove(&folder)?;
     }
     server.stop()?;
+    grants::measure(context, &mut table)?;
     let mut report = Report::default();
     report.table(&table);
     Ok(report)

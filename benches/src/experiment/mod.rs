@@ -6,6 +6,7 @@ mod clients;
 mod cluster;
 mod encryption;
 mod follow;
+mod grants;
 mod index;
 mod join;
 mod load;

@@ -103,7 +103,9 @@ impl ConnectionOptions {
         work: impl AsyncFnOnce(Client) -> CliResult<T>,
     ) -> CliResult<T> {
         let (config, actor) = (self.config()?, self.actor()?);
-        let client = signals.interruptible(connect(config.clone(), mode)).await?;
+        let client = signals
+            .interruptible(connect(config.clone(), self.renewable_token_file(), mode))
+            .await?;
         let acting = match actor {
             Some((user, purpose)) => client.acting_for(&user, &purpose),
             None => Ok(client.clone()),
@@ -190,6 +192,12 @@ impl ConnectionOptions {
         }
     }
 
+    /// A pipe can be read only once, and the client reads only UTF-8.
+    fn renewable_token_file(&self) -> Option<&Path> {
+        let is_renewable = |file: &&Path| file.is_file() && std::fs::read_to_string(file).is_ok();
+        self.token_file.as_deref().filter(is_renewable)
+    }
+
     fn token(&self) -> CliResult<Option<String>> {
         match (&self.token, &self.token_file) {
             (Some(token), _) => Ok(Some(token.clone())),
@@ -199,7 +207,11 @@ impl ConnectionOptions {
     }
 }
 
-async fn connect(config: Config, mode: DatabaseMode) -> CliResult<Client> {
+async fn connect(
+    config: Config,
+    token_file: Option<&Path>,
+    mode: DatabaseMode,
+) -> CliResult<Client> {
     if config.is_read_only() {
         show_warnings();
     }
@@ -207,11 +219,17 @@ async fn connect(config: Config, mode: DatabaseMode) -> CliResult<Client> {
         check_exists(&config)?;
     }
     let with_token = config.auth_token.is_some();
-    Client::connect(config).await.map_err(|e| {
+    let connected = match token_file {
+        Some(file) => {
+            Client::connect_with_token_file(Config { auth_token: None, ..config }, file).await
+        }
+        None => Client::connect(config).await,
+    };
+    connected.map_err(|e| {
         let refused = e.code == kimberlite::ErrorCode::AuthFailed;
         let failure = Failure::from(e).during("connecting");
         if refused && with_token {
-            failure.hint("check the token: the server does not know it")
+            failure.hint("check the token: the server does not accept it")
         } else {
             failure
         }

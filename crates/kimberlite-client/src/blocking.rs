@@ -1,6 +1,7 @@
 //! The same client for synchronous callers. It parks the calling thread itself, so it also works on
 //! a thread of another runtime, which it then blocks like any blocking call.
 
+use std::path::Path;
 use std::time::Duration;
 
 use kimberlite_wire::block::Hash;
@@ -37,6 +38,11 @@ impl Client {
     /// See [`crate::Client::connect`].
     pub fn connect(config: Config) -> Result<Client, Error> {
         Ok(Client { inner: block_on(crate::Client::connect(config))? })
+    }
+
+    /// See [`crate::Client::connect_with_token_file`].
+    pub fn connect_with_token_file(config: Config, path: &Path) -> Result<Client, Error> {
+        Ok(Client { inner: block_on(crate::Client::connect_with_token_file(config, path))? })
     }
 
     /// The same client, asynchronous.

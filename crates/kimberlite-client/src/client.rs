@@ -1,6 +1,7 @@
 //! The asynchronous client.
 
 use std::fmt;
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -54,7 +55,18 @@ impl Client {
     /// or option; CONNECTION_FAILED names the cause for each address; AUTH_FAILED, TENANT_NOT_FOUND
     /// and PERMISSION_DENIED come from the server, STORAGE and CORRUPTION from an embedded one.
     pub async fn connect(config: Config) -> Result<Client, Error> {
-        Ok(Client { backend: Arc::new(Backend::open(config).await?), leases: Arc::default() })
+        Client::open(config, None).await
+    }
+
+    /// Connects with the token in a file, and switches to a new one when the file changes. Embedded
+    /// databases ignore the file.
+    pub async fn connect_with_token_file(config: Config, path: &Path) -> Result<Client, Error> {
+        Client::open(config, Some(path)).await
+    }
+
+    async fn open(config: Config, token_file: Option<&Path>) -> Result<Client, Error> {
+        let backend = Arc::new(Backend::open(config, token_file).await?);
+        Ok(Client { backend, leases: Arc::default() })
     }
 
     /// The same client on behalf of a person, whose name and purpose are recorded with what it

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use kimberlite_wire::{Actor, Error, ErrorCode, Origin, Role, constant};
 
+use crate::grants::Grants;
+
 /// The principal of whoever opens an embedded database.
 pub const LOCAL_PRINCIPAL: &str = "local";
 
@@ -21,6 +23,9 @@ pub struct Caller {
     knows_removal: bool,
     requires_actor: bool,
     allows_removal: bool,
+    grants: Option<Grants>,
+    /// Whether its actor was authenticated rather than claimed.
+    is_person: bool,
     /// The person of one request, and the caller of the connection on which it came.
     acting: Option<(Arc<Actor>, Arc<Caller>)>,
 }
@@ -36,6 +41,8 @@ impl Caller {
             knows_removal: true,
             requires_actor: false,
             allows_removal: false,
+            grants: None,
+            is_person: false,
             acting: None,
         }
     }
@@ -78,9 +85,38 @@ impl Caller {
         self.allows_removal
     }
 
-    /// The same caller on behalf of a person. Fails as [`Actor::check`] does.
+    /// The same caller with its role narrowed by grants; `None` leaves it unchanged.
+    pub fn restricted_to(&self, grants: Option<Grants>) -> Caller {
+        match grants {
+            Some(_) => Caller { grants, role: self.role(), admin_of_all: false, ..self.clone() },
+            None => self.clone(),
+        }
+    }
+
+    /// `None` if its role applies to every stream.
+    pub fn grants(&self) -> Option<&Grants> {
+        self.grants.as_ref()
+    }
+
+    /// The same caller as an authenticated person, who is recorded with every request and cannot
+    /// act for anybody else. Fails as [`Actor::check`] does.
+    pub fn authenticated_as(&self, user: &str) -> Result<Arc<Caller>, Error> {
+        let actor = Arc::new(Actor { user: user.to_string(), purpose: String::new() });
+        Arc::new(Caller { is_person: true, ..self.clone() }).acting_for(actor)
+    }
+
+    /// The same caller on behalf of a person. Fails as [`Actor::check`] does, and with
+    /// PERMISSION_DENIED if the caller is another person.
     pub fn acting_for(self: &Arc<Caller>, actor: Arc<Actor>) -> Result<Arc<Caller>, Error> {
         actor.check()?;
+        if let Some(person) = self.actor().filter(|a| self.is_person && a.user != actor.user) {
+            let detail = format!(
+                "the token belongs to {:?}, who cannot act for anybody else; pass that name to \
+                 acting_for",
+                person.user
+            );
+            return Err(Error::new(ErrorCode::PermissionDenied, detail));
+        }
         let acting = Some((actor, self.connection().clone()));
         Ok(Arc::new(Caller { acting, ..Caller::clone(self) }))
     }

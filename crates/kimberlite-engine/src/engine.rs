@@ -403,7 +403,7 @@ impl Engine {
         self.recording_refusal(caller, attempt, response, timeout)
     }
 
-    /// The same response, which is recorded first if it is PERMISSION_DENIED. If that fails or
+    /// The same response, which is recorded first if it is a refusal. If that fails or
     /// takes long, the caller is refused all the same.
     fn recording_refusal(
         &self,
@@ -416,7 +416,7 @@ impl Engine {
         let patience = timeout.map_or(REFUSAL_PATIENCE, |left| REFUSAL_PATIENCE.min(left / 2));
         Box::pin(async move {
             let error = match response.await {
-                Err(error) if error.code == ErrorCode::PermissionDenied => error,
+                Err(error) if permissions::is_refusal(&caller, &error) => error,
                 other => return other,
             };
             audit.refusal(&caller, attempt, &error, patience).await;
@@ -439,7 +439,7 @@ impl Engine {
             Ok(operation) => lookups.submit(operation, deadline.at(), may_block),
             Err(error) => ready(Err(error)),
         };
-        if let Err(error) = permissions::check_actor(caller, request.operation()) {
+        if let Err(error) = permissions::check_request(caller, request.operation()) {
             return ready(Err(error));
         }
         let change_reader = |change| write(checks::change_reader(applied, caller, change));

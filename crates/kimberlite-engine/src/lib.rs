@@ -19,6 +19,7 @@ mod engine_removal;
 #[cfg(all(test, shuttle))]
 mod engine_schedules;
 mod errors;
+mod grants;
 #[allow(unsafe_code)]
 mod heap;
 mod ledger;
@@ -49,6 +50,7 @@ pub use audit::{AdminAct, AuditedToken};
 pub use caller::{Caller, LOCAL_PRINCIPAL};
 pub use clock::{Clock, SystemClock};
 pub use engine::{Engine, check_folder, database_for_indexer, make_folder};
+pub use grants::Grants;
 pub use heap::release_free_memory;
 pub use kimberlite_crypto::{KeyRing, KeySource};
 #[cfg(unix)]

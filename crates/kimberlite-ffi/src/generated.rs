@@ -420,6 +420,10 @@ pub const KMB_INVOKE_EXPIRE: u32 = 10;
 /// Reports whether removed events have left the files of every member.
 pub const KMB_INVOKE_REMOVAL_STATUS: u32 = 11;
 
+/// Replaces the client's token and waits until a server has accepted it. Subscriptions continue
+/// without a gap. Embedded databases ignore the token.
+pub const KMB_INVOKE_SET_TOKEN: u32 = 12;
+
 /// Bytes in one event.
 pub const KMB_LIMIT_EVENT_BYTES: u64 = 8388608;
 
@@ -475,7 +479,7 @@ pub const KMB_LIMIT_INITIAL_CREDIT_BYTES: u64 = 1048576;
 pub const KMB_LIMIT_STREAM_NAME_BYTES: u64 = 255;
 
 /// Bytes in a token.
-pub const KMB_LIMIT_TOKEN_BYTES: u64 = 4096;
+pub const KMB_LIMIT_TOKEN_BYTES: u64 = 32768;
 
 /// Bytes in one SQL statement.
 pub const KMB_LIMIT_SQL_BYTES: u64 = 1048576;

@@ -35,6 +35,7 @@ pub const CALLS: &[(&str, &[&str])] = &[
     ("erase", &["reference", "subject", "stream", "prefix", "offsets", "dry_run"]),
     ("expire", &["deleted_tenant", "dry_run"]),
     ("removal_status", &["reference", "compact"]),
+    ("set_token", &["token"]),
 ];
 
 pub fn run(
@@ -231,6 +232,10 @@ pub fn run(
                 &result.to_json(),
             ))
         }
+        "set_token" => {
+            let result = client.set_token(a.text("token", ""), &a.options()?)?;
+            Ok(named(&["principal", "role"], &result.to_json()))
+        }
         _ => Err(format!("unknown operation {name}").into()),
     }
 }
@@ -410,5 +415,11 @@ impl ToJson for kimberlite_client::RemovalStatus {
             self.is_expiry_suspended.to_json(),
             self.position.to_json(),
         ])
+    }
+}
+
+impl ToJson for kimberlite_client::TokenIdentity {
+    fn to_json(&self) -> Json {
+        Json::from([self.principal.to_json(), self.role.to_json()])
     }
 }

@@ -170,12 +170,12 @@ async fn serve_authenticated(
         transport,
         decoder,
         grant,
-        tenant_id,
-        protocol_version,
+        caller,
         client_name,
         client_version,
         permit: _permit,
     } = authenticated;
+    let (tenant_id, principal) = (caller.tenant_id(), caller.principal().to_string());
     shared.metrics.opened.add(1);
     let connection = shared.next_id();
     let started = Instant::now();
@@ -183,23 +183,20 @@ async fn serve_authenticated(
         connection,
         %peer,
         over = transport.name(),
-        principal = grant.principal,
+        principal,
         tenant = tenant_id,
-        role = grant.role.name(),
+        role = caller.role().name(),
         client = client_name,
         version = client_version,
         "connection open"
     );
-    let caller = grant.caller(&shared.engine, tenant_id);
-    let caller = Arc::new(caller.speaking(protocol_version));
-    let mut open =
-        Connection::new(shared.clone(), transport, decoder, caller, grant.clone(), thread);
+    let mut open = Connection::new(shared.clone(), transport, decoder, caller, grant, thread);
     let ended = open.run().await;
     let (mut transport, requests) = open.into_transport();
     info!(
         connection,
         %peer,
-        principal = grant.principal,
+        principal,
         tenant = tenant_id,
         client = client_name,
         requests,

@@ -161,6 +161,15 @@ pub(crate) struct TokenArgs {
     #[arg(long)]
     pub(crate) allow_removal: bool,
 
+    /// Narrows the role to some streams, such as `append:vitals/*` or `read@NonPHI:*`. Repeat it
+    /// for several grants.
+    #[arg(long)]
+    pub(crate) grant: Vec<String>,
+
+    /// When the token expires: a date in UTC such as 2030-01-31, or an RFC 3339 time.
+    #[arg(long, value_name = "TIME")]
+    pub(crate) expires: Option<String>,
+
     /// Reads the token from standard input instead of generating one.
     #[arg(long)]
     pub(crate) token_stdin: bool,

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use kimberlite_cluster::{
     LinkTls, Member, MemberOptions, MemberThread, Role, WriteRelay, check_address,
 };
-use kimberlite_engine::{AdminAct, BoxFuture, Caller, EngineOptions, EngineResponse};
+use kimberlite_engine::{AdminAct, BoxFuture, Caller, EngineOptions, EngineResponse, Grants};
 use kimberlite_wire::block::content_hash;
 use kimberlite_wire::{Error, ErrorCode, Request, Response};
 use tokio::sync::watch;
@@ -86,9 +86,14 @@ impl Cluster {
         let describe = |token: &TokenConfig| {
             let actor = if token.require_actor { " require_actor" } else { "" };
             let removal = if config.allows_removal(token) { " allow_removal" } else { "" };
-            format!("{:?}{actor}{removal}", (&token.name, token.role, &token.tenants))
+            let restrictions = match (token.grants().map(Grants::to_strings), token.expires_s()) {
+                (None, None) => String::new(),
+                both => format!(" {both:?}"),
+            };
+            format!("{:?}{actor}{removal}{restrictions}", (&token.name, token.role, &token.tenants))
         };
-        let tokens: BTreeSet<String> = config.tokens.iter().map(describe).collect();
+        let oidc = config.oidc.shared_part().and_then(|oidc| serde_json::to_string(&oidc).ok());
+        let tokens: BTreeSet<String> = config.tokens.iter().map(describe).chain(oidc).collect();
         let deletions = if self.allows_deletions { "" } else { " no deletions" };
         let removal = if self.member.engine().is_removal_enabled() { " removal" } else { "" };
         let identify = |token: &TokenConfig| (describe(token), token.hash.fingerprint());

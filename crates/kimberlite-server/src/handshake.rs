@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kimberlite_engine::Caller;
 use kimberlite_wire::frame::{FrameDecoder, FrameHeader, flag};
 use kimberlite_wire::{
     Error, ErrorCode, FrameKind, HelloRequest, HelloResponse, MINIMUM_PROTOCOL_VERSION, Operation,
@@ -16,6 +17,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::auth::registry::TokenGrant;
+use crate::auth::rights::{Rejection, Rights};
 use crate::metrics::ServerLimit;
 use crate::net::outbound::OutboundBuffer;
 use crate::net::transport::Transport;
@@ -45,16 +47,15 @@ const SHUTDOWN_LINGER: Duration = Duration::from_millis(100);
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 /// Names given by clients are cut to this length in the log.
 const MAX_LOGGED_BYTES: usize = 128;
-/// The retry hint for clients that are refused because the server is full.
-const FULL_RETRY_MS: u32 = 1_000;
+/// The retry hint for clients that are refused because the server is full or lacks keys.
+const RETRY_MS: u32 = 1_000;
 
 /// An authenticated client.
 pub(crate) struct Authenticated {
     pub(crate) transport: Transport,
     pub(crate) decoder: FrameDecoder,
     pub(crate) grant: TokenGrant,
-    pub(crate) tenant_id: u64,
-    pub(crate) protocol_version: u16,
+    pub(crate) caller: Arc<Caller>,
     pub(crate) client_name: String,
     pub(crate) client_version: String,
     /// Counts it among the connections.
@@ -106,14 +107,13 @@ pub(crate) async fn establish(
         Err(error) => return refuse(shared, transport, 0, error).await,
     };
     match admit(shared, &header, &hello, peer).await {
-        Ok((grant, permit)) => {
-            welcome(shared, &mut transport, &header, &hello, &grant).await?;
+        Ok((grant, caller, permit)) => {
+            welcome(shared, &mut transport, &header, &hello, &grant.rights).await?;
             Ok(Authenticated {
                 transport,
                 decoder,
                 grant,
-                tenant_id: hello.tenant_id,
-                protocol_version: hello.protocol_version,
+                caller,
                 client_name: truncated(&hello.client_name, MAX_LOGGED_BYTES).to_string(),
                 client_version: truncated(&hello.client_version, MAX_LOGGED_BYTES).to_string(),
                 permit,
@@ -215,7 +215,7 @@ async fn admit(
     header: &FrameHeader,
     hello: &HelloRequest,
     peer: SocketAddr,
-) -> Result<(TokenGrant, Permit), Error> {
+) -> Result<(TokenGrant, Arc<Caller>, Permit), Error> {
     let full = || {
         shared.metrics.reached(ServerLimit::Connections);
         let bound = shared.max_connections;
@@ -224,33 +224,36 @@ async fn admit(
             "the server already has the maximum of {bound} connections ({option}); try again later"
         );
         let mut error = Error::new(ErrorCode::Overloaded, detail);
-        error.retry_after_ms = FULL_RETRY_MS;
+        error.retry_after_ms = RETRY_MS;
         error
     };
-    let permit = shared.connection_permit().ok_or_else(full)?;
-    // Without a valid token, a client learns nothing about tenants and members.
-    let grant = authenticate(shared, hello, peer)?;
+    // A client that waits for the provider's keys must not occupy a connection.
+    drop(shared.connection_permit().ok_or_else(full)?);
     let timeout_ms = Some(header.timeout_ms).filter(|ms| *ms != 0).map_or(u64::MAX, u64::from);
     let bound = Duration::from_millis(timeout_ms.min(shared.limits.handshake_timeout_ms));
+    // Without a valid token, a client learns nothing about tenants and members.
+    let grant = authenticate(shared, hello, peer, bound * 3 / 4).await?;
+    let permit = shared.connection_permit().ok_or_else(full)?;
+    let caller = grant.rights.caller(&shared.engine, hello.tenant_id, hello.protocol_version)?;
     if let Some(cluster) = &shared.cluster {
         // The rest of the time is for the answer to arrive.
         cluster.hold_hello(hello.tenant_id, bound * 3 / 4).await?;
     }
-    match check_tenant(shared, hello.tenant_id, &grant) {
-        Ok(()) => Ok((grant, permit)),
+    match check_tenant(shared, hello.tenant_id, &grant.rights) {
+        Ok(()) => Ok((grant, caller, permit)),
         Err(error) => {
             drop(permit);
-            let caller = grant.caller(&shared.engine, hello.tenant_id);
             Err(shared.engine.refuse_hello(&caller, error, Some(bound / 4)).await)
         }
     }
 }
 
 /// Checks version and token.
-fn authenticate(
+async fn authenticate(
     shared: &Arc<SharedState>,
     hello: &HelloRequest,
     peer: SocketAddr,
+    patience: Duration,
 ) -> Result<TokenGrant, Error> {
     if hello.protocol_version < MINIMUM_PROTOCOL_VERSION {
         let detail = format!(
@@ -269,14 +272,13 @@ fn authenticate(
         error.retry_after_ms = u32::try_from(wait.as_millis()).unwrap_or(u32::MAX).max(1);
         return Err(error);
     }
-    let detail = "the client sent no token; set its auth token";
-    check_token(shared, hello, peer)?.ok_or_else(|| Error::new(ErrorCode::AuthFailed, detail))
+    check_token(shared, hello, peer, patience).await
 }
 
-fn check_tenant(shared: &SharedState, tenant_id: u64, grant: &TokenGrant) -> Result<(), Error> {
+fn check_tenant(shared: &SharedState, tenant_id: u64, rights: &Rights) -> Result<(), Error> {
     if !shared.engine.tenant_exists(tenant_id) {
         let was_deleted = shared.engine.tenant_was_deleted(tenant_id);
-        let detail = match grant.role {
+        let detail = match rights.role {
             Role::Auditor if was_deleted => return Ok(()),
             Role::Admin if was_deleted => format!(
                 "tenant {tenant_id} was deleted; an auditor's token can still read its _audit"
@@ -285,35 +287,54 @@ fn check_tenant(shared: &SharedState, tenant_id: u64, grant: &TokenGrant) -> Res
         };
         return Err(Error::new(ErrorCode::TenantNotFound, detail));
     }
-    if grant.role == Role::None {
-        let name = &grant.principal;
+    if rights.role == Role::None {
+        let name = &rights.principal;
         let detail = format!("the token of {name:?} grants no role on tenant {tenant_id}");
         return Err(Error::new(ErrorCode::PermissionDenied, detail));
     }
     Ok(())
 }
 
-/// What the token grants; `None` if the client sent no token.
-fn check_token(
+/// What the token grants. `patience` limits the wait for the provider's keys.
+async fn check_token(
     shared: &Arc<SharedState>,
     hello: &HelloRequest,
     peer: SocketAddr,
-) -> Result<Option<TokenGrant>, Error> {
+    patience: Duration,
+) -> Result<TokenGrant, Error> {
     if hello.auth_token.is_empty() {
-        return Ok(None);
+        let detail = "the client sent no token; set its auth token";
+        return Err(Error::new(ErrorCode::AuthFailed, detail));
     }
     let length = hello.auth_token.len() as u64;
     if length > limit::TOKEN_BYTES {
         return Err(Error::limit("the token's length in bytes", length, limit::TOKEN_BYTES));
     }
-    let grant = shared.tokens().grant(&hello.auth_token, hello.tenant_id);
-    if grant.is_none() {
-        shared.metrics.wrong_tokens.add(1);
-        shared.count_failed_login(peer.ip());
-        let detail = "the token is not in this server's configuration";
-        return Err(Error::new(ErrorCode::AuthFailed, detail));
+    let check = || shared.tokens().grant(&hello.auth_token, hello.tenant_id, &shared.oidc_keys);
+    let mut checked = check();
+    if checked == Err(Rejection::UnknownKey) {
+        let is_current = tokio::time::timeout(patience, shared.oidc_keys.refresh()).await;
+        checked = check();
+        if checked == Err(Rejection::UnknownKey) && is_current != Ok(true) {
+            // The token may be valid, so the client must keep trying.
+            let detail = "the server cannot fetch the OIDC provider's keys; its log has the cause";
+            let mut error = Error::new(ErrorCode::Overloaded, detail);
+            error.retry_after_ms = RETRY_MS;
+            return Err(error);
+        }
     }
-    Ok(grant)
+    checked.map_err(|rejection| {
+        shared.metrics.wrong_tokens.add(1);
+        // One client with an expired token must not lock out the others at its address.
+        if !matches!(rejection, Rejection::Unusable(_)) {
+            shared.count_failed_login(peer.ip());
+        }
+        let detail = match rejection {
+            Rejection::Invalid(detail) | Rejection::Unusable(detail) => detail,
+            Rejection::UnknownKey => "the provider does not publish the key that signed the token",
+        };
+        Error::new(ErrorCode::AuthFailed, detail)
+    })
 }
 
 async fn welcome(
@@ -321,14 +342,14 @@ async fn welcome(
     transport: &mut Transport,
     header: &FrameHeader,
     hello: &HelloRequest,
-    grant: &TokenGrant,
+    rights: &Rights,
 ) -> io::Result<()> {
     let welcome = HelloResponse {
         protocol_version: hello.protocol_version.min(PROTOCOL_VERSION),
         server_version: env!("CARGO_PKG_VERSION").to_string(),
         log_id: shared.engine.log_id(),
-        principal: grant.principal.clone(),
-        role: grant.role.number(),
+        principal: rights.principal.clone(),
+        role: rights.role.number(),
         leader: shared.leader_address(),
         members: shared.member_addresses(),
         max_request_bytes: limit::REQUEST_FRAME_BYTES as u32,

@@ -27,8 +27,8 @@ extern crate self as kimberlite_server;
 //    threads, the other members.
 // 4. `state`: those and the engine, shared by all connections.
 // 5. `handshake`, `connection`: a client before and after its hello.
-// 6. `accept`, `admin`, `config_audit`, `certificate_monitor`: the client port, the admin port,
-//    audit records of configuration changes, and certificate expiry.
+// 6. `accept`, `admin`, `config_audit`, `certificate_monitor`, `oidc_refresh`: the client port, the
+//    admin port, audit records of configuration changes, certificate expiry, and a provider's keys.
 // 7. `server`: starts, reloads and stops it all.
 //
 // The binary, `args` and `command`, uses only what this library exports.
@@ -49,6 +49,7 @@ mod key_reload;
 mod log_output;
 mod metrics;
 mod net;
+mod oidc_refresh;
 mod process;
 mod server;
 mod state;
@@ -59,8 +60,8 @@ mod truncate;
 
 pub use config::{
     AdminConfig, AuditConfig, ClusterConfig, ConfigText, EncryptionConfig, LimitsConfig, LogConfig,
-    LogFormat, Purpose, QueryConfig, RemovalConfig, ServerConfig, ServerSettings, SigningConfig,
-    StorageConfig, TEMPLATE, TlsConfig, TokenConfig, parse_role,
+    LogFormat, OidcConfig, Purpose, QueryConfig, RemovalConfig, ServerConfig, ServerSettings,
+    SigningConfig, StorageConfig, TEMPLATE, TlsConfig, TokenConfig, parse_role,
 };
 pub use log_output::{LogOutput, log_panics};
 pub use server::Server;

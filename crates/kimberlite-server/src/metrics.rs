@@ -97,6 +97,7 @@ pub(crate) struct Metrics {
     /// Connections lost before their hello, or with unacceptable TLS.
     pub(crate) lost: Counter,
     pub(crate) wrong_tokens: Counter,
+    pub(crate) failed_key_fetches: Counter,
     pub(crate) received_bytes: Counter,
     pub(crate) sent_bytes: Counter,
     pub(crate) limits: [Counter; ServerLimit::ALL.len()],
@@ -125,6 +126,7 @@ impl Metrics {
             refused: counters(),
             lost: Counter::default(),
             wrong_tokens: Counter::default(),
+            failed_key_fetches: Counter::default(),
             received_bytes: Counter::default(),
             sent_bytes: Counter::default(),
             limits: counters(),

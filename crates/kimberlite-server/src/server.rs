@@ -22,6 +22,7 @@ use crate::config_audit::ConfigAudit;
 use crate::key_reload::KeyReload;
 use crate::net::listen;
 use crate::net::threads::IoRuntimes;
+use crate::oidc_refresh::refresh_keys;
 use crate::state::{Credentials, ServerStage, SharedState};
 
 /// How long connections may take to send their last responses and close after the grace period.
@@ -91,6 +92,7 @@ impl Server {
         let shared = SharedState::new(&config, engine, cluster, credentials, runtimes.threads());
         runtimes.first().spawn(shared.clone().serve_cluster());
         runtimes.first().spawn(monitor_certificates(shared.clone()));
+        runtimes.first().spawn(refresh_keys(shared.clone()));
         let config_audit = ConfigAudit::start(&shared, &config, runtimes.first());
         let listeners = listen::listen(sockets)?;
         let addresses = listeners.iter().map(|(_, address)| *address).collect();

@@ -12,6 +12,8 @@ use tokio::sync::{Notify, watch};
 use tokio_rustls::TlsAcceptor;
 
 use crate::auth::login_throttle::LoginThrottle;
+use crate::auth::oidc::fetch::Provider;
+use crate::auth::oidc::keys::KeyCache;
 use crate::auth::pending::PendingHandshakes;
 use crate::auth::registry::TokenRegistry;
 use crate::budget::{BufferMemory, RequestMemory};
@@ -43,7 +45,7 @@ pub(crate) enum ServerStage {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ServerSignal {
     pub(crate) stage: ServerStage,
-    /// Incremented by every reload of the tokens.
+    /// Incremented by every reload of the tokens, and when a provider withdraws a key.
     pub(crate) generation: u64,
     /// Incremented whenever a member has been without a leader for too long.
     pub(crate) outages: u64,
@@ -75,6 +77,7 @@ pub(crate) struct SharedState {
     pub(crate) metrics: Metrics,
     pub(crate) signal: watch::Sender<ServerSignal>,
     pub(crate) allow_plaintext: bool,
+    pub(crate) oidc_keys: KeyCache,
     credentials: RwLock<Credentials>,
     login_throttle: Mutex<LoginThrottle>,
     connections: Arc<AtomicUsize>,
@@ -106,9 +109,11 @@ impl Credentials {
         let for_clients = tls.iter().flat_map(|tls| tls.validities.clone());
         let certificates = for_clients.chain(config.cluster.certificate_validities()).collect();
         Ok(Credentials {
-            tokens: Arc::new(
-                TokenRegistry::new(config.tokens.clone()).allowing_removal(&config.removal_tokens),
-            ),
+            tokens: Arc::new(TokenRegistry {
+                tokens: config.tokens.clone(),
+                removal_tokens: config.removal_tokens.clone(),
+                provider: config.oidc.is_on().then(|| Provider::new(&config.oidc)).transpose()?,
+            }),
             certificates,
             tls: tls.map(|tls| TlsAcceptor::from(tls.rustls)),
         })
@@ -142,6 +147,7 @@ impl SharedState {
             metrics: Metrics::new(),
             signal: watch::Sender::new(ServerSignal::default()),
             allow_plaintext: config.allow_plaintext || config.tls.is_none(),
+            oidc_keys: KeyCache::default(),
             credentials: RwLock::new(credentials),
             login_throttle: Mutex::new(LoginThrottle::new(&config.limits)),
             connections: Arc::default(),
@@ -168,8 +174,14 @@ impl SharedState {
             *old = new;
         }
         self.metrics.reloads.add(1);
-        self.signal.send_modify(|signal| signal.generation += 1);
+        self.oidc_keys.wanted.notify_one();
+        self.recheck_tokens();
         Ok(())
+    }
+
+    /// Closes the connections whose tokens no longer grant the same.
+    pub(crate) fn recheck_tokens(&self) {
+        self.signal.send_modify(|signal| signal.generation += 1);
     }
 
     /// The current tokens.

@@ -5,12 +5,16 @@
 //! would let strangers waste the server's time.
 
 use std::fmt;
+use std::time::SystemTime;
 
+use kimberlite_engine::Grants;
 use kimberlite_wire::sha256::Sha256;
-use kimberlite_wire::{Error, ErrorCode, limit};
+use kimberlite_wire::{Error, ErrorCode};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use subtle::ConstantTimeEq;
 
+/// Lower than the limit for access tokens, because a login hashes its token once for each entry.
+pub(crate) const MAX_STATIC_TOKEN_BYTES: u64 = 4_096;
 const SALT_BYTES: usize = 16;
 const FINGERPRINT_BYTES: usize = 8;
 const TOKEN_RANDOM_BYTES: usize = 32;
@@ -37,6 +41,10 @@ pub struct TokenHash {
     digest: [u8; 32],
     /// Whether it was parsed, and so is the same after a restart.
     is_stored: bool,
+    /// The restrictions of its section. The released `TokenConfig` cannot gain fields, and keeping
+    /// them here ensures that no copy of an entry is valid without them.
+    pub(crate) grants: Option<Grants>,
+    pub(crate) expires: Option<SystemTime>,
 }
 
 impl PartialEq for TokenHash {
@@ -47,18 +55,28 @@ impl PartialEq for TokenHash {
 
 impl TokenHash {
     /// Hashes a token with a new salt. INVALID_ARGUMENT if it is empty, LIMIT_EXCEEDED if it has
-    /// more than [`limit::TOKEN_BYTES`] bytes.
+    /// more than 4,096 bytes.
     pub fn of(token: &str) -> Result<TokenHash, Error> {
         if token.is_empty() {
             return Err(Error::invalid("the token is empty; it needs at least one byte"));
         }
-        if token.len() as u64 > limit::TOKEN_BYTES {
+        if token.len() as u64 > MAX_STATIC_TOKEN_BYTES {
             let length = token.len() as u64;
-            return Err(Error::limit("the token's length in bytes", length, limit::TOKEN_BYTES));
+            return Err(Error::limit(
+                "the token's length in bytes",
+                length,
+                MAX_STATIC_TOKEN_BYTES,
+            ));
         }
         let mut salt = [0; SALT_BYTES];
         fill_random(&mut salt)?;
-        Ok(TokenHash { salt, digest: digest(&salt, token), is_stored: false })
+        Ok(TokenHash {
+            salt,
+            digest: digest(&salt, token),
+            is_stored: false,
+            grants: None,
+            expires: None,
+        })
     }
 
     /// Whether this is the hash of `token`. The time does not depend on where they differ.
@@ -77,7 +95,13 @@ impl TokenHash {
     pub fn parse(text: &str) -> Result<TokenHash, Error> {
         let parsed = text.strip_prefix(SCHEME).and_then(|rest| {
             let (salt, digest) = rest.split_once(':')?;
-            Some(TokenHash { salt: unhex(salt)?, digest: unhex(digest)?, is_stored: true })
+            Some(TokenHash {
+                salt: unhex(salt)?,
+                digest: unhex(digest)?,
+                is_stored: true,
+                grants: None,
+                expires: None,
+            })
         });
         // The text is not repeated: it may be the token itself.
         parsed.ok_or_else(|| {
@@ -238,7 +262,7 @@ mod tests {
             assert!(!detail.contains("secret") && detail.contains("hex digits"), "{detail}");
         }
         assert_eq!(TokenHash::of("").unwrap_err().code, ErrorCode::InvalidArgument);
-        let long = "x".repeat(limit::TOKEN_BYTES as usize + 1);
+        let long = "x".repeat(MAX_STATIC_TOKEN_BYTES as usize + 1);
         assert_eq!(TokenHash::of(&long).unwrap_err().code, ErrorCode::LimitExceeded);
     }
 

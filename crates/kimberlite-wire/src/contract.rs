@@ -142,7 +142,7 @@ pub mod limit {
     /// Bytes of UTF-8 in a stream's name; at least 1.
     pub const STREAM_NAME_BYTES: u64 = 255;
     /// Bytes in a token.
-    pub const TOKEN_BYTES: u64 = 4096;
+    pub const TOKEN_BYTES: u64 = 32768;
     /// Bytes in one SQL statement.
     pub const SQL_BYTES: u64 = 1048576;
     /// Parameters of one statement.

@@ -7,7 +7,7 @@ pub use kimberlite_client::{
     EraseOptions, ErasureReceipt, EventRange, ExpireOptions, ExpireResult, HistoryReport,
     MemberRemoval, PlaceHoldOptions, PlaceHoldResult, ProvenEvent, ReleaseHoldResult,
     RemovalStatus, RemovalStatusOptions, SetPolicyOptions, SetPolicyResult,
-    SignedCheckpointOptions, VerifiedCheckpoint, verify_checkpoint, verify_proof,
+    SignedCheckpointOptions, TokenIdentity, VerifiedCheckpoint, verify_checkpoint, verify_proof,
 };
 
 use crate::client::Client;
@@ -101,6 +101,14 @@ impl Client {
     ) -> Result<RemovalStatus, Error> {
         self.as_core().removal_status(options, &self.options).await
     }
+
+    /// Replaces the client's token and waits until a server has accepted it. Subscriptions continue
+    /// without a gap. Embedded databases ignore the token.
+    ///
+    /// `token`: The new token.
+    pub async fn set_token(&self, token: &str) -> Result<TokenIdentity, Error> {
+        self.as_core().set_token(token, &self.options).await
+    }
 }
 
 mod blocking {
@@ -175,6 +183,11 @@ mod blocking {
             options: &RemovalStatusOptions,
         ) -> Result<RemovalStatus, Error> {
             block_on(self.to_async().removal_status(options))
+        }
+
+        /// See [`crate::Client::set_token`].
+        pub fn set_token(&self, token: &str) -> Result<TokenIdentity, Error> {
+            block_on(self.to_async().set_token(token))
         }
     }
 }

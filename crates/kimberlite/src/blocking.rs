@@ -1,6 +1,8 @@
 //! The same client for synchronous programs. Its calls park the calling thread without any runtime,
 //! so that they also work on a runtime's thread.
 
+use std::path::Path;
+
 use kimberlite_client::{
     AppendKey, AppendOptions, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse,
     Config, DataClass, Error, EventFilter, FromRow, LogEntries, Page, Place, QueryResult,
@@ -30,6 +32,14 @@ impl Client {
     /// See [`crate::Client::connect`].
     pub fn connect(config: impl Into<Config>) -> Result<Client, Error> {
         Ok(block_on(crate::Client::connect(config))?.into())
+    }
+
+    /// See [`crate::Client::connect_with_token_file`].
+    pub fn connect_with_token_file(
+        config: impl Into<Config>,
+        path: impl AsRef<Path>,
+    ) -> Result<Client, Error> {
+        Ok(block_on(crate::Client::connect_with_token_file(config, path))?.into())
     }
 
     /// See [`crate::Client::with_options`].

@@ -1,5 +1,7 @@
 //! The client without per-call options.
 
+use std::path::Path;
+
 use kimberlite_client::constant::CLOSE_TIMEOUT_MS;
 use kimberlite_client::{
     AppendKey, AppendOptions, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse,
@@ -35,6 +37,16 @@ impl Client {
     /// and CORRUPTION from an embedded database.
     pub async fn connect(config: impl Into<Config>) -> Result<Client, Error> {
         Ok(kimberlite_client::Client::connect(config.into()).await?.into())
+    }
+
+    /// Connects with the token in a file, and switches to a new one when the file changes. Embedded
+    /// databases ignore the file.
+    pub async fn connect_with_token_file(
+        config: impl Into<Config>,
+        path: impl AsRef<Path>,
+    ) -> Result<Client, Error> {
+        let (config, path) = (config.into(), path.as_ref());
+        Ok(kimberlite_client::Client::connect_with_token_file(config, path).await?.into())
     }
 
     /// The same client with other options for its calls: a deadline, a minimum position, stale

@@ -25,6 +25,7 @@ inline const std::map<std::string, std::vector<std::string>> admin_calls = {
     {"erase", { "reference", "subject", "stream", "prefix", "offsets", "dry_run" }},
     {"expire", { "deleted_tenant", "dry_run" }},
     {"removal_status", { "reference", "compact" }},
+    {"set_token", { "token" }},
 };
 
 inline Json fields_of(const std::string &text) {
@@ -162,6 +163,13 @@ inline Json fields_of(const kimberlite::RemovalStatus &r) {
   return fields;
 }
 
+inline Json fields_of(const kimberlite::TokenIdentity &r) {
+  Json fields = Json::array();
+  fields.push_back(r.principal);
+  fields.push_back(r.role);
+  return fields;
+}
+
 inline Json named(const Json &fields, std::initializer_list<const char *> names) {
   Json result = Json::object();
   for (const char *name : names) result.emplace(name, fields.at(result.size()));
@@ -253,6 +261,12 @@ inline Json run_admin(const std::string &call, const Json &given, kimberlite::Cl
     if (given.contains("compact")) options.compact = given.at("compact").get<bool>();
     const auto result = client.removal_status(options);
     return named(fields_of(result), { "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position" });
+  }
+  if (call == "set_token") {
+    kimberlite::CallOptions options;
+    options.timeout = timeout;
+    const auto result = client.set_token(given.at("token").get<std::string>(), options);
+    return named(fields_of(result), { "principal", "role" });
   }
   throw Mistake("there is no operation " + call);
 }

@@ -223,3 +223,15 @@ class AdminOperations(Operations):
             given["compact"] = plain(compact)
         result = await self.of(self.clients[client].removal_status(**given))
         return _named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position")
+
+    async def op_set_token(
+        self,
+        token: Json,
+        client: str = "main",
+        timeout_ms: int | None = None,
+    ) -> dict[str, Json]:
+        given: dict[str, Any] = {"timeout_ms": timeout_ms}
+        if token is not None:
+            given["token"] = plain(token)
+        result = await self.of(self.clients[client].set_token(**given))
+        return _named(result, "principal", "role")

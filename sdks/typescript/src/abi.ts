@@ -293,4 +293,5 @@ export const OPTION_NAMES: Readonly<Record<keyof ClientOptions, string>> = {
   tlsClientKeyFile: 'tls_client_key_file',
   tlsServerName: 'tls_server_name',
   clientName: 'client_name',
+  tokenFile: 'token_file',
 };

@@ -19,6 +19,7 @@ export {
   type ExpireResult,
   type MemberRemoval,
   type RemovalStatus,
+  type TokenIdentity,
   verifyProof,
   verifyCheckpoint,
 } from './admin.js';

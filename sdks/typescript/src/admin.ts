@@ -582,6 +582,27 @@ function readRemovalStatus(r: RecordReader): RemovalStatus {
 }
 
 /**
+ * The holder of a token.
+ */
+export interface TokenIdentity {
+  /**
+   * The holder's name in the audit trail.
+   */
+  readonly principal: string;
+  /**
+   * The role on the client's tenant: Reader, Writer, Auditor or Admin.
+   */
+  readonly role: string;
+}
+
+function readTokenIdentity(r: RecordReader): TokenIdentity {
+  return withJson({
+    principal: r.text(),
+    role: r.text(),
+  });
+}
+
+/**
  * Verifies a proof without a database, and returns its event. With `@kimberlite/wasm`, connect or
  * `await loadModule()` first.
  * @param proof The text of the proof.
@@ -826,5 +847,21 @@ export abstract class AdminMethods extends CompatibilityMethods {
     }
     const result = await this[INVOKE]('removal_status', call, options);
     return readRemovalStatus(result);
+  }
+
+  /**
+   * Replaces the client's token and waits until a server has accepted it. Subscriptions continue
+   * without a gap. Embedded databases ignore the token.
+   * @param token The new token.
+   */
+  async setToken(
+    token: string,
+    options: CallOptions = {},
+  ): Promise<TokenIdentity> {
+    checkKnown(options, 'options', [...OPTIONS.call]);
+    const call = new Invocation(12);
+    call.text('token', token);
+    const result = await this[INVOKE]('set_token', call, options);
+    return readTokenIdentity(result);
   }
 }

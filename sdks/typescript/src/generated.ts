@@ -797,7 +797,7 @@ export const Limit = {
   /** Bytes of UTF-8 in a stream's name; at least 1. */
   STREAM_NAME_BYTES: 255,
   /** Bytes in a token. */
-  TOKEN_BYTES: 4096,
+  TOKEN_BYTES: 32768,
   /** Bytes in one SQL statement. */
   SQL_BYTES: 1048576,
   /** Parameters of one statement. */
@@ -852,4 +852,6 @@ export interface ClientOptions {
   tlsServerName?: string | undefined;
   /** The client's name in the server's log; defaults to the SDK's name. Default: "". */
   clientName?: string | undefined;
+  /** A file that contains the token. The client switches to a new token when the file changes. Default: "". */
+  tokenFile?: string | undefined;
 }

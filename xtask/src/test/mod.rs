@@ -2,6 +2,7 @@
 
 mod alerts;
 mod deny;
+mod oidc;
 mod parts;
 mod proofs;
 mod schedule;

@@ -7,7 +7,7 @@ use super::setup::{
     ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, GTEST, JSON, OPENSSL, PROMTOOL, RPM, SANITIZERS,
     SHELLCHECK, VALGRIND, WEBSOCKET,
 };
-use super::{alerts, deny, proofs, vault, workflows};
+use super::{alerts, deny, oidc, proofs, vault, workflows};
 use crate::needs::{
     C, CONDA, CPP, DOTNET, GO, JAVA, NODE, Need, PYTHON, RELEASE, Toolchain, WASM, need,
 };
@@ -83,6 +83,7 @@ pub static PARTS: &[Part] = {
         part(Default, "rust", "Rust tests, doctests and seeded fuzzing", rust::test),
         part(Default, "wasm", "WebAssembly tests on Node and in Chromium", wasm::test)
             .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
+        part(Default, "oidc", "single sign-on with a real provider", oidc::test).needing(&[NODE]),
         part(Default, "java", "Java tests", java::test).needing(&[JAVA]),
         part(Default, "python", "Python tests", python::test).needing(&[PYTHON]),
         part(Default, "typescript", "TypeScript tests", typescript::test).needing(&[NODE]),
@@ -102,6 +103,7 @@ pub static PARTS: &[Part] = {
         part(Check, "typescript-lint", "style, types and reference", typescript::lint)
             .needing(&[NODE]),
         part(Check, "wasm-lint", "style, types and reference", wasm::lint).needing(&[NODE, WASM]),
+        part(Check, "oidc-lint", "types of the test provider", oidc::lint).needing(&[NODE]),
         part(Check, "java-lint", "style, Error Prone and reference", java::lint).needing(&[JAVA]),
         part(Check, "cpp-lint", "style, clang-tidy and reference", cpp::lint).needing(&[
             CPP,

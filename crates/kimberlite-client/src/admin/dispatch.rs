@@ -27,6 +27,7 @@ pub async fn invoke(
         9 => Box::pin(erase(client, record, call)).await,
         10 => Box::pin(expire(client, record, call)).await,
         11 => Box::pin(removal_status(client, record, call)).await,
+        12 => Box::pin(set_token(client, record, call)).await,
         _ => invoke_offline(number, record),
     }
 }
@@ -36,7 +37,7 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
     match number {
         4 => verify_proof(record),
         5 => verify_checkpoint(record),
-        _ if [6, 7, 8, 1, 2, 3, 9, 10, 11].contains(&number) => {
+        _ if [6, 7, 8, 1, 2, 3, 9, 10, 11, 12].contains(&number) => {
             Err(Error::invalid(format!("call {number} needs a client")))
         }
         _ => {
@@ -185,6 +186,13 @@ async fn removal_status(
     result.to_record()
 }
 
+async fn set_token(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["token"])?;
+    let token: String = given.required("token")?;
+    let result = client.set_token(&token, call).await?;
+    result.to_record()
+}
+
 impl ToRecord for SetPolicyResult {
     fn to_record(&self) -> Result<Vec<u8>, Error> {
         record_of(&[
@@ -320,5 +328,11 @@ impl ToRecord for RemovalStatus {
             ("is_expiry_suspended", &self.is_expiry_suspended),
             ("position", &self.position),
         ])
+    }
+}
+
+impl ToRecord for TokenIdentity {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[("principal", &self.principal), ("role", &self.role)])
     }
 }

@@ -186,6 +186,15 @@ impl Client {
         }
         super::removal::removal_status(self, options, call).await
     }
+
+    /// Replaces the client's token and waits until a server has accepted it. Subscriptions continue
+    /// without a gap. Embedded databases ignore the token.
+    ///
+    /// `token`: The new token.
+    pub async fn set_token(&self, token: &str, call: &CallOptions) -> Result<TokenIdentity, Error> {
+        token.check("token")?;
+        super::token::set_token(self, token, call).await
+    }
 }
 
 #[cfg(not(target_family = "wasm"))]
@@ -278,6 +287,11 @@ mod blocking {
             call: &CallOptions,
         ) -> Result<RemovalStatus, Error> {
             block_on(self.to_async().removal_status(options, call))
+        }
+
+        /// See [`crate::Client::set_token`].
+        pub fn set_token(&self, token: &str, call: &CallOptions) -> Result<TokenIdentity, Error> {
+            block_on(self.to_async().set_token(token, call))
         }
     }
 }

@@ -7,6 +7,7 @@ mod methods;
 mod proofs;
 mod removal;
 mod retention;
+mod token;
 mod types;
 mod values;
 

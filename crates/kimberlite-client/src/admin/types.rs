@@ -480,3 +480,13 @@ pub struct RemovalStatus {
     /// The position of the newest removal concerned; 0 if there is none.
     pub position: u64,
 }
+
+/// The holder of a token.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TokenIdentity {
+    /// The holder's name in the audit trail.
+    pub principal: String,
+    /// The role on the client's tenant: Reader, Writer, Auditor or Admin.
+    pub role: String,
+}

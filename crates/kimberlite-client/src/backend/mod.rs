@@ -9,13 +9,14 @@ mod response_stream;
 pub(crate) mod server;
 
 use std::fmt;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_wire::constant::MAX_TIMEOUT_MS;
 use kimberlite_wire::session::Answer;
-use kimberlite_wire::{Actor, ClientOptions, Error, Request, Response};
+use kimberlite_wire::{Actor, ClientOptions, Error, Request, Response, Role};
 
 #[cfg(feature = "embedded")]
 use self::embedded::EmbeddedBackend;
@@ -55,10 +56,13 @@ enum BackendKind {
 }
 
 impl Backend {
-    pub(crate) async fn open(config: Config) -> Result<Backend, Error> {
+    pub(crate) async fn open(config: Config, token_file: Option<&Path>) -> Result<Backend, Error> {
         process::check()?;
         process::mark_used();
         config.check()?;
+        if token_file.is_some() && config.auth_token.is_some() {
+            return Err(Error::invalid("auth_token and token_file are both set; use one of them"));
+        }
         let tenant_id = config.tenant_id;
         let target = address::parse(&config.addresses)?;
         let (addresses, options) = (config.addresses.clone(), config.options.clone());
@@ -66,7 +70,7 @@ impl Backend {
         let kind = match target {
             Target::Servers(servers) => {
                 config.check_tls_is_used(&servers)?;
-                BackendKind::Server(ServerBackend::connect(config, servers).await?)
+                BackendKind::Server(ServerBackend::connect(config, token_file, servers).await?)
             }
             #[cfg(feature = "embedded")]
             Target::Embedded(address, parameters) => {
@@ -188,6 +192,24 @@ impl Backend {
             BackendKind::Embedded(embedded) => {
                 let (body, stream) = embedded.stream(self.actor.clone(), request, timeout).await?;
                 Ok((body, ResponseStream::Embedded(stream)))
+            }
+        }
+    }
+
+    /// Replaces the token, and returns its principal and role.
+    pub(crate) async fn set_token(
+        &self,
+        token: &str,
+        options: &CallOptions,
+    ) -> Result<(String, Role), Error> {
+        process::check()?;
+        self.closed().check()?;
+        let timeout = Duration::from_millis(self.timeout_ms(options)?);
+        match &self.shared.kind {
+            BackendKind::Server(server) => server.set_token(token, timeout).await,
+            #[cfg(feature = "embedded")]
+            BackendKind::Embedded(_) => {
+                Ok((kimberlite_engine::LOCAL_PRINCIPAL.into(), Role::Admin))
             }
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::future::Ready;
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kimberlite_wire::session::{Action, ConnectionId, Session};
@@ -26,8 +27,12 @@ impl SessionDriver {
     /// Creates a session, which dials with the first call.
     pub(super) fn start(
         config: Config,
+        token_file: Option<&Path>,
         servers: &[ServerAddress],
     ) -> Result<Arc<SessionDriver>, Error> {
+        if token_file.is_some() {
+            return Err(Error::invalid("token_file is unavailable in WebAssembly; call setToken"));
+        }
         check_tls(&config.options)?;
         let session = session_config(config, servers, CLIENT_NAME, (host().seed)());
         let calls = SessionCalls::new(Session::new(session, (host().now_ms)()));

@@ -13,8 +13,10 @@ mod following;
 mod forked;
 mod lying;
 mod network;
+mod oidc;
 mod operations;
 mod process;
+mod renewal;
 mod revocation;
 mod signing;
 #[cfg(target_os = "linux")]

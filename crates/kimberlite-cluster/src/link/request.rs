@@ -48,6 +48,7 @@ pub(crate) struct RelayedWrite {
     pub is_admin_of_all: bool,
     pub requires_actor: bool,
     pub allows_removal: bool,
+    pub grants: Option<Vec<String>>,
     pub actor: Option<Arc<Actor>>,
     pub timeout: Duration,
     pub request: ClientRequest,
@@ -236,9 +237,17 @@ fn take_mark(reader: &mut Reader<'_>) -> Result<Option<HistoryMark>, DecodeError
     }))
 }
 
+/// Takes the place of the role, and precedes the grants and the actual role. An older leader
+/// rejects an unknown role, whereas it would ignore a trailing field and grant too much.
+const HAS_GRANTS: u8 = u8::MAX;
+
 fn put_relayed(write: &RelayedWrite, out: &mut Vec<u8>) {
     write.principal.put(out);
     write.tenant_id.put(out);
+    if let Some(grants) = &write.grants {
+        HAS_GRANTS.put(out);
+        grants.put(out);
+    }
     write.role.number().put(out);
     write.is_admin_of_all.put(out);
     (write.timeout.as_millis() as u64).put(out);
@@ -259,10 +268,16 @@ pub(crate) const UNKNOWN_WRITE: &str = "a relayed write has an unknown role or o
 
 fn take_relayed(reader: &mut Reader<'_>) -> Result<RelayedWrite, Error> {
     let unknown = || Error::protocol(UNKNOWN_WRITE);
+    let (principal, tenant_id) = (reader.required("principal")?, reader.required("tenant_id")?);
+    let (grants, role) = match reader.required::<u8>("role")? {
+        HAS_GRANTS => (Some(reader.required("grants")?), reader.required("role")?),
+        role => (None, role),
+    };
     Ok(RelayedWrite {
-        principal: reader.required("principal")?,
-        tenant_id: reader.required("tenant_id")?,
-        role: Role::from_number(reader.required("role")?).ok_or_else(unknown)?,
+        principal,
+        tenant_id,
+        grants,
+        role: Role::from_number(role).ok_or_else(unknown)?,
         is_admin_of_all: reader.required("is_admin_of_all")?,
         timeout: Duration::from_millis(reader.required("timeout_ms")?),
         request: {

@@ -48,6 +48,7 @@ fn requests() -> Vec<Request> {
         timeout: Duration::from_secs(1),
         requires_actor: true,
         allows_removal: false,
+        grants: Some(vec!["append:vitals/*".to_string()]),
         actor: None,
         request: ClientRequest::Append(AppendRequest::default()),
         payload: Bytes::from_static(b"event"),

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kimberlite_engine::{BoxFuture, Caller, EngineResponse};
+use kimberlite_engine::{BoxFuture, Caller, EngineResponse, Grants};
 use kimberlite_wire::{Error, ErrorCode, Operation, Request as ClientRequest, Response, SentTwice};
 
 use super::state::{Node, Role};
@@ -77,16 +77,18 @@ impl WriteRelay {
             is_admin_of_all: caller.is_admin_of_all(),
             requires_actor: caller.requires_actor(),
             allows_removal: caller.allows_removal(),
+            grants: caller.grants().map(Grants::to_strings),
             actor: caller.actor().cloned(),
             timeout,
             request,
             payload,
         };
+        let feature = if write.grants.is_some() { "grants" } else { operation.name() };
         let reply = link.call(Request::Relay(Box::new(write)));
         Box::pin(async move {
             let reply = tokio::select! {
                 biased;
-                reply = reply => reply.map_or_else(|error| rejection(operation, &error), Some),
+                reply = reply => reply.map_or_else(|error| rejection(feature, &error), Some),
                 () = node.role_ends(Role::Follower { leader }) => None,
             };
             let lost =
@@ -106,16 +108,19 @@ impl WriteRelay {
 
 /// The result of a write that an older leader could not decode. Any other failure of the link
 /// leaves the outcome unknown.
-fn rejection(operation: Operation, error: &Error) -> Option<RelayReply> {
+fn rejection(feature: &str, error: &Error) -> Option<RelayReply> {
     (error.detail == UNKNOWN_WRITE).then(|| {
-        let detail = format!("the leader does not support {}; upgrade it", operation.name());
+        let detail = format!("the leader does not support {feature}; upgrade it");
         RelayReply(Err(Error::new(ErrorCode::VersionMismatch, detail)))
     })
 }
 
 /// The callers whose writes have come over one link.
 #[derive(Default)]
-pub(super) struct RelayedCallers(HashMap<(String, u64, u8, [bool; 3]), Arc<Caller>>);
+pub(super) struct RelayedCallers(HashMap<CallerKey, Arc<Caller>>);
+
+/// The principal, tenant, role, flags and grants.
+type CallerKey = (String, u64, u8, [bool; 3], Option<Grants>);
 
 impl RelayedCallers {
     /// Queues a write before it returns, so that writes keep their order.
@@ -130,10 +135,15 @@ impl RelayedCallers {
         if self.0.len() >= MAX_CALLERS || !WriteRelay::takes(&request) {
             return Box::pin(std::future::ready(RelayReply(Err(node.refusal()))));
         }
+        let grants = match write.grants.as_deref().map(Grants::parse).transpose() {
+            Ok(grants) => grants,
+            Err(error) => return Box::pin(std::future::ready(RelayReply(Err(error)))),
+        };
         let flags = [is_admin_of_all, requires_actor, allows_removal];
-        let caller = self.0.entry((principal, tenant_id, role.number(), flags));
+        let caller = self.0.entry((principal, tenant_id, role.number(), flags, grants));
         let caller = caller.or_insert_with_key(|key| {
             let caller = node.engine.caller(&key.0, tenant_id, role, is_admin_of_all);
+            let caller = caller.restricted_to(key.4.clone());
             Arc::new(caller.requiring_actor(requires_actor).allowing_removal(allows_removal))
         });
         let response = match actor.map_or(Ok(caller.clone()), |actor| caller.acting_for(actor)) {

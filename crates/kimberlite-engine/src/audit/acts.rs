@@ -53,6 +53,17 @@ pub enum AdminAct {
     RemovalGranted(AuditedToken),
     /// A token lost that flag, or was removed.
     RemovalRevoked(AuditedToken),
+    /// A token's grants or expiry were set, changed or lifted.
+    TokenRestrictionsChanged {
+        /// The token.
+        token: AuditedToken,
+        /// `None` if its role applies to every stream.
+        grants: Option<Vec<String>>,
+        /// In seconds since 1970; `None` for never.
+        expires_s: Option<u64>,
+    },
+    /// The OIDC settings that concern the tenant; null if none are left.
+    OidcChanged(Value),
 }
 
 impl AdminAct {
@@ -71,6 +82,13 @@ impl AdminAct {
             }
             AdminAct::RemovalGranted(token) => ("removal_granted", token.fields()),
             AdminAct::RemovalRevoked(token) => ("removal_revoked", token.fields()),
+            AdminAct::TokenRestrictionsChanged { token, grants, expires_s } => {
+                let mut fields = token.fields();
+                fields["grants"] = json!(grants);
+                fields["expires_s"] = json!(expires_s);
+                ("token_restrictions_changed", fields)
+            }
+            AdminAct::OidcChanged(settings) => ("oidc_changed", json!({ "oidc": settings })),
             AdminAct::Reloaded => ("config_reloaded", json!({})),
             AdminAct::ClusterChange(request) => {
                 let action = ClusterChange::from_number(request.action).map(ClusterChange::name);

@@ -8,6 +8,7 @@ use kimberlite_wire::{DataClass, Error, ErrorCode, EventBatch, EventFilter, Orig
 use serde_json::{Value, json};
 
 use super::deliveries::{Deliveries, Delivery};
+use crate::grants::Grants;
 use crate::sql::EventScope;
 
 pub(crate) fn encode_record(by: Origin<'_>, mut fields: Value) -> Result<EventBatch, Error> {
@@ -181,8 +182,9 @@ pub(crate) struct StatementAccess<'a> {
     pub(crate) sql: &'a str,
     pub(crate) params: &'a [kimberlite_wire::Value],
     pub(crate) streams: &'a [(&'a str, DataClass)],
-    /// Whether it reads `_events`, and so can see every stream.
+    /// Whether it reads `_events`, and so can see every stream that the grants allow.
     pub(crate) all_streams: bool,
+    pub(crate) grants: Option<&'a Grants>,
     pub(crate) scope: &'a EventScope,
     pub(crate) position: u64,
     /// Whether the query asked for that position.
@@ -238,6 +240,9 @@ pub(super) fn query_started(
     match access.all_streams {
         true => fields["all_streams"] = json!(true),
         false => fields["streams"] = json!(streams),
+    }
+    if let Some(grants) = access.grants.filter(|_| access.all_streams) {
+        add_list(&mut fields, "grants", recorded(&grants.to_strings()));
     }
     add_list(&mut fields, "subjects", recorded(&scope.subjects));
     add_list(&mut fields, "types", recorded(&scope.types));

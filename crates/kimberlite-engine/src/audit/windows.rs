@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use super::deliveries::{Deliveries, Delivery};
 use super::records::{AccessTotals, AuditedStatement, RecordedFilter};
 use crate::caller::Caller;
+use crate::grants::Grants;
 
 /// How many start records a window remembers. If one was dropped, a repeat is recorded again.
 const MAX_RECORDS: usize = 64;
@@ -21,6 +22,8 @@ pub(super) struct WindowKey {
     principal: String,
     /// The person and the purpose, so that no window joins two of them.
     actor: Option<(String, String)>,
+    /// The same statement sees other streams with other grants.
+    grants: Option<Grants>,
     pub(super) subject: WindowSubject,
 }
 
@@ -30,6 +33,10 @@ impl WindowKey {
             tenant_id: caller.tenant_id(),
             principal: caller.principal().to_string(),
             actor: caller.actor().map(|actor| (actor.user.clone(), actor.purpose.clone())),
+            grants: caller
+                .grants()
+                .filter(|_| matches!(subject, WindowSubject::Statement(_)))
+                .cloned(),
             subject,
         }
     }

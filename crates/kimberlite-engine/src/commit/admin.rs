@@ -9,17 +9,21 @@ use super::sequencer::CommitGroup;
 use super::staged::{StagedName, StagedStream, StagedTenant};
 use crate::audit::records;
 use crate::caller::Caller;
+use crate::permissions;
 use crate::state::{Command, StreamIdentity, TenantState, stream_names, tenant_not_found};
 
 impl CommitGroup<'_> {
     pub(super) fn create_stream(
         &mut self,
-        tenant_id: u64,
+        caller: &Caller,
         name: &str,
         data_class: DataClass,
     ) -> Result<Response, Error> {
+        let tenant_id = caller.tenant_id();
         self.check_tenant(tenant_id)?;
-        if let Some(existing) = self.stream_named(tenant_id, name) {
+        let existing = self.stream_named(tenant_id, name);
+        permissions::check_create_stream(caller, name, data_class, existing.map(|e| e.data_class))?;
+        if let Some(existing) = existing {
             if existing.data_class != data_class {
                 return Err(stream_exists(name, &existing));
             }

@@ -21,6 +21,7 @@ impl CommitGroup<'_> {
         let Transaction { request, appends, .. } = write;
         *lock(&guards.matched) = None;
         self.check_tenant(request.caller.tenant_id())?;
+        self.check_grants(write, guards.subjects.iter().map(|guard| guard.condition.stream_id))?;
         let is_transaction = request.stream_id == 0;
         let (first_offsets, outcome) = match self.repeated(request)? {
             Some(outcome) if is_transaction => (Vec::new(), outcome),

@@ -5,6 +5,7 @@ use kimberlite_wire::constant::ANY_OFFSET;
 use kimberlite_wire::{AppendResponse, Error, ErrorCode, Response, TransactResponse};
 
 use super::sequencer::CommitGroup;
+use crate::permissions;
 use crate::queue::{AppendOperation, EventsRequest, StreamEvents, Transaction};
 use crate::state::{AppendOutcome, Command, stream_not_found};
 
@@ -12,6 +13,7 @@ impl CommitGroup<'_> {
     pub(super) fn append(&mut self, operation: &AppendOperation) -> Result<Response, Error> {
         let AppendOperation { request, append } = operation;
         self.check_tenant(request.caller.tenant_id())?;
+        permissions::check_write(&self.catalogue, &request.caller, [append.stream_id], [])?;
         let next_offset = self.next_offset(request, append.stream_id)?;
         let outcome = match self.repeated(request)? {
             Some(outcome) => outcome,
@@ -29,6 +31,7 @@ impl CommitGroup<'_> {
     pub(super) fn transact(&mut self, transaction: &Transaction) -> Result<Response, Error> {
         let Transaction { request, appends, .. } = transaction;
         self.check_tenant(request.caller.tenant_id())?;
+        self.check_grants(transaction, [])?;
         let mut first_offsets = Vec::new();
         let outcome = match self.repeated(request)? {
             Some(outcome) => outcome,
@@ -39,6 +42,17 @@ impl CommitGroup<'_> {
         };
         let AppendOutcome { timestamp_ns, position, .. } = outcome;
         Ok(Response::Transact(TransactResponse { first_offsets, timestamp_ns, position }))
+    }
+
+    /// `subjects` are the streams of the write's subject conditions.
+    pub(super) fn check_grants(
+        &self,
+        write: &Transaction,
+        subjects: impl IntoIterator<Item = u64>,
+    ) -> Result<(), Error> {
+        let appends = write.appends.iter().map(|append| append.stream_id);
+        let conditions = write.unchanged.iter().map(|stream| stream.stream_id).chain(subjects);
+        permissions::check_write(&self.catalogue, &write.request.caller, appends, conditions)
     }
 
     /// The offsets that the appends get. Of several mismatches, one that can never pass is named,

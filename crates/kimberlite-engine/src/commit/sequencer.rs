@@ -145,7 +145,7 @@ impl<'a> CommitGroup<'a> {
                 self.change_retention(caller, change).map(Some)
             }
             WriteOperation::CreateStream { caller, name, data_class } => {
-                self.create_stream(caller.tenant_id(), name, *data_class).map(Some)
+                self.create_stream(caller, name, *data_class).map(Some)
             }
             WriteOperation::OpenProducer { caller } => self.open_producer(caller).map(Some),
             WriteOperation::CreateTenant { caller, tenant_id } => {

@@ -23,7 +23,7 @@ pub(super) fn step(
     for guard in &guards.ids {
         let key = (guard.stream_id, Attribute::EventId);
         let Some(offsets) = lock(&reads.applied.tails).get(key)?.unloaded() else { continue };
-        let (stream, mut ids) = (reads.stream(caller, guard.stream_id)?, Vec::new());
+        let (stream, mut ids) = (reads.known_stream(caller, guard.stream_id)?, Vec::new());
         let (mut blocks, mut bytes) = (Vec::new(), 0);
         if !offsets.is_empty() {
             stream.walk_back(reads.loader.index(), &mut None, offsets.end - 1, |block| {

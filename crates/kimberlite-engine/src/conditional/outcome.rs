@@ -13,6 +13,8 @@ use super::lookup::{STEP_BYTES, visit_blocks};
 use super::lookup_queue::LookupQueue;
 use crate::audit::Delivery;
 use crate::caller::Caller;
+use crate::grants::Action;
+use crate::permissions;
 use crate::queue::{Deadline, MatchedEvent};
 use crate::read::{ReadPath, stream_access};
 use crate::response::{EngineResponse, OperationResult};
@@ -72,14 +74,26 @@ impl PendingOutcome {
             }
         }
         self.audit(vec![(matched.stream_id, matched.offset..matched.offset + 1)]).await?;
+        if self.required_writer(&*reads.known_stream(&self.caller, matched.stream_id)?).is_some() {
+            let rest = "has one of these event ids; retry with exactly the original events, or \
+                        use new ids";
+            return Err(Error::conflict(conflict.code, "another event", matched.stream_id, rest));
+        }
         Err(conflict)
+    }
+
+    /// A caller that cannot read the stream may repeat only its own events. Otherwise it could
+    /// confirm guesses about those of others.
+    fn required_writer(&self, stream: &Stream) -> Option<&str> {
+        let may_read = permissions::allows(self.caller.grants(), Action::Read, stream);
+        (!may_read).then(|| self.caller.principal())
     }
 
     /// The result of the write that this one repeats. One match locates all of its events,
     /// including those that have left the window.
     fn original(&self, matched: MatchedEvent) -> Result<Option<AppendIfResponse>, Error> {
         let reads = &self.lookups.reads;
-        let stream = reads.stream(&self.caller, matched.stream_id)?;
+        let stream = reads.known_stream(&self.caller, matched.stream_id)?;
         let blocks = reads.loader.find_blocks_back(&stream, &mut None, matched.offset, 0)?;
         let first_matched = matched.offset.checked_sub(matched.index as u64);
         let (Some(block), Some(first_matched)) = (blocks.first(), first_matched) else {
@@ -87,13 +101,14 @@ impl PendingOutcome {
         };
         let (position, mut first_offsets) = (block.index, Vec::new());
         for (stream_id, batch) in &self.batches {
-            let stream = reads.stream(&self.caller, *stream_id)?;
+            let stream = reads.known_stream(&self.caller, *stream_id)?;
             let start = stream.offset_at(reads.loader.index(), Place::before(position))?;
             let end = stream.end_at(reads.loader.index(), position)?;
             // Appends may share a position, but a transaction has its own.
             let first = if *stream_id == matched.stream_id { first_matched } else { start };
             let is_at_position = start <= first && first + u64::from(batch.count()) <= end;
-            if !is_at_position || !is_stored(reads, &stream, first, batch)? {
+            let writer = self.required_writer(&stream);
+            if !is_at_position || !is_stored(reads, &stream, first, batch, writer)? {
                 return Ok(None);
             }
             first_offsets.push(first);
@@ -106,7 +121,7 @@ impl PendingOutcome {
     async fn audit(&self, disclosed: Vec<(u64, Range<u64>)>) -> Result<(), Error> {
         let (reads, mut audited) = (&self.lookups.reads, Vec::new());
         for (stream_id, offsets) in disclosed {
-            let stream = reads.stream(&self.caller, stream_id)?;
+            let stream = reads.known_stream(&self.caller, stream_id)?;
             if stream.identity.data_class == DataClass::Phi {
                 audited.push((stream, offsets));
             }
@@ -129,6 +144,7 @@ fn is_stored(
     stream: &Stream,
     first: u64,
     batch: &EventBatch,
+    writer: Option<&str>,
 ) -> Result<bool, Error> {
     let mut columns = Vec::new();
     for attribute in Attribute::ALL {
@@ -139,6 +155,9 @@ fn is_stored(
         let blocks = reads.loader.find_blocks(stream, &mut None, next..end, STEP_BYTES)?;
         is_equal = !blocks.is_empty();
         visit_blocks(reads, stream, &blocks, |view: BlockView<'_>| {
+            is_equal &= writer.is_none_or(|writer| {
+                view.attributes().origin().is_some_and(|origin| origin.written_by == writer)
+            });
             let upto = view.end_offset().min(end);
             let indexes = |base: u64| (next - base) as usize..(upto - base) as usize;
             let (stored, sent) = (indexes(view.header.first_offset), indexes(first));

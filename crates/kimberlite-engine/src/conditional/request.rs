@@ -9,6 +9,7 @@ use super::lookup_queue::LookupQueue;
 use super::outcome::PendingOutcome;
 use crate::caller::Caller;
 use crate::commit::checks;
+use crate::permissions;
 use crate::queue::{Deadline, IdGuard, WriteGuards, WriteOperation};
 use crate::read::with_first_offsets;
 use crate::response::{BoxFuture, OperationResult};
@@ -51,6 +52,15 @@ pub(crate) fn append_if(
     let streams = plain.appends.iter().map(|append| append.stream_id);
     let batches: Vec<_> = if request.idempotent { streams.zip(batches).collect() } else { vec![] };
     let ids = batches.iter().map(id_guard).collect::<Result<_, _>>()?;
+    if caller.grants().is_some() {
+        // The committer checks again, but a lookup must not search a stream without a grant. A
+        // lagging member has nothing to search in the streams that it does not know yet.
+        let catalogue = reads.applied.catalogue();
+        let is_known = |id: &u64| !reads.applied.may_lag || *id <= catalogue.last_stream_id();
+        let appends = plain.appends.iter().map(|append| append.stream_id).filter(is_known);
+        let subjects = conditions.iter().map(|condition| condition.stream_id).filter(is_known);
+        permissions::check_write(&catalogue, caller, appends, subjects)?;
+    }
     let guards = Box::new(WriteGuards::pin(&reads.applied, ids, conditions));
     let matched = guards.matched.clone();
     let committed =

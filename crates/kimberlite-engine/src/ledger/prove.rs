@@ -18,6 +18,7 @@ use super::tree::{TreeReader, altered};
 use crate::audit::Delivery;
 use crate::caller::Caller;
 use crate::errors;
+use crate::grants::Action;
 use crate::permissions;
 use crate::queue::Deadline;
 use crate::read::{BlockLoader, block_payload, stream_access};
@@ -69,7 +70,7 @@ fn readable_stream(catalogue: &Catalogue, caller: &Caller, id: u64) -> Result<Ar
         return Ok(audit.clone());
     }
     permissions::check_streams(catalogue, caller.tenant_id(), caller.role())?;
-    catalogue.client_stream(caller.tenant_id(), id).cloned()
+    permissions::stream(catalogue, caller, Action::Read, id).cloned()
 }
 
 /// Builds the proof of one event.

@@ -148,6 +148,7 @@ impl Query {
             sql,
             params,
             streams: &streams,
+            grants: self.caller.grants(),
             all_streams,
             scope,
             position,

@@ -10,6 +10,7 @@ use kimberlite_wire::{
 use super::read_path::ReadPath;
 use super::snapshot::{AsOf, TenantSnapshot};
 use crate::caller::Caller;
+use crate::grants::Action;
 use crate::permissions;
 use crate::response::{EngineResponse, OperationResult};
 use crate::state::{Catalogue, Stream, name_not_found, stream_names};
@@ -28,7 +29,7 @@ pub(crate) fn list_streams(
     let mut visible: Vec<Arc<Stream>> = {
         let catalogue = reads.applied.catalogue();
         let tenant = catalogue.live(caller.tenant_id())?;
-        let rest = tenant.streams_after(request.after_stream_id);
+        let rest = tenant.streams_after(request.after_stream_id).filter(|s| is_known(caller, s));
         rest.filter(|s| s.identity.created_at <= position).take(count + 1).cloned().collect()
     };
     let more = visible.len() > count;
@@ -56,11 +57,15 @@ pub(crate) fn stream_info(
                 catalogue.audit(tenant_id)?.clone()
             }
             (0, name) if name.eq_ignore_ascii_case(stream_names::LEDGER_STREAM) => {
-                let ledger = catalogue.ledger(tenant_id);
+                let ledger = catalogue.ledger(tenant_id).filter(|l| is_known(caller, &l.stream));
                 ledger.ok_or_else(|| name_not_found(tenant_id, name))?.stream.clone()
             }
             (0, name) => {
-                let found = catalogue.live(tenant_id)?.by_name(name).cloned();
+                let found = catalogue
+                    .live(tenant_id)?
+                    .by_name(name)
+                    .filter(|s| is_known(caller, s))
+                    .cloned();
                 let found = found.filter(|stream| stream.identity.created_at <= position);
                 found.ok_or_else(|| name_not_found(tenant_id, name))?
             }
@@ -87,11 +92,17 @@ pub(super) fn visible_stream(
     }
     if let Some(ledger) = catalogue.ledger(caller.tenant_id())
         && ledger.stream.identity.stream_id == stream_id
+        && is_known(caller, &ledger.stream)
     {
         return Ok(ledger.stream.clone());
     }
     catalogue.live(caller.tenant_id())?;
-    catalogue.client_stream(caller.tenant_id(), stream_id).cloned()
+    let action = if operation == Operation::StreamInfo { Action::Any } else { Action::Read };
+    permissions::stream(catalogue, caller, action, stream_id).cloned()
+}
+
+fn is_known(caller: &Caller, stream: &Stream) -> bool {
+    permissions::allows(caller.grants(), Action::Any, stream)
 }
 
 pub(crate) fn list_tenants(reads: &ReadPath, caller: &Caller) -> OperationResult {

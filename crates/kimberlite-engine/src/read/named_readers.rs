@@ -10,6 +10,8 @@ use kimberlite_wire::{
 use super::read_path::ReadPath;
 use crate::caller::Caller;
 use crate::errors;
+use crate::grants::Action;
+use crate::permissions;
 use crate::pool::Pipe;
 use crate::queue::Deadline;
 use crate::response::{EngineResponse, OperationResult};
@@ -44,7 +46,11 @@ pub(crate) async fn list_readers(
     let (changes, readers): (_, Vec<(ReaderInfo, EventFilter)>) = {
         let catalogue = reads.applied.catalogue();
         let tenant = catalogue.live(caller.tenant_id())?;
-        let readers = tenant.readers.iter().map(|(name, reader)| {
+        let visible = tenant
+            .readers
+            .iter()
+            .filter(|(_, reader)| permissions::sees_readers_of(&caller, &reader.record.principal));
+        let readers = visible.map(|(name, reader)| {
             let (name, principal) = (name.clone(), reader.record.principal.clone());
             let (place, is_active) = (reader.record.place, reader.is_active());
             let info = ReaderInfo { name, principal, place, is_active, lag_events: 0, lag_ms: 0 };
@@ -53,12 +59,14 @@ pub(crate) async fn list_readers(
         (tenant.changes.clone(), readers.collect())
     };
     let moment = LagMoment { reads: reads.clone(), changes, position, now_ns };
+    let grants = caller.grants().cloned();
     let measured = reads.on_pool(&caller, move |work| {
         let (count, mut left) = (readers.len(), COUNTED_STREAMS);
         let with_lag = |(done, (info, filter)): (usize, (ReaderInfo, EventFilter))| {
             let share = left / (count - done);
-            let streams = moment.changes.first_since(info.place.position, &filter, share);
+            let mut streams = moment.changes.first_since(info.place.position, &filter, share);
             left -= streams.len();
+            streams.retain(|stream| permissions::allows(grants.as_ref(), Action::Read, stream));
             moment.with_lag(info, &streams, work)
         };
         readers.into_iter().enumerate().map(with_lag).collect()

@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 use super::loader::BlockLoader;
 use crate::audit::AuditRecorder;
 use crate::caller::Caller;
+use crate::grants::Action;
 use crate::panics::guarded;
 use crate::permissions;
 use crate::pool::{Pipe, PipeReader, QueryPool};
@@ -34,10 +35,14 @@ impl ReadPath {
         permissions::check(&self.applied.catalogue(), caller, operation)
     }
 
-    /// The stream with this id, if it belongs to the caller's tenant.
+    /// The stream with this id, if the caller may read it.
     pub(crate) fn stream(&self, caller: &Caller, stream_id: u64) -> Result<Arc<Stream>, Error> {
-        let catalogue = self.applied.catalogue();
-        catalogue.client_stream(caller.tenant_id(), stream_id).cloned()
+        permissions::stream(&self.applied.catalogue(), caller, Action::Read, stream_id).cloned()
+    }
+
+    /// The stream with this id, for a write whose grants were checked.
+    pub(crate) fn known_stream(&self, caller: &Caller, id: u64) -> Result<Arc<Stream>, Error> {
+        permissions::stream(&self.applied.catalogue(), caller, Action::Any, id).cloned()
     }
 
     /// Does work on a thread of the pool that would hold up the other connections of the caller's.

@@ -16,6 +16,7 @@ use super::read_path::ReadPath;
 use super::removal_records::visit_removals;
 use crate::caller::Caller;
 use crate::clock::format_utc;
+use crate::grants::{Action, Grants};
 use crate::permissions;
 use crate::sql::{
     AuditedStreams, EventTable, HoldRow, NameRange, PartialReads, PolicyRow, PositionedTable,
@@ -44,8 +45,9 @@ pub(crate) struct TenantSnapshot {
     tenant_id: u64,
     pub(crate) position: u64,
     pub(crate) as_of: AsOf,
-    /// The caller's role, which decides which streams are visible.
+    /// The caller's role and grants, which decide which streams are visible.
     role: Role,
+    grants: Option<Grants>,
 }
 
 impl TenantSnapshot {
@@ -64,7 +66,17 @@ impl TenantSnapshot {
             position,
             as_of,
             role: caller.role(),
+            grants: caller.grants().cloned(),
         }
+    }
+
+    fn allows(&self, action: Action, stream: &Stream) -> bool {
+        permissions::allows(self.grants.as_ref(), action, stream)
+    }
+
+    fn may_read_audit(&self) -> Result<bool, Error> {
+        permissions::check_audit_grant(self.role, self.grants.as_ref())?;
+        Ok(permissions::may_read_audit(self.role, self.grants.as_ref()))
     }
 
     fn table(&self, stream: &Arc<Stream>) -> Result<Option<Arc<dyn EventTable>>, Error> {
@@ -82,10 +94,11 @@ impl TenantSnapshot {
         Ok(Arc::new(StreamSnapshot { stream, first_id, applied, loader, count, cached_page }))
     }
 
-    /// Whether any of its streams holds health data.
+    /// Whether a readable stream may hold health data.
     pub(crate) fn has_phi(&self) -> Result<bool, Error> {
         let first_phi_at = self.applied.catalogue().live(self.tenant_id)?.first_phi_at;
-        Ok(first_phi_at.is_some_and(|at| at <= self.position))
+        let may_read = self.grants.as_ref().is_none_or(|grants| grants.read_class(DataClass::Phi));
+        Ok(may_read && first_phi_at.is_some_and(|at| at <= self.position))
     }
 
     /// An upper bound on the timestamps of its events in all streams.
@@ -130,6 +143,10 @@ impl TenantSnapshot {
     /// What was known about a stream at the snapshot's position.
     pub(crate) fn info(&self, stream: &Stream) -> Result<StreamInfo, Error> {
         let (mut info, last) = stream.info_at(self.loader.index(), self.position)?;
+        if !self.allows(Action::Read, stream) {
+            // The hash would confirm guesses about an event. Any append reveals the next offset.
+            return Ok(StreamInfo { head: [0; 32], data_bytes: 0, last_timestamp_ns: 0, ..info });
+        }
         if let Some(last) = last {
             let (stored, (first_offset, chain)) = (self.head(&last)?, stream.chain_start());
             // Of the expired blocks, only the last keeps its hash.
@@ -155,7 +172,14 @@ impl Snapshot for TenantSnapshot {
             permissions::check_streams(&catalogue, self.tenant_id, self.role)?;
             catalogue.live(self.tenant_id)?.by_name(name).cloned()
         };
-        found.map_or(Ok(None), |stream| self.table(&stream))
+        match found.filter(|stream| self.allows(Action::Any, stream)) {
+            Some(stream) if self.allows(Action::Read, &stream) => self.table(&stream),
+            Some(_) => {
+                let detail = format!("querying stream {name:?} needs a read grant");
+                Err(Error::new(ErrorCode::PermissionDenied, detail))
+            }
+            None => Ok(None),
+        }
     }
 
     fn streams(&self) -> Result<Vec<StreamInfo>, Error> {
@@ -164,11 +188,14 @@ impl Snapshot for TenantSnapshot {
             catalogue.live(self.tenant_id)?.streams_after(0).cloned().collect()
         };
         let visible = streams.iter().filter(|s| s.identity.created_at <= self.position);
-        visible.map(|stream| self.info(stream)).collect()
+        visible
+            .filter(|stream| self.allows(Action::Any, stream))
+            .map(|stream| self.info(stream))
+            .collect()
     }
 
     fn audit(&self) -> Result<Option<Arc<dyn EventTable>>, Error> {
-        if !permissions::may_read_audit(self.role) {
+        if !self.may_read_audit()? {
             return Ok(None);
         }
         let audit = self.applied.catalogue().audit(self.tenant_id)?.clone();
@@ -176,19 +203,20 @@ impl Snapshot for TenantSnapshot {
     }
 
     fn audited_streams(&self) -> Result<Option<AuditedStreams>, Error> {
-        if !permissions::may_read_audit(self.role) {
+        if !self.may_read_audit()? {
             return Ok(None);
         }
         let catalogue = self.applied.catalogue();
         let all = catalogue.live(self.tenant_id)?.streams_after(0).map(|stream| &stream.identity);
         let stream_ids =
             all.filter(|s| s.data_class == DataClass::Phi).map(|s| s.stream_id).collect();
-        let directory = Arc::new(self.clone());
+        // Like the trail itself, an accounting of disclosures covers every stream.
+        let directory = Arc::new(TenantSnapshot { grants: None, ..self.clone() });
         Ok(Some(AuditedStreams { tenant_id: self.tenant_id, stream_ids, directory }))
     }
 
     fn retention(&self) -> Result<RetentionRows, Error> {
-        permissions::check_retention_tables(self.role)?;
+        permissions::check_retention_tables(self.role, self.grants.as_ref())?;
         let retention = self.applied.catalogue().live(self.tenant_id)?.retention.clone();
         if self.as_of != AsOf::Now && self.position < retention.changed_at {
             return Err(Error::invalid(format!(
@@ -235,6 +263,10 @@ impl Snapshot for TenantSnapshot {
             // A record has at most 2^16 ranges.
             for (id, (stream_id, offsets)) in (removal.index << 16..).zip(removal.ranges()) {
                 let stream = self.applied.catalogue().stream(stream_id).cloned();
+                let is_readable = |stream: &Stream| self.allows(Action::Read, stream);
+                if !stream.as_deref().map_or(self.grants.is_none(), is_readable) {
+                    continue;
+                }
                 rows.push(RemovalRow {
                     id,
                     position,
@@ -258,7 +290,13 @@ impl Snapshot for TenantSnapshot {
 
 impl StreamDirectory for TenantSnapshot {
     fn stream_ids(&self) -> Result<Vec<u64>, Error> {
-        Ok(self.applied.catalogue().live(self.tenant_id)?.stream_ids())
+        let catalogue = self.applied.catalogue();
+        let tenant = catalogue.live(self.tenant_id)?;
+        if self.grants.is_none() {
+            return Ok(tenant.stream_ids());
+        }
+        let readable = tenant.streams_after(0).filter(|stream| self.allows(Action::Read, stream));
+        Ok(readable.map(|stream| stream.identity.stream_id).collect())
     }
 
     fn visit_names(
@@ -269,7 +307,9 @@ impl StreamDirectory for TenantSnapshot {
         let catalogue = self.applied.catalogue();
         let streams = catalogue.live(self.tenant_id)?.names_from(&names.start);
         for (_, stream) in streams.take_while(|(folded, _)| folded.as_bytes() < &names.end[..]) {
-            visit(&stream.identity.name, stream.identity.stream_id);
+            if self.allows(Action::Read, stream) {
+                visit(&stream.identity.name, stream.identity.stream_id);
+            }
         }
         Ok(())
     }
@@ -297,7 +337,7 @@ impl StreamDirectory for TenantSnapshot {
             catalogue.live(self.tenant_id)?;
             catalogue.client_stream(self.tenant_id, stream_id)?.clone()
         };
-        if stream.identity.created_at > self.position {
+        if stream.identity.created_at > self.position || !self.allows(Action::Read, &stream) {
             return Ok(None);
         }
         Ok(Some(self.events_of(&stream)?))

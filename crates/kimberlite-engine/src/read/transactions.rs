@@ -21,7 +21,7 @@ pub(crate) async fn with_first_offsets(
         && body.first_offsets.is_empty()
     {
         for append in &request.appends {
-            let stream = reads.stream(&caller, append.stream_id)?;
+            let stream = reads.known_stream(&caller, append.stream_id)?;
             let first = stream.offset_at(reads.loader.index(), Place::before(body.position))?;
             body.first_offsets.push(first);
         }

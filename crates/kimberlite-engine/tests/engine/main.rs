@@ -18,6 +18,7 @@ mod follow_model;
 mod follow_small_blocks;
 mod full_disk;
 mod gated_disk;
+mod grants;
 mod later_fields;
 mod ledger;
 mod ledger_recovery;

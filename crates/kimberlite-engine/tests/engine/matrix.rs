@@ -10,7 +10,7 @@ use crate::support::*;
 
 /// The call's tenant and stream, as the caller sees them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Target {
+pub enum Target {
     /// A stream of the caller's tenant.
     Own,
     /// A stream of another tenant, requested by its id or name.
@@ -119,7 +119,7 @@ fn stream_of(database: &TestDatabase, target: Target, at: usize) -> (u64, String
     }
 }
 
-fn request(operation: Operation, target: Target, (stream_id, name): (u64, String)) -> Request {
+pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, String)) -> Request {
     let other_tenant = match target {
         Target::Others => 4,
         Target::Missing => 77,

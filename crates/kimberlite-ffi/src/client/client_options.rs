@@ -1,6 +1,7 @@
 //! The builder of a client's options.
 
 use std::ffi::c_char;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use kimberlite_client::Config;
@@ -19,10 +20,13 @@ pub struct KmbOptions {
     _private: [u8; 0],
 }
 
-static OPTIONS: HandleTable<Mutex<Config>> = HandleTable::new(2, "KmbOptions");
+/// A configuration and the option `token_file`.
+pub(crate) type ConnectOptions = (Config, Option<PathBuf>);
+
+static OPTIONS: HandleTable<Mutex<ConnectOptions>> = HandleTable::new(2, "KmbOptions");
 
 /// The configuration that a builder holds.
-pub(crate) fn config_of(options: *const KmbOptions) -> Result<Config, Error> {
+pub(crate) fn config_of(options: *const KmbOptions) -> Result<ConnectOptions, Error> {
     let config = OPTIONS.get("options", options)?;
     let config = config.lock().unwrap_or_else(PoisonError::into_inner);
     Ok(config.clone())
@@ -30,7 +34,7 @@ pub(crate) fn config_of(options: *const KmbOptions) -> Result<Config, Error> {
 
 fn change<R>(
     options: *mut KmbOptions,
-    change: impl FnOnce(&mut Config) -> Result<R, Error>,
+    change: impl FnOnce(&mut ConnectOptions) -> Result<R, Error>,
 ) -> Result<R, Error> {
     let config = OPTIONS.get("options", options)?;
     let mut config = config.lock().unwrap_or_else(PoisonError::into_inner);
@@ -52,7 +56,7 @@ pub unsafe extern "C" fn kmb_options_new(
 ) -> KmbError {
     boundary!(detail_out, {
         let out = OutParam::new("options_out", options_out)?;
-        out.write(OPTIONS.insert(Arc::new(Mutex::new(Config::new(None::<String>))))?);
+        out.write(OPTIONS.insert(Arc::new(Mutex::new((Config::new(None::<String>), None))))?);
         Ok(())
     })
 }
@@ -71,7 +75,7 @@ pub unsafe extern "C" fn kmb_options_add_address(
 ) -> KmbError {
     boundary!(detail_out, {
         let address = text("address", address, address_len)?;
-        change(options, |config| {
+        change(options, |(config, _)| {
             config.addresses.push(address.to_string());
             Ok(())
         })
@@ -86,7 +90,7 @@ pub unsafe extern "C" fn kmb_options_set_tenant(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        change(options, |config| {
+        change(options, |(config, _)| {
             config.tenant_id = tenant_id;
             Ok(())
         })
@@ -105,7 +109,7 @@ pub unsafe extern "C" fn kmb_options_set_auth_token(
 ) -> KmbError {
     boundary!(detail_out, {
         let token = text("token", token, token_len)?;
-        change(options, |config| {
+        change(options, |(config, _)| {
             config.auth_token = (!token.is_empty()).then(|| token.to_string());
             Ok(())
         })
@@ -126,7 +130,7 @@ pub unsafe extern "C" fn kmb_options_set_u64(
 ) -> KmbError {
     boundary!(detail_out, {
         let name = text("name", name, name_len)?;
-        change(options, |config| config.options.set_u64(name, value))
+        change(options, |(config, _)| config.options.set_u64(name, value))
     })
 }
 
@@ -146,7 +150,13 @@ pub unsafe extern "C" fn kmb_options_set_string(
     boundary!(detail_out, {
         let name = text("name", name, name_len)?;
         let value = text("value", value, value_len)?;
-        change(options, |config| config.options.set_string(name, value))
+        change(options, |(config, token_file)| {
+            if name != "token_file" {
+                return config.options.set_string(name, value);
+            }
+            *token_file = (!value.is_empty()).then(|| value.into());
+            Ok(())
+        })
     })
 }
 

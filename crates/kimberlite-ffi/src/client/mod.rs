@@ -26,10 +26,16 @@ use crate::objects::client::{CLIENTS, ClientState, KmbClient, close_in_backgroun
 use crate::owned::ResultPointer;
 use crate::queue::{KmbQueue, in_callback};
 
-fn connect(call: impl Call<ResultPointer<KmbClient>>, config: Config) -> Result<(), Error> {
+fn connect(
+    call: impl Call<ResultPointer<KmbClient>>,
+    (config, token_file): ConnectOptions,
+) -> Result<(), Error> {
     library::start();
     call.run(config, async move |config, _| {
-        let state = ClientState::new(Client::connect(config).await?);
+        let state = ClientState::new(match token_file {
+            Some(path) => Client::connect_with_token_file(config, &path).await?,
+            None => Client::connect(config).await?,
+        });
         Ok(ResultPointer(CLIENTS.insert(Arc::new(state))?))
     })
 }
@@ -87,7 +93,7 @@ pub unsafe extern "C" fn kmb_client_connect(
     let client_out = &raw mut client;
     let error = boundary!({
         let config = config(addresses, address_count, tenant_id, auth_token)?;
-        connect(BlockingCall::new(OutParam::optional(client_out)), config)
+        connect(BlockingCall::new(OutParam::optional(client_out)), (config, None))
     });
     // SAFETY: the caller passes NULL or a pointer to a number.
     unsafe { OutParam::optional(error_out) }.write(error);

@@ -128,6 +128,13 @@ static cJSON *json_of_RemovalStatus(KmbField record) {
   return fields;
 }
 
+static cJSON *json_of_TokenIdentity(KmbField record) {
+  cJSON *fields = cJSON_CreateArray();
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "principal", NULL)));
+  cJSON_AddItemToArray(fields, json_of_string(field_of(record, "role", NULL)));
+  return fields;
+}
+
 static KmbError op_set_policy(const cJSON *a, cJSON *result) {
   static const Parameter parameters[] = {
       {"stream", true},
@@ -261,6 +268,16 @@ static KmbError op_removal_status(const cJSON *a, cJSON *result) {
   return run_admin(&call, a, result);
 }
 
+static KmbError op_set_token(const cJSON *a, cJSON *result) {
+  static const Parameter parameters[] = {
+      {"token", false},
+      {NULL, false}};
+  static const char *const names[] = { "principal", "role" };
+  const AdminCall call = {KMB_INVOKE_SET_TOKEN, false, parameters, names,
+                          json_of_TokenIdentity};
+  return run_admin(&call, a, result);
+}
+
 #define ADMIN_OPERATIONS \
   {"set_policy", op_set_policy, " stream prefix keep_for_ms locked dry_run expire_after_ms whole_stream pack_blocks replace "}, \
   {"place_hold", op_place_hold, " name stream subject "}, \
@@ -272,6 +289,7 @@ static KmbError op_removal_status(const cJSON *a, cJSON *result) {
   {"verify_checkpoint", op_verify_checkpoint, " checkpoint public_key origin "}, \
   {"erase", op_erase, " reference subject stream prefix offsets dry_run "}, \
   {"expire", op_expire, " deleted_tenant dry_run "}, \
-  {"removal_status", op_removal_status, " reference compact "}
+  {"removal_status", op_removal_status, " reference compact "}, \
+  {"set_token", op_set_token, " token "}
 
 #endif

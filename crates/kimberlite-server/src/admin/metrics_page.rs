@@ -71,6 +71,8 @@ fn connections(page: &mut MetricsPage, shared: &SharedState) {
     page.counter("kimberlite_accept_errors_total", help, metrics.accept_errors.get());
     let help = "Logins with a wrong token.";
     page.counter("kimberlite_auth_failures_total", help, metrics.wrong_tokens.get());
+    let help = "Failed attempts to fetch the OIDC provider's keys.";
+    page.counter("kimberlite_oidc_fetch_failures_total", help, metrics.failed_key_fetches.get());
     let help = "Requests and connections that a limit of the server refused or closed.";
     page.metric("kimberlite_bound_reached_total", MetricKind::Counter, help);
     for limit in ServerLimit::ALL {

@@ -1,99 +1,111 @@
 //! The token registry: who holds which token, and what it grants.
 
-use std::sync::Arc;
+use std::time::SystemTime;
 
-use kimberlite_engine::{Caller, Engine};
-use kimberlite_wire::Role;
-
+use super::oidc::fetch::Provider;
+use super::oidc::keys::KeyCache;
+use super::oidc::verify::verify;
+use super::rights::{EXPIRED, Rejection, Rights, RightsEntry};
 use crate::config::TokenConfig;
-use crate::token::{Tenants, TokenHash};
+use crate::token::{MAX_STATIC_TOKEN_BYTES, Tenants, TokenHash};
 
-/// Every token of the configuration.
-#[derive(Debug)]
+/// Every token of the configuration, and the provider of all others.
+#[derive(Debug, Default)]
 pub(crate) struct TokenRegistry {
-    tokens: Vec<TokenConfig>,
-    removal_tokens: Vec<TokenConfig>,
+    pub(crate) tokens: Vec<TokenConfig>,
+    /// The entries that have `allow_removal`.
+    pub(crate) removal_tokens: Vec<TokenConfig>,
+    pub(crate) provider: Option<Provider>,
 }
 
-/// What a token grants on a tenant.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// What a token grants on a tenant. It has no `Debug`, because it may contain the token.
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct TokenGrant {
-    /// The name of the token's holder.
-    pub(crate) principal: String,
-    /// The role on the tenant.
-    pub(crate) role: Role,
-    /// Whether the holder is admin of every tenant.
-    pub(crate) admin_of_all: bool,
-    /// Whether it reads and writes events only on behalf of a person.
-    requires_actor: bool,
-    allows_removal: bool,
-    /// The hashes that the token matched, which identify it after a reload.
-    hashes: Vec<TokenHash>,
+    pub(crate) rights: Rights,
+    credential: Credential,
 }
 
-impl TokenGrant {
-    /// Its holder as the engine knows it.
-    pub(crate) fn caller(&self, engine: &Engine, tenant_id: u64) -> Arc<Caller> {
-        let caller = engine.caller(&self.principal, tenant_id, self.role, self.admin_of_all);
-        Arc::new(caller.requiring_actor(self.requires_actor).allowing_removal(self.allows_removal))
-    }
+/// What is needed to check a connection's token again.
+#[derive(Clone, PartialEq, Eq)]
+enum Credential {
+    Hashes(Vec<TokenHash>),
+    AccessToken(String),
 }
 
 impl TokenRegistry {
-    pub(crate) fn new(tokens: Vec<TokenConfig>) -> TokenRegistry {
-        TokenRegistry { tokens, removal_tokens: Vec::new() }
-    }
-
-    /// Sets which of its entries have `allow_removal`.
-    pub(crate) fn allowing_removal(self, entries: &[TokenConfig]) -> TokenRegistry {
-        TokenRegistry { removal_tokens: entries.to_vec(), ..self }
-    }
-
-    /// What `token` grants on the tenant; `None` if the token is unknown. Every entry is compared,
-    /// so that the time does not reveal which one matched. A token with several entries gets the
-    /// highest of their roles, and needs an actor if one of them says so.
-    pub(crate) fn grant(&self, token: &str, tenant_id: u64) -> Option<TokenGrant> {
-        let mut found: Vec<&TokenConfig> = Vec::new();
-        for entry in &self.tokens {
-            if entry.hash.matches(token) {
-                found.push(entry);
-            }
+    /// What `token` grants on the tenant. Every entry is compared, so that the time does not reveal
+    /// which one matched.
+    pub(crate) fn grant(
+        &self,
+        token: &str,
+        tenant_id: u64,
+        keys: &KeyCache,
+    ) -> Result<TokenGrant, Rejection> {
+        let may_be_static = token.len() as u64 <= MAX_STATIC_TOKEN_BYTES;
+        let found: Vec<&TokenConfig> =
+            self.tokens.iter().filter(|entry| may_be_static && entry.hash.matches(token)).collect();
+        match found.is_empty() {
+            true => self.of_access_token(token, tenant_id, keys),
+            false => self.of_entries(found, tenant_id),
         }
-        self.combine(&found, tenant_id)
     }
 
     /// Whether this registry still grants the same.
-    pub(crate) fn still_grants(&self, grant: &TokenGrant, tenant_id: u64) -> bool {
-        let found: Vec<&TokenConfig> =
-            self.tokens.iter().filter(|entry| grant.hashes.contains(&entry.hash)).collect();
-        self.combine(&found, tenant_id).as_ref() == Some(grant)
+    pub(crate) fn still_grants(&self, grant: &TokenGrant, tenant_id: u64, keys: &KeyCache) -> bool {
+        let now = match &grant.credential {
+            Credential::AccessToken(token) => self.of_access_token(token, tenant_id, keys),
+            Credential::Hashes(hashes) => {
+                let found = self.tokens.iter().filter(|entry| hashes.contains(&entry.hash));
+                self.of_entries(found.collect(), tenant_id)
+            }
+        };
+        now.as_ref() == Ok(grant)
     }
 
-    fn combine(&self, found: &[&TokenConfig], tenant_id: u64) -> Option<TokenGrant> {
-        let principal = found.first()?.name.clone();
-        let here = found.iter().filter(|entry| entry.tenants.contains(tenant_id));
-        Some(TokenGrant {
-            principal,
-            requires_actor: here.clone().any(|entry| entry.require_actor),
-            allows_removal: here.clone().any(|entry| self.removal_tokens.contains(entry)),
-            role: here.map(|entry| entry.role).max_by_key(rank).unwrap_or(Role::None),
-            admin_of_all: found
-                .iter()
-                .any(|entry| entry.role == Role::Admin && entry.tenants == Tenants::All),
-            hashes: found.iter().map(|entry| entry.hash.clone()).collect(),
-        })
+    fn of_access_token(
+        &self,
+        token: &str,
+        tenant_id: u64,
+        keys: &KeyCache,
+    ) -> Result<TokenGrant, Rejection> {
+        let unknown = Rejection::Invalid("the token is not in this server's configuration");
+        let rights =
+            verify(&self.provider.as_ref().ok_or(unknown)?.config, keys, token, tenant_id)?;
+        Ok(TokenGrant { rights, credential: Credential::AccessToken(token.to_string()) })
     }
-}
 
-/// Sorts roles by what they allow: a reader may do more than an auditor, although the auditor's
-/// number is higher.
-fn rank(role: &Role) -> (bool, u8) {
-    (*role != Role::Auditor, role.number())
+    /// Connections close when the first entry expires, and reconnect with the rights that remain.
+    fn of_entries(
+        &self,
+        mut found: Vec<&TokenConfig>,
+        tenant_id: u64,
+    ) -> Result<TokenGrant, Rejection> {
+        let now = SystemTime::now();
+        found.retain(|entry| entry.expires().is_none_or(|expires| now < expires));
+        let principal = found.first().ok_or(Rejection::Unusable(EXPIRED))?.name.clone();
+        let credential = Credential::Hashes(found.iter().map(|e| e.hash.clone()).collect());
+        found.retain(|entry| entry.tenants.contains(tenant_id));
+        let expires = found.iter().filter_map(|entry| entry.expires()).min();
+        let entries = Vec::from_iter(found.into_iter().map(|entry| RightsEntry {
+            role: entry.role,
+            grants: entry.grants().cloned(),
+            all_tenants: entry.tenants == Tenants::All,
+            requires_actor: entry.require_actor,
+            allows_removal: self.removal_tokens.contains(entry),
+        }));
+        Ok(TokenGrant { rights: Rights::combine(principal, &entries, expires), credential })
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use kimberlite_wire::Role;
+
     use super::*;
+
+    fn registry(tokens: Vec<TokenConfig>) -> TokenRegistry {
+        TokenRegistry { tokens, ..TokenRegistry::default() }
+    }
 
     fn entry(name: &str, role: Role, tenants: Tenants, token: &str) -> TokenConfig {
         TokenConfig::new(name, role, tenants, token).unwrap()
@@ -103,32 +115,35 @@ mod tests {
     /// grants nothing.
     #[test]
     fn grants_by_token_and_tenant() {
-        let tokens = TokenRegistry::new(vec![
+        let keys = &KeyCache::default();
+        let tokens = registry(vec![
             entry("alice", Role::Writer, Tenants::Some(vec![1, 2]), "a"),
             entry("root", Role::Admin, Tenants::All, "r"),
             entry("alice", Role::Reader, Tenants::Some(vec![2, 3]), "a"),
         ]);
-        let role = |token, tenant| tokens.grant(token, tenant).map(|grant| grant.role);
+        let role =
+            |token, tenant| tokens.grant(token, tenant, keys).ok().map(|grant| grant.rights.role);
         assert_eq!(role("a", 1), Some(Role::Writer));
         assert_eq!(role("a", 2), Some(Role::Writer));
         assert_eq!(role("a", 3), Some(Role::Reader));
         assert_eq!(role("a", 4), Some(Role::None));
         assert_eq!(role("b", 1), None);
-        assert!(tokens.grant("r", 9).unwrap().admin_of_all);
-        assert!(!tokens.grant("a", 1).unwrap().admin_of_all);
+        assert!(tokens.grant("r", 9, keys).unwrap().rights.admin_of_all);
+        assert!(!tokens.grant("a", 1, keys).unwrap().rights.admin_of_all);
     }
 
     /// After a reload a grant is valid only if the same token still grants the same.
     #[test]
     fn notices_changes() {
+        let keys = &KeyCache::default();
         let alice = entry("alice", Role::Writer, Tenants::Some(vec![1]), "a");
-        let grant = TokenRegistry::new(vec![alice.clone()]).grant("a", 1).unwrap();
+        let grant = registry(vec![alice.clone()]).grant("a", 1, keys).unwrap();
         let more = entry("bob", Role::Reader, Tenants::All, "b");
-        assert!(TokenRegistry::new(vec![alice.clone(), more]).still_grants(&grant, 1));
+        assert!(registry(vec![alice.clone(), more]).still_grants(&grant, 1, keys));
         let less = TokenConfig { role: Role::Reader, ..alice.clone() };
-        assert!(!TokenRegistry::new(vec![less]).still_grants(&grant, 1));
-        assert!(!TokenRegistry::new(vec![]).still_grants(&grant, 1));
+        assert!(!registry(vec![less]).still_grants(&grant, 1, keys));
+        assert!(!registry(vec![]).still_grants(&grant, 1, keys));
         let salted_anew = entry("alice", Role::Writer, Tenants::Some(vec![1]), "a");
-        assert!(!TokenRegistry::new(vec![salted_anew]).still_grants(&grant, 1));
+        assert!(!registry(vec![salted_anew]).still_grants(&grant, 1, keys));
     }
 }

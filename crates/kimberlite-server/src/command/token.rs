@@ -3,6 +3,7 @@
 use std::fs::OpenOptions;
 use std::io::{Read, Write};
 use std::path::Path;
+use std::time::SystemTime;
 
 use kimberlite_log::os;
 use kimberlite_server::{ConfigText, ServerSettings, Tenants, TokenConfig, new_token, parse_role};
@@ -27,6 +28,7 @@ pub(crate) fn create(args: &TokenArgs) -> Result<(), Error> {
         }
         lines += "allow_removal = true\n";
     }
+    add_restrictions(args, &mut lines)?;
     let mut text = String::new();
     if !args.token_stdin {
         text += &format!("The token of {}, shown only once:\n\n{token}\n\n", args.name);
@@ -56,6 +58,24 @@ pub(crate) fn create(args: &TokenArgs) -> Result<(), Error> {
         }
         _ => error,
     })
+}
+
+/// Adds the grants and the expiry to an entry, and validates it as a server would.
+fn add_restrictions(args: &TokenArgs, lines: &mut String) -> Result<(), Error> {
+    if !args.grant.is_empty() {
+        *lines += &format!("grants = {}\n", toml::Value::from(args.grant.clone()));
+    }
+    if let Some(expires) = &args.expires {
+        *lines += &format!("expires = {}\n", toml::Value::from(expires.as_str()));
+    }
+    let settings = ServerSettings::from_toml(lines).map_err(|error| {
+        // The line number would refer to no file.
+        Error::invalid(error.detail.split_once(": ").map_or(&*error.detail, |(_, rest)| rest))
+    })?;
+    if settings.tokens.iter().filter_map(TokenConfig::expires).any(|at| at <= SystemTime::now()) {
+        return Err(Error::invalid("--expires is in the past"));
+    }
+    settings.check()
 }
 
 /// Reads a token from standard input, without the line ending.

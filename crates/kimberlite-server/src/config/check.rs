@@ -112,6 +112,9 @@ impl TokenConfig {
                  control characters"
             ));
         }
+        if let Some(Err(error)) = self.grants().map(|grants| grants.check(self.role)) {
+            problems.add(format!("token {name:?}: {}", error.detail));
+        }
         if self.role == Role::None {
             problems
                 .add(format!("token {name:?} has no role; use reader, writer, auditor or admin"));

@@ -233,7 +233,7 @@ mod tests {
         for line in TEMPLATE.lines() {
             let bare = line.strip_prefix("# ").unwrap_or("");
             if bare.starts_with('[') {
-                skip = bare == "[tls]" || bare == "[[token]]";
+                skip = bare == "[tls]" || bare.starts_with("[[");
             }
             let option =
                 bare.starts_with('[') || bare.split_once(" = ").is_some_and(|(key, _)| is_key(key));

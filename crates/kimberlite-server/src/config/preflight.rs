@@ -40,6 +40,9 @@ pub(super) fn check(config: &mut ServerSettings, purpose: Purpose, problems: &mu
     if purpose == Purpose::Check && config.signing.source().is_ok() {
         problems.note(config.signing.load(config));
     }
+    if purpose == Purpose::Check && config.oidc.is_on() {
+        problems.note(config.oidc.load_roots());
+    }
     if config.cluster.is_complete() {
         problems.note(config.cluster.load_tls());
     }

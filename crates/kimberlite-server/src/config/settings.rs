@@ -9,8 +9,10 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer};
 
 use super::encryption::EncryptionConfig;
+use super::oidc::OidcConfig;
 use super::problems::Problems;
 use super::removal::RemovalConfig;
+use super::token_options::TokenOptions;
 use super::{ServerConfig, SigningConfig, TokenConfig};
 
 /// Everything that a configuration file can contain. It dereferences to its [`ServerConfig`].
@@ -30,13 +32,8 @@ pub struct ServerSettings {
     pub encryption: EncryptionConfig,
     /// Erasure and expiry. Changes need a restart.
     pub removal: RemovalConfig,
-}
-
-/// The options of a `[[token]]` section that [`TokenConfig`] does not have.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct TokenOptions {
-    allow_removal: bool,
+    /// Single sign-on.
+    pub oidc: OidcConfig,
 }
 
 #[derive(Default, Deserialize)]
@@ -57,12 +54,17 @@ impl ServerSettings {
         {
             for token in tokens.iter_mut() {
                 if let DeValue::Table(token) = token.get_mut() {
-                    token.remove("allow_removal");
+                    for key in TokenOptions::KEYS {
+                        token.remove(key);
+                    }
                 }
             }
         }
-        let base = ServerConfig::deserialize(Deserializer::from(rest))?;
+        let mut base = ServerConfig::deserialize(Deserializer::from(rest))?;
         let options = TokenSections::deserialize(Deserializer::from(table.clone()))?.token;
+        for (token, options) in base.tokens.iter_mut().zip(&options) {
+            (token.hash.grants, token.hash.expires) = (options.grants.clone(), options.expires);
+        }
         let flagged = base.tokens.iter().zip(options).filter(|(_, options)| options.allow_removal);
         let wants_encryption = table.get_ref().contains_key("encryption");
         let mut settings = ServerSettings::deserialize(Deserializer::from(table))?;
@@ -90,12 +92,17 @@ impl ServerSettings {
     }
 
     pub(crate) fn find_problems(&self, problems: &mut Problems) {
+        self.oidc.find_problems(&self.base, problems);
         self.base.find_problems(problems);
         self.removal.find_problems(problems);
         self.encryption.find_problems(&self.base, problems);
         for token in self.removal_tokens.iter().filter(|token| token.role != Role::Admin) {
             let name = &token.name;
             problems.add(format!("token {name:?} has allow_removal, which needs the role admin"));
+        }
+        for token in self.removal_tokens.iter().filter(|token| token.grants().is_some()) {
+            problems
+                .add(format!("token {:?} cannot have both allow_removal and grants", token.name));
         }
         problems.note(self.signing.source());
     }

@@ -4,12 +4,12 @@
 use std::io::{self, Write};
 use std::path::Path;
 
-use kimberlite_engine::{AdminAct, AuditedToken};
+use kimberlite_engine::{AdminAct, AuditedToken, Grants};
 use kimberlite_log::os;
 use kimberlite_wire::Role;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{ServerSettings, TokenConfig, role_name};
+use crate::config::{OidcConfig, ServerSettings, TokenConfig, role_name};
 use crate::token::{Tenants, TokenHash};
 
 /// Its name in the data directory. A folder with only hidden files still counts as empty.
@@ -23,6 +23,7 @@ pub(super) struct AccessRules {
     log_id: String,
     forbids_deletions: bool,
     tokens: Vec<KnownToken>,
+    oidc: Option<OidcConfig>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -34,6 +35,8 @@ struct KnownToken {
     require_actor: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     allow_removal: bool,
+    grants: Option<Vec<String>>,
+    expires_s: Option<u64>,
     fingerprint: String,
     /// `None` for a token of an earlier start.
     #[serde(skip)]
@@ -50,6 +53,8 @@ impl KnownToken {
             tenants,
             require_actor,
             allow_removal,
+            grants: token.grants().map(Grants::to_strings),
+            expires_s: token.expires_s(),
             fingerprint,
             hash: Some(hash),
         }
@@ -82,6 +87,7 @@ impl AccessRules {
         AccessRules {
             log_id: format!("{:032x}", u128::from_be_bytes(log_id)),
             forbids_deletions: !allows_deletions,
+            oidc: config.oidc.shared_part(),
             tokens: config
                 .tokens
                 .iter()
@@ -109,7 +115,46 @@ impl AccessRules {
         let deletions = (self.forbids_deletions != before.forbids_deletions)
             .then_some(AdminAct::DeletionsAllowed(!self.forbids_deletions));
         let removal = self.removal_changes(before, tenant_id);
-        removed.chain(changed).chain(added).chain(deletions).chain(removal).collect()
+        let mut acts: Vec<_> = removed.chain(changed).chain(added).chain(deletions).collect();
+        acts.extend(removal);
+        acts.extend(self.restriction_changes(before, tenant_id));
+        let oidc = self.oidc_of(tenant_id);
+        acts.extend((oidc != before.oidc_of(tenant_id)).then_some(AdminAct::OidcChanged(oidc)));
+        acts
+    }
+
+    /// The tokens whose grants or expiry have changed, and the new ones that have either.
+    fn restriction_changes(&self, before: &AccessRules, tenant_id: u64) -> Vec<AdminAct> {
+        let (mut old, mut new) = (before.tokens_of(tenant_id), self.tokens_of(tenant_id));
+        take_pairs(&mut old, &mut new, |a, b| {
+            (&a.name, &a.grants, a.expires_s) == (&b.name, &b.grants, b.expires_s)
+                && a.has_same_secret(b)
+        });
+        let is_restricted = |t: &KnownToken| t.grants.is_some() || t.expires_s.is_some();
+        new.retain(|now| {
+            is_restricted(now) || old.iter().any(|t| t.name == now.name && is_restricted(t))
+        });
+        let act = |token: &KnownToken| AdminAct::TokenRestrictionsChanged {
+            token: token.audited(),
+            grants: token.grants.clone(),
+            expires_s: token.expires_s,
+        };
+        new.into_iter().map(act).collect()
+    }
+
+    /// The OIDC settings with only this tenant's rules; null if it has none.
+    fn oidc_of(&self, tenant_id: u64) -> serde_json::Value {
+        let mut oidc = self.oidc.clone().unwrap_or_default();
+        oidc.rules.retain(|rule| rule.covers(tenant_id));
+        // The names may be those of other tenants' users.
+        let revoked = std::mem::take(&mut oidc.revoked).len();
+        match serde_json::to_value(&oidc) {
+            Ok(mut settings) if !oidc.rules.is_empty() => {
+                settings["revoked"] = revoked.into();
+                settings
+            }
+            _ => serde_json::Value::Null,
+        }
     }
 
     /// The tokens that lost or gained `allow_removal`.

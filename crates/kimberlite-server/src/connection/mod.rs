@@ -15,7 +15,7 @@ use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use kimberlite_cluster::WriteRelay;
 use kimberlite_engine::Caller;
@@ -24,6 +24,7 @@ use kimberlite_wire::{Error, ErrorCode, FrameKind, GoawayBody, Operation, limit}
 use tokio::time::Sleep;
 
 use crate::auth::registry::TokenGrant;
+use crate::auth::rights::EXPIRED;
 use crate::budget::{ConnectionBuffers, RequestReservation, TenantRequestMemory};
 use crate::metrics::ServerLimit;
 use crate::net::outbound::OutboundBuffer;
@@ -47,6 +48,8 @@ const RELEASE_BUFFER_AFTER: Duration = Duration::from_secs(2);
 const DRAIN_QUIET_PERIOD: Duration = Duration::from_millis(100);
 /// How long a closing connection may take to send its remaining bytes.
 const CLOSING_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timers ignore changes of the wall clock, so a token's expiry is checked at least this often.
+const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 type Changed = Pin<Box<dyn Future<Output = tokio::sync::watch::Receiver<ServerSignal>> + Send>>;
 
@@ -187,6 +190,10 @@ impl Connection {
         let mut moved = 0;
         loop {
             self.poll_signal(cx);
+            // A busy connection never reaches its timer.
+            if self.time_to_expiry() == Some(Duration::ZERO) {
+                self.fail_connection(0, Error::new(ErrorCode::AuthFailed, EXPIRED));
+            }
             let before = moved;
             match self.turn(cx, &mut moved) {
                 Ok(progress) => {
@@ -301,6 +308,13 @@ impl Connection {
         self.phase = ConnectionPhase::Closing(error.code, error.to_string());
     }
 
+    /// `None` if the token never expires, or the connection is closing anyway.
+    fn time_to_expiry(&self) -> Option<Duration> {
+        let is_closing = matches!(self.phase, ConnectionPhase::Closing(..));
+        let expires = self.grant.rights.expires.filter(|_| !is_closing)?;
+        Some(expires.duration_since(SystemTime::now()).unwrap_or_default())
+    }
+
     fn poll_signal(&mut self, cx: &mut Context<'_>) {
         while let Poll::Ready(mut receiver) = self.signal_changed.as_mut().poll(cx) {
             let signal = *receiver.borrow_and_update();
@@ -320,8 +334,8 @@ impl Connection {
         }
         if before.generation != signal.generation {
             let tokens = self.shared.tokens();
-            if !tokens.still_grants(&self.grant, self.caller.tenant_id()) {
-                let detail = "the token was changed or revoked in the server's configuration";
+            if !tokens.still_grants(&self.grant, self.caller.tenant_id(), &self.shared.oidc_keys) {
+                let detail = "the token was changed or revoked";
                 return self.fail_connection(0, Error::new(ErrorCode::AuthFailed, detail));
             }
         }
@@ -390,6 +404,9 @@ impl Connection {
     /// When something is due next.
     fn wake_at(&mut self, now: Instant) -> Instant {
         let mut at = self.idle_at(now);
+        if let Some(left) = self.time_to_expiry() {
+            at = at.min(now + left.min(EXPIRY_CHECK_INTERVAL));
+        }
         if matches!(self.phase, ConnectionPhase::Closing(..)) {
             at = at.min(*self.closing_since.get_or_insert(now) + CLOSING_TIMEOUT);
         }

@@ -156,6 +156,13 @@ impl AddressList {
         self.failures = 0;
     }
 
+    /// Allows dialling every address at once, because the client has a new token.
+    pub(super) fn forget_failures(&mut self) {
+        self.reached(self.preferred);
+        self.addresses.iter_mut().for_each(|address| address.rest_until_ms = 0);
+        (self.failures, self.not_before_ms) = (0, 0);
+    }
+
     /// Notes that this round reached no server. The next one begins after a pause.
     pub(super) fn round_failed(&mut self, now_ms: u64) {
         self.failed_rounds += 1;

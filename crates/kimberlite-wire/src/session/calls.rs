@@ -370,7 +370,8 @@ impl Session {
         }
         let expired = error.code == ErrorCode::ProducerExpired && call.key.is_some();
         if error.code == ErrorCode::Closed && error.value == ErrorCode::AuthFailed as u64 {
-            let revoked = Error::new(ErrorCode::AuthFailed, "the token was changed or revoked");
+            let detail = "the token has expired, or was changed or revoked";
+            let revoked = Error::new(ErrorCode::AuthFailed, detail);
             // Other calls and subscriptions reconnect, because a changed token still works.
             if call.answered && !call.request.operation().is_endless() {
                 return self.fail(id, revoked);

@@ -149,6 +149,28 @@ impl Session {
         }
     }
 
+    /// Replaces the token. Later requests use new connections; those in flight, including
+    /// subscriptions, stay on theirs until they end or the server closes them.
+    pub fn set_token(&mut self, token: &str, now_ms: u64) {
+        if self.config.auth_token == token {
+            return;
+        }
+        self.config.auth_token = token.to_string();
+        (self.rejection, self.leader, self.grow) = (None, None, false);
+        self.addresses.forget_failures();
+        self.connections.retain(|id, conn| {
+            let has_sent_old_token = conn.phase == ConnectionPhase::Greeting;
+            if has_sent_old_token {
+                self.actions.push_back(Action::Drop { connection: *id });
+            }
+            !has_sent_old_token
+        });
+        for id in self.usable.clone() {
+            self.drain(id);
+        }
+        self.advance(now_ms);
+    }
+
     /// Handles the successful response to Hello.
     pub(super) fn welcomed(&mut self, id: ConnectionId, welcome: HelloResponse, now_ms: u64) {
         if let Err(e) = self.check_welcome(id, &welcome) {
@@ -189,6 +211,12 @@ impl Session {
             let body = Response::Hello(welcome.clone());
             let answer = Answer { body, payload: Vec::new(), cut: false };
             self.actions.push_back(Action::Done { call, result: Ok(answer) });
+        }
+        // A producer belongs to the principal that opened it.
+        if self.welcome.as_ref().is_some_and(|last| last.principal != welcome.principal)
+            && let Some(producer_id) = self.producers.producer_id()
+        {
+            self.producers.expired(producer_id);
         }
         self.welcome = Some(welcome);
     }

@@ -276,6 +276,14 @@ struct RemovalStatus {
   Position position{};
 };
 
+/// The holder of a token.
+struct TokenIdentity {
+  /// The holder's name in the audit trail.
+  std::string principal{};
+  /// The role on the client's tenant: Reader, Writer, Auditor or Admin.
+  std::string role{};
+};
+
 namespace internal {
 
 inline SetPolicyResult read_set_policy_result(RecordReader r) {
@@ -397,6 +405,13 @@ inline RemovalStatus read_removal_status(RecordReader r) {
   result.is_backed_up = r.number() != 0;
   result.is_expiry_suspended = r.number() != 0;
   result.position = r.number();
+  return result;
+}
+
+inline TokenIdentity read_token_identity(RecordReader r) {
+  TokenIdentity result;
+  result.principal = std::string(r.data());
+  result.role = std::string(r.data());
   return result;
 }
 
@@ -563,6 +578,18 @@ class AdminCalls {
     if (options.compact) arguments.add("compact", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_REMOVAL_STATUS, arguments, options.timeout, internal::read_removal_status);
+  }
+
+  /// Replaces the client's token and waits until a server has accepted it. Subscriptions continue
+  /// without a gap. Embedded databases ignore the token.
+  /// @param token The new token.
+  /// @param options The options.
+  /// @return TokenIdentity
+  auto set_token(std::string_view token, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("token", token);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_SET_TOKEN, arguments, options.timeout, internal::read_token_identity);
   }
 };
 

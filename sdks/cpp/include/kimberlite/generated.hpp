@@ -259,7 +259,7 @@ inline constexpr std::uint64_t initial_credit_bytes = 1048576;
 /// Bytes of UTF-8 in a stream's name; at least 1.
 inline constexpr std::uint64_t stream_name_bytes = 255;
 /// Bytes in a token.
-inline constexpr std::uint64_t token_bytes = 4096;
+inline constexpr std::uint64_t token_bytes = 32768;
 /// Bytes in one SQL statement.
 inline constexpr std::uint64_t sql_bytes = 1048576;
 /// Parameters of one statement.
@@ -326,6 +326,8 @@ struct Options {
   std::string tls_server_name{};
   /// The client's name in the server's log; defaults to the SDK's name.
   std::string client_name{};
+  /// A file that contains the token. The client switches to a new token when the file changes.
+  std::string token_file{};
 
   /// Hands each option to `visit`, with its name in the contract.
   template <typename Self, typename Visit>
@@ -342,6 +344,7 @@ struct Options {
     visit("tls_client_key_file", options.tls_client_key_file);
     visit("tls_server_name", options.tls_server_name);
     visit("client_name", options.client_name);
+    visit("token_file", options.token_file);
   }
 };
 

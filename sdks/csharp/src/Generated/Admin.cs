@@ -187,6 +187,24 @@ namespace Kimberlite.Client
                 },
                 RemovalStatus.Read,
                 cancellationToken);
+
+        /// <summary>Replaces the client's token and waits until a server has accepted it.
+        /// Subscriptions continue without a gap. Embedded databases ignore the token.</summary>
+        /// <param name="token">The new token.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<TokenIdentity> SetTokenAsync(
+            string token,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                "set_token",
+                12,
+                call =>
+                {
+                    call.Add("token", token);
+                },
+                TokenIdentity.Read,
+                cancellationToken);
     }
 
     /// <summary>Functions for proofs that need no client.</summary>
@@ -878,6 +896,22 @@ namespace Kimberlite.Client
             IsBackedUp = r.Number() != 0,
             IsExpirySuspended = r.Number() != 0,
             Position = r.Number(),
+        };
+    }
+
+    /// <summary>The holder of a token.</summary>
+    public sealed class TokenIdentity
+    {
+        /// <summary>The holder's name in the audit trail.</summary>
+        public string Principal { get; init; } = "";
+
+        /// <summary>The role on the client's tenant: Reader, Writer, Auditor or Admin.</summary>
+        public string Role { get; init; } = "";
+
+        internal static TokenIdentity Read(RecordReader r) => new TokenIdentity
+        {
+            Principal = r.Text(),
+            Role = r.Text(),
         };
     }
 }

@@ -98,5 +98,13 @@ namespace Kimberlite.Client
             get => Text("client_name", "");
             set => Set("client_name", value);
         }
+
+        /// <summary>A file that contains the token. The client switches to a new token when the
+        /// file changes.</summary>
+        public string TokenFile
+        {
+            get => Text("token_file", "");
+            set => Set("token_file", value);
+        }
     }
 }

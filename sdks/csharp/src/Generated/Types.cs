@@ -102,7 +102,7 @@ namespace Kimberlite.Client
         public const int StreamNameBytes = 255;
 
         /// <summary>Bytes in a token.</summary>
-        public const int TokenBytes = 4096;
+        public const int TokenBytes = 32768;
 
         /// <summary>Bytes in one SQL statement.</summary>
         public const int SqlBytes = 1048576;

@@ -24,6 +24,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             "EraseAsync",
             "ExpireAsync",
             "RemovalStatusAsync",
+            "SetTokenAsync",
         };
 
         private async Task<Result> AdminAsync(string call, ScenarioArguments given)
@@ -135,6 +136,13 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var result = await client.RemovalStatusAsync(options);
                 return NamedFields(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position");
             }
+            if (call == "set_token")
+            {
+                var token = given.Text("token");
+                given.Done();
+                var result = await client.SetTokenAsync(token);
+                return NamedFields(result, "principal", "role");
+            }
             throw new ScenarioException($"unknown operation {call}");
         }
 
@@ -159,6 +167,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             ExpireResult r => FieldValue(new object[] { r.Expired, r.Bytes, r.Kept, r.Ranges, r.Truncated, r.Readers, r.Position }),
             MemberRemoval r => FieldValue(new object[] { r.Name, r.IsRemoved, r.Obstacle, r.DoneBytes, r.TotalBytes }),
             RemovalStatus r => FieldValue(new object[] { r.IsRemoved, r.Members, r.IsBackedUp, r.IsExpirySuspended, r.Position }),
+            TokenIdentity r => FieldValue(new object[] { r.Principal, r.Role }),
             _ => ScenarioValues.Cell(value),
         };
     }

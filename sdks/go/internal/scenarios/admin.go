@@ -24,6 +24,7 @@ func init() {
 	operations["erase"] = operation{"reference! subject stream prefix offsets dry_run", callErase}
 	operations["expire"] = operation{"deleted_tenant dry_run", callExpire}
 	operations["removal_status"] = operation{"reference compact", callRemovalStatus}
+	operations["set_token"] = operation{"token! ", callSetToken}
 }
 
 func callSetPolicy(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
@@ -198,6 +199,13 @@ func callRemovalStatus(r *run, ctx context.Context, client *kimberlite.Client, a
 		options,
 	)
 	return namedFields(found, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position"), err
+}
+
+func callSetToken(r *run, ctx context.Context, client *kimberlite.Client, args arguments) (result, error) {
+	found, err := client.SetToken(ctx,
+		args.text("token", ""),
+	)
+	return namedFields(found, "principal", "role"), err
 }
 
 func offsetList(list []any) []kimberlite.Offset {

@@ -96,6 +96,7 @@ if TYPE_CHECKING:
         ReleaseHoldResult,
         RemovalStatus,
         SetPolicyResult,
+        TokenIdentity,
         VerifiedCheckpoint,
         verify_checkpoint,
         verify_proof,
@@ -117,8 +118,8 @@ else:
         "_transfers": "Transferred",
         "admin": """
             ErasureReceipt EventRange ExpireResult HistoryReport MemberRemoval PlaceHoldResult
-            ProvenEvent ReleaseHoldResult RemovalStatus SetPolicyResult VerifiedCheckpoint
-            verify_checkpoint verify_proof
+            ProvenEvent ReleaseHoldResult RemovalStatus SetPolicyResult TokenIdentity
+            VerifiedCheckpoint verify_checkpoint verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
         "errors": "",
@@ -225,6 +226,7 @@ __all__ = [
     "SubscriptionState",
     "TenantNotFoundError",
     "TimedOutError",
+    "TokenIdentity",
     "TransactResult",
     "Transferred",
     "UnknownError",

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
         ReleaseHoldResult,
         RemovalStatus,
         SetPolicyResult,
+        TokenIdentity,
     )
 
 # The default of a scope. None is rejected, so that a missing value cannot widen a call.
@@ -300,3 +301,23 @@ class AdminMethods:
             call.flag("compact", compact)
         operation = call.operation("removal_status", self._handle, timeout_ms)
         return read_removal_status(self._queue.run(operation))
+
+    def set_token(
+        self: Any,
+        token: str,
+        *,
+        timeout_ms: int | None = None,
+    ) -> TokenIdentity:
+        """Replaces the client's token and waits until a server has accepted it. Subscriptions
+        continue without a gap. Embedded databases ignore the token.
+
+        :param token:
+            The new token.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_token_identity
+
+        call = Invocation(12)
+        call.text("token", token)
+        operation = call.operation("set_token", self._handle, timeout_ms)
+        return read_token_identity(self._queue.run(operation))

@@ -761,7 +761,7 @@ class Limit:
     STREAM_NAME_BYTES: Final = 255
     """Bytes of UTF-8 in a stream's name; at least 1."""
 
-    TOKEN_BYTES: Final = 4096
+    TOKEN_BYTES: Final = 32768
     """Bytes in a token."""
 
     SQL_BYTES: Final = 1048576
@@ -843,6 +843,9 @@ class ClientOptions(TypedDict, total=False):
     client_name: str
     """The client's name in the server's log; defaults to the SDK's name. Default: ""."""
 
+    token_file: str
+    """A file that contains the token. The client switches to a new token when the file changes. Default: ""."""
+
 
 # Every option's default; a text's default is a text.
 OPTION_DEFAULTS: Final[dict[str, Union[int, str]]] = {
@@ -858,6 +861,7 @@ OPTION_DEFAULTS: Final[dict[str, Union[int, str]]] = {
     "tls_client_key_file": "",
     "tls_server_name": "",
     "client_name": "",
+    "token_file": "",
 }
 
 __all__ = [

@@ -346,6 +346,23 @@ def read_removal_status(r: Reader) -> RemovalStatus:
     )
 
 
+@dataclasses.dataclass(frozen=True)
+class TokenIdentity:
+    """The holder of a token."""
+
+    principal: str
+    """The holder's name in the audit trail."""
+    role: str
+    """The role on the client's tenant: Reader, Writer, Auditor or Admin."""
+
+
+def read_token_identity(r: Reader) -> TokenIdentity:
+    return TokenIdentity(
+        principal=r.text(),
+        role=r.text(),
+    )
+
+
 def verify_proof(
     proof: str,
     public_key: str,
@@ -401,6 +418,7 @@ __all__ = [
     "ReleaseHoldResult",
     "RemovalStatus",
     "SetPolicyResult",
+    "TokenIdentity",
     "VerifiedCheckpoint",
     "verify_checkpoint",
     "verify_proof",

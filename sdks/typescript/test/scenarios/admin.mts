@@ -179,4 +179,17 @@ export const ADMIN_CALLS: Readonly<Record<string, Operation>> = {
       return named(await Promise.resolve(result), ["is_removed", "members", "is_backed_up", "is_expiry_suspended", "position"]);
     },
   },
+  set_token: {
+    required: ["token"],
+    optional: [],
+    async run(given) {
+      const result = this.client(given).setToken(
+        given.text("token", ''),
+        {
+          ...given.call,
+        },
+      );
+      return named(await Promise.resolve(result), ["principal", "role"]);
+    },
+  },
 };

@@ -145,15 +145,21 @@ async fn connect(a: &mut Arguments) -> CallResult {
     let mut config = Config::new(a.texts()?).tenant(tenant_id);
     let token = a.text()?;
     config.auth_token = (!token.is_empty()).then_some(token);
+    let mut token_file = String::new();
     for _ in 0..a.number() {
         let (is_text, name) = (a.flag(), a.text()?);
-        if is_text {
+        if is_text && name == "token_file" {
+            token_file = a.text()?;
+        } else if is_text {
             config.options.set_string(&name, &a.text()?)?;
         } else {
             config.options.set_u64(&name, a.number())?;
         }
     }
-    let client = Client::connect(config).await?;
+    let client = match token_file.as_str() {
+        "" => Client::connect(config).await?,
+        path => Client::connect_with_token_file(config, path.as_ref()).await?,
+    };
     Ok(CallResponse::of(&[handles::add(Handle::Client(client))], Vec::new()))
 }
 

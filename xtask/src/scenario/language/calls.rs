@@ -142,4 +142,10 @@ pub const CALLS: &[Shape] = &[
             ("position", Number),
         ],
     },
+    Shape {
+        name: "set_token",
+        shows: "",
+        arguments: &[("token", Text)],
+        results: &[("principal", Text), ("role", Text)],
+    },
 ];

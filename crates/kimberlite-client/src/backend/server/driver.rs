@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::future::{Future, poll_fn};
 use std::io;
+use std::path::Path;
 use std::pin::pin;
 #[cfg(target_os = "linux")]
 use std::sync::atomic::AtomicBool;
@@ -27,6 +28,7 @@ use super::receive_buffer::ReceiveBuffer;
 use super::session_calls::{Routed, SessionCalls};
 use super::session_config;
 use super::tls::TlsSetup;
+use super::token_file::TokenFile;
 use crate::address::{ServerAddress, parse_server};
 use crate::config::Config;
 use crate::runtime;
@@ -38,6 +40,8 @@ use crate::wait::block_on::{
 
 /// The server's log shows this name for clients that have no `client_name`.
 const CLIENT_NAME: &str = "kimberlite-rust";
+/// How often a token file is read, in addition to before each handshake.
+const TOKEN_FILE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// One client's session, its connections and their tasks.
 pub(crate) struct SessionDriver {
@@ -46,6 +50,7 @@ pub(crate) struct SessionDriver {
     started: Instant,
     options: ClientOptions,
     tls: OnceLock<Result<TlsSetup, Error>>,
+    token_file: Option<TokenFile>,
     /// The session must be woken earlier than the ticker knows.
     earlier: Notify,
     /// Callers receive their responses on their own threads; a connection's task does not.
@@ -59,7 +64,8 @@ struct DriverState {
     connections: HashMap<ConnectionId, Arc<Connection>>,
     /// The task that dials a connection and then receives on it.
     tasks: HashMap<ConnectionId, JoinHandle<()>>,
-    ticker: Option<JoinHandle<()>>,
+    /// The ticker, and the task that watches the token file.
+    timers: Vec<JoinHandle<()>>,
     /// When the ticker next wakes the session, at the latest.
     armed_ms: u64,
 }
@@ -125,10 +131,13 @@ impl DriverState {
 impl SessionDriver {
     /// Creates a session, which dials with the first call.
     pub(super) fn start(
-        config: Config,
+        mut config: Config,
+        token_file: Option<&Path>,
         servers: &[ServerAddress],
     ) -> Result<Arc<SessionDriver>, Error> {
         let handle = runtime::handle()?;
+        let (token_file, token) = token_file.map(TokenFile::open).transpose()?.unzip();
+        config.auth_token = token.or(config.auth_token);
         let options = config.options.clone();
         let session = session_config(config, servers, CLIENT_NAME, seed());
         let driver = Arc::new(SessionDriver {
@@ -136,13 +145,14 @@ impl SessionDriver {
                 calls: SessionCalls::new(Session::new(session, 0)),
                 connections: HashMap::new(),
                 tasks: HashMap::new(),
-                ticker: None,
+                timers: Vec::new(),
                 armed_ms: u64::MAX,
             }),
             handle,
             started: Instant::now(),
             options,
             tls: OnceLock::new(),
+            token_file,
             earlier: Notify::new(),
             #[cfg(target_os = "linux")]
             callers_receive: AtomicBool::new(false),
@@ -151,9 +161,19 @@ impl SessionDriver {
             // A file that cannot be used is an error of the call, not of one address.
             driver.tls()?;
         }
-        let ticker = driver.handle.spawn(tick(Arc::clone(&driver)));
-        lock(&driver.state).ticker = Some(ticker);
+        let mut timers = vec![driver.handle.spawn(tick(Arc::clone(&driver)))];
+        if driver.token_file.is_some() {
+            timers.push(driver.handle.spawn(watch_token_file(Arc::clone(&driver))));
+        }
+        lock(&driver.state).timers = timers;
         Ok(driver)
+    }
+
+    async fn check_token_file(self: &Arc<SessionDriver>) {
+        if let Some(file) = &self.token_file {
+            let renew = |token: &str| self.drive(|calls, now| calls.session.set_token(token, now));
+            file.check(renew).await;
+        }
     }
 
     fn now_ms(&self) -> u64 {
@@ -315,7 +335,7 @@ impl SessionDriver {
         self.drive_state(|state, now_ms| {
             // Taken first: when the session closes, its connections are dropped with their tasks.
             let tasks = std::mem::take(&mut state.tasks).into_values();
-            let aborted: Vec<JoinHandle<()>> = tasks.chain(state.ticker.take()).collect();
+            let aborted: Vec<JoinHandle<()>> = tasks.chain(state.timers.drain(..)).collect();
             aborted.iter().for_each(JoinHandle::abort);
             state.calls.session.close(now_ms);
             aborted
@@ -404,6 +424,14 @@ async fn tick(driver: Arc<SessionDriver>) {
     }
 }
 
+/// Moves to a new token early, so that no cursor starts on a connection that is about to expire.
+async fn watch_token_file(driver: Arc<SessionDriver>) {
+    loop {
+        tokio::time::sleep(TOKEN_FILE_INTERVAL).await;
+        driver.check_token_file().await;
+    }
+}
+
 /// A connection's task: dials it, then receives on it until it is lost.
 async fn serve(driver: Arc<SessionDriver>, id: ConnectionId, address: String) {
     if let Err(error) = serve_until_lost(&driver, id, &address).await {
@@ -419,6 +447,7 @@ async fn serve_until_lost(
     let broken = |e: io::Error| connection_failed(&e);
     let target = parse_server(address)?;
     let tls = if target.tls { Some(driver.tls()?) } else { None };
+    driver.check_token_file().await;
     let transport = dial(&target, tls).await?;
     tracing::debug!(connection = id.0, address, "connected");
     let connection = Arc::new(Connection::new(id, transport).map_err(broken)?);

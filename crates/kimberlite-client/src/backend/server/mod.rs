@@ -23,14 +23,17 @@ mod socket;
 mod tcp;
 #[cfg(not(target_family = "wasm"))]
 mod tls;
+#[cfg(not(target_family = "wasm"))]
+mod token_file;
 
+use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_wire::session::{Answer, Call, CallId, CallKind, SessionConfig};
-use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response};
+use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role};
 
 pub(crate) use self::driver::SessionDriver;
 use self::response_buffer::ResponseBuffer;
@@ -52,10 +55,11 @@ impl ServerBackend {
     /// `connect_timeout_ms` that of all together.
     pub(crate) async fn connect(
         config: Config,
+        token_file: Option<&Path>,
         servers: Vec<ServerAddress>,
     ) -> Result<ServerBackend, Error> {
         let timeout = Duration::from_millis(config.options.connect_timeout_ms);
-        let driver = SessionDriver::start(config, &servers)?;
+        let driver = SessionDriver::start(config, token_file, &servers)?;
         let mut server = ServerBackend { driver, log_id: [0; 16] };
         let connect = server.begin(|calls, response, now_ms| {
             calls.connect(response, deadline_ms(now_ms, timeout), now_ms)
@@ -63,6 +67,22 @@ impl ServerBackend {
         connect.result(None).await?;
         server.log_id = server.driver.log_id();
         Ok(server)
+    }
+
+    /// Returns the principal and role once a server has accepted the token.
+    pub(crate) async fn set_token(
+        &self,
+        token: &str,
+        timeout: Duration,
+    ) -> Result<(String, Role), Error> {
+        let connect = self.begin(|calls, response, now_ms| {
+            calls.session.set_token(token, now_ms);
+            calls.connect(response, deadline_ms(now_ms, timeout), now_ms)
+        });
+        let Some(Answer { body: Response::Hello(hello), .. }) = connect.result(None).await? else {
+            return Err(Error::protocol("the handshake ended without a response"));
+        };
+        Ok((hello.principal, Role::from_number(hello.role).unwrap_or(Role::None)))
     }
 
     pub(crate) fn log_id(&self) -> [u8; 16] {

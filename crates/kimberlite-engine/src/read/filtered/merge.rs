@@ -14,6 +14,8 @@ use kimberlite_log::{AttributeFilter, BlockLocation, BlockScan, Candidates};
 use kimberlite_wire::{Error, EventFilter, Place};
 
 use super::density::{DensitySample, is_dense};
+use crate::grants::{Action, Grants};
+use crate::permissions;
 use crate::read::read_path::ReadPath;
 use crate::state::{Stream, StreamChanges};
 use crate::waiters::Waiters;
@@ -32,7 +34,7 @@ const COST_OF_A_FILTER: usize = 32;
 pub(super) enum Followed {
     /// Its places have the position 0.
     Stream(Arc<Stream>),
-    Tenant(Arc<StreamChanges>),
+    Tenant(Arc<StreamChanges>, Option<Grants>),
 }
 
 impl Followed {
@@ -41,7 +43,7 @@ impl Followed {
     pub(super) fn check_retained(&self, from: Place) -> Result<(), Error> {
         match self {
             Followed::Stream(stream) => stream.check_retained(from.offset),
-            Followed::Tenant(_) => Ok(()),
+            Followed::Tenant(..) => Ok(()),
         }
     }
 }
@@ -143,7 +145,7 @@ impl BlockMerge {
     pub(super) fn waiters(&self) -> &Waiters {
         match &self.followed {
             Followed::Stream(stream) => &stream.waiters,
-            Followed::Tenant(changes) => &changes.waiters,
+            Followed::Tenant(changes, _) => &changes.waiters,
         }
     }
 
@@ -153,7 +155,7 @@ impl BlockMerge {
         let (None, Some(looked_upto)) = (&self.round, self.looked_upto) else { return false };
         // Entries without events do not move a place, or a reader's commits would feed themselves.
         looked_upto == upto
-            || matches!(&self.followed, Followed::Tenant(t) if t.last_position() <= looked_upto)
+            || matches!(&self.followed, Followed::Tenant(t, _) if t.last_position() <= looked_upto)
     }
 
     /// The place after all that it has given, between two rounds.
@@ -163,7 +165,7 @@ impl BlockMerge {
 
     /// The place of an offset in a block.
     pub(super) fn place_of(&self, block: &MergedBlock, offset: u64) -> Place {
-        let is_of_tenant = matches!(self.followed, Followed::Tenant(_));
+        let is_of_tenant = matches!(self.followed, Followed::Tenant(..));
         let position = if is_of_tenant { block.location.index } else { 0 };
         Place { position, stream_id: block.stream.identity.stream_id, offset }
     }
@@ -206,9 +208,11 @@ impl BlockMerge {
                 self.next_round.offset = stream.end_at(reads.loader.index(), upto)?;
                 vec![cursor(stream.clone(), Some(from.offset..self.next_round.offset))]
             }
-            Followed::Tenant(changes) => {
+            Followed::Tenant(changes, grants) => {
                 self.next_round = from.max(Place::before(upto + 1));
-                changes.since(from.position, filter).into_iter().map(|s| cursor(s, None)).collect()
+                let mut streams = changes.since(from.position, filter);
+                streams.retain(|stream| permissions::allows(grants.as_ref(), Action::Read, stream));
+                streams.into_iter().map(|s| cursor(s, None)).collect()
             }
         };
         self.looked_upto = Some(upto);

@@ -94,7 +94,7 @@ pub(crate) fn follow(
         let from = if is_from_now { Place::before(position + 1) } else { request.from };
         check_position("the position to follow from", from.position, position)?;
         let changes = reads.applied.catalogue().live(caller.tenant_id())?.changes.clone();
-        (Followed::Tenant(changes), from, 0)
+        (Followed::Tenant(changes, caller.grants().cloned()), from, 0)
     } else {
         one_stream(&reads, &caller, request.stream_id, request.from.offset, position)?
     };

@@ -162,6 +162,8 @@ pub fn of_friendly(t: &mut Table) {
         "reference",
         blocking.removal_status(&RemovalStatusOptions::default().reference("")),
     );
+    rejects(t, "Client::set_token", "token", block_on(client.set_token("")));
+    rejects(t, "blocking::Client::set_token", "token", blocking.set_token(""));
 }
 
 pub fn of_client(t: &mut Table) {
@@ -339,6 +341,8 @@ pub fn of_client(t: &mut Table) {
         "reference",
         blocking.removal_status(&RemovalStatusOptions::default().reference(""), &call),
     );
+    rejects(t, "Client::set_token", "token", block_on(client.set_token("", &call)));
+    rejects(t, "blocking::Client::set_token", "token", blocking.set_token("", &call));
 
     rejects(t, "verify_proof", "proof", verify_proof("", "x", "x"));
     rejects(t, "verify_proof", "public_key", verify_proof("x", "", "x"));
@@ -426,7 +430,7 @@ fn records(t: &mut Table, client: &Client) {
             take_field(&mut &record[..end])
         });
     }
-    for number in [6, 7, 8, 1, 2, 3, 4, 5, 9, 10, 11] {
+    for number in [6, 7, 8, 1, 2, 3, 4, 5, 9, 10, 11, 12] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))
         });

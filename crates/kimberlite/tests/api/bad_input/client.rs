@@ -54,6 +54,14 @@ fn client() {
     super::admin::of_client(&mut table);
     super::attributes::of_client(&mut table);
     super::following::of_client(&mut table);
+    let (config, path) = (|| Config::new(["memory:"]).token("a"), std::path::Path::new("token"));
+    let (code, both) = (ErrorCode::InvalidArgument, ["auth_token", "token_file"]);
+    table.refused("Client::connect_with_token_file", "two tokens", code, &both, || {
+        block_on(Client::connect_with_token_file(config(), path))
+    });
+    table.refused("blocking::Client::connect_with_token_file", "two tokens", code, &both, || {
+        blocking::Client::connect_with_token_file(config(), path)
+    });
     table.finish(&[
         ("host::install_clock", HOST),
         ("host::install_spawner", HOST),
@@ -554,12 +562,12 @@ fn configurations(t: &mut Table) {
     }
     connect("Config::new", "a mixture", invalid, &["memory:"], Config::new(["memory:", "a:1"]));
     connect("Config::tenant", "0", invalid, &["tenant_id is 0"], memory().tenant(0));
-    let long = "x".repeat(4097);
+    let long = "x".repeat(32_769);
     connect(
         "Config::token",
-        "4097 bytes",
+        "32769 bytes",
         limit,
-        &["auth_token", "4097", "4096"],
+        &["auth_token", "32769", "32768"],
         memory().token(long),
     );
     connect(

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use kimberlite::core::block_on;
 use kimberlite_engine::sql::{EventTable, QueryLimits, Snapshot, TemporarySpace, prepare};
 use kimberlite_engine::{
-    AdminAct, Caller, ChainCheck, Engine, EngineOptions, Histogram, Storage, check_folder,
+    AdminAct, Caller, ChainCheck, Engine, EngineOptions, Grants, Histogram, Storage, check_folder,
     make_folder, member,
 };
 use kimberlite_log::{EntryDraft, EntryKind, LogEntry};
@@ -32,6 +32,7 @@ fn engine() {
     });
     removal(&mut table, &engine);
     membership(&mut table);
+    grants(&mut table, &caller);
     engine.close();
     chains(&mut table);
     table.refused("Engine::handle", "a closed engine", ErrorCode::Closed, &["closed"], || {
@@ -56,6 +57,8 @@ fn engine() {
         ("Caller::allowing_removal", "takes both values"),
         ("member::MemberCommitter::set_outdated_member", own),
         ("Caller::requiring_actor", "takes both values"),
+        ("Caller::restricted_to", "takes grants, which were validated"),
+        ("Grants::combine", "takes grants, which were validated"),
         ("Caller::speaking", "compares every number"),
         ("member::ForwardedWrite::finish", own),
         ("member::MemberCommitter::abandon", own),
@@ -449,5 +452,25 @@ fn removal(table: &mut Table, engine: &Engine) {
     });
     table.holds("Engine::compaction_status", "no position", || {
         !engine.compaction_status(u64::MAX, false).is_removed
+    });
+}
+
+fn grants(t: &mut Table, caller: &Caller) {
+    let invalid = ErrorCode::InvalidArgument;
+    for text in ["", "read", "read:", "write:a", "read@:a", "read:a*b", "read:_*", "append:_audit"]
+    {
+        t.refused("Grants::parse", text, invalid, &["grant 2"], || {
+            Grants::parse(&["read:a", text])
+        });
+    }
+    t.refused("Grants::check", "more than the role", invalid, &["grant 1", "Reader"], || {
+        Grants::parse(&["append:a"])?.check(Role::Reader)
+    });
+    t.holds("Grants::check", "256 grants, then 257", || {
+        let check = |count| Grants::parse(&vec!["read:a"; count])?.check(Role::Reader);
+        check(256).is_ok() && check(257).is_err()
+    });
+    t.refused("Caller::authenticated_as", "nobody", invalid, &["user"], || {
+        caller.authenticated_as("")
     });
 }

@@ -36,6 +36,14 @@ fn friendly() {
     });
     super::admin::of_friendly(&mut table);
     super::following::of_friendly(&mut table, (&client, &blocking), stream);
+    let (config, path) = (|| Config::new(["memory:"]).token("a"), std::path::Path::new("token"));
+    let (code, both) = (ErrorCode::InvalidArgument, ["auth_token", "token_file"]);
+    table.refused("Client::connect_with_token_file", "two tokens", code, &both, || {
+        block_on(Client::connect_with_token_file(config(), path))
+    });
+    table.refused("blocking::Client::connect_with_token_file", "two tokens", code, &both, || {
+        blocking::Client::connect_with_token_file(config(), path)
+    });
     table.finish(&[("Offset", "takes every number; the call checks it")]);
 }
 

@@ -53,6 +53,7 @@ pub(super) struct AuditRecord<'a> {
     #[serde(borrow)]
     streams: Vec<QueriedStream<'a>>,
     all_streams: bool,
+    pub(super) grants: Option<Vec<String>>,
     tenant_id: u64,
     count_only: bool,
     pub(super) subjects: Vec<String>,

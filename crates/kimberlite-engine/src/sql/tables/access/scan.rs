@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use kimberlite_wire::Error;
+use kimberlite_wire::{DataClass, Error};
 
 use super::coverage::{Coverage, Disclosure};
 use super::memory::ChargedMemory;
@@ -12,6 +12,7 @@ use super::prefilter::Prefilter;
 use super::record::{AuditRecord, DeliveredRange};
 use super::subject_events::SubjectEvents;
 use super::trail_index::TrailIndex;
+use crate::grants::{Action, Grants};
 use crate::sql::running::QueryState;
 use crate::sql::tables::block_reader::BlockReader;
 
@@ -154,7 +155,15 @@ impl AccessScan {
             Some(names) => names
                 .filter_map(|name| events.stream_number(name.as_bytes()))
                 .try_for_each(add_stream)?,
-            None => (0..events.streams.len()).try_for_each(add_stream)?,
+            None => {
+                // Grants that only a later release can parse rule nothing out.
+                let grants = record.grants.as_deref().and_then(|list| Grants::parse(list).ok());
+                let was_readable = |stream: &usize| {
+                    let name = &events.streams[*stream].name;
+                    grants.as_ref().is_none_or(|g| g.allow(Action::Read, name, DataClass::Phi))
+                };
+                (0..events.streams.len()).filter(was_readable).try_for_each(add_stream)?;
+            }
         }
         self.rows.reverse();
         Ok(())

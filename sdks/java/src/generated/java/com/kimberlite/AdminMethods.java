@@ -147,4 +147,17 @@ abstract class AdminMethods extends LegacyClient {
         options.addTo(call);
         return Waiting.run(call.operation("removal_status", operations(), RemovalStatus::read));
     }
+
+    /**
+     * Replaces the client's token and waits until a server has accepted it. Subscriptions continue
+     * without a gap. Embedded databases ignore the token.
+     *
+     * @param token The new token.
+     * @return the result
+     */
+    public TokenIdentity setToken(String token) {
+        Invocation call = new Invocation(12);
+        call.add("token", token);
+        return Waiting.run(call.operation("set_token", operations(), TokenIdentity::read));
+    }
 }

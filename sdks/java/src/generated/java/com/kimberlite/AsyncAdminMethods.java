@@ -149,4 +149,17 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         options.addTo(call);
         return start(call.operation("removal_status", operations(), RemovalStatus::read));
     }
+
+    /**
+     * Replaces the client's token and waits until a server has accepted it. Subscriptions continue
+     * without a gap. Embedded databases ignore the token.
+     *
+     * @param token The new token.
+     * @return the result
+     */
+    public CompletableFuture<TokenIdentity> setToken(String token) {
+        Invocation call = new Invocation(12);
+        call.add("token", token);
+        return start(call.operation("set_token", operations(), TokenIdentity::read));
+    }
 }

@@ -151,4 +151,14 @@ public abstract class ClientOptions<B extends ClientOptions<B>> {
     public final B clientName(String value) {
         return option("client_name", value);
     }
+
+    /**
+     * A file that contains the token. The client switches to a new token when the file changes.
+     *
+     * @param value the file
+     * @return this builder
+     */
+    public final B tokenFile(Path value) {
+        return option("token_file", value.toString());
+    }
 }

@@ -96,7 +96,7 @@ public final class Limits {
     /**
      * Bytes in a token.
      */
-    public static final int TOKEN_BYTES = 4096;
+    public static final int TOKEN_BYTES = 32768;
 
     /**
      * Bytes in one SQL statement.

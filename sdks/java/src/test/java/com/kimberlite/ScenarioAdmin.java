@@ -156,6 +156,12 @@ final class ScenarioAdmin {
                 var result = scenario.of(client, c -> c.removalStatus(options), c -> c.removalStatus(options));
                 return named(result, "is_removed", "members", "is_backed_up", "is_expiry_suspended", "position");
             }
+            case "set_token" -> {
+                var token = given.text("token");
+                given.done();
+                var result = scenario.of(client, c -> c.setToken(token), c -> c.setToken(token));
+                return named(result, "principal", "role");
+            }
             default -> throw new ScenarioValues.ScenarioException("unknown operation " + call);
         }
     }
@@ -208,6 +214,9 @@ final class ScenarioAdmin {
         }
         if (field instanceof RemovalStatus r) {
             return value(List.<Object>of(r.isRemoved(), r.members(), r.isBackedUp(), r.isExpirySuspended(), r.position()));
+        }
+        if (field instanceof TokenIdentity r) {
+            return value(List.<Object>of(r.principal(), r.role()));
         }
         return field instanceof StreamId id ? value(id.value()) : ScenarioValues.cell(field);
     }

@@ -3,9 +3,15 @@
 //! Each operation needs a role on the tenant that it is about; spec/api.toml says which. For a
 //! tenant that does not exist everybody gets TENANT_NOT_FOUND, whatever their role.
 
+mod streams;
+
 use kimberlite_wire::{Error, ErrorCode, Operation, Role};
 
+pub(crate) use self::streams::{
+    allows, check_create_stream, check_write, is_refusal, may_read_audit, sees_readers_of, stream,
+};
 use crate::caller::{Caller, LOCAL_PRINCIPAL};
+use crate::grants::Grants;
 use crate::sql::TableRead;
 use crate::state::{AppliedState, Catalogue, TenantState, stream_names, tenant_not_found};
 
@@ -16,11 +22,18 @@ pub(crate) fn check(
     operation: Operation,
 ) -> Result<(), Error> {
     let tenant_id = caller.tenant_id();
-    let reads_audit = may_read_audit(caller.role()) && can_concern_audit(operation);
+    let reads_audit =
+        may_read_audit(caller.role(), caller.grants()) && can_concern_audit(operation);
     if !(reads_audit && catalogue.audit(tenant_id).is_ok()) {
         catalogue.live(tenant_id)?;
     }
     check_role(caller, operation, caller.role(), tenant_id)
+}
+
+/// The checks that every request passes first, because they need no state.
+pub(crate) fn check_request(caller: &Caller, operation: Operation) -> Result<(), Error> {
+    streams::check_operation(caller, operation)?;
+    check_actor(caller, operation)
 }
 
 /// Whether the caller names a person, if its token demands one for this operation.
@@ -49,6 +62,10 @@ pub(crate) fn check_reader(
     name: &str,
     principal: &str,
 ) -> Result<(), Error> {
+    if !sees_readers_of(caller, principal) {
+        let detail = format!("reader {name:?} belongs to another principal; use another name");
+        return Err(Error::new(ErrorCode::PermissionDenied, detail));
+    }
     let is_admins_deletion = operation == Operation::DeleteReader && caller.role() == Role::Admin;
     if principal == caller.principal() || is_admins_deletion {
         return Ok(());
@@ -61,15 +78,23 @@ pub(crate) fn check_reader(
     Err(Error::new(ErrorCode::PermissionDenied, detail))
 }
 
-/// Whether a role may read its tenant's audit stream.
-pub(crate) fn may_read_audit(role: Role) -> bool {
-    matches!(role, Role::Admin | Role::Auditor)
+/// Whether a caller may query `_holds` and `_policies`.
+pub(crate) fn check_retention_tables(role: Role, grants: Option<&Grants>) -> Result<(), Error> {
+    let detail = "reading _holds or _policies needs the role Auditor or Admin";
+    check_audit_grant(role, grants)?;
+    if may_read_audit(role, grants) {
+        return Ok(());
+    }
+    Err(Error::new(ErrorCode::PermissionDenied, detail))
 }
 
-/// Whether a role may query `_holds` and `_policies`.
-pub(crate) fn check_retention_tables(role: Role) -> Result<(), Error> {
-    let detail = "reading _holds or _policies needs the role Auditor or Admin";
-    if may_read_audit(role) { Ok(()) } else { Err(Error::new(ErrorCode::PermissionDenied, detail)) }
+/// Fails if only its grants keep a caller from the audit stream.
+pub(crate) fn check_audit_grant(role: Role, grants: Option<&Grants>) -> Result<(), Error> {
+    if may_read_audit(role, None) == may_read_audit(role, grants) {
+        return Ok(());
+    }
+    let detail = "_audit, _access, _holds and _policies need the grant read:_audit";
+    Err(Error::new(ErrorCode::PermissionDenied, detail))
 }
 
 /// Whether a role may read the events of its tenant's other streams.
@@ -160,12 +185,13 @@ pub(crate) fn check_removal_enabled(applied: &AppliedState, what: &str) -> Resul
 /// Whether nothing here refuses the caller an append or a transaction.
 pub(crate) fn may_append(caller: &Caller) -> bool {
     let has_actor = !caller.requires_actor() || caller.actor().is_some();
-    has_actor && matches!(caller.role(), Role::Writer | Role::Admin)
+    has_actor && caller.grants().is_none() && matches!(caller.role(), Role::Writer | Role::Admin)
 }
 
 /// Whether the caller may learn about its tenant's audit stream: its events, chain and end.
 pub(crate) fn check_audit(caller: &Caller, operation: Operation) -> Result<(), Error> {
-    if may_read_audit(caller.role()) {
+    check_audit_grant(caller.role(), caller.grants())?;
+    if may_read_audit(caller.role(), caller.grants()) {
         return Ok(());
     }
     let detail = format!(

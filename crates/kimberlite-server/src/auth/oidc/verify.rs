@@ -1,0 +1,100 @@
+//! Verifies an access token with cached keys.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::{Header, Validation, dangerous};
+use serde_json::Value;
+
+use super::claims;
+use super::keys::KeyCache;
+use crate::auth::rights::Rejection::{self, Invalid, UnknownKey, Unusable};
+use crate::auth::rights::{EXPIRED, Rights};
+use crate::config::OidcConfig;
+
+const NOT_A_JWT: &str = "the token is neither in this server's configuration nor a signed JWT; \
+                         request an access token for the server's audience";
+
+pub(crate) fn verify(
+    config: &OidcConfig,
+    keys: &KeyCache,
+    token: &str,
+    tenant_id: u64,
+) -> Result<Rights, Rejection> {
+    let header = screen(config, token)?;
+    let mut validation = Validation::new(header.alg);
+    validation.set_required_spec_claims(&["exp", "iss", "aud"]);
+    validation.set_issuer(&[&config.issuer]);
+    validation.set_audience(&[&config.audience]);
+    (validation.validate_nbf, validation.leeway) = (true, config.leeway_ms.div_ceil(1_000));
+    let (keys, mut rejection) = (keys.current(config).ok_or(UnknownKey)?, UnknownKey);
+    for key in keys.candidates(&header) {
+        match jsonwebtoken::decode::<Value>(token, key, &validation) {
+            Ok(verified) => {
+                check_kind(&verified.claims)?;
+                let expires = expiry(config, &verified.claims)?;
+                return claims::rights(config, &verified.claims, tenant_id, expires);
+            }
+            Err(error) if !matches!(error.kind(), ErrorKind::InvalidSignature) => {
+                return Err(explain(error.kind()));
+            }
+            Err(_) if header.kid.is_some() => {
+                rejection = Invalid("the token's signature is invalid")
+            }
+            Err(_) => {}
+        }
+    }
+    Err(rejection)
+}
+
+/// Rejects tokens for which fetching keys cannot help. Nothing is accepted on these unverified
+/// values.
+fn screen(config: &OidcConfig, token: &str) -> Result<Header, Rejection> {
+    let token = dangerous::insecure_decode::<Value>(token).map_err(|_| Invalid(NOT_A_JWT))?;
+    if !config.algorithms.iter().any(|name| name.parse().ok() == Some(token.header.alg)) {
+        return Err(Invalid("the token's signature algorithm is not in oidc.algorithms"));
+    }
+    if token.header.nonce.is_some() {
+        return Err(Invalid(
+            "the token's header has a nonce, like tokens for Microsoft Graph; request a scope of \
+             the database's own app registration",
+        ));
+    }
+    if token.claims["iss"] != config.issuer.as_str() {
+        return Err(Invalid(
+            "the token's iss claim differs from oidc.issuer; compare the host, the version and \
+             the trailing slash",
+        ));
+    }
+    Ok(token.header)
+}
+
+fn explain(error: &ErrorKind) -> Rejection {
+    match error {
+        ErrorKind::ExpiredSignature => Unusable(EXPIRED),
+        ErrorKind::ImmatureSignature => Unusable("the token is not valid yet; check the clocks"),
+        ErrorKind::InvalidAudience => Unusable("the token's aud claim lacks oidc.audience"),
+        ErrorKind::MissingRequiredClaim(_) => Unusable("the token needs the claims aud and exp"),
+        _ => Invalid("the token is malformed, or uses an unsupported extension"),
+    }
+}
+
+fn check_kind(claims: &Value) -> Result<(), Rejection> {
+    // Keycloak and Cognito label ID tokens, whose audience may be the same.
+    if claims["typ"] == "ID" || claims["token_use"] == "id" {
+        return Err(Unusable("the token is an ID token; send the access token"));
+    }
+    if !claims["cnf"].is_null() {
+        return Err(Unusable("the token is bound to a client's key; request a bearer token"));
+    }
+    Ok(())
+}
+
+/// The library compares whole seconds, and would admit a connection that is already due to close.
+fn expiry(config: &OidcConfig, claims: &Value) -> Result<SystemTime, Rejection> {
+    let stated = claims["exp"].as_f64().and_then(|s| Duration::try_from_secs_f64(s).ok());
+    let leeway = Duration::from_millis(config.leeway_ms);
+    let expires = stated.and_then(|span| UNIX_EPOCH.checked_add(span.saturating_add(leeway)));
+    let expires = expires.ok_or(Unusable("the token's exp claim is out of range"))?;
+    if SystemTime::now() < expires { Ok(expires) } else { Err(Unusable(EXPIRED)) }
+}
